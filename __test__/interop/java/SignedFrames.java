@@ -13,7 +13,7 @@ import org.apache.rocketmq.remoting.protocol.RemotingCommand;
 import org.apache.rocketmq.remoting.protocol.SerializeType;
 
 /**
- * Frames signed by Apache's AclClientRPCHook, in both encodings. The users are those of crates/codec/tests/golden/signed.rs: without a
+ * Frames signed by Apache's AclClientRPCHook, in both encodings. The users are those of crates/codec/tests/codec/golden/signed.rs: without a
  * security token, with one, and with a secret key longer than a block of SHA-1.
  */
 final class SignedFrames {

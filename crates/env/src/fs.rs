@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
+#[cfg(any(test, feature = "fault-fs"))]
 use crate::fault_fs::FaultMap;
 use crate::prefetch::prefetch_bytes;
 
@@ -330,6 +331,7 @@ pub struct WriteMap {
 enum Pages {
     Mapped(memmap2::MmapRaw),
     /// Those of [`FaultFs`](crate::FaultFs), behind a pointer so that it makes the real ones no larger.
+    #[cfg(any(test, feature = "fault-fs"))]
     Simulated(Box<FaultMap>),
 }
 
@@ -341,6 +343,7 @@ impl WriteMap {
         Self { pages: Pages::Mapped(raw) }
     }
 
+    #[cfg(any(test, feature = "fault-fs"))]
     pub(crate) fn simulated(map: FaultMap) -> Self {
         Self { pages: Pages::Simulated(Box::new(map)) }
     }
@@ -348,6 +351,7 @@ impl WriteMap {
     fn len(&self) -> usize {
         match &self.pages {
             Pages::Mapped(raw) => raw.len(),
+            #[cfg(any(test, feature = "fault-fs"))]
             Pages::Simulated(map) => map.len(),
         }
     }
@@ -358,6 +362,7 @@ impl WriteMap {
     pub fn bring_in(&self, range: Range<u64>) -> io::Result<bool> {
         match &self.pages {
             Pages::Mapped(raw) => bring_in(raw, range),
+            #[cfg(any(test, feature = "fault-fs"))]
             Pages::Simulated(map) => map.bring_in(range),
         }
     }
@@ -391,6 +396,7 @@ impl WriteMap {
             Pages::Mapped(raw) => unsafe {
                 std::ptr::copy_nonoverlapping(bytes.as_ptr(), raw.as_mut_ptr().add(offset), bytes.len());
             },
+            #[cfg(any(test, feature = "fault-fs"))]
             Pages::Simulated(map) => map.write(offset, bytes),
         }
         true

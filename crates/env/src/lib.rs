@@ -2,9 +2,10 @@
 //!
 //! Every timer, delay, expiry and retention decision of the workspace reads a [`Clock`], and every file goes through an
 //! [`Fs`]. So tests drive hours in milliseconds ([`VirtualClock`]) and pull the plug between any two system calls
-//! ([`FaultFs`]).
+//! (`FaultFs`, with the feature `fault-fs`).
 
 mod clock;
+#[cfg(any(test, feature = "fault-fs"))]
 mod fault_fs;
 mod file_pool;
 mod fs;
@@ -21,6 +22,7 @@ mod virtual_clock;
 mod worker;
 
 pub use clock::{Clock, Sleep, sleep, sleep_until};
+#[cfg(any(test, feature = "fault-fs"))]
 pub use fault_fs::{Fault, FaultFs, Operation};
 pub use file_pool::FilePool;
 pub use fs::{DirEntry, DiskSpace, File, Fs, Map, Metadata, OpenMode, WriteMap, lacks_room};

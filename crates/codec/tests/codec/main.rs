@@ -1,0 +1,5 @@
+//! Integration tests, linked as one binary.
+
+mod golden;
+mod hostile;
+mod json;

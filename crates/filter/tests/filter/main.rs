@@ -1,0 +1,5 @@
+//! Integration tests, linked as one binary.
+#![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
+
+mod apache;
+mod hostile;
