@@ -1,5 +1,6 @@
 import type { Channel } from 'node:diagnostics_channel'
 import { tracingChannel } from 'node:diagnostics_channel'
+import { isError } from './realm.js'
 
 /** Called with a failure in the background, for which no caller waits. `doing` says what the client was doing. */
 export type ErrorReporter = (error: Error, doing: string) => void
@@ -54,7 +55,7 @@ export function warningReporter(): ErrorReporter {
 }
 
 function detailOf(error: Error): string {
-  return error.cause instanceof Error ? `because: ${error.cause.message}` : ''
+  return isError(error.cause) ? `because: ${error.cause.message}` : ''
 }
 
 /** Calls what the user gave to be told. What that throws is an uncaught exception of the user's, and stops nothing here. */

@@ -3,6 +3,7 @@
  *
  * @packageDocumentation
  */
+import { isDate, isError } from './realm.js'
 
 /** The closed set of `RocketMQError.code` values; switch on these, not on messages. */
 export type ErrorCode =
@@ -255,7 +256,7 @@ export class NotSupportedError extends RocketMQError {
 
 /** Wraps whatever was thrown so that callers always see an Error. */
 export function toError(thrown: unknown): Error {
-  return thrown instanceof Error
+  return isError(thrown)
     ? thrown
     : new ProtocolError(
         `something that is no Error was thrown: ${typeof thrown === 'string' ? thrown : quoted(thrown)}`
@@ -339,7 +340,7 @@ function withoutUserInfo(text: string): string {
 function kindOf(given: object): string {
   if (Array.isArray(given))
     return `a list of ${[...new Set(given.map(each => typeof each))].join(' and ') || 'nothing'}`
-  if (given instanceof Date && Number.isNaN(given.getTime())) return 'an invalid Date'
+  if (isDate(given) && Number.isNaN(given.getTime())) return 'an invalid Date'
   const name: unknown = given.constructor?.name
   return typeof name !== 'string' || name === '' || name === 'Object' ? 'an object' : `an object of class ${name}`
 }

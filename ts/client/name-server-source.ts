@@ -3,6 +3,7 @@ import { isIP } from 'node:net'
 import type { Logger } from '../diagnostics.js'
 import { guarded } from '../diagnostics.js'
 import { ClientErrorCode, ConfigError, RouteError, quoted, toError } from '../errors.js'
+import { isError } from '../realm.js'
 
 /** What the option namesrvAddr may be. */
 export type NameServerList = string | readonly string[]
@@ -156,7 +157,7 @@ export class HttpNameServers implements NameServerSource {
     if (logger !== undefined) guarded(() => logger.info({ url: this.#url }, text))
     const answer = await this.#ask().catch((thrown: unknown) => {
       const { message, cause } = toError(thrown)
-      const reason = cause instanceof Error ? `${message}, ${cause.message}` : message
+      const reason = isError(cause) ? `${message}, ${cause.message}` : message
       throw noNameServer(
         'no name server is known: namesrvAddr and the environment variable NAMESRV_ADDR are not set, and ' +
           `${this.description} cannot be asked (${reason})`,

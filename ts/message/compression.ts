@@ -1,5 +1,6 @@
 import { InvalidArgumentError, ProtocolError, addonError, quoted } from '../errors.js'
 import { compress, compressAsync, crc32, decompress } from '../native.js'
+import { isUint8Array } from '../realm.js'
 import { COMPRESSION_TYPE_FLAGS, type CompressionType } from './sys-flag.js'
 
 /** Largest body that is inflated unless told otherwise: what a broker takes by default, sixteen times. */
@@ -66,6 +67,6 @@ function checkType(type: CompressionType): void {
 }
 
 function checkBody(body: Uint8Array): void {
-  if (body instanceof Uint8Array) return
+  if (isUint8Array(body)) return
   throw new InvalidArgumentError(`the body must be a Uint8Array, not ${quoted(body)}`)
 }

@@ -1,5 +1,6 @@
 import { InvalidArgumentError } from '../errors.js'
 import { editDistance, nearest } from '../options.js'
+import { isPlainObject } from '../realm.js'
 
 /** What other clients call fields of a message, and what people write for them; in small letters. */
 const OTHER_WORDS: Readonly<Record<string, string>> = {
@@ -59,9 +60,7 @@ export class Fields {
       this.#innocent.add(name)
       return
     }
-    const prototype: unknown = Object.getPrototypeOf(given)
-    const isPlain = prototype === Object.prototype || prototype === null
-    if (!isPlain || given[name] === undefined || given[meant] !== undefined) return
+    if (!isPlainObject(given) || given[name] === undefined || given[meant] !== undefined) return
     throw new InvalidArgumentError(`${this.#what} has no field ${name}; did you mean ${meant}?`)
   }
 

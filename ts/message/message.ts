@@ -1,4 +1,5 @@
 import { InvalidArgumentError, quoted } from '../errors.js'
+import { isMap } from '../realm.js'
 import { Fields } from './fields.js'
 import type { MessageBody } from './serializer.js'
 import { bodyBytes } from './serializer.js'
@@ -303,8 +304,9 @@ export class Message {
         `properties must be an object with texts, or a Map of them, not ${quoted(properties)}`
       )
     }
-    const entries: Iterable<[string, string]> =
-      properties instanceof Map ? properties : Object.entries(properties as Readonly<Record<string, string>>)
+    const entries: Iterable<[string, string]> = isMap(properties)
+      ? properties
+      : Object.entries(properties as Readonly<Record<string, string>>)
     for (const [name, value] of entries) this.putUserProperty(name, value)
   }
 

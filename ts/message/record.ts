@@ -2,6 +2,7 @@ import { isIP } from 'node:net'
 import Long from 'long'
 import { InvalidArgumentError, ProtocolError, addonError, quoted } from '../errors.js'
 import { decodeRecordBytes, encodeRecordBytes } from '../native.js'
+import { isUint8Array } from '../realm.js'
 
 /** A 64-bit number, as an argument. */
 export type LongLike = Long | bigint | number
@@ -52,7 +53,7 @@ export interface DecodedMessageRecord extends MessageRecord {
 export function encodeRecord(record: MessageRecord): Buffer {
   try {
     const { body } = record
-    if (!(body instanceof Uint8Array)) {
+    if (!isUint8Array(body)) {
       throw new InvalidArgumentError(`body must be a Uint8Array, not ${quoted(body)}`)
     }
     for (const what of ['bornHost', 'storeHost'] as const) {

@@ -1,4 +1,5 @@
 import { InvalidArgumentError, quoted } from '../errors.js'
+import { isArrayBuffer } from '../realm.js'
 
 /** The body of a message: text, which travels as UTF-8, or bytes. */
 export type MessageBody = string | ArrayBufferView | ArrayBuffer
@@ -44,7 +45,7 @@ export function bodyBytes(body: MessageBody): Buffer {
   if (body?.byteLength === 0) checkAttached(ArrayBuffer.isView(body) ? body.buffer : body)
   if (Buffer.isBuffer(body)) return body
   if (ArrayBuffer.isView(body)) return Buffer.from(body.buffer, body.byteOffset, body.byteLength)
-  if (body instanceof ArrayBuffer) return Buffer.from(body)
+  if (isArrayBuffer(body)) return Buffer.from(body)
   throw new InvalidArgumentError(
     `the message body must be a string, a Buffer or another view of an ArrayBuffer, not ${quoted(body)}; give the producer a serializer for bodies of other kinds`
   )

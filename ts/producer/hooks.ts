@@ -6,6 +6,7 @@ import type { MessageType } from '../message/message-type.js'
 import type { MessageExt } from '../message/message-ext.js'
 import type { Message } from '../message/message.js'
 import type { MessageQueue } from '../message/message-queue.js'
+import { isPromise } from '../realm.js'
 import type { ProducerConfig } from './options.js'
 import type { SendResult } from './types.js'
 
@@ -165,7 +166,7 @@ export class ProducerHooks {
     for (const hook of this.#checkForbidden) {
       try {
         const returned: unknown = hook.checkForbidden(context)
-        if (returned instanceof Promise) {
+        if (isPromise(returned)) {
           returned.catch(() => undefined)
           throw new InvalidArgumentError('it answered with a promise, which comes too late; it must throw')
         }

@@ -5,6 +5,7 @@ import { inspect } from 'node:util'
 import { ConfigError, quoted, toError, unreadable } from '../errors.js'
 import type { NativeTls } from '../native.js'
 import { type OptionsInput, bool, custom, readOptions } from '../options.js'
+import { isUint8Array } from '../realm.js'
 
 /**
  * PEM, or the name of a file with PEM in it. A text is PEM when it has a `-----BEGIN` line, as it is or in base64; it may have `\\n`
@@ -182,7 +183,7 @@ function certificates(name: string, source: PemSource): string[] {
 
 /** @returns `file` for error texts: the file that was read, and nothing of what was given as PEM */
 function readPem(name: string, source: PemSource): { pem: string; file: string } {
-  if (source instanceof Uint8Array) {
+  if (isUint8Array(source)) {
     const text = Buffer.from(source.buffer, source.byteOffset, source.length).toString()
     return { pem: pemIn(text) ?? text, file: '' }
   }

@@ -1,4 +1,5 @@
 import { InvalidArgumentError, quoted } from '../errors.js'
+import { isMap } from '../realm.js'
 
 /**
  * What a program in JavaScript may hand over to a store is checked here. Each throws an InvalidArgumentError that names the
@@ -32,7 +33,7 @@ export function checkTexts(what: string, value: unknown): void {
 /** Names and values: an object or a Map, no other collection. */
 export function checkProperties(value: unknown): void {
   const isCollection = typeof value === 'object' && value !== null && Symbol.iterator in value
-  if (typeof value !== 'object' || value === null || (isCollection && !(value instanceof Map))) {
+  if (typeof value !== 'object' || value === null || (isCollection && !isMap(value))) {
     refuse('properties', 'an object or a Map', value)
   }
 }

@@ -17,6 +17,7 @@ import {
 } from '../message/message-id.js'
 import { toLong } from '../message/record.js'
 import { checkAttached } from '../message/serializer.js'
+import { isMap, isUint8Array } from '../realm.js'
 import { checkProperties, checkText, checkTexts, int32, refuse } from './arguments.js'
 import { hostBytes, type Host } from './host.js'
 import { PutResult, type StoreMessage } from './types.js'
@@ -108,8 +109,7 @@ export class PutWriter {
     FIELDS.check(message)
     const { body, properties } = message
     if (properties !== undefined) checkProperties(properties)
-    if (typeof body !== 'string' && !(body instanceof Uint8Array))
-      refuse('body', 'a string, Buffer or Uint8Array', body)
+    if (typeof body !== 'string' && !isUint8Array(body)) refuse('body', 'a string, Buffer or Uint8Array', body)
     if (typeof body !== 'string' && body.length === 0) checkAttached(body.buffer)
     const start = this.#used
     let at = start + HEAD_BYTES
@@ -187,7 +187,7 @@ export class PutWriter {
     }
     at = this.#text(at, PROPERTY_SEPARATOR)
     if (properties !== undefined) {
-      const entries = properties instanceof Map ? properties : Object.entries(properties)
+      const entries = isMap(properties) ? properties : Object.entries(properties)
       for (const [name, value] of entries as Iterable<[string, string]>) {
         if (name === MessageConst.UNIQ_KEY) continue
         if (typeof name !== 'string' || name === '') refuse('the name of a property', 'a text that is not empty', name)
@@ -251,10 +251,9 @@ export class PutWriter {
 
 function givenUniqueKey(properties: StoreMessage['properties']): string | undefined {
   if (properties === undefined) return undefined
-  const given =
-    properties instanceof Map
-      ? (properties as ReadonlyMap<string, string>).get(MessageConst.UNIQ_KEY)
-      : (properties as Readonly<Record<string, string>>)[MessageConst.UNIQ_KEY]
+  const given = isMap(properties)
+    ? (properties as ReadonlyMap<string, string>).get(MessageConst.UNIQ_KEY)
+    : (properties as Readonly<Record<string, string>>)[MessageConst.UNIQ_KEY]
   if (given === undefined || given === '') return undefined
   checkText('property UNIQ_KEY', given)
   return checkPropertyText('property UNIQ_KEY', given)

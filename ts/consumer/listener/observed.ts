@@ -42,7 +42,7 @@ export function observed<Context extends { readonly messageQueue: MessageQueue }
       call.threw(error)
       throw error
     }
-    if (!(result instanceof Object && 'then' in result)) {
+    if (!(typeof result === 'object' && result !== null && 'then' in result)) {
       call.returned(result)
       return result
     }

@@ -2,6 +2,7 @@ import { inspect } from 'node:util'
 import { InvalidArgumentError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
+import { isError } from '../../realm.js'
 
 /** The result of a listener (`client/consumer/listener/ConsumeConcurrentlyStatus.java`). */
 export const ConsumeConcurrentlyStatus = {
@@ -93,7 +94,7 @@ export function acknowledgedBy(result: unknown, context: ConsumeConcurrentlyCont
 
 /** Whether a listener has given up a wait because its consumer shuts down: then there is nothing to report. */
 export function wasToldToEnd({ signal }: { readonly signal: AbortSignal }, error: unknown): boolean {
-  return signal.aborted && error instanceof Error && error.name === 'AbortError'
+  return signal.aborted && isError(error) && error.name === 'AbortError'
 }
 
 /** The error for a value that a listener must not set or return. Of objects it names the kind alone: what is in them is not for logs. */

@@ -17,6 +17,7 @@ import type { MessageQueue } from '../../message/message-queue.js'
 import { compareMessageQueues } from '../../message/message-queue.js'
 import type { LongLike } from '../../message/record.js'
 import { toLong } from '../../message/record.js'
+import { isDate, isMap } from '../../realm.js'
 import { subscribeQueues } from '../../route/topic-route-data.js'
 import { MAX_TIMER_MS } from '../../options.js'
 import { GroupMember } from '../group-member.js'
@@ -323,7 +324,7 @@ export class LitePullConsumer<Value = unknown> {
    * @throws ClientStateError if the queue is not this member's, or the consumer does not run
    */
   async seek(mq: MessageQueue, to: LongLike | Date): Promise<void> {
-    const offset = to instanceof Date ? await this.offsetForTimestamp(mq, to) : toLong('the offset', to)
+    const offset = isDate(to) ? await this.offsetForTimestamp(mq, to) : toLong('the offset', to)
     await seek(this.#running().member, this.#onWire(mq), (min, max) => {
       if (offset.gte(min) && offset.lte(max)) return offset
       throw new InvalidArgumentError(`offset ${offset} is not in ${mq.toString()}, which goes from ${min} to ${max}`)
@@ -480,5 +481,5 @@ export class LitePullConsumer<Value = unknown> {
 function isOffsets(
   what: Iterable<MessageQueue> | ReadonlyMap<MessageQueue, LongLike> | undefined
 ): what is ReadonlyMap<MessageQueue, LongLike> {
-  return what instanceof Map
+  return isMap(what)
 }

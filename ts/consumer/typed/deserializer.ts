@@ -1,6 +1,7 @@
 import { ConfigError, ProtocolError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { Deserializer } from '../../message/serializer.js'
+import { isPromise } from '../../realm.js'
 
 /**
  * What validators have in common that follow https://standardschema.dev, such as those of zod, valibot and arktype; the part of it that
@@ -60,7 +61,7 @@ export function valueOf(deserializer: Deserializer<unknown>, message: MessageExt
     return deserializer.deserialize(message.body, message.topic)
   } catch (error) {
     // What JSON.parse says quotes the body, which is not for logs.
-    const reason = error instanceof SyntaxError ? 'it is not JSON' : toError(error).message
+    const reason = toError(error).name === 'SyntaxError' ? 'it is not JSON' : toError(error).message
     throw new ProtocolError(`the body of ${message.toString()} cannot be read: ${reason}`, { cause: error })
   }
 }
@@ -69,7 +70,7 @@ function validating({ '~standard': schema }: StandardSchema<unknown>): Deseriali
   return {
     deserialize(body) {
       const result = schema.validate(JSON.parse(body.toString()))
-      if (result instanceof Promise) {
+      if (isPromise(result)) {
         result.catch(() => undefined)
         throw new ConfigError(
           `the ${schema.vendor} schema answers with a promise; check in the listener what has to wait`
