@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict'
 import { readFileSync, readdirSync } from 'node:fs'
-import { dirname, join, relative } from 'node:path'
+import { dirname, join, relative, sep } from 'node:path'
 import { describe, it } from 'node:test'
 import { repositoryRoot } from './helpers/repository.js'
+import { type Edge, findCycles } from './helpers/cycles.js'
 
-/** Rooms of ts/ from the top down; rooms in one line may not know each other, but for the pairs below. */
-const FLOORS = [
+/** Modules of ts/ from the top down; modules in one line may not know each other, but for the pairs below. */
+const LAYERS = [
   ['index'],
   ['cli', 'testing', 'telemetry'],
   ['console'],
@@ -17,56 +18,84 @@ const FLOORS = [
   ['native']
 ]
 /** May be imported from anywhere. */
-const EVERYWHERE = new Set(['errors', 'options', 'diagnostics', 'abort-listeners', 'realm'])
+const EVERYWHERE = new Set(['errors', 'options', 'diagnostics', 'abort-listeners', 'timers', 'realm'])
 
 /** Crates from the top down. */
-const CRATE_FLOORS = [['node'], ['broker', 'namesrv'], ['remoting', 'store'], ['log'], ['codec', 'env', 'filter']]
+const CRATE_LAYERS = [['node'], ['broker', 'namesrv'], ['remoting', 'store'], ['log'], ['codec', 'env', 'filter']]
 
-function floorOf(floors: string[][], room: string): number {
-  return floors.findIndex(floor => floor.includes(room))
+function layerOf(layers: string[][], module: string): number {
+  return layers.findIndex(layer => layer.includes(module))
 }
 
 function typescriptFiles(directory: string): string[] {
   return readdirSync(directory, { withFileTypes: true }).flatMap(entry => {
     const path = join(directory, entry.name)
     if (entry.isDirectory()) return typescriptFiles(path)
-    return entry.name.endsWith('.ts') ? [path] : []
+    return /\.tsx?$/.test(entry.name) ? [path] : []
   })
 }
 
-function roomOf(ts: string, path: string): string {
+function moduleOf(ts: string, path: string): string {
   return relative(ts, path)
-    .split('/')[0]!
-    .replace(/\.[jt]s$/, '')
+    .split(sep)[0]!
+    .replace(/\.[jt]sx?$/, '')
 }
 
-/** Every relative import of a file, as `[room, room]`. */
-function imports(ts: string, path: string): [from: string, to: string][] {
-  const text = readFileSync(path, 'utf8')
-  return [...text.matchAll(/(?:from|import|require\() ?'(\.[^']*)'/g)].map(([, target]) => [
-    roomOf(ts, path),
-    roomOf(ts, join(dirname(path), target!))
-  ])
+/** The relative specifiers of static imports, re-exports, `import()` and `require()`. */
+function specifiers(source: string): string[] {
+  return [...source.matchAll(/\b(?:from|import|require)\s*\(?\s*['"`](\.[^'"`]*)['"`]/g)].map(([, target]) => target!)
 }
 
-function pointsUp(floors: string[][], from: string, to: string): boolean {
+function importedFiles(path: string): string[] {
+  return specifiers(readFileSync(path, 'utf8')).map(target => join(dirname(path), target))
+}
+
+function imports(ts: string, path: string): Edge[] {
+  return importedFiles(path).map(target => [moduleOf(ts, path), moduleOf(ts, target)])
+}
+
+function pointsUp(layers: string[][], from: string, to: string): boolean {
   if (from === to) return false
-  const [above, below] = [floorOf(floors, from), floorOf(floors, to)]
+  const [above, below] = [layerOf(layers, from), layerOf(layers, to)]
   return above < 0 || below < 0 || above >= below
 }
 
 describe('the arrows of the architecture', () => {
   const ts = join(repositoryRoot(), 'ts')
 
-  it('no file of ts/ imports from a room beside or above its own', () => {
+  it('no file of ts/ imports from a module beside or above its own', () => {
     const wrong = typescriptFiles(ts).flatMap(path =>
       imports(ts, path)
         .filter(
-          ([from, to]) => !EVERYWHERE.has(to) && (EVERYWHERE.has(from) ? from !== to : pointsUp(FLOORS, from, to))
+          ([from, to]) => !EVERYWHERE.has(to) && (EVERYWHERE.has(from) ? from !== to : pointsUp(LAYERS, from, to))
         )
         .map(([from, to]) => `${relative(ts, path)}: ${from} -> ${to}`)
     )
     assert.deepEqual(wrong, [])
+  })
+
+  it('the folders of ts/consumer import each other without cycles', () => {
+    const folderOf = (path: string): string => relative(ts, dirname(path))
+    const edges = typescriptFiles(join(ts, 'consumer')).flatMap(path =>
+      importedFiles(path).map((target): Edge => [folderOf(path), folderOf(target)])
+    )
+    assert.deepEqual(findCycles(edges), [])
+  })
+
+  it('the checks see every form of import, and indirect cycles', () => {
+    const source = `import './a'; export * from './b'; await import(\n'./c'); require("./d"); import 'e'`
+    assert.deepEqual(specifiers(source), ['./a', './b', './c', './d'])
+    const edges = ['ab', 'bb', 'bc', 'cd', 'db', 'ad'].map(([from, to]): Edge => [from!, to!])
+    assert.deepEqual(findCycles(edges), ['b -> c -> d -> b'])
+  })
+
+  it('consumers use no global timers, which an application may fake', () => {
+    const files = ['consumer', 'client'].flatMap(folder => typescriptFiles(join(ts, folder)))
+    const globalTimer = /(?<!\.)\b(?:set|clear)(?:Timeout|Interval|Immediate)\(/
+    assert.deepEqual(
+      files.filter(path => globalTimer.test(readFileSync(path, 'utf8'))),
+      []
+    )
   })
 
   it('only native.ts loads the addon', () => {
@@ -79,16 +108,16 @@ describe('the arrows of the architecture', () => {
 
   it('only telemetry/ knows OpenTelemetry, which users need not have', () => {
     const users = typescriptFiles(ts).filter(path => readFileSync(path, 'utf8').includes(`'@opentelemetry/`))
-    assert.deepEqual([...new Set(users.map(path => roomOf(ts, path)))], ['telemetry'])
+    assert.deepEqual([...new Set(users.map(path => moduleOf(ts, path)))], ['telemetry'])
   })
 
   it('no crate depends on one beside or above it', () => {
     const crates = join(repositoryRoot(), 'crates')
-    const wrong = CRATE_FLOORS.flat().flatMap(crate => {
+    const wrong = CRATE_LAYERS.flat().flatMap(crate => {
       const text = readFileSync(join(crates, crate, 'Cargo.toml'), 'utf8')
       const dependencies = /\n\[dependencies\]\n([^[]*)/.exec(text)?.[1] ?? ''
       return [...dependencies.matchAll(/^rocketmq-(\w+)/gm)]
-        .filter(([, other]) => pointsUp(CRATE_FLOORS, crate, other!))
+        .filter(([, other]) => pointsUp(CRATE_LAYERS, crate, other!))
         .map(([, other]) => `${crate} -> ${other}`)
     })
     assert.deepEqual(wrong, [])

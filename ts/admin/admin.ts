@@ -1,6 +1,6 @@
 import { abortable } from '../client/abortable.js'
 import type { ClientInstance } from '../client/client-instance.js'
-import { ClientLife } from '../client/client-life.js'
+import { ClientLifecycle } from '../client/client-lifecycle.js'
 import type { ClientRegistry } from '../client/client-registry.js'
 import { clientRegistry } from '../client/client-registry.js'
 import { ServiceState } from '../client/service-state.js'
@@ -48,7 +48,7 @@ export class Admin {
   readonly clients: ClientAdmin
   /** Users and what they may do (ACL 2.0). */
   readonly access: AccessAdmin
-  readonly #life: ClientLife
+  readonly #life: ClientLifecycle
   #instance: ClientInstance | undefined
 
   /**
@@ -59,7 +59,7 @@ export class Admin {
    */
   constructor(options: AdminOptions = {}, registry: ClientRegistry = clientRegistry) {
     const config = { ...readOptions('Admin', ADMIN_OPTIONS, options), namespace: undefined }
-    this.#life = new ClientLife('admin client', config, {
+    this.#life = new ClientLifecycle('admin client', config, {
       open: async signal => {
         const instance = registry.getOrCreate(config, true)
         instance.registerAdmin(this.#life.status)

@@ -25,7 +25,7 @@ export interface TopicSettings {
 }
 
 /** What a broker says to a heartbeat. */
-export interface HeartbeatAnswer {
+export interface HeartbeatResponse {
   /** Whether it understands heartbeats that leave out what it knows. */
   readonly supportsV2: boolean
   /** Whether it wants all of it the next time. */
@@ -78,7 +78,7 @@ export class BrokerApi {
   }
 
   /** HEART_BEAT (34) with an encoded HeartbeatData (`impl/MQClientAPIImpl.java#sendHeartbeatV2`). */
-  async heartbeat(address: string, body: Buffer, options: WaitOptions): Promise<HeartbeatAnswer> {
+  async heartbeat(address: string, body: Buffer, options: WaitOptions): Promise<HeartbeatResponse> {
     const { extFields } = await this.invoke(address, RequestCode.HEART_BEAT, {}, options, body)
     return {
       supportsV2: extFields['IS_SUPPORT_HEART_BEAT_V2'] === 'true',

@@ -21,11 +21,11 @@ import type { ReplyWaiter } from './reply-receiver.js'
 import { RebalanceService } from './rebalance-service.js'
 import type { Remoting } from './remoting.js'
 import { RouteTable } from './route-table.js'
-import { ScheduledDuties } from './scheduled-duties.js'
+import { ScheduledTasks } from './scheduled-tasks.js'
 import { ServiceState, notRunning } from './service-state.js'
 import type { TransactionCheckHandler } from './transaction-check.js'
 import { TopicRouteService } from './topic-route-service.js'
-import { TwinWatch } from './twin-watch.js'
+import { DuplicateIdDetector } from './duplicate-id-detector.js'
 
 /** What a client instance asks of its producers (`impl/producer/MQProducerInner.java`). */
 export interface ProducerInner {
@@ -72,24 +72,24 @@ export interface TopicTemplate {
 }
 
 /** A producer's group, or a consumer's; both may have the same name. */
-export interface GroupOfOne {
+export interface ClientGroup {
   readonly producerGroup?: string
   readonly consumerGroup?: string
 }
 
-/** When each duty begins, and how often the source of the name servers is asked (`#startScheduledTask`). */
+/** When each task begins, and how often the source of the name servers is asked (`#startScheduledTask`). */
 const FIRST_NAME_SERVERS_MS = 10_000
 const NAME_SERVERS_INTERVAL_MS = 120_000
 const FIRST_ROUTES_MS = 10
 const FIRST_HEARTBEAT_MS = 1_000
 const FIRST_OFFSETS_MS = 10_000
 /** How often a producer with a name that was given asks whether another has it too; nothing that Java does. */
-const TWINS_INTERVAL_MS = 60_000
+const DUPLICATE_ID_INTERVAL_MS = 60_000
 /** How often it looks at all clients of a broker, and not only at those of its own group. */
-const TWIN_LOOKS_AT_ALL = 3
+const FULL_DUPLICATE_ID_CHECKS = 3
 
 /**
- * What all producers and consumers with one client id share: connections, routes, heartbeats, scheduled duties
+ * What all producers and consumers with one client id share: connections, routes, heartbeats, scheduled tasks
  * (`impl/factory/MQClientInstance.java`).
  */
 export class ClientInstance {
@@ -122,11 +122,11 @@ export class ClientInstance {
   /** Told when no member is there to be told. */
   readonly #ownStatus: ClientStatus
   readonly #onEnd: () => void
-  readonly #duties = new ScheduledDuties()
+  readonly #tasks = new ScheduledTasks()
   readonly #topicRoutes: TopicRouteService
   /** Name servers that have answered on the connection there is. */
   readonly #nameServersConnected = new Set<string>()
-  #looksForTwins = 0
+  #duplicateIdChecks = 0
   #starting: Promise<void> | undefined
   #state: ServiceState = ServiceState.CREATE_JUST
 
@@ -165,7 +165,7 @@ export class ClientInstance {
   }
 
   /**
-   * Finds the name servers and begins the scheduled duties (`#start`): once, whoever asks; later callers wait for the
+   * Finds the name servers and begins the scheduled tasks (`#start`): once, whoever asks; later callers wait for the
    * same, or for nothing when it runs. After a failure it is of no use any more, and no longer in the registry.
    *
    * @throws RouteError when no name server can be found
@@ -218,7 +218,7 @@ export class ClientInstance {
   }
 
   /** Undoes a registration that led to nothing: no broker has heard of it. */
-  async discard({ producerGroup, consumerGroup }: GroupOfOne): Promise<void> {
+  async discard({ producerGroup, consumerGroup }: ClientGroup): Promise<void> {
     if (producerGroup !== undefined) this.#producers.delete(producerGroup)
     if (consumerGroup !== undefined) this.#consumers.delete(consumerGroup)
     if (this.#consumers.size === 0) await this.#rebalanceService.stop()
@@ -287,7 +287,7 @@ export class ClientInstance {
   }
 
   /** Tells the brokers that a group is not here any more, and with the last that the inner producer's is not either. */
-  async #leave(group: GroupOfOne, signal?: AbortSignal): Promise<void> {
+  async #leave(group: ClientGroup, signal?: AbortSignal): Promise<void> {
     const last = this.#unused && this.#state === ServiceState.RUNNING
     const groups = last ? [group, { producerGroup: CLIENT_INNER_PRODUCER_GROUP }] : [group]
     await Promise.all(groups.map(each => this.#unregister(each, signal)))
@@ -295,7 +295,7 @@ export class ClientInstance {
     await this.shutdownIfUnused()
   }
 
-  async #unregister(group: GroupOfOne, signal: AbortSignal | undefined): Promise<void> {
+  async #unregister(group: ClientGroup, signal: AbortSignal | undefined): Promise<void> {
     const requests = this.routes
       .addresses(false)
       .map(address => this.brokerApi.unregisterClient(address, this.clientId, group, this.waitOptions(signal)))
@@ -347,7 +347,7 @@ export class ClientInstance {
   async #end(state: ServiceState): Promise<void> {
     this.#state = state
     this.#onEnd()
-    this.#duties.stop()
+    this.#tasks.stop()
     this.#heartbeats.stop()
     await this.remoting.close()
   }
@@ -357,34 +357,38 @@ export class ClientInstance {
     const { pollNameServerInterval, heartbeatBrokerInterval, persistConsumerOffsetInterval } = this.config
     const { nameServers } = this.nameServerApi
     if (nameServers.source.mayChange) {
-      this.#duties.every(FIRST_NAME_SERVERS_MS, NAME_SERVERS_INTERVAL_MS, () => {
+      this.#tasks.every(FIRST_NAME_SERVERS_MS, NAME_SERVERS_INTERVAL_MS, () => {
         nameServers.refresh().catch((error: unknown) => this.#failed(error, 'finding the name servers'))
       })
     }
-    this.#duties.every(FIRST_ROUTES_MS, pollNameServerInterval, () => void this.#topicRoutes.refreshAll())
-    this.#duties.every(FIRST_HEARTBEAT_MS, heartbeatBrokerInterval, () => {
+    this.#tasks.every(FIRST_ROUTES_MS, pollNameServerInterval, () => void this.#topicRoutes.refreshAll())
+    this.#tasks.every(FIRST_HEARTBEAT_MS, heartbeatBrokerInterval, () => {
       this.routes.cleanOfflineBrokers()
       void this.#heartbeats.toAll()
     })
-    this.#duties.every(FIRST_OFFSETS_MS, persistConsumerOffsetInterval, () => this.#persistAllConsumerOffsets())
-    // A name of our own making is nobody else's. Consumers see twins whenever they share out queues.
+    this.#tasks.every(FIRST_OFFSETS_MS, persistConsumerOffsetInterval, () => this.#persistAllConsumerOffsets())
+    // A name of our own making is nobody else's. Consumers see duplicateIds whenever they share out queues.
     if (this.config.instanceName !== 'DEFAULT') {
       const consequence = 'replies and checks of transactions for one of them reach the other'
-      const twins = new TwinWatch(this.clientId, consequence, this.report)
-      this.#duties.every(TWINS_INTERVAL_MS, TWINS_INTERVAL_MS, () => void this.#lookForTwins(twins))
+      const duplicateIds = new DuplicateIdDetector(this.clientId, consequence, this.report)
+      this.#tasks.every(
+        DUPLICATE_ID_INTERVAL_MS,
+        DUPLICATE_ID_INTERVAL_MS,
+        () => void this.#checkDuplicateIds(duplicateIds)
+      )
     }
   }
 
-  async #lookForTwins(twins: TwinWatch): Promise<void> {
+  async #checkDuplicateIds(duplicateIds: DuplicateIdDetector): Promise<void> {
     // All clients are in the inner producer's group, which makes that list long: it is asked for at the beginning only. A twin
     // that comes later looks there itself.
-    const isNew = this.#looksForTwins++ < TWIN_LOOKS_AT_ALL
+    const isNew = this.#duplicateIdChecks++ < FULL_DUPLICATE_ID_CHECKS
     const own = [...this.#producers.keys()].find(name => name !== CLIENT_INNER_PRODUCER_GROUP)
     const group = isNew ? CLIENT_INNER_PRODUCER_GROUP : own
     const [address] = this.routes.addresses(true)
     if (group === undefined || address === undefined) return
     try {
-      twins.look(group, await this.brokerApi.getProducerIdList(address, group, this.waitOptions()))
+      duplicateIds.check(group, await this.brokerApi.getProducerIdList(address, group, this.waitOptions()))
     } catch {
       // A broker that does not tell, or not us, is no fault: nothing depends on it.
     }

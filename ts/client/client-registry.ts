@@ -35,7 +35,7 @@ export class ClientRegistry {
       const { source: known } = existing.nameServerApi.nameServers
       if (known.identity !== source.identity) {
         throw new ConfigError(
-          `client id ${clientId} is in use with name servers from ${inWords(known)}, not from ${inWords(source)}; ` +
+          `client id ${clientId} is in use with name servers from ${describeSource(known)}, not from ${describeSource(source)}; ` +
             'give another instanceName'
         )
       }
@@ -58,7 +58,7 @@ export class ClientRegistry {
   }
 }
 
-function inWords({ description, identity }: NameServerSource): string {
+function describeSource({ description, identity }: NameServerSource): string {
   return typeof identity === 'string' && !description.includes(identity) ? `${description} (${identity})` : description
 }
 

@@ -73,7 +73,7 @@ export class ClientRemotingProcessor {
     const consumer = this.#instance.selectConsumer(consumerGroup)
     if (consumer === undefined) return noSuchGroup(consumerGroup)
     const { addresses } = this.#instance.nameServerApi.nameServers
-    const jstack = jstackEnable === 'true' ? whatTheProcessDoes() : undefined
+    const jstack = jstackEnable === 'true' ? processSummary() : undefined
     const body = encodeConsumerRunningInfo(await consumer.runningInfo(), addresses, CLIENT_VERSION, jstack)
     return { code: ResponseCode.SUCCESS, body }
   }
@@ -102,7 +102,7 @@ function noSuchGroup(group: string): RemotingResponse {
 }
 
 /** In the place of the stacks of Java's threads: JavaScript has one thread, and it is here; what it waits for says more. */
-function whatTheProcessDoes(): string {
+function processSummary(): string {
   const counts = new Map<string, number>()
   for (const resource of process.getActiveResourcesInfo()) counts.set(resource, (counts.get(resource) ?? 0) + 1)
   const resources = [...counts].map(([name, count]) => `  ${name}: ${count}`)

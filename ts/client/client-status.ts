@@ -56,13 +56,13 @@ export class ClientStatus {
   #fault(event: Extract<ClientEvent, { type: 'fault' }>): void {
     const { logger, onError } = this.#options
     const { error, doing } = event
-    const outage = this.#outages.blame(error, doing)
+    const outage = this.#outages.recordFailure(error, doing)
     const failures = outage?.failures ?? 1
-    const isNews = failures === 1 && outage?.known !== true
-    if (logger !== undefined && isNews) {
+    const isFirst = failures === 1 && outage?.known !== true
+    if (logger !== undefined && isFirst) {
       guarded(() => logger.error({ err: error, doing }, `${doing}: ${error.message}`))
     }
-    if (onError === undefined && logger === undefined && isNews) warn(error, doing)
+    if (onError === undefined && logger === undefined && isFirst) warn(error, doing)
     if ((failures & (failures - 1)) !== 0) return
     if (onError !== undefined) guarded(() => onError(error, doing))
     this.#push(event)

@@ -43,7 +43,7 @@ export interface ConsumerRunningInfo {
   readonly properties: Readonly<Record<string, string>>
   readonly consumeType: ConsumeType
   readonly consumeOrderly: boolean
-  /** Calls of the listener that may be under way at once. */
+  /** Calls of the listener that may be in flight at once. */
   readonly threadPoolCoreSize: number
   readonly startTimestampMs: number
   readonly subscriptions: readonly SubscriptionData[]

@@ -6,6 +6,7 @@ import type { ConsumerData } from './heartbeat.js'
 import { encodeHeartbeat } from './heartbeat.js'
 import type { WaitOptions } from './name-server-api.js'
 import type { RouteTable } from './route-table.js'
+import { timers } from '../timers.js'
 
 /** A broker whose connection broke is greeted again after this long, and so on until it answers. */
 const RECONNECT_INTERVAL_MS = 1_000
@@ -49,7 +50,7 @@ export class HeartbeatService {
   readonly #connected = new Set<string>()
   /** Those whose connection broke and how often they were greeted in vain. */
   readonly #lost = new Map<string, number>()
-  readonly #greetings = new Set<NodeJS.Timeout>()
+  readonly #reconnectTimers = new Set<NodeJS.Timeout>()
   /** What a broker knows of us, by address, where it understands the second version. */
   readonly #known = new Map<string, string>()
   #firstPauseMs = FIRST_RECONNECT_MS
@@ -92,16 +93,16 @@ export class HeartbeatService {
     this.#known.delete(address)
     if (this.#connected.delete(address)) this.#context.emit({ type: 'disconnect', peer: 'broker', address, reason })
     if (!this.#context.isRunning() || this.#lost.has(address) || !this.#wanted().includes(address)) return
-    const wasQuiet = Date.now() - this.#lastLossMs > 2 * RECONNECT_INTERVAL_MS
+    const wasQuiet = timers.now() - this.#lastLossMs > 2 * RECONNECT_INTERVAL_MS
     this.#firstPauseMs = wasQuiet ? FIRST_RECONNECT_MS : Math.min(2 * this.#firstPauseMs, RECONNECT_INTERVAL_MS)
-    this.#lastLossMs = Date.now()
-    this.#greetLater(address, 0)
+    this.#lastLossMs = timers.now()
+    this.#reconnectLater(address, 0)
   }
 
   /** Greets nobody any more. */
   stop(): void {
-    for (const timer of this.#greetings) clearTimeout(timer)
-    this.#greetings.clear()
+    for (const timer of this.#reconnectTimers) timers.clearTimeout(timer)
+    this.#reconnectTimers.clear()
     this.#lost.clear()
   }
 
@@ -144,19 +145,21 @@ export class HeartbeatService {
     }
   }
 
-  #greetLater(address: string, tries: number): void {
+  #reconnectLater(address: string, tries: number): void {
     this.#lost.set(address, tries)
-    const timer = setTimeout(
-      () => {
-        this.#greetings.delete(timer)
-        void this.#greet(address, tries)
-      },
-      tries === 0 ? this.#firstPauseMs : RECONNECT_INTERVAL_MS
-    ).unref()
-    this.#greetings.add(timer)
+    const timer = timers
+      .setTimeout(
+        () => {
+          this.#reconnectTimers.delete(timer)
+          void this.#reconnect(address, tries)
+        },
+        tries === 0 ? this.#firstPauseMs : RECONNECT_INTERVAL_MS
+      )
+      .unref()
+    this.#reconnectTimers.add(timer)
   }
 
-  async #greet(address: string, tries: number): Promise<void> {
+  async #reconnect(address: string, tries: number): Promise<void> {
     const { isRunning, reconnected, unreachable } = this.#context
     const reached = this.#wanted().includes(address) && (await this.#to(address))
     this.#lost.delete(address)
@@ -164,7 +167,7 @@ export class HeartbeatService {
     if (reached) {
       reconnected()
     } else if (this.#wanted().includes(address)) {
-      this.#greetLater(address, tries + 1)
+      this.#reconnectLater(address, tries + 1)
       if (tries > 0) unreachable(tries)
     }
   }

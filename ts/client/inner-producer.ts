@@ -1,4 +1,3 @@
-import { setTimeout } from 'node:timers/promises'
 import { BrokerError, ClientErrorCode, RouteError, asRocketMQError } from '../errors.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
@@ -11,6 +10,7 @@ import type { ClientInstance, ProducerInner } from './client-instance.js'
 import { LOOK_AGAIN_MS, RETRY_RESPONSE_CODES, isRetryable } from './retry-rule.js'
 import { ServiceState } from './service-state.js'
 import { DEFAULT_TOPIC } from '../message/topics.js'
+import { timers } from '../timers.js'
 
 /** The group of it (`common/MixAll.java#CLIENT_INNER_PRODUCER_GROUP`). */
 export const CLIENT_INNER_PRODUCER_GROUP = 'CLIENT_INNER_PRODUCER'
@@ -60,7 +60,7 @@ export class InnerProducer implements ProducerInner {
    * @throws the failure of the last attempt; RouteError when the topic has no queue
    */
   async send(topic: string, fields: SendFields, maxReconsumeTimes: number, orderingKey?: string): Promise<void> {
-    const deadlineMs = Date.now() + SEND_TIMEOUT_MS
+    const deadlineMs = timers.now() + SEND_TIMEOUT_MS
     let lastBrokerName: string | undefined
     for (let attempts = 0; ;) {
       try {
@@ -75,8 +75,12 @@ export class InnerProducer implements ProducerInner {
       } catch (thrown) {
         const error = asRocketMQError(thrown)
         this.#topics.delete(topic)
-        if (error.outage && Date.now() + LOOK_AGAIN_MS < deadlineMs && this.#instance.state === ServiceState.RUNNING) {
-          await setTimeout(LOOK_AGAIN_MS)
+        if (
+          error.outage &&
+          timers.now() + LOOK_AGAIN_MS < deadlineMs &&
+          this.#instance.state === ServiceState.RUNNING
+        ) {
+          await new Promise<void>(resolve => timers.setTimeout(resolve, LOOK_AGAIN_MS))
         } else if (++attempts === ATTEMPTS || !isRetryable(error, RETRY_RESPONSE_CODES, false)) {
           throw error
         }

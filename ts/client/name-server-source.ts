@@ -4,6 +4,7 @@ import type { Logger } from '../diagnostics.js'
 import { guarded } from '../diagnostics.js'
 import { ClientErrorCode, ConfigError, RouteError, quoted, toError } from '../errors.js'
 import { isError } from '../realm.js'
+import { timers } from '../timers.js'
 
 /** What the option namesrvAddr may be. */
 export type NameServerList = string | readonly string[]
@@ -214,10 +215,10 @@ async function resolve(address: string, lookupHost: Lookup): Promise<readonly st
 /** What the promise gives, or, when it takes longer, what `late` gives or throws. */
 async function inTime<T>(promise: Promise<T>, timeoutMs: number, late: () => T): Promise<T> {
   let timer: NodeJS.Timeout | undefined
-  const tooSlow = new Promise<void>(fire => (timer = setTimeout(fire, timeoutMs))).then(late)
+  const tooSlow = new Promise<void>(fire => (timer = timers.setTimeout(fire, timeoutMs))).then(late)
   try {
     return await Promise.race([promise, tooSlow])
   } finally {
-    clearTimeout(timer)
+    timers.clearTimeout(timer)
   }
 }

@@ -1,7 +1,7 @@
 import type { NameServerSource } from './name-server-source.js'
 
 /** How soon after a question to the source the next is worth while, when no name server answers. */
-const ASK_AGAIN_MS = 1_000
+const RETRY_MS = 1_000
 
 /** The name servers a client knows at the moment, and which of them it asks. */
 export class NameServers {
@@ -35,7 +35,7 @@ export class NameServers {
   /**
    * Asks the source for the list. A list that is another one holds from the next request on; the server that was chosen
    * stays chosen if it is in the new list too (`remoting/netty/NettyRemotingClient.java#updateNameServerAddressList`).
-   * Requests under way to a server that is not in it any more end there, and its connection with them.
+   * Requests in flight to a server that is not in it any more end there, and its connection with them.
    *
    * @returns whether the list has changed
    * @throws RouteError, ConfigError when the source gives none; the list stays as it is
@@ -48,7 +48,7 @@ export class NameServers {
   /** For when no server answers: asks the source if its answer may be another by now; never rejects. */
   async refreshAfterFailure(): Promise<boolean> {
     if (!this.source.mayChange) return false
-    if (this.#refreshing === undefined && Date.now() - this.#askedMs < ASK_AGAIN_MS) return false
+    if (this.#refreshing === undefined && Date.now() - this.#askedMs < RETRY_MS) return false
     return this.refresh().catch(() => false)
   }
 

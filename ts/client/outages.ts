@@ -4,7 +4,7 @@ import { ResponseCode } from '../remoting/request-code.js'
 /** Outages remembered: some peers never come back. */
 const MAX_OUTAGES = 256
 /** For so long after its return a broker may not have heard of all who ask it. */
-const AFTERMATH_MS = 5_000
+const RECOVERY_MS = 5_000
 
 /** The time in which a peer cannot be reached. */
 export interface Outage {
@@ -51,7 +51,7 @@ export class Outages {
    * Counts a failure. The outage that it comes from; undefined when it has other causes. Code of the user's may fail at peers of other
    * clients, whose return is not heard of here: so an outage begins only with what names a peer of ours.
    */
-  blame(error: Error, doing: string): Outage | undefined {
+  recordFailure(error: Error, doing: string): Outage | undefined {
     const outage = this.#outageOf(error, doing)
     if (outage !== undefined) outage.failures++
     return outage
@@ -61,7 +61,7 @@ export class Outages {
     if (error instanceof BrokerError) {
       // A broker that is back knows no consumer before its heartbeat. Errors of pulls have the name of the broker.
       const forgotten = error.responseCode === ResponseCode.SUBSCRIPTION_NOT_EXIST
-      const over = forgotten && Date.now() - this.#lastEndMs < AFTERMATH_MS ? this.#last : undefined
+      const over = forgotten && Date.now() - this.#lastEndMs < RECOVERY_MS ? this.#last : undefined
       return this.#outages.get(error.brokerAddr) ?? over
     }
     if (error instanceof SendError) return this.#outageOf(error.cause, doing)

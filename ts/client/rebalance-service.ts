@@ -1,3 +1,5 @@
+import { timers } from '../timers.js'
+
 /** How often queues are shared out when nothing happens. */
 const LONGEST_WAIT_MS = 20_000
 /**
@@ -7,7 +9,7 @@ const LONGEST_WAIT_MS = 20_000
 const SHORTEST_WAIT_MS = 1_000
 /**
  * Two rounds are at least so far apart: twice as far while they follow each other so closely. The longest must be well below the
- * time that a member has to let its queues go (`consumer/assignment.ts`).
+ * time that a member has to let its queues go (`consumer/queues/hand-over.ts`).
  */
 const SHORTEST_REST_MS = 5
 const LONGEST_REST_MS = 160
@@ -53,27 +55,27 @@ export class RebalanceService {
   /** No more rounds; settles when the one that is going on has ended. */
   async stop(): Promise<void> {
     this.#stopped = true
-    clearTimeout(this.#timer)
+    timers.clearTimeout(this.#timer)
     await this.#running
   }
 
   #waitForRest(): void {
-    this.#wait(Math.max(0, this.#lastMs + this.#restMs - Date.now()))
+    this.#wait(Math.max(0, this.#lastMs + this.#restMs - timers.now()))
   }
 
   #wait(ms: number): void {
-    clearTimeout(this.#timer)
-    this.#timer = setTimeout(() => {
+    timers.clearTimeout(this.#timer)
+    this.#timer = timers.setTimeout(() => {
       this.#running = this.#run()
     }, ms)
   }
 
   async #run(): Promise<void> {
     this.#wokenWhileRunning = false
-    const isQuiet = Date.now() - this.#lastMs > 2 * this.#restMs
+    const isQuiet = timers.now() - this.#lastMs > 2 * this.#restMs
     this.#restMs = isQuiet ? SHORTEST_REST_MS : Math.min(2 * this.#restMs, LONGEST_REST_MS)
     const balanced = await this.#round()
-    this.#lastMs = Date.now()
+    this.#lastMs = timers.now()
     this.#running = undefined
     if (this.#stopped) return
     if (this.#wokenWhileRunning) {

@@ -13,8 +13,8 @@ import { findMessage, findMessagesByKey } from '../client/stored-messages.js'
 import { checkTopic } from '../client/validators.js'
 import type { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
-import type { GroupMember } from './group-member.js'
-import { asUserKnowsIt } from './queues/pull-task.js'
+import type { GroupMember } from './member/group-member.js'
+import { messageWithoutNamespace } from './queues/pull-task.js'
 
 /** Options of `queryMessage()`. */
 export interface QueryMessageOptions {
@@ -82,7 +82,7 @@ export abstract class ConsumerQueries {
       msgId,
       checkedSignal(options.signal)
     )
-    return found && asUserKnowsIt(found, config.namespace)
+    return found && messageWithoutNamespace(found, config.namespace)
   }
 
   /**
@@ -100,7 +100,7 @@ export abstract class ConsumerQueries {
       query,
       checkedSignal(signal)
     )
-    return found.map(message => asUserKnowsIt(message, config.namespace))
+    return found.map(message => messageWithoutNamespace(message, config.namespace))
   }
 
   /** @throws InvalidArgumentError for what is no queue */

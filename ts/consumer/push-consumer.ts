@@ -1,5 +1,5 @@
 import { checkedSignal } from '../abort-listeners.js'
-import { ClientLife } from '../client/client-life.js'
+import { ClientLifecycle } from '../client/client-lifecycle.js'
 import type { ClientRegistry } from '../client/client-registry.js'
 import { clientRegistry } from '../client/client-registry.js'
 import type { SubscriptionData } from '../client/heartbeat.js'
@@ -13,19 +13,19 @@ import { ConfigError, InvalidArgumentError } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { ConsumerQueries } from './consumer-queries.js'
-import type { Received } from './typed/deserializer.js'
-import type { ConsumerKind } from './group-member.js'
-import { GroupMember } from './group-member.js'
-import type { ConsumerHealth } from './health.js'
-import { healthOf } from './health.js'
-import type { ConsumeMessageHook, FilterMessageHook } from './hooks.js'
-import { ConsumerHooks } from './hooks.js'
+import type { Received } from './config/deserializer.js'
+import type { ConsumerKind } from './member/group-member.js'
+import { GroupMember } from './member/group-member.js'
+import type { ConsumerHealth } from './member/health.js'
+import { healthOf } from './member/health.js'
+import type { ConsumeMessageHook, FilterMessageHook } from './member/hooks.js'
+import { ConsumerHooks } from './member/hooks.js'
 import type { AnyListener, OrderlyOptions } from './listener/kinds.js'
 import { kindOf } from './listener/kinds.js'
 import type { MessageSelector } from './subscription/message-selector.js'
-import { traceConsumed } from './message-trace.js'
-import type { PushConsumerConfig, PushConsumerInit } from './options.js'
-import { readPushConsumerOptions } from './options.js'
+import { traceConsumed } from './member/message-trace.js'
+import type { PushConsumerConfig, PushConsumerOptions } from './config/options.js'
+import { readPushConsumerOptions } from './config/options.js'
 import type { ConsumeOrderlyContext, MessageListenerOrderly, OrderlyListenerResult } from './listener/orderly-types.js'
 import { SUB_ALL, subscriptionTo } from './subscription/subscription.js'
 import type { ConsumeConcurrentlyContext, ListenerResult, MessageListenerConcurrently } from './listener/types.js'
@@ -51,8 +51,8 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   readonly #config: PushConsumerConfig
   readonly #registry: ClientRegistry
   readonly #subscriptions = new Map<string, SubscriptionData>()
-  readonly #life: ClientLife
-  readonly #hooks = new ConsumerHooks((error, doing) => this.#life.status.report(error, doing))
+  readonly #lifecycle: ClientLifecycle
+  readonly #hooks = new ConsumerHooks((error, doing) => this.#lifecycle.status.report(error, doing))
   /** What its listener makes of it. */
   #kind: ConsumerKind | undefined
   /** Exists from the start on. */
@@ -64,11 +64,11 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
    * @param registry where client instances live; for tests
    * @throws ConfigError for an option that is unknown or wrong
    */
-  constructor(options: PushConsumerInit<Value>, registry: ClientRegistry = clientRegistry) {
+  constructor(options: PushConsumerOptions<Value>, registry: ClientRegistry = clientRegistry) {
     super()
     this.#config = readPushConsumerOptions(options)
     this.#registry = registry
-    this.#life = new ClientLife('push consumer', this.#config, {
+    this.#lifecycle = new ClientLifecycle('push consumer', this.#config, {
       open: signal => this.#open(signal),
       prepare: () => this.#member!.join(this.#subscriptions.values()),
       close: signal => this.#member!.leave(signal)
@@ -77,7 +77,7 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
 
   /** The state of the consumer, such as `RUNNING`. */
   get state(): ServiceState {
-    return this.#life.state
+    return this.#lifecycle.state
   }
 
   /** The checked options. */
@@ -103,7 +103,7 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
    * ```
    */
   status(options: { signal?: AbortSignal } = {}): AsyncIterableIterator<ClientEvent> {
-    return this.#life.status.stream(options.signal)
+    return this.#lifecycle.status.stream(options.signal)
   }
 
   /**
@@ -169,7 +169,7 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   ): void
   registerMessageListener(listener: MessageListenerOrderly<Received<Value>>, options: OrderlyOptions): void
   registerMessageListener(listener: AnyListener, options?: OrderlyOptions): void {
-    this.#life.checkFresh()
+    this.#lifecycle.checkFresh()
     this.#kind = kindOf(listener, options, this.#config, this.#hooks)
   }
 
@@ -203,7 +203,7 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     options: OrderlyOptions
   ): void
   eachMessage(listener: AnyListener, options?: OrderlyOptions): void {
-    this.#life.checkFresh()
+    this.#lifecycle.checkFresh()
     if (typeof listener !== 'function') throw new InvalidArgumentError('the message listener must be a function')
     const alone = ([message]: readonly MessageExt[], context: unknown): unknown =>
       // The overloads say which message and context belong to which listener.
@@ -258,7 +258,7 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
    * @throws AbortedError if the signal fires; the consumer is shut down then
    */
   start(options: { signal?: AbortSignal } = {}): Promise<void> {
-    return this.#life.start(options.signal)
+    return this.#lifecycle.start(options.signal)
   }
 
   /**
@@ -269,7 +269,7 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
    * @param options if the signal fires, it does not wait for the listener any longer
    */
   shutdown(options: { signal?: AbortSignal } = {}): Promise<void> {
-    return this.#life.shutdown(options.signal)
+    return this.#lifecycle.shutdown(options.signal)
   }
 
   /** The same as {@link shutdown}, for `await using`. */
@@ -285,13 +285,13 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
    * @throws RouteError, ConnectionError, TimeoutError, ClientStateError
    */
   async sendMessageBack(message: MessageExt, delayLevel = 0, options: { signal?: AbortSignal } = {}): Promise<void> {
-    if (this.#member === undefined) throw this.#life.notRunning()
+    if (this.#member === undefined) throw this.#lifecycle.notRunning()
     await this.#member.sendMessageBack(message, delayLevel, checkedSignal(options.signal))
   }
 
   /** @throws ClientStateError if the consumer does not run */
   protected running(): GroupMember {
-    if (this.state !== ServiceState.RUNNING) throw this.#life.notRunning()
+    if (this.state !== ServiceState.RUNNING) throw this.#lifecycle.notRunning()
     return this.#member!
   }
 
@@ -300,9 +300,9 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     checkGroup('consumerGroup', consumerGroup, 'DEFAULT_CONSUMER')
     if (this.#kind === undefined) throw new ConfigError('the consumer has no message listener')
     const instance = this.#registry.getOrCreate(this.#config, messageModel === MessageModel.CLUSTERING)
-    const member = await GroupMember.create(instance, this.#config, this.#life.status, this.#kind)
+    const member = await GroupMember.create(instance, this.#config, this.#lifecycle.status, this.#kind)
     const registered = instance.registerConsumer(consumerGroup, member.inner())
-    await this.#life.enter(instance, { consumerGroup }, registered, signal)
+    await this.#lifecycle.enter(instance, { consumerGroup }, registered, signal)
     this.#member = member
     await traceConsumed(this.#hooks, this.#config, member)
   }

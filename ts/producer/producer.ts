@@ -5,7 +5,7 @@ import type { ClientEvent } from '../diagnostics.js'
 import { readOptions } from '../options.js'
 import { abortable } from '../client/abortable.js'
 import type { ClientInstance } from '../client/client-instance.js'
-import { ClientLife } from '../client/client-life.js'
+import { ClientLifecycle } from '../client/client-lifecycle.js'
 import type { ClientRegistry } from '../client/client-registry.js'
 import { clientRegistry } from '../client/client-registry.js'
 import { checkQueue, maxOffset, minOffset, searchOffset } from '../client/queue-queries.js'
@@ -69,7 +69,7 @@ export class Producer<Body = MessageBody> {
   /** The options as they were given. */
   readonly #given: ProducerOptions<Body>
   readonly #registry: ClientRegistry
-  readonly #life: ClientLife
+  readonly #life: ClientLifecycle
   readonly #hooks = new ProducerHooks()
   #sending: Sending<Body> | undefined
   #trace: Promise<AsyncTraceDispatcher | undefined> | undefined
@@ -86,7 +86,7 @@ export class Producer<Body = MessageBody> {
     this.#config = checkProducerConfig(readOptions('Producer', PRODUCER_OPTIONS, options))
     this.#given = { ...options }
     this.#registry = registry
-    this.#life = new ClientLife('producer', this.#config, {
+    this.#life = new ClientLifecycle('producer', this.#config, {
       open: signal => this.#open(signal),
       prepare: () => this.#prepare(),
       close: signal => this.#close(signal)

@@ -67,7 +67,7 @@ export function instrument({ tracerProvider, meterProvider }: InstrumentOptions 
 interface Follower<Event> {
   start(event: Event): void
   end(event: Event): void
-  /** Calls back once nothing is under way. */
+  /** Calls back once nothing is in flight. */
   afterLast(callback: () => void): void
 }
 

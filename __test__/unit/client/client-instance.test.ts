@@ -11,6 +11,7 @@ import { readOptions } from '../../../ts/options.js'
 import { FakeRemoting, registryOf, routeBody, settle } from '../helpers/fake-remoting.js'
 import { golden } from '../helpers/repository.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { mockTimers } from '../helpers/mock-timers.js'
 
 const NAME_SERVER = '127.0.0.1:9876'
 
@@ -60,7 +61,7 @@ async function rebalancing(
   rounds: number[]
   pass: (ms: number, stepMs: number, each?: () => void) => Promise<void>
 }> {
-  t.mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'Date'], now: 1_000_000 })
+  mockTimers(t)
   const instance = instanceOf(new FakeRemoting())
   const rounds: number[] = []
   const doRebalance = async (): Promise<boolean> => {
@@ -161,7 +162,7 @@ describe('the client instance', () => {
   })
 
   it('shares out queues when a broker says that members have changed, and knows no other request', async t => {
-    t.mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'Date'], now: 1_000_000 })
+    mockTimers(t)
     const remoting = new FakeRemoting()
     const instance = instanceOf(remoting)
     const rebalances = { count: 0 }
@@ -203,7 +204,7 @@ describe('the client instance', () => {
   })
 
   it('greets a broker again that broke the connection, until it answers', async t => {
-    t.mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'Date'], now: 1_000_000 })
+    mockTimers(t)
     const remoting = new FakeRemoting()
     remoting.route({ T: { a: 1 } })
     const reports: string[] = []
@@ -234,7 +235,7 @@ describe('the client instance', () => {
   })
 
   it('greets a broker as soon as a route names it, and follows one that has moved', async t => {
-    t.mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'Date'], now: 1_000_000 })
+    mockTimers(t)
     const remoting = new FakeRemoting()
     remoting.route({ T: { a: 1 } })
     const instance = instanceOf(remoting, { onError: () => undefined })
@@ -264,7 +265,7 @@ describe('the client instance', () => {
   })
 
   it('asks whether another producer has the name it was given, and says so', async t => {
-    t.mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'Date'], now: 1_000_000 })
+    mockTimers(t)
     const remoting = new FakeRemoting()
     remoting.route({ T: { a: 1 } })
     const reports: string[] = []
@@ -361,7 +362,7 @@ describe('the client instance', () => {
   })
 
   it('forgets brokers that are in no route any more', async t => {
-    t.mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'Date'], now: 1_000_000 })
+    mockTimers(t)
     const remoting = new FakeRemoting()
     remoting.route({ T: { a: 1, b: 1 } })
     const instance = instanceOf(remoting)

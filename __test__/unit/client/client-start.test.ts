@@ -7,6 +7,7 @@ import { PushConsumer } from '../../../ts/consumer/push-consumer.js'
 import { ConnectionError } from '../../../ts/errors.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import { mockTimers } from '../helpers/mock-timers.js'
 
 const NOWHERE = (): Promise<string> => Promise.reject(new Error('nowhere'))
 
@@ -23,7 +24,7 @@ async function assertNothingLeft(t: TestContext, registry: ClientRegistry, remot
 }
 
 function setUp(t: TestContext): { remoting: FakeRemoting; registry: ClientRegistry } {
-  t.mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'Date'], now: 1_000_000 })
+  mockTimers(t)
   const remoting = new FakeRemoting()
   remoting.route({ T: { a: 1 } })
   return { remoting, registry: registryOf(remoting) }

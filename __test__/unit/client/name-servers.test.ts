@@ -19,6 +19,7 @@ import { readOptions } from '../../../ts/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { FakeRemoting, registryOf, routeBody, settle } from '../helpers/fake-remoting.js'
+import { mockTimers } from '../helpers/mock-timers.js'
 
 const WAIT = { timeoutMs: 100 }
 
@@ -210,7 +211,7 @@ describe('the name servers', () => {
     assert.deepEqual(api.nameServers.addresses, ['new:1'])
   })
 
-  it('may change at any time: what is chosen stays if it can, and requests under way end', async () => {
+  it('may change at any time: what is chosen stays if it can, and requests in flight end', async () => {
     const remoting = new FakeRemoting()
     const changes: unknown[] = []
     const nameServers = new NameServers(sourceOf([['a:1'], ['a:1', 'b:1'], ['b:1']]), (addresses, former) =>
@@ -218,13 +219,13 @@ describe('the name servers', () => {
     )
     await nameServers.refresh()
     assert.equal(nameServers.choose(), 'a:1')
-    const underWay = new NameServerApi(remoting, nameServers).getTopicRoute('T', WAIT).catch(() => 'ended')
+    const inFlight = new NameServerApi(remoting, nameServers).getTopicRoute('T', WAIT).catch(() => 'ended')
     assert.equal(await nameServers.refresh(), true)
     assert.equal(nameServers.choose(), 'a:1')
     assert.equal(await nameServers.refresh(), true)
     assert.equal(nameServers.choose(), 'b:1')
     assert.equal(await nameServers.refresh(), false)
-    assert.equal(await underWay, 'ended')
+    assert.equal(await inFlight, 'ended')
     assert.deepEqual(changes, [
       [['a:1', 'b:1'], ['a:1']],
       [['b:1'], ['a:1', 'b:1']]
@@ -273,7 +274,7 @@ describe('the name servers', () => {
   })
 
   it('are asked for 10 seconds after the start, then every 2 minutes', async t => {
-    t.mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'Date'], now: 1_000_000 })
+    mockTimers(t)
     const times: number[] = []
     const namesrvAddr = (): string => {
       times.push(Date.now() - 1_000_000)

@@ -9,6 +9,7 @@ import type { RocketMQError } from '../../../ts/errors.js'
 import { BrokerError, ConnectionError, RouteError, SendError, TimeoutError } from '../../../ts/errors.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import { mockTimers } from '../helpers/mock-timers.js'
 
 const BROKER = 'a:10911'
 const NAME_SERVER = '127.0.0.1:9876'
@@ -31,7 +32,7 @@ async function pass(t: TestContext, ms: number): Promise<void> {
 }
 
 it('a consumer whose broker and name server are gone for ten seconds logs that once, and once that they are back', async t => {
-  t.mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'Date'], now: 1_000_000 })
+  mockTimers(t)
   const remoting = new FakeRemoting()
   remoting.route({ T: { a: 16 } })
   const { logger, lines } = recorder()

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { describe, it } from 'node:test'
 import Long from 'long'
-import { readPushConsumerOptions } from '../../../ts/consumer/options.js'
+import { readPushConsumerOptions } from '../../../ts/consumer/config/options.js'
 import { PushConsumer } from '../../../ts/consumer/push-consumer.js'
 import type { ListenerResult } from '../../../ts/consumer/listener/types.js'
 import { ConfigError } from '../../../ts/errors.js'
@@ -12,6 +12,7 @@ import type { FakeAnswer } from '../helpers/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
 import { recordsAt } from '../helpers/records.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { mockTimers } from '../helpers/mock-timers.js'
 
 const OPTIONS = { namesrvAddr: '127.0.0.1:9876', consumerGroup: 'cg', instanceName: 'me', namespace: 'NS' }
 
@@ -23,7 +24,7 @@ function record(topic: string, origin?: string): Buffer {
 
 /** A running consumer in a namespace, that has been given one message of each of its queues. */
 async function consuming(t: TestContext, result: ListenerResult, sendBack: FakeAnswer = {}) {
-  t.mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'Date'], now: 1_000_000 })
+  mockTimers(t)
   const remoting = new FakeRemoting()
   remoting.route({ 'NS%T': { a: 1 }, '%RETRY%NS%cg': { a: 1 } })
   const consumer = new PushConsumer({ ...OPTIONS, onError: () => undefined }, registryOf(remoting))

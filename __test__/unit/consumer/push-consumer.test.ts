@@ -7,7 +7,7 @@ import type { TestContext } from 'node:test'
 import { describe, it } from 'node:test'
 import Long from 'long'
 import { ClientStateError, ConfigError, ConnectionError, RouteError } from '../../../ts/errors.js'
-import type { PushConsumerInit } from '../../../ts/consumer/options.js'
+import type { PushConsumerInit } from '../../../ts/consumer/config/options.js'
 import { PushConsumer } from '../../../ts/consumer/push-consumer.js'
 import type { MessageListenerConcurrently } from '../../../ts/consumer/listener/types.js'
 import { decodeProperties } from '../../../ts/message/properties.js'
@@ -15,6 +15,7 @@ import type { PulledBatch } from '../../../ts/remoting/types.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
 import { range, recordsAt } from '../helpers/records.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { mockTimers } from '../helpers/mock-timers.js'
 
 const OPTIONS: PushConsumerInit = { namesrvAddr: '127.0.0.1:9876', consumerGroup: 'cg', instanceName: 'me' }
 
@@ -30,7 +31,7 @@ function setUp(
   options: Partial<PushConsumerInit> = {},
   listener?: MessageListenerConcurrently
 ): Fixture {
-  t.mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'Date'], now: 1_000_000 })
+  mockTimers(t)
   const remoting = new FakeRemoting()
   const reports: string[] = []
   remoting.route({ T: { a: 2 } })
@@ -88,10 +89,10 @@ describe('the life of a push consumer', () => {
 
   it('needs a fit group and a listener', async () => {
     const registry = registryOf(new FakeRemoting())
-    const unfit = new PushConsumer({ ...OPTIONS, consumerGroup: 'DEFAULT_CONSUMER' }, registry)
-    unfit.registerMessageListener(() => undefined)
-    await assert.rejects(unfit.start(), ConfigError)
-    assert.equal(unfit.state, 'START_FAILED')
+    const invalid = new PushConsumer({ ...OPTIONS, consumerGroup: 'DEFAULT_CONSUMER' }, registry)
+    invalid.registerMessageListener(() => undefined)
+    await assert.rejects(invalid.start(), ConfigError)
+    assert.equal(invalid.state, 'START_FAILED')
     await assert.rejects(new PushConsumer(OPTIONS, registry).start(), /no message listener/)
     assert.equal(registry.size, 0)
   })
@@ -168,7 +169,7 @@ describe('the life of a push consumer', () => {
   it('fails when its group exists on its client', async t => {
     const remoting = new FakeRemoting()
     remoting.route({})
-    t.mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'Date'], now: 1_000_000 })
+    mockTimers(t)
     const registry = registryOf(remoting)
     const [first, second] = [new PushConsumer(OPTIONS, registry), new PushConsumer(OPTIONS, registry)]
     for (const consumer of [first, second]) consumer.registerMessageListener(() => undefined)

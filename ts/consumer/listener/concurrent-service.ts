@@ -10,10 +10,11 @@ import { ConsumeTimeoutError } from './timeout-error.js'
 import type { ListenerCalls } from './worker.js'
 import { ListenerWorker } from './worker.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
-import { DEAD_LETTER } from '../send-back.js'
+import { DEAD_LETTER } from '../member/send-back.js'
 import type { MessageListenerConcurrently } from './types.js'
-import { ConsumeConcurrentlyContext, acknowledgedBy, wasToldToEnd } from './types.js'
-import { UnderWay } from '../queues/under-way.js'
+import { ConsumeConcurrentlyContext, acknowledgedBy, isShutdownAbort } from './types.js'
+import { InFlight } from '../queues/in-flight.js'
+import { timers } from '../../timers.js'
 
 /** What failed and could not be given back to the broker is tried again here after this long, as in Java. */
 const SUBMIT_LATER_MS = 5_000
@@ -63,7 +64,7 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
   /** A queue: entries before `#first` are used up. */
   #waiting: Pulled[] = []
   #first = 0
-  readonly #underWay = new UnderWay()
+  readonly #inFlight = new InFlight()
   #stopped = false
   readonly #later = new Set<NodeJS.Timeout>()
   #timeouts: NodeJS.Timeout | undefined
@@ -92,7 +93,7 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
       this.#fail(unreadable, processQueue, DEAD_LETTER)
     }
     if (readable.length === 0) return
-    this.#timeouts ??= this.#lookForTimeouts(this.#options.timeoutMs)
+    this.#timeouts ??= this.#checkTimeoutsAfter(this.#options.timeoutMs)
     this.#waiting.push({ messages: readable, processQueue, position: 0 })
     while (this.#first < this.#waiting.length && this.#idle.length > 0) this.#idle.pop()!.run()
   }
@@ -101,10 +102,10 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
     this.#stopped = true
     this.#waiting = []
     this.#first = 0
-    for (const timer of this.#later) clearTimeout(timer)
+    for (const timer of this.#later) timers.clearTimeout(timer)
     this.#later.clear()
-    clearTimeout(this.#timeouts)
-    return this.#underWay.quiet(deadlineMs, signal)
+    timers.clearTimeout(this.#timeouts)
+    return this.#inFlight.drain(deadlineMs, signal)
   }
 
   async consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult> {
@@ -129,7 +130,7 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
       worker.source = pulled
       if (end === messages.length) this.#shift()
       else pulled.position = end
-      this.#underWay.began(pulled.processQueue)
+      this.#inFlight.began(pulled.processQueue)
       return true
     }
     this.#idle.push(worker)
@@ -137,7 +138,7 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
   }
 
   newContext(mq: MessageQueue): ConsumeConcurrentlyContext {
-    return new ConsumeConcurrentlyContext(mq, this.#underWay.signal)
+    return new ConsumeConcurrentlyContext(mq, this.#inFlight.signal)
   }
 
   /** What a call of the listener returned (`ConsumeMessageConcurrentlyService.java#processConsumeResult`). */
@@ -153,7 +154,7 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
   }
 
   threw(worker: Worker, context: ConsumeConcurrentlyContext, error: unknown): void {
-    if (!wasToldToEnd(context, error)) {
+    if (!isShutdownAbort(context, error)) {
       this.#options.report(toError(error), `the message listener (${context.messageQueue.toString()})`)
     }
     this.#settle(worker, 0, context.delayLevelWhenNextConsume)
@@ -167,14 +168,14 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
   #settle(worker: Worker, acknowledged: number, delayLevel: number): void {
     const { messages, replaced } = worker
     const processQueue = worker.source!.processQueue
-    if (!processQueue.offsetGivenUp) {
+    if (!processQueue.offsetReleased) {
       const all = acknowledged === messages.length
       if (acknowledged > 0) this.#remove(processQueue, all ? messages : messages.slice(0, acknowledged))
       // After a time-out all have failed already; some may still have been here, if the broker refused them.
       if (!replaced) processQueue.stats.consumed += acknowledged
       if (!replaced && !all) this.#fail(messages.slice(acknowledged), processQueue, delayLevel)
     }
-    if (!replaced) this.#underWay.ended(processQueue)
+    if (!replaced) this.#inFlight.ended(processQueue)
   }
 
   /**
@@ -182,32 +183,34 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
    * (`ConsumeMessageConcurrentlyService.java#cleanExpireMsg`). Java looks at the oldest messages of each queue only, and its
    * thread is lost until the listener returns.
    */
-  #lookForTimeouts(delayMs: number): NodeJS.Timeout {
-    return setTimeout(() => {
-      const { timeoutMs, listener, report } = this.#options
-      const nowMs = Date.now()
-      for (const [index, worker] of this.#workers.entries()) {
-        if (worker.waitsSinceMs === 0 || nowMs - worker.waitsSinceMs < timeoutMs) continue
-        const error = new ConsumeTimeoutError(worker.messages, nowMs - worker.waitsSinceMs, timeoutMs)
-        report(error, `the message listener (${worker.source!.processQueue.userQueue.toString()})`)
-        this.#settle(worker, 0, TIMED_OUT)
-        worker.replaced = true
-        this.#workers[index] = new ListenerWorker(this, listener)
-        this.#workers[index].run()
-      }
-      // The calls that began just now count too.
-      const oldestMs = Math.min(...this.#workers.map(worker => worker.waitsSinceMs || Infinity))
-      this.#timeouts = oldestMs < Infinity ? this.#lookForTimeouts(oldestMs + timeoutMs - nowMs) : undefined
-    }, delayMs).unref()
+  #checkTimeoutsAfter(delayMs: number): NodeJS.Timeout {
+    return timers
+      .setTimeout(() => {
+        const { timeoutMs, listener, report } = this.#options
+        const nowMs = timers.now()
+        for (const [index, worker] of this.#workers.entries()) {
+          if (worker.waitsSinceMs === 0 || nowMs - worker.waitsSinceMs < timeoutMs) continue
+          const error = new ConsumeTimeoutError(worker.messages, nowMs - worker.waitsSinceMs, timeoutMs)
+          report(error, `the message listener (${worker.source!.processQueue.userQueue.toString()})`)
+          this.#settle(worker, 0, TIMED_OUT)
+          worker.replaced = true
+          this.#workers[index] = new ListenerWorker(this, listener)
+          this.#workers[index].run()
+        }
+        // The calls that began just now count too.
+        const oldestMs = Math.min(...this.#workers.map(worker => worker.waitsSinceMs || Infinity))
+        this.#timeouts = oldestMs < Infinity ? this.#checkTimeoutsAfter(oldestMs + timeoutMs - nowMs) : undefined
+      }, delayMs)
+      .unref()
   }
 
   #fail(messages: readonly MessageExt[], processQueue: ProcessQueue, delayLevel: number): void {
     processQueue.stats.failed += messages.length
-    this.#underWay.began(processQueue)
-    void this.#giveBack(messages, processQueue, delayLevel).finally(() => this.#underWay.ended(processQueue))
+    this.#inFlight.began(processQueue)
+    void this.#sendBack(messages, processQueue, delayLevel).finally(() => this.#inFlight.ended(processQueue))
   }
 
-  async #giveBack(messages: readonly MessageExt[], processQueue: ProcessQueue, delayLevel: number): Promise<void> {
+  async #sendBack(messages: readonly MessageExt[], processQueue: ProcessQueue, delayLevel: number): Promise<void> {
     const { sendMessageBack, report } = this.#options
     if (sendMessageBack === undefined) {
       const text = `broadcasting has no redelivery: ${messages.length} messages that failed are dropped`
@@ -236,7 +239,7 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
 
   #submitLater(messages: MessageExt[], processQueue: ProcessQueue): void {
     if (this.#stopped) return
-    const timer = setTimeout(() => {
+    const timer = timers.setTimeout(() => {
       this.#later.delete(timer)
       // A call that timed out may have ended with some after all.
       this.take(

@@ -2,6 +2,7 @@ import type { CMResult, ConsumeMessageDirectlyResult } from '../../client/consum
 import { toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageQueue } from '../../message/message-queue.js'
+import { timers } from '../../timers.js'
 
 /**
  * Has a listener consume a message that an administrator sends (`impl/consumer/ConsumeMessageConcurrentlyService.java` and
@@ -14,15 +15,15 @@ export async function consumeDirectly(
   listen: () => unknown,
   read: (result: unknown) => CMResult
 ): Promise<Pick<ConsumeMessageDirectlyResult, 'consumeResult' | 'remark' | 'spentTimeMills'>> {
-  const startMs = Date.now()
+  const startMs = timers.now()
   let result: unknown
   try {
     result = await listen()
-    return { consumeResult: read(result), spentTimeMills: Date.now() - startMs }
+    return { consumeResult: read(result), spentTimeMills: timers.now() - startMs }
   } catch (thrown) {
     const { name, message } = toError(thrown)
     const consumeResult = result === null ? 'CR_RETURN_NULL' : 'CR_THROW_EXCEPTION'
-    return { consumeResult, remark: `${name}: ${message}`, spentTimeMills: Date.now() - startMs }
+    return { consumeResult, remark: `${name}: ${message}`, spentTimeMills: timers.now() - startMs }
   }
 }
 

@@ -2,20 +2,20 @@ import { InvalidArgumentError, quoted, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { ConsumeOrderlyService } from './orderly-service.js'
 import { ConsumeConcurrentlyService } from './concurrent-service.js'
-import type { ConsumerKind, GroupMember } from '../group-member.js'
-import type { ConsumerHooks } from '../hooks.js'
-import type { ListenerWords, ObservedConsumer } from './observed.js'
+import type { ConsumerKind, GroupMember } from '../member/group-member.js'
+import type { ConsumerHooks } from '../member/hooks.js'
+import type { ListenerStatuses, ObservedConsumer } from './observed.js'
 import { observed } from './observed.js'
-import type { PushConsumerConfig } from '../options.js'
+import type { PushConsumerConfig } from '../config/options.js'
 import type { MessageListenerOrderly } from './orderly-types.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
-import { backoffOf, delayLevelOf } from './retry.js'
-import { sendToDeadLetters } from '../send-back.js'
-import { withValues } from '../typed/arrivals.js'
+import { backoffOf, delayLevelOf } from '../config/retry.js'
+import { sendToDeadLetters } from '../member/send-back.js'
+import { withValues } from '../member/typed-arrivals.js'
 import type { MessageListenerConcurrently } from './types.js'
 
-const CONCURRENT_WORDS: ListenerWords = { success: 'CONSUME_SUCCESS', later: 'RECONSUME_LATER', others: [] }
-const ORDERLY_WORDS: ListenerWords = {
+const CONCURRENT_STATUSES: ListenerStatuses = { success: 'CONSUME_SUCCESS', later: 'RECONSUME_LATER', others: [] }
+const ORDERLY_STATUSES: ListenerStatuses = {
   success: 'SUCCESS',
   later: 'SUSPEND_CURRENT_QUEUE_A_MOMENT',
   others: ['COMMIT', 'ROLLBACK']
@@ -82,7 +82,7 @@ function concurrent(
     hooks,
     createArrivals: member =>
       new ConsumeConcurrentlyService({
-        listener: observed(listener, CONCURRENT_WORDS, observedConsumer(member, config, hooks)),
+        listener: observed(listener, CONCURRENT_STATUSES, observedConsumer(member, config, hooks)),
         concurrency: config.consumeThreadMax,
         batchMaxSize: config.consumeMessageBatchMaxSize,
         timeoutMs: config.consumeTimeout * 60_000,
@@ -109,7 +109,7 @@ function orderly(
     hooks,
     createArrivals: member =>
       new ConsumeOrderlyService({
-        listener: observed(listener, ORDERLY_WORDS, observedConsumer(member, config, hooks)),
+        listener: observed(listener, ORDERLY_STATUSES, observedConsumer(member, config, hooks)),
         keyOf,
         // In Java a queue that is consumed in its order has no such limit: what is held of it has no gaps.
         maxSpan: keyOf === undefined ? Infinity : config.consumeConcurrentlyMaxSpan,

@@ -9,7 +9,7 @@ export class Lane {
   readonly processQueue: ProcessQueue
   /** Its name among all lanes; undefined for messages that have no order with others. */
   readonly id: string | undefined
-  /** Whether a call is under way or will be, now or after a pause: nobody else is to begin one. */
+  /** Whether a call is in flight or will be, now or after a pause: nobody else is to begin one. */
   busy = false
   /** Takes the place of this one, whose queue is read anew, when it would go on. */
   successor: Lane | undefined

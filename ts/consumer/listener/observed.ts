@@ -1,15 +1,16 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import type { ConsumeMessageContext, ConsumeReturnType, ConsumerHooks } from '../hooks.js'
-import { consumeContext } from '../hooks.js'
+import type { ConsumeMessageContext, ConsumeReturnType, ConsumerHooks } from '../member/hooks.js'
+import { consumeContext } from '../member/hooks.js'
 import type { ProcessEvent } from './process-event.js'
 import { processTracing } from './process-event.js'
+import { timers } from '../../timers.js'
 
 /** A listener of either kind. */
 type Listener<Context, Result> = (messages: readonly MessageExt[], context: Context) => Result
 
 /** What listeners of a kind may say; of the first two, the one is what returning nothing means, the other what failing does. */
-export interface ListenerWords {
+export interface ListenerStatuses {
   readonly success: string
   readonly later: string
   readonly others: readonly string[]
@@ -28,7 +29,7 @@ export interface ObservedConsumer {
 /** Tells hooks and the tracing channel of each call of a listener. While nobody listens a call costs two looks more. */
 export function observed<Context extends { readonly messageQueue: MessageQueue }, Result>(
   listener: Listener<Context, Result>,
-  words: ListenerWords,
+  words: ListenerStatuses,
   consumer: ObservedConsumer
 ): Listener<Context, Result | Promise<Awaited<Result>>> {
   const { hooks } = consumer
@@ -62,16 +63,16 @@ export function observed<Context extends { readonly messageQueue: MessageQueue }
 /** One call (`impl/consumer/ConsumeMessageConcurrentlyService.java#ConsumeRequest`, and that of the orderly service). */
 class ObservedCall {
   readonly #hooks: ConsumerHooks
-  readonly #words: ListenerWords
+  readonly #words: ListenerStatuses
   readonly #timeoutMs: number
-  readonly #startMs = Date.now()
+  readonly #startMs = timers.now()
   readonly #context: ConsumeMessageContext
   readonly #event: ProcessEvent
 
   constructor(
     messages: readonly MessageExt[],
     mq: MessageQueue,
-    words: ListenerWords,
+    words: ListenerStatuses,
     { consumerGroup: group, namespace, clientId, timeoutMs, hooks }: ObservedConsumer
   ) {
     this.#hooks = hooks
@@ -104,7 +105,7 @@ class ObservedCall {
   }
 
   get #tookTooLong(): boolean {
-    return Date.now() - this.#startMs >= this.#timeoutMs
+    return timers.now() - this.#startMs >= this.#timeoutMs
   }
 
   #ended(status: string, returnType: ConsumeReturnType): void {

@@ -12,8 +12,9 @@ import { ListenerWorker } from './worker.js'
 import type { MessageListenerOrderly } from './orderly-types.js'
 import { ConsumeOrderlyContext, ConsumeOrderlyStatus, orderlyStatusOf } from './orderly-types.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
-import { wasToldToEnd } from './types.js'
-import { UnderWay } from '../queues/under-way.js'
+import { isShutdownAbort } from './types.js'
+import { InFlight } from '../queues/in-flight.js'
+import { timers } from '../../timers.js'
 
 /** A pause before messages come again is between these (`ConsumeMessageOrderlyService.java#submitConsumeRequestLater`). */
 const SHORTEST_PAUSE_MS = 10
@@ -65,7 +66,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   readonly #lanes = new Map<string, Lane>()
   /** Lanes that wait for a worker. */
   readonly #ready: Lane[] = []
-  readonly #underWay = new UnderWay()
+  readonly #inFlight = new InFlight()
   readonly #pauses = new Set<NodeJS.Timeout>()
   #stopped = false
 
@@ -91,7 +92,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
       }
       const lane = this.#laneOf(queue, this.#idOf(message, queue))
       lane.add(message)
-      if (!lane.busy) this.#goOn(lane)
+      if (!lane.busy) this.#schedule(lane)
     }
     this.#work()
   }
@@ -99,8 +100,8 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
     this.#stopped = true
     this.#ready.length = 0
-    for (const timer of this.#pauses) clearTimeout(timer)
-    return this.#underWay.quiet(deadlineMs, signal)
+    for (const timer of this.#pauses) timers.clearTimeout(timer)
+    return this.#inFlight.drain(deadlineMs, signal)
   }
 
   async consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult> {
@@ -121,7 +122,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
       }
       worker.source = lane
       worker.messages = lane.take(this.#options.batchMaxSize)
-      this.#underWay.began(processQueue)
+      this.#inFlight.began(processQueue)
       return true
     }
     this.#idle.push(worker)
@@ -129,7 +130,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   }
 
   newContext(mq: MessageQueue): ConsumeOrderlyContext {
-    return new ConsumeOrderlyContext(mq, this.#underWay.signal)
+    return new ConsumeOrderlyContext(mq, this.#inFlight.signal)
   }
 
   returned(worker: Worker, context: ConsumeOrderlyContext, result: unknown): void {
@@ -144,7 +145,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   }
 
   threw(worker: Worker, context: ConsumeOrderlyContext, error: unknown): void {
-    if (!wasToldToEnd(context, error)) {
+    if (!isShutdownAbort(context, error)) {
       this.#options.report(toError(error), `the message listener (${context.messageQueue.toString()})`)
     }
     this.#settle(worker, context, ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT)
@@ -163,7 +164,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     }
   }
 
-  /** When a queue is read anew its lanes are new ones, which wait for the calls that are under way with the old ones. */
+  /** When a queue is read anew its lanes are new ones, which wait for the calls that are in flight with the old ones. */
   #laneOf(queue: ProcessQueue, id: string | undefined): Lane {
     if (id === undefined) return new Lane(queue, undefined)
     const known = this.#lanes.get(id)
@@ -180,7 +181,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   /** Nothing more of the lane is consumed: it is empty, or its queue goes to somebody else, from the offset that is stored. */
   #end(lane: Lane): void {
     lane.busy = false
-    if (lane.successor !== undefined) this.#goOn(lane.successor)
+    if (lane.successor !== undefined) this.#schedule(lane.successor)
     else if (lane.id !== undefined && this.#lanes.get(lane.id) === lane) this.#lanes.delete(lane.id)
   }
 
@@ -188,9 +189,9 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   #settle(worker: Worker, context: ConsumeOrderlyContext, status: ConsumeOrderlyStatus): void {
     const lane = worker.source!
     // Where the offset was given up, whoever has the queue next gets these messages again.
-    if (lane.processQueue.offsetGivenUp) this.#end(lane)
+    if (lane.processQueue.offsetReleased) this.#end(lane)
     else this.#processConsumeResult(lane, worker.messages, context, status)
-    this.#underWay.ended(lane.processQueue)
+    this.#inFlight.ended(lane.processQueue)
   }
 
   /** `ConsumeMessageOrderlyService.java#processConsumeResult`: with `autoCommit` a COMMIT or ROLLBACK is a SUCCESS. */
@@ -207,11 +208,11 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
       void this.#retry(lane, messages, this.#pauseOf(context, messages))
     } else if (status === ConsumeOrderlyStatus.ROLLBACK && !autoCommit) {
       lane.rollback()
-      this.#goOnAfter(this.#pauseOf(context, messages), lane)
+      this.#scheduleAfter(this.#pauseOf(context, messages), lane)
     } else {
       processQueue.stats.consumed += messages.length
       if (autoCommit || status === ConsumeOrderlyStatus.COMMIT) this.#remove(processQueue, lane.commit())
-      this.#goOn(lane)
+      this.#schedule(lane)
     }
   }
 
@@ -219,9 +220,9 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   async #retry(lane: Lane, messages: readonly MessageExt[], pauseMs: number): Promise<void> {
     const { processQueue } = lane
     const [again, dead]: [MessageExt[], MessageExt[]] = [[], []]
-    this.#underWay.began(processQueue)
+    this.#inFlight.began(processQueue)
     for (const message of messages) {
-      if (message.reconsumeTimes >= this.#options.maxReconsumeTimes && (await this.#isBuried(message))) {
+      if (message.reconsumeTimes >= this.#options.maxReconsumeTimes && (await this.#tryDeadLetter(message))) {
         dead.push(message)
       } else {
         message.countRedelivery()
@@ -230,10 +231,10 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     }
     lane.again(again, messages.length)
     if (dead.length > 0) this.#remove(processQueue, dead)
-    this.#underWay.ended(processQueue)
-    if (again.length > 0) this.#goOnAfter(pauseMs, lane)
+    this.#inFlight.ended(processQueue)
+    if (again.length > 0) this.#scheduleAfter(pauseMs, lane)
     else {
-      this.#goOn(lane)
+      this.#schedule(lane)
       this.#work()
     }
   }
@@ -242,13 +243,13 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   async #discard(message: MessageExt, queue: ProcessQueue): Promise<void> {
     if (queue.dropped) return
     queue.stats.failed++
-    this.#underWay.began(queue)
-    if (await this.#isBuried(message)) this.#remove(queue, [message])
+    this.#inFlight.began(queue)
+    if (await this.#tryDeadLetter(message)) this.#remove(queue, [message])
     else this.#after(LONGEST_PAUSE_MS, () => void this.#discard(message, queue))
-    this.#underWay.ended(queue)
+    this.#inFlight.ended(queue)
   }
 
-  async #isBuried(message: MessageExt): Promise<boolean> {
+  async #tryDeadLetter(message: MessageExt): Promise<boolean> {
     try {
       await this.#options.sendToDeadLetters(message)
       return true
@@ -264,7 +265,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   }
 
   /** The next messages of the lane wait for a worker, if there are some. */
-  #goOn(lane: Lane): void {
+  #schedule(lane: Lane): void {
     if (lane.empty || lane.processQueue.dropped) {
       this.#end(lane)
       return
@@ -273,16 +274,16 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     if (lane.busy) this.#ready.push(lane)
   }
 
-  #goOnAfter(pauseMs: number, lane: Lane): void {
+  #scheduleAfter(pauseMs: number, lane: Lane): void {
     this.#after(pauseMs, () => {
-      this.#goOn(lane)
+      this.#schedule(lane)
       this.#work()
     })
   }
 
   #after(ms: number, work: () => void): void {
     if (this.#stopped) return
-    const timer = setTimeout(() => {
+    const timer = timers.setTimeout(() => {
       this.#pauses.delete(timer)
       work()
     }, ms)

@@ -1,6 +1,6 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { NEVER, unfit } from './types.js'
+import { NEVER, invalid } from './types.js'
 
 /** The result of an orderly listener (`client/consumer/listener/ConsumeOrderlyStatus.java`). */
 export const ConsumeOrderlyStatus = {
@@ -53,7 +53,7 @@ export class ConsumeOrderlyContext {
   }
 
   set suspendCurrentQueueTimeMillis(ms: number) {
-    if (!Number.isSafeInteger(ms) || ms < -1) throw unfit('suspendCurrentQueueTimeMillis', 'milliseconds or −1', ms)
+    if (!Number.isSafeInteger(ms) || ms < -1) throw invalid('suspendCurrentQueueTimeMillis', 'milliseconds or −1', ms)
     this.#suspendCurrentQueueTimeMillis = ms
   }
 }
@@ -76,7 +76,7 @@ export function orderlyStatusOf(result: unknown): ConsumeOrderlyStatus {
   if (result === undefined) return ConsumeOrderlyStatus.SUCCESS
   const status = STATUSES.find(each => each === result)
   if (status !== undefined) return status
-  throw unfit('what an orderly listener returns', `nothing or one of ${STATUSES.join(', ')}`, result)
+  throw invalid('what an orderly listener returns', `nothing or one of ${STATUSES.join(', ')}`, result)
 }
 
 const STATUSES = Object.values(ConsumeOrderlyStatus)

@@ -46,7 +46,7 @@ export class ConsumeConcurrentlyContext {
   }
 
   set delayLevelWhenNextConsume(level: number) {
-    if ((level | 0) !== level) throw unfit('delayLevelWhenNextConsume', 'a delay level, 0 or −1', level)
+    if ((level | 0) !== level) throw invalid('delayLevelWhenNextConsume', 'a delay level, 0 or −1', level)
     this.#delayLevelWhenNextConsume = level
   }
 
@@ -61,7 +61,7 @@ export class ConsumeConcurrentlyContext {
   }
 
   set ackIndex(index: number) {
-    if (Math.floor(index) !== index || index < -1) throw unfit('ackIndex', 'the index of a message or −1', index)
+    if (Math.floor(index) !== index || index < -1) throw invalid('ackIndex', 'the index of a message or −1', index)
     this.#ackIndex = index
   }
 }
@@ -89,16 +89,16 @@ export function acknowledgedBy(result: unknown, context: ConsumeConcurrentlyCont
     return Math.min(context.ackIndex + 1, count)
   }
   if (result === ConsumeConcurrentlyStatus.RECONSUME_LATER) return 0
-  throw unfit('what a listener returns', 'nothing, CONSUME_SUCCESS or RECONSUME_LATER', result)
+  throw invalid('what a listener returns', 'nothing, CONSUME_SUCCESS or RECONSUME_LATER', result)
 }
 
 /** Whether a listener has given up a wait because its consumer shuts down: then there is nothing to report. */
-export function wasToldToEnd({ signal }: { readonly signal: AbortSignal }, error: unknown): boolean {
+export function isShutdownAbort({ signal }: { readonly signal: AbortSignal }, error: unknown): boolean {
   return signal.aborted && isError(error) && error.name === 'AbortError'
 }
 
 /** The error for a value that a listener must not set or return. Of objects it names the kind alone: what is in them is not for logs. */
-export function unfit(what: string, expected: string, given: unknown): InvalidArgumentError {
+export function invalid(what: string, expected: string, given: unknown): InvalidArgumentError {
   const text = Object(given) === given ? Object.prototype.toString.call(given) : inspect(given)
   return new InvalidArgumentError(
     `${what} must be ${expected}, not ${text.slice(0, 100)}; the messages count as failed`

@@ -1,7 +1,8 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import type { ConsumeStats } from '../consume-stats.js'
+import type { ConsumeStats } from '../queues/consume-stats.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
+import { timers } from '../../timers.js'
 
 /** Where messages of a queue wait for the listener. */
 export interface Source {
@@ -19,7 +20,7 @@ export interface ListenerCalls<From extends Source, Context> {
   threw(worker: ListenerWorker<From, Context>, context: Context, error: unknown): void
 }
 
-/** One of the calls that may be under way at once; takes messages until there are none. */
+/** One of the calls that may be in flight at once; takes messages until there are none. */
 export class ListenerWorker<From extends Source, Context> {
   messages: readonly MessageExt[] = []
   source: From | undefined
@@ -60,7 +61,7 @@ export class ListenerWorker<From extends Source, Context> {
       if (stats !== this.#stats) {
         this.#called()
         this.#stats = stats
-        this.#startMs = Date.now()
+        this.#startMs = timers.now()
       }
       this.#count++
       const context = this.#calls.newContext(userQueue)
@@ -73,7 +74,7 @@ export class ListenerWorker<From extends Source, Context> {
       }
       if (isPromise(result)) {
         this.#context = context
-        this.waitsSinceMs = this.#count === 1 ? this.#startMs : Date.now()
+        this.waitsSinceMs = this.#count === 1 ? this.#startMs : timers.now()
         // A promise of its own stays as it is; another's `then` may answer twice, or throw.
         void Promise.resolve(result).then(this.#onFulfilled, this.#onRejected)
         return
@@ -89,7 +90,7 @@ export class ListenerWorker<From extends Source, Context> {
     this.waitsSinceMs = 0
     if (this.#stats === undefined) return
     this.#stats.calls += this.#count
-    this.#stats.callMs += Date.now() - this.#startMs
+    this.#stats.callMs += timers.now() - this.#startMs
     this.#stats = undefined
     this.#count = 0
   }

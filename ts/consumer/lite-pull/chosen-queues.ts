@@ -1,7 +1,7 @@
 import type { SubscriptionData } from '../../client/heartbeat.js'
 import { ClientStateError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import type { GroupMember } from '../group-member.js'
+import type { GroupMember } from '../member/group-member.js'
 import { SUB_ALL, buildSubscriptionData } from '../subscription/subscription.js'
 
 /** The way that queues are chosen (`DefaultLitePullConsumerImpl.java#SubscriptionType`). */

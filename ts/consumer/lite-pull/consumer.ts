@@ -2,7 +2,7 @@ import { Readable } from 'node:stream'
 import type Long from 'long'
 import { checkedSignal } from '../../abort-listeners.js'
 import { abortable } from '../../client/abortable.js'
-import { ClientLife } from '../../client/client-life.js'
+import { ClientLifecycle } from '../../client/client-lifecycle.js'
 import type { ClientRegistry } from '../../client/client-registry.js'
 import { clientRegistry } from '../../client/client-registry.js'
 import { MessageModel } from '../../client/heartbeat.js'
@@ -20,11 +20,11 @@ import { toLong } from '../../message/record.js'
 import { isDate, isMap } from '../../realm.js'
 import { subscribeQueues } from '../../route/topic-route-data.js'
 import { MAX_TIMER_MS } from '../../options.js'
-import { GroupMember } from '../group-member.js'
-import { HandOuts } from './hand-outs.js'
-import type { ConsumerHealth } from '../health.js'
-import { healthOf } from '../health.js'
-import { ConsumerHooks } from '../hooks.js'
+import { GroupMember } from '../member/group-member.js'
+import { DeliveryHooks } from './delivery-hooks.js'
+import type { ConsumerHealth } from '../member/health.js'
+import { healthOf } from '../member/health.js'
+import { ConsumerHooks } from '../member/hooks.js'
 import { commit, committed, seek } from './offsets.js'
 import type { LitePullConsumerConfig, LitePullConsumerOptions } from './options.js'
 import { memberConfigOf, readLitePullConsumerOptions } from './options.js'
@@ -35,10 +35,11 @@ import type { MessageSelector } from '../subscription/message-selector.js'
 import type { MessagesOptions } from './message-loop.js'
 import { MessageLoop } from './message-loop.js'
 import { MessageStream } from './message-stream.js'
-import { traceConsumed } from '../message-trace.js'
+import { traceConsumed } from '../member/message-trace.js'
 import { SUB_ALL, subscriptionTo } from '../subscription/subscription.js'
-import { withValues } from '../typed/arrivals.js'
-import type { Received } from '../typed/deserializer.js'
+import { withValues } from '../member/typed-arrivals.js'
+import type { Received } from '../config/deserializer.js'
+import { timers } from '../../timers.js'
 
 /**
  * Gives the messages of a consumer group to a program that asks for them
@@ -59,9 +60,9 @@ import type { Received } from '../typed/deserializer.js'
 export class LitePullConsumer<Value = unknown> {
   readonly #config: LitePullConsumerConfig
   readonly #registry: ClientRegistry
-  readonly #life: ClientLife
+  readonly #lifecycle: ClientLifecycle
   readonly #queues = new ChosenQueues()
-  readonly #hooks = new ConsumerHooks((error, doing) => this.#life.status.report(error, doing))
+  readonly #hooks = new ConsumerHooks((error, doing) => this.#lifecycle.status.report(error, doing))
   readonly #watch: TopicWatch
   /** Both exist from the start on. */
   #member: GroupMember | undefined
@@ -77,17 +78,17 @@ export class LitePullConsumer<Value = unknown> {
   constructor(options: LitePullConsumerOptions<Value>, registry: ClientRegistry = clientRegistry) {
     this.#config = readLitePullConsumerOptions(options)
     this.#registry = registry
-    this.#life = new ClientLife('pull consumer', this.#config, {
+    this.#lifecycle = new ClientLifecycle('pull consumer', this.#config, {
       open: signal => this.#open(signal),
       prepare: () => this.#join(),
       close: signal => this.#close(signal)
     })
-    this.#watch = new TopicWatch(topic => this.#queuesOf(this.#member!, topic), this.#life.status.report)
+    this.#watch = new TopicWatch(topic => this.#queuesOf(this.#member!, topic), this.#lifecycle.status.report)
   }
 
   /** The state of the consumer, such as `RUNNING`. */
   get state(): ServiceState {
-    return this.#life.state
+    return this.#lifecycle.state
   }
 
   /** The checked options. */
@@ -102,7 +103,7 @@ export class LitePullConsumer<Value = unknown> {
 
   /** Gives the events of this client from now on; see `PushConsumer#status()`. */
   status(options: { signal?: AbortSignal } = {}): AsyncIterableIterator<ClientEvent> {
-    return this.#life.status.stream(options.signal)
+    return this.#lifecycle.status.stream(options.signal)
   }
 
   /**
@@ -152,7 +153,7 @@ export class LitePullConsumer<Value = unknown> {
    * @throws ClientStateError after `start()` or {@link subscribe}
    */
   setSubExpressionForAssign(topic: string, expression: string | null | MessageSelector): void {
-    this.#life.checkFresh()
+    this.#lifecycle.checkFresh()
     this.#queues.filter(subscriptionTo(this.#config, topic, expression))
   }
 
@@ -167,7 +168,7 @@ export class LitePullConsumer<Value = unknown> {
    * @throws AbortedError if the signal fires; the consumer is shut down then
    */
   async start(options: { signal?: AbortSignal } = {}): Promise<void> {
-    await this.#life.start(options.signal)
+    await this.#lifecycle.start(options.signal)
     // The consumer runs by now, so a messageQueueListener can seek and pause.
     try {
       await abortable('starting the pull consumer', this.#queues.rebalance(), options.signal)
@@ -188,7 +189,7 @@ export class LitePullConsumer<Value = unknown> {
    * @param options if the signal fires, it does not wait for loops any longer
    */
   shutdown(options: { signal?: AbortSignal } = {}): Promise<void> {
-    return this.#life.shutdown(options.signal)
+    return this.#lifecycle.shutdown(options.signal)
   }
 
   /** The same as {@link shutdown}, for `await using`. */
@@ -267,7 +268,7 @@ export class LitePullConsumer<Value = unknown> {
    * @throws ClientStateError if the consumer was never started
    */
   ack(message: MessageExt): boolean {
-    if (this.#stream === undefined) throw this.#life.notRunning()
+    if (this.#stream === undefined) throw this.#lifecycle.notRunning()
     return this.#stream.acknowledge(message)
   }
 
@@ -281,7 +282,7 @@ export class LitePullConsumer<Value = unknown> {
    * @throws RouteError, ConnectionError, TimeoutError, ClientStateError
    */
   async sendMessageBack(message: MessageExt, delayLevel = 0, options: { signal?: AbortSignal } = {}): Promise<void> {
-    if (this.#member === undefined) throw this.#life.notRunning()
+    if (this.#member === undefined) throw this.#lifecycle.notRunning()
     if (this.#queues.areAssigned || !this.#member.clustering) {
       throw new NotSupportedError('messages come again only where a group shares them: subscribe() with CLUSTERING')
     }
@@ -312,7 +313,7 @@ export class LitePullConsumer<Value = unknown> {
   resume(queues: Iterable<MessageQueue>): void {
     const { member, stream } = this.#running()
     for (const key of this.#keysOf(queues)) member.assignment.paused.delete(key)
-    stream.lookAgain()
+    stream.notify()
   }
 
   /**
@@ -406,7 +407,7 @@ export class LitePullConsumer<Value = unknown> {
       this.#config
     checkGroup('consumerGroup', consumerGroup, 'DEFAULT_CONSUMER')
     const instance = this.#registry.getOrCreate(this.#config, messageModel === MessageModel.CLUSTERING)
-    const member = await GroupMember.create(instance, memberConfigOf(this.#config), this.#life.status, {
+    const member = await GroupMember.create(instance, memberConfigOf(this.#config), this.#lifecycle.status, {
       consumeType: 'CONSUME_ACTIVELY',
       orderly: false,
       explicitCommit: !autoCommit,
@@ -416,11 +417,11 @@ export class LitePullConsumer<Value = unknown> {
     const inner = member.inner()
     const doRebalance = (): Promise<boolean> => this.#queues.rebalance()
     const registered = instance.registerConsumer(consumerGroup, { ...inner, doRebalance })
-    await this.#life.enter(instance, { consumerGroup }, registered, signal)
+    await this.#lifecycle.enter(instance, { consumerGroup }, registered, signal)
     // The instance begins with that after ten seconds, and what a killed member had not stored comes again.
     if (autoCommit) {
       const everyMs = Math.min(autoCommitIntervalMillis, persistConsumerOffsetInterval)
-      this.#commits = setInterval(() => inner.persistConsumerOffset(), everyMs).unref()
+      this.#commits = timers.setInterval(() => inner.persistConsumerOffset(), everyMs).unref()
     }
     this.#member = member
     await traceConsumed(this.#hooks, this.#config, member)
@@ -433,7 +434,7 @@ export class LitePullConsumer<Value = unknown> {
       maxSpan: consumeMaxSpan,
       paused: assignment.paused,
       consumed: autoCommit ? ({ messageQueue }, offset) => offsets.update(messageQueue, offset, true) : undefined,
-      handOuts: new HandOuts(this.#hooks, consumerGroup, namespace),
+      deliveryHooks: new DeliveryHooks(this.#hooks, consumerGroup, namespace),
       report
     })
   }
@@ -444,7 +445,7 @@ export class LitePullConsumer<Value = unknown> {
   }
 
   async #close(signal: AbortSignal | undefined): Promise<void> {
-    clearInterval(this.#commits)
+    timers.clearInterval(this.#commits)
     this.#watch.end()
     await this.#member!.leave(signal)
   }
@@ -457,7 +458,7 @@ export class LitePullConsumer<Value = unknown> {
 
   /** @throws ClientStateError while the consumer does not run */
   #running(): { readonly member: GroupMember; readonly stream: MessageStream } {
-    if (this.state !== ServiceState.RUNNING) throw this.#life.notRunning()
+    if (this.state !== ServiceState.RUNNING) throw this.#lifecycle.notRunning()
     return { member: this.#member!, stream: this.#stream! }
   }
 

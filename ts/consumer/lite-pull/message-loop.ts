@@ -54,7 +54,7 @@ export class MessageLoop implements AsyncIterableIterator<MessageExt>, AbortList
   /** The signal fired; a message that is being worked on is acknowledged by the next call. */
   handleAbort(): void {
     this.#left = true
-    this.#stream.lookAgain()
+    this.#stream.notify()
   }
 
   [Symbol.asyncIterator](): this {
@@ -63,7 +63,7 @@ export class MessageLoop implements AsyncIterableIterator<MessageExt>, AbortList
 
   async #wait(): Promise<IteratorResult<MessageExt>> {
     for (;;) {
-      await this.#stream.news()
+      await this.#stream.changed()
       const result = this.#take()
       if (result !== undefined) return result
     }
@@ -73,7 +73,7 @@ export class MessageLoop implements AsyncIterableIterator<MessageExt>, AbortList
     if (this.#left) this.#leave()
     else if (this.#stream.stopped) {
       this.#outlived = true
-      this.#listenNoMore()
+      this.#removeAbortListener()
     } else {
       const [message] = this.#stream.next(this.#taken, 1)
       return message === undefined ? undefined : { done: false, value: message }
@@ -83,11 +83,11 @@ export class MessageLoop implements AsyncIterableIterator<MessageExt>, AbortList
 
   #leave(): void {
     this.#left = true
-    this.#listenNoMore()
+    this.#removeAbortListener()
     this.#stream.endLoop(this.#taken)
   }
 
-  #listenNoMore(): void {
+  #removeAbortListener(): void {
     if (this.#signal !== undefined) stopListening(this.#signal, this)
   }
 }

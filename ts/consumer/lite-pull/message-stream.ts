@@ -5,8 +5,9 @@ import { AbortedError, ClientStateError, NotSupportedError, firstOf } from '../.
 import type { MessageExt } from '../../message/message-ext.js'
 import { isReadable } from '../../message/sys-flag.js'
 import type { Arrivals } from '../queues/arrivals.js'
-import type { HandOuts } from './hand-outs.js'
+import type { DeliveryHooks } from './delivery-hooks.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
+import { timers } from '../../timers.js'
 
 /** Messages of one pull that nobody has asked for yet: those from `position` on. */
 interface Waiting {
@@ -24,11 +25,11 @@ export interface MessageStreamOptions {
   readonly maxMessages: number
   /** See {@link Arrivals.maxSpan}. */
   readonly maxSpan: number
-  /** Keys of queues of which nothing is handed out; {@link MessageStream.lookAgain} when there are fewer. */
+  /** Keys of queues of which nothing is handed out; {@link MessageStream.notify} when there are fewer. */
   readonly paused: ReadonlySet<string>
   /** Everything of the queue below `offset` is consumed; undefined when the program says what the group has consumed. */
   readonly consumed: ((queue: ProcessQueue, offset: number) => void) | undefined
-  readonly handOuts: HandOuts
+  readonly deliveryHooks: DeliveryHooks
   readonly report: ErrorReporter
 }
 
@@ -84,7 +85,7 @@ export class MessageStream implements Arrivals {
     if (readable.length === 0) return
     this.#waiting.push({ messages: readable, queue, position: 0 })
     this.#messageCount += readable.length
-    this.lookAgain()
+    this.notify()
   }
 
   /**
@@ -95,14 +96,14 @@ export class MessageStream implements Arrivals {
    */
   async poll(max: number, timeoutMs: number, signal: AbortSignal | undefined): Promise<MessageExt[]> {
     this.acknowledgePolled()
-    const endMs = Date.now() + timeoutMs
+    const endMs = timers.now() + timeoutMs
     if (signal?.aborted === true) throw new AbortedError('waiting for messages', signal)
     // It waits once even with no time left: a loop of polls that never wait would let no message in.
     for (let waited = false; ; waited = true) {
       const messages = this.next(this.#polled, max)
-      const leftMs = Math.max(0, endMs - Date.now())
+      const leftMs = Math.max(0, endMs - timers.now())
       if (messages.length > 0 || this.#stopped || (waited && leftMs === 0)) return messages
-      await this.news(leftMs, signal)
+      await this.changed(leftMs, signal)
     }
   }
 
@@ -121,7 +122,7 @@ export class MessageStream implements Arrivals {
       queue.ended()
       this.#returned.set(message, queue)
     }
-    this.lookAgain()
+    this.notify()
   }
 
   /** The next messages of one queue, at most `max`; none when there are none. */
@@ -153,20 +154,20 @@ export class MessageStream implements Arrivals {
    * @param timeoutMs at most so long; by default without end
    * @throws AbortedError when the signal fires first
    */
-  async news(timeoutMs?: number, signal?: AbortSignal): Promise<void> {
+  async changed(timeoutMs?: number, signal?: AbortSignal): Promise<void> {
     let wake!: () => void
     const woken = new Promise<void>(resolve => this.#waiters.add((wake = resolve)))
-    const timer = timeoutMs === undefined ? undefined : setTimeout(wake, timeoutMs)
+    const timer = timeoutMs === undefined ? undefined : timers.setTimeout(wake, timeoutMs)
     try {
       await abortable('waiting for messages', woken, signal)
     } finally {
       this.#waiters.delete(wake)
-      clearTimeout(timer)
+      timers.clearTimeout(timer)
     }
   }
 
   /** Has all those look again who wait for news. */
-  lookAgain(): void {
+  notify(): void {
     for (const wake of this.#waiters) wake()
   }
 
@@ -189,15 +190,19 @@ export class MessageStream implements Arrivals {
   async stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
     this.#stopped = true
     this.#waiting = []
-    this.lookAgain()
-    const endMs = Date.now() + deadlineMs
+    this.notify()
+    const endMs = timers.now() + deadlineMs
     try {
-      for (let leftMs = deadlineMs; leftMs > 0 && this.#loopsHave().length > 0; leftMs = endMs - Date.now()) {
-        await this.news(leftMs, signal)
+      for (
+        let leftMs = deadlineMs;
+        leftMs > 0 && this.#unacknowledgedInLoops().length > 0;
+        leftMs = endMs - timers.now()
+      ) {
+        await this.changed(leftMs, signal)
       }
     } finally {
       const polled = this.#options.consumed === undefined ? [] : this.#polled.keys()
-      this.#reportLeft([...polled, ...this.#loopsHave(), ...this.#returned.keys()])
+      this.#reportLeft([...polled, ...this.#unacknowledgedInLoops(), ...this.#returned.keys()])
     }
     return true
   }
@@ -221,7 +226,7 @@ export class MessageStream implements Arrivals {
     return count
   }
 
-  #loopsHave(): MessageExt[] {
+  #unacknowledgedInLoops(): MessageExt[] {
     return [...this.#loops].flatMap(taken => [...taken.keys()])
   }
 
@@ -230,7 +235,7 @@ export class MessageStream implements Arrivals {
       queue.began()
       taken.set(message, queue)
     }
-    this.#options.handOuts.begin(messages, queue)
+    this.#options.deliveryHooks.begin(messages, queue)
     return messages
   }
 
@@ -239,10 +244,10 @@ export class MessageStream implements Arrivals {
     if (queue === undefined) return false
     taken.delete(message)
     this.#remove(queue, [message])
-    this.#options.handOuts.acknowledged(message)
+    this.#options.deliveryHooks.acknowledged(message)
     queue.stats.consumed++
     if (taken !== this.#returned) queue.ended()
-    if (this.#stopped) this.lookAgain()
+    if (this.#stopped) this.notify()
     return true
   }
 

@@ -2,7 +2,7 @@ import Long from 'long'
 import { maxOffset, minOffset } from '../../client/queue-queries.js'
 import { ClientStateError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import type { GroupMember } from '../group-member.js'
+import type { GroupMember } from '../member/group-member.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
 
 /**
@@ -52,16 +52,16 @@ export async function commit(
   persist: boolean
 ): Promise<void> {
   // A queue that is not read yet would begin at the committed offset anyway.
-  for (const mq of assignment.comingQueues) {
+  for (const mq of assignment.pendingQueues) {
     const offset = wanted?.get(mq.key) ?? -1
     if (offset < 0) continue
     await instance.masterAddress(mq) // finds the route
     assignment.restart(mq, offset)
   }
   const stores: Promise<void>[] = []
-  for (const { messageQueue, processQueue, doneTo } of assignment.readers) {
+  for (const { messageQueue, processQueue, consumedOffset } of assignment.readers) {
     if (wanted?.has(messageQueue.key) === false) continue
-    const offset = wanted?.get(messageQueue.key) ?? doneTo
+    const offset = wanted?.get(messageQueue.key) ?? consumedOffset
     if (offset < 0) continue
     offsets.update(messageQueue, offset, false)
     if (!persist || stored.get(processQueue) === offset) continue

@@ -4,9 +4,9 @@ import { ConfigError } from '../../errors.js'
 import type { OptionsInput, OptionsOf } from '../../options.js'
 import { bool, int, readOptions, timeMs } from '../../options.js'
 import { TRACE_OPTIONS } from '../../trace/options.js'
-import type { MemberConfig } from '../options.js'
-import { PUSH_CONSUMER_OPTIONS } from '../options.js'
-import type { DeserializerOption } from '../typed/deserializer.js'
+import type { MemberConfig } from '../config/options.js'
+import { PUSH_CONSUMER_OPTIONS } from '../config/options.js'
+import type { DeserializerOption } from '../config/deserializer.js'
 
 /**
  * Options that only a lite pull consumer has (`client/consumer/DefaultLitePullConsumer.java`). Two of Java's are not among them: pulls need

@@ -2,6 +2,7 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { guarded } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
+import { timers } from '../../timers.js'
 
 /** Told when a topic has other queues than before, with all that it has (`client/consumer/TopicMessageQueueChangeListener.java`). */
 export type TopicMessageQueueChangeListener = (topic: string, queues: MessageQueue[]) => void
@@ -25,28 +26,28 @@ export class TopicWatch {
   /** Sets who is told of a topic, in the place of another one. */
   async register(topic: string, listener: TopicMessageQueueChangeListener): Promise<void> {
     this.#listeners.set(topic, listener)
-    if (this.#timer !== undefined) await this.#look(topic)
+    if (this.#timer !== undefined) await this.#check(topic)
   }
 
   /** Looks at once, which tells nobody, and then again and again. */
   async begin(everyMs: number): Promise<void> {
     // The consumer may have ended while it was starting.
     if (this.#ended) return
-    this.#timer = setInterval(() => void this.#lookAtAll(), everyMs).unref()
-    await this.#lookAtAll()
+    this.#timer = timers.setInterval(() => void this.#checkAll(), everyMs).unref()
+    await this.#checkAll()
   }
 
   /** Looks no more. */
   end(): void {
     this.#ended = true
-    clearInterval(this.#timer)
+    timers.clearInterval(this.#timer)
   }
 
-  async #lookAtAll(): Promise<void> {
-    await Promise.all([...this.#listeners.keys()].map(topic => this.#look(topic)))
+  async #checkAll(): Promise<void> {
+    await Promise.all([...this.#listeners.keys()].map(topic => this.#check(topic)))
   }
 
-  async #look(topic: string): Promise<void> {
+  async #check(topic: string): Promise<void> {
     let queues: MessageQueue[]
     try {
       queues = await this.#fetch(topic)

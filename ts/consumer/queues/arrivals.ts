@@ -13,7 +13,7 @@ export interface Arrivals {
   /** Takes messages of one queue, in the order of their offsets, which the queue holds until they are done ({@link ProcessQueue.remove}). */
   take(messages: readonly MessageExt[], queue: ProcessQueue): void
   /**
-   * Takes and hands on no more, and waits for what is under way.
+   * Takes and hands on no more, and waits for what is in flight.
    *
    * @returns whether all ended within `deadlineMs`
    * @throws AbortedError when the signal fires first; nothing waits any more then

@@ -8,7 +8,7 @@ import type { OffsetStore } from '../offsets/store.js'
 import type { ProcessQueue } from './process-queue.js'
 
 /** A broker that cannot tell where to begin is asked again after this. */
-const ASK_AGAIN_MS = 1_000
+const RETRY_MS = 1_000
 
 /** Reads one queue and hands its messages on. */
 export interface QueueReader {
@@ -16,10 +16,10 @@ export interface QueueReader {
   /** What was read and is not done. */
   readonly processQueue: ProcessQueue
   /** Everything below this offset is done, or is not wanted. */
-  readonly doneTo: number
+  readonly consumedOffset: number
   /** Whether it pauses because its last request has failed. */
   readonly failed: boolean
-  /** Reads from now on, again and again. It gives up a request that is under way. */
+  /** Reads from now on, again and again. It gives up a request that is in flight. */
   read(): void
   /** Reads no more: the queue is not ours any more. */
   drop(): void
@@ -69,13 +69,13 @@ export class Assignment {
   }
 
   /** The queues that will be read when it is known where to begin. */
-  get comingQueues(): MessageQueue[] {
+  get pendingQueues(): MessageQueue[] {
     return [...this.#coming.values()].map(({ mq }) => mq)
   }
 
   /** The queues that are ours or will be, sorted. */
   get allQueues(): MessageQueue[] {
-    return [...this.queues, ...this.comingQueues].sort(compareMessageQueues)
+    return [...this.queues, ...this.pendingQueues].sort(compareMessageQueues)
   }
 
   /** How many queues are ours or will be. */
@@ -99,7 +99,7 @@ export class Assignment {
     let changed = false
     for (const [key, reader] of this.#readers) {
       if (reader.messageQueue.topic !== topic || (wanted.has(key) && !reader.processQueue.pullExpired)) continue
-      this.letGo(reader)
+      this.revoke(reader)
       changed = true
     }
     for (const [key, { mq }] of this.#coming) {
@@ -118,7 +118,7 @@ export class Assignment {
   }
 
   /** Gives a queue up: what its listener is at may end, then its offset is stored and forgotten. */
-  letGo(reader: QueueReader): void {
+  revoke(reader: QueueReader): void {
     const { key } = reader.messageQueue
     reader.drop()
     if (this.#readers.get(key) !== reader) return
@@ -186,7 +186,7 @@ export class Assignment {
       } catch (error) {
         if (!isWanted()) break
         report(toError(error), `finding where to begin in ${mq.toString()}`)
-        await pause(ASK_AGAIN_MS)
+        await pause(RETRY_MS)
       }
     }
     if (!this.#coming.has(mq.key) && !this.#readers.has(mq.key)) await handOver.release(mq)
@@ -206,8 +206,8 @@ export class Assignment {
 
   async #leave({ messageQueue, processQueue }: QueueReader): Promise<void> {
     const { offsets, handOver } = this.#context
-    await processQueue.quiet(handOver.lastCallsMs)
-    processQueue.offsetGivenUp = true
+    await processQueue.drain(handOver.drainTimeoutMs)
+    processQueue.offsetReleased = true
     // One that has shut down meanwhile has stored all its offsets.
     if (this.#closed) return
     await offsets.persist(messageQueue)
@@ -219,5 +219,5 @@ export class Assignment {
 /** Nothing that is still done with the queue counts. */
 function forget(reader: QueueReader): void {
   reader.drop()
-  reader.processQueue.offsetGivenUp = true
+  reader.processQueue.offsetReleased = true
 }

@@ -1,7 +1,8 @@
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { OffsetStore } from '../offsets/store.js'
 import type { QueueLocks } from './queue-locks.js'
-import type { WhereToBegin } from '../offsets/where-to-begin.js'
+import type { StartOffset } from '../offsets/start-offset.js'
+import { timers } from '../../timers.js'
 
 /** A member that loses a queue has so long to hear of it and to store how far it came; then the next one reads that and pulls. */
 const HAND_OVER_MS = 500
@@ -12,7 +13,7 @@ const LONGEST_PAUSE_MS = 500
 /** How a queue comes from one member of a group to the next. */
 export interface HandOver {
   /** How long calls of the listener may go on with a queue that is let go; what they do later comes again. */
-  readonly lastCallsMs: number
+  readonly drainTimeoutMs: number
   /**
    * Waits until nobody else has the queue, or it is not wanted any more.
    *
@@ -30,18 +31,18 @@ export interface HandOver {
  * Here both come first.
  */
 export class TimedHandOver implements HandOver {
-  readonly lastCallsMs = HAND_OVER_MS / 2
-  readonly #whereToBegin: WhereToBegin
+  readonly drainTimeoutMs = HAND_OVER_MS / 2
+  readonly #startOffset: StartOffset
   readonly #offsets: OffsetStore
 
-  constructor(whereToBegin: WhereToBegin, offsets: OffsetStore) {
-    this.#whereToBegin = whereToBegin
+  constructor(startOffset: StartOffset, offsets: OffsetStore) {
+    this.#startOffset = startOffset
     this.#offsets = offsets
   }
 
   async take(mq: MessageQueue, others: boolean, isWanted: () => boolean): Promise<number> {
     // Also when others store an offset later: the end of a queue is where it is now, and not after the wait.
-    const offset = await this.#whereToBegin.in(mq)
+    const offset = await this.#startOffset.in(mq)
     if (!others) return offset
     await pause(HAND_OVER_MS)
     const stored = isWanted() ? await this.#offsets.readFromStore(mq) : -1
@@ -53,17 +54,17 @@ export class TimedHandOver implements HandOver {
   }
 }
 
-/** By the lock of the broker, for orderly members: a call that is under way ends first, however long it takes (`RebalancePushImpl.java`). */
+/** By the lock of the broker, for orderly members: a call that is in flight ends first, however long it takes (`RebalancePushImpl.java`). */
 export class LockedHandOver implements HandOver {
-  readonly lastCallsMs: number
-  readonly #whereToBegin: WhereToBegin
+  readonly drainTimeoutMs: number
+  readonly #startOffset: StartOffset
   readonly #locks: QueueLocks
 
-  /** @param lastCallsMs so long a call may keep a queue from its next owner */
-  constructor(whereToBegin: WhereToBegin, locks: QueueLocks, lastCallsMs: number) {
-    this.#whereToBegin = whereToBegin
+  /** @param drainTimeoutMs so long a call may keep a queue from its next owner */
+  constructor(startOffset: StartOffset, locks: QueueLocks, drainTimeoutMs: number) {
+    this.#startOffset = startOffset
     this.#locks = locks
-    this.lastCallsMs = lastCallsMs
+    this.drainTimeoutMs = drainTimeoutMs
   }
 
   async take(mq: MessageQueue, _others: boolean, isWanted: () => boolean): Promise<number> {
@@ -71,7 +72,7 @@ export class LockedHandOver implements HandOver {
       if (await this.#locks.lock(mq)) break
       await pause(pauseMs)
     }
-    return this.#whereToBegin.in(mq)
+    return this.#startOffset.in(mq)
   }
 
   release(mq: MessageQueue): Promise<void> {
@@ -81,5 +82,5 @@ export class LockedHandOver implements HandOver {
 
 /** Does not keep the process alive. */
 export function pause(ms: number): Promise<void> {
-  return new Promise(resolve => void setTimeout(resolve, ms).unref())
+  return new Promise(resolve => void timers.setTimeout(resolve, ms).unref())
 }

@@ -1,7 +1,8 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import type { ConsumeStats } from '../consume-stats.js'
+import type { ConsumeStats } from './consume-stats.js'
 import type { QueueLock } from './queue-locks.js'
+import { timers } from '../../timers.js'
 
 const INITIAL_SLOTS = 64
 /** A queue that was not pulled for this long has lost its pull loop (`impl/consumer/ProcessQueue.java#PULL_MAX_IDLE_TIME`). */
@@ -23,7 +24,7 @@ export class ProcessQueue {
   /** Set when the queue goes to somebody else: nothing more of it is pulled or given to the listener. */
   dropped = false
   /** Set when its offset was given up too: what is still consumed counts no more. */
-  offsetGivenUp = false
+  offsetReleased = false
   /** An orderly member's right to consume it; without one nothing of it is given to the listener. */
   lock: QueueLock | undefined
   /** When it was last pulled, ms since 1970. */
@@ -43,8 +44,8 @@ export class ProcessQueue {
   /** Offset of the newest message there was. */
   #lastOffset = -1
   /** Calls of the listener and messages on their way back to the broker. */
-  #underWay = 0
-  #onQuiet: (() => void) | undefined
+  #inFlight = 0
+  #onDrained: (() => void) | undefined
 
   constructor(messageQueue: MessageQueue, stats: ConsumeStats, userQueue = messageQueue) {
     this.messageQueue = messageQueue
@@ -128,28 +129,28 @@ export class ProcessQueue {
     const mask = this.#offsets.length - 1
     while (this.#head < this.#tail && this.#done[this.#head & mask] === 1) this.#head++
     while (this.#head < this.#tail && this.#done[(this.#tail - 1) & mask] === 1) this.#tail--
-    if (this.offsetGivenUp) return -1
+    if (this.offsetReleased) return -1
     return this.#head === this.#tail ? this.#lastOffset + 1 : this.#offset(this.#head)
   }
 
   /** A call of the listener begins, or messages are given back to the broker. */
   began(): void {
-    this.#underWay++
+    this.#inFlight++
   }
 
   /** What had begun has ended. */
   ended(): void {
-    this.#underWay--
-    if (this.#underWay === 0) this.#onQuiet?.()
+    this.#inFlight--
+    if (this.#inFlight === 0) this.#onDrained?.()
   }
 
   /** Waits until all that had begun has ended, at most `timeoutMs`. */
-  async quiet(timeoutMs: number): Promise<void> {
-    if (this.#underWay === 0) return
+  async drain(timeoutMs: number): Promise<void> {
+    if (this.#inFlight === 0) return
     await new Promise<void>(resolve => {
-      const timer = setTimeout(resolve, timeoutMs).unref()
-      this.#onQuiet = () => {
-        clearTimeout(timer)
+      const timer = timers.setTimeout(resolve, timeoutMs).unref()
+      this.#onDrained = () => {
+        timers.clearTimeout(timer)
         resolve()
       }
     })

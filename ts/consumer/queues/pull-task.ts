@@ -11,11 +11,12 @@ import type { MessageQueue } from '../../message/message-queue.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { ExtField, PulledBatch } from '../../remoting/types.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
-import type { ConsumeStats } from '../consume-stats.js'
+import type { ConsumeStats } from './consume-stats.js'
 import type { Arrivals } from './arrivals.js'
 import type { QueueReader } from './assignment.js'
-import type { MemberConfig } from '../options.js'
+import type { MemberConfig } from '../config/options.js'
 import { ProcessQueue } from './process-queue.js'
+import { timers } from '../../timers.js'
 
 /** How long a broker may hold a pull that finds nothing, and how long the answer may take in all, when options do not say so. */
 const BROKER_SUSPEND_MAX_TIME_MS = 15_000
@@ -95,25 +96,25 @@ export class PullTask implements QueueReader {
     return this.#mq
   }
 
-  get doneTo(): number {
+  get consumedOffset(): number {
     return this.processQueue.messageCount === 0 ? this.#nextOffset : this.processQueue.minOffset
   }
 
   #pullLater(delayMs: number): void {
-    clearTimeout(this.#timer)
-    this.#timer = setTimeout(() => this.read(), delayMs)
+    timers.clearTimeout(this.#timer)
+    this.#timer = timers.setTimeout(() => this.read(), delayMs)
   }
 
   /** The queue is not ours any more: no further pull, and what is still consumed does not count. */
   drop(): void {
     this.processQueue.dropped = true
-    clearTimeout(this.#timer)
+    timers.clearTimeout(this.#timer)
   }
 
   /** Pulls now, unless too much of the queue is held here already, and goes on. */
   read(): void {
     if (this.#over()) return
-    clearTimeout(this.#timer)
+    timers.clearTimeout(this.#timer)
     this.failed = false
     const round = ++this.#round
     const nowMs = Date.now()
@@ -281,7 +282,7 @@ export class PullTask implements QueueReader {
       maxOffset: batch.maxOffset,
       retryTopic: this.#context.retryTopic
     })
-    return namespace === undefined ? messages : messages.map(message => asUserKnowsIt(message, namespace))
+    return namespace === undefined ? messages : messages.map(message => messageWithoutNamespace(message, namespace))
   }
 
   #failed(error: Error): void {
@@ -303,7 +304,7 @@ export class PullTask implements QueueReader {
 }
 
 /** `impl/consumer/DefaultMQPushConsumerImpl.java#resetRetryAndNamespace` */
-export function asUserKnowsIt(message: MessageExt, namespace: string | undefined): MessageExt {
+export function messageWithoutNamespace(message: MessageExt, namespace: string | undefined): MessageExt {
   return message.withTopic(withoutNamespace(namespace, message.topic))
 }
 

@@ -2,13 +2,14 @@ import type { ClientInstance } from '../../client/client-instance.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
+import { timers } from '../../timers.js'
 
 /** How often locks are renewed (`impl/consumer/ProcessQueue.java#REBALANCE_LOCK_INTERVAL`). */
 const RENEW_MS = 20_000
 /** A broker that did not answer is asked again after this. */
-const ASK_AGAIN_MS = 1_000
+const RETRY_MS = 1_000
 /** So long a lock is trusted without a renewal (`#REBALANCE_LOCK_MAX_LIVE_TIME`); after twice that time brokers give it to others. */
-const LASTS_MS = 30_000
+const VALID_MS = 30_000
 /** Time allowed for a request (`impl/consumer/RebalanceImpl.java#lock`). */
 const TIMEOUT_MS = 1_000
 
@@ -25,7 +26,7 @@ export class QueueLock {
 
   /** Whether nobody else can have the queue. */
   get holds(): boolean {
-    return Date.now() - this.confirmedMs < LASTS_MS
+    return timers.now() - this.confirmedMs < VALID_MS
   }
 }
 
@@ -56,8 +57,8 @@ export class QueueLocks {
 
   /** Locks a queue, until {@link unlock}; false when another member has it, or its broker does not answer. */
   async lock(mq: MessageQueue): Promise<boolean> {
-    const askedMs = Date.now()
-    this.#asked ??= this.#askTogether()
+    const askedMs = timers.now()
+    this.#asked ??= this.#startBatch()
     const { mqs, answer } = this.#asked
     mqs.push(mq)
     if ((await answer).get(mq.key) !== true) return false
@@ -78,15 +79,15 @@ export class QueueLocks {
 
   /** Lets others have all queues. */
   async close(): Promise<void> {
-    clearTimeout(this.#timer)
+    timers.clearTimeout(this.#timer)
     const mqs = [...this.#held.values()].map(lock => lock.mq)
     this.#held.clear()
     await this.#unlock(mqs)
   }
 
-  #askTogether(): Asked {
+  #startBatch(): Asked {
     const mqs: MessageQueue[] = []
-    const answer = new Promise<void>(resolve => void setImmediate(resolve)).then(() => {
+    const answer = new Promise<void>(resolve => void timers.setImmediate(resolve)).then(() => {
       this.#asked = undefined
       return this.#ask(mqs)
     })
@@ -94,11 +95,11 @@ export class QueueLocks {
   }
 
   #renewAfter(ms: number): void {
-    this.#timer = setTimeout(() => void this.#renew(), ms).unref()
+    this.#timer = timers.setTimeout(() => void this.#renew(), ms).unref()
   }
 
   async #renew(): Promise<void> {
-    const askedMs = Date.now()
+    const askedMs = timers.now()
     const locks = [...this.#held.values()]
     const answers = await this.#ask(locks.map(lock => lock.mq))
     for (const lock of locks) {
@@ -111,7 +112,7 @@ export class QueueLocks {
       } else if (answers.get(key) === true) lock.confirmedMs = askedMs
     }
     this.#timer = undefined
-    if (this.#held.size > 0) this.#renewAfter(answers.size === locks.length ? RENEW_MS : ASK_AGAIN_MS)
+    if (this.#held.size > 0) this.#renewAfter(answers.size === locks.length ? RENEW_MS : RETRY_MS)
   }
 
   /** Whether each queue is ours, by its key; nothing of those whose broker does not answer. */

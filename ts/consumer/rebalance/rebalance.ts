@@ -1,7 +1,7 @@
 import type { ClientInstance } from '../../client/client-instance.js'
 import { MessageModel } from '../../client/heartbeat.js'
 import { queueWithNamespace, queueWithoutNamespace, withoutNamespace } from '../../client/namespace.js'
-import { TwinWatch } from '../../client/twin-watch.js'
+import { DuplicateIdDetector } from '../../client/duplicate-id-detector.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -9,7 +9,7 @@ import { compareMessageQueues, compareText } from '../../message/message-queue.j
 import type { TopicRouteData } from '../../route/topic-route-data.js'
 import { subscribeQueues } from '../../route/topic-route-data.js'
 import type { Assignment } from '../queues/assignment.js'
-import type { MemberConfig } from '../options.js'
+import type { MemberConfig } from '../config/options.js'
 import { SubscriptionWatch } from './subscription-watch.js'
 import { TopicSearch } from './topic-search.js'
 import type { Subscriptions } from '../subscription/subscriptions.js'
@@ -31,7 +31,7 @@ export class Rebalance {
   readonly #report: ErrorReporter
   readonly #queues = new Map<string, readonly MessageQueue[]>()
   readonly #search: TopicSearch
-  readonly #twins: TwinWatch
+  readonly #duplicateIds: DuplicateIdDetector
   readonly #subscriptionWatch: SubscriptionWatch
 
   constructor(
@@ -51,7 +51,11 @@ export class Rebalance {
       topic => instance.updateTopicRoute(topic),
       report
     )
-    this.#twins = new TwinWatch(instance.clientId, 'both get the same queues, and others are read by nobody', report)
+    this.#duplicateIds = new DuplicateIdDetector(
+      instance.clientId,
+      'both get the same queues, and others are read by nobody',
+      report
+    )
     this.#subscriptionWatch = new SubscriptionWatch(
       instance,
       config.consumerGroup,
@@ -141,9 +145,9 @@ export class Rebalance {
     const { brokerApi } = this.#instance
     const { consumerGroup } = this.#config
     const members = await brokerApi.getConsumerIdList(address, consumerGroup, this.#instance.waitOptions())
-    this.#twins.look(consumerGroup, members)
+    this.#duplicateIds.check(consumerGroup, members)
     members.sort(compareText)
-    this.#subscriptionWatch.look(address, members)
+    this.#subscriptionWatch.check(address, members)
     return members
   }
 

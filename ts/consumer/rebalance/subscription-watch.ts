@@ -5,6 +5,7 @@ import { MessageModel } from '../../client/heartbeat.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { ConfigError, firstOf } from '../../errors.js'
 import { RETRY_PREFIX } from '../../message/topics.js'
+import { timers } from '../../timers.js'
 
 /** When to look again after members have come or gone: all have greeted the broker again by then, and another may have been last. */
 const LOOK_AGAIN_MS = 500
@@ -29,7 +30,7 @@ export class SubscriptionWatch {
   #others: readonly string[] = []
   #changedMs = 0
   /** What was reported last; empty while there is nothing to say. */
-  #told = ''
+  #reported = ''
   #asking: Promise<void> | undefined
   #timer: NodeJS.Timeout | undefined
 
@@ -42,34 +43,36 @@ export class SubscriptionWatch {
   }
 
   /** These are the members of the group, as the broker at `address` lists them; it is asked for more when they have changed. */
-  look(address: string, members: readonly string[]): void {
+  check(address: string, members: readonly string[]): void {
     const others = members.filter(member => member !== this.#instance.clientId)
     if (others.join() === this.#others.join()) {
-      const mayDiffer = others.length > 0 && this.#told === '' && Date.now() - this.#changedMs < LOOK_MS
+      const mayDiffer = others.length > 0 && this.#reported === '' && timers.now() - this.#changedMs < LOOK_MS
       if (mayDiffer) void this.#ask(address)
       return
     }
     this.#others = others
-    this.#changedMs = Date.now()
-    if (others.length === 0) this.#told = ''
+    this.#changedMs = timers.now()
+    if (others.length === 0) this.#reported = ''
     // While many come and go, the last change is soon enough.
     else if (this.#timer === undefined) void this.#ask(address)
-    clearTimeout(this.#timer)
-    this.#timer = setTimeout(() => {
-      this.#timer = undefined
-      if (this.#others.length > 0) void this.#ask(address)
-    }, LOOK_AGAIN_MS).unref()
+    timers.clearTimeout(this.#timer)
+    this.#timer = timers
+      .setTimeout(() => {
+        this.#timer = undefined
+        if (this.#others.length > 0) void this.#ask(address)
+      }, LOOK_AGAIN_MS)
+      .unref()
   }
 
   /** A broker does not know what we subscribe to. Tells whether that is because of another member, which is reported then. */
   async explains(address: string): Promise<boolean> {
     if (this.#others.length > 0) await this.#ask(address)
-    return this.#told !== ''
+    return this.#reported !== ''
   }
 
   /** Looks no more. */
   stop(): void {
-    clearTimeout(this.#timer)
+    timers.clearTimeout(this.#timer)
   }
 
   #ask(address: string): Promise<void> {
@@ -87,8 +90,8 @@ export class SubscriptionWatch {
     const theirs = textOf(subscriptions, messageModel)
     const others = firstOf(this.#others, MAX_NAMES)
     const told = `${others} ${theirs} ${owns[0]}`
-    if (owns.includes(theirs) || told === this.#told) return
-    this.#told = told
+    if (owns.includes(theirs) || told === this.#reported) return
+    this.#reported = told
     const who = this.#others.length === 1 ? others : `one of ${others}`
     const error = new ConfigError(
       `the members of the consumer group ${this.#group} must subscribe to the same, but this one (${this.#instance.clientId}) ` +

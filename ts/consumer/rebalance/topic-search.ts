@@ -1,5 +1,6 @@
 import type { ErrorReporter } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
+import { timers } from '../../timers.js'
 
 /** Pauses between looks for topics that are not there: they double from the first to the longest. */
 const FIRST_PAUSE_MS = 50
@@ -38,14 +39,14 @@ export class TopicSearch {
   /** Looks no more. */
   stop(): void {
     this.#stopped = true
-    clearTimeout(this.#timer)
+    timers.clearTimeout(this.#timer)
   }
 
   #wait(): void {
-    this.#timer = setTimeout(() => void this.#lookForAll(), this.#pauseMs).unref()
+    this.#timer = timers.setTimeout(() => void this.#searchAll(), this.#pauseMs).unref()
   }
 
-  async #lookForAll(): Promise<void> {
+  async #searchAll(): Promise<void> {
     this.#pauseMs = Math.min(this.#pauseMs * 2, LONGEST_PAUSE_MS)
     await Promise.all(
       this.#missing().map(topic =>

@@ -49,7 +49,7 @@ export function buildSubscriptionData(
 /**
  * What a user subscribes to, by its name on the wire. What is hardly meant so is told to the logger, or without one to the process.
  *
- * @throws InvalidArgumentError when topic or expression is unfit
+ * @throws InvalidArgumentError when topic or expression is invalid
  */
 export function subscriptionTo(
   { namespace, logger }: Pick<ClientConfig, 'namespace' | 'logger'>,
@@ -60,14 +60,14 @@ export function subscriptionTo(
   const wireTopic = wrapNamespace(namespace, topic)
   checkTopic(wireTopic)
   const subscription = buildSubscriptionData(wireTopic, expression, Date.now())
-  const doubt = doubtAbout(subscription)
+  const doubt = warningAbout(subscription)
   if (doubt !== undefined && logger === undefined) process.emitWarning(doubt)
   else if (doubt !== undefined) logger?.warn({ topic, expression, tags: subscription.tagsSet }, doubt)
   return subscription
 }
 
 /** What to say of a subscription that will hardly match anything; undefined of others. Any text may be a tag. */
-export function doubtAbout({ topic, subString, tagsSet }: SubscriptionData): string | undefined {
+export function warningAbout({ topic, subString, tagsSet }: SubscriptionData): string | undefined {
   if (!tagsSet.some(tag => UNUSUAL_TAG.test(tag))) return undefined
   const tags = tagsSet.map(tag => JSON.stringify(tag)).join(' or ')
   return (

@@ -18,7 +18,7 @@ export class Subscriptions {
   }
 
   /** What pulls of a topic go by, as brokers refuse newer versions than they have heard of; undefined when it is not subscribed. */
-  heard(topic: string): SubscriptionData | undefined {
+  announced(topic: string): SubscriptionData | undefined {
     const current = this.current.get(topic)
     // A broker may know of us before it has said so; which version it knows is open then.
     return current === undefined ? undefined : (this.#announced.get(topic) ?? { ...current, subVersion: 0 })

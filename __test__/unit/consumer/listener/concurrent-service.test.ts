@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import type { TestContext } from 'node:test'
 import { describe, it } from 'node:test'
 import { ConsumeTimeoutError } from '../../../../ts/consumer/listener/timeout-error.js'
-import { ConsumeStats } from '../../../../ts/consumer/consume-stats.js'
+import { ConsumeStats } from '../../../../ts/consumer/queues/consume-stats.js'
 import type { ConsumeServiceOptions } from '../../../../ts/consumer/listener/concurrent-service.js'
 import { ConsumeConcurrentlyService } from '../../../../ts/consumer/listener/concurrent-service.js'
 import { ProcessQueue } from '../../../../ts/consumer/queues/process-queue.js'
@@ -12,6 +11,7 @@ import { viewRecords } from '../../../../ts/message/message-ext.js'
 import { MessageQueue } from '../../../../ts/message/message-queue.js'
 import { settle } from '../../helpers/fake-remoting.js'
 import { range, recordsAt } from '../../helpers/records.js'
+import { mockTimers } from '../../helpers/mock-timers.js'
 
 const FROM = { brokerName: 'a', offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }
 
@@ -51,10 +51,6 @@ function setUp(options: Partial<ConsumeServiceOptions>): Fixture {
 
 function offsetsOf(messages: readonly MessageExt[]): number[] {
   return messages.map(message => message.queueOffsetNumber)
-}
-
-function mockTimers(t: TestContext): void {
-  t.mock.timers.enable({ apis: ['setTimeout', 'Date'], now: 1_000_000 })
 }
 
 describe('the listener', () => {
@@ -222,7 +218,7 @@ describe('the listener', () => {
     await settle()
     queue.dropped = true
     let isQuiet = false
-    const quiet = queue.quiet(60_000).then(() => (isQuiet = true))
+    const quiet = queue.drain(60_000).then(() => (isQuiet = true))
     await settle()
     assert.deepEqual([seen, commits, isQuiet], [[1, 2], [2], false])
     finish()
@@ -245,9 +241,9 @@ describe('the listener', () => {
         sendMessageBack: async message => void back.push(message.queueOffsetNumber)
       })
       submit([1])
-      queue.offsetGivenUp = true
+      queue.offsetReleased = true
       finish()
-      await queue.quiet(60_000)
+      await queue.drain(60_000)
       assert.deepEqual([commits, back, queue.stats.consumed, queue.stats.failed], [[], [], 0, 0])
     })
   }
@@ -423,7 +419,7 @@ describe('the end', () => {
     assert.equal(warn.mock.callCount(), 0)
   })
 
-  it('waits for calls under way, and makes no further', async () => {
+  it('waits for calls in flight, and makes no further', async () => {
     let finish = NOTHING
     let calls = 0
     const { submit, service, commits } = setUp({

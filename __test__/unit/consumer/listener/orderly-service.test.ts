@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { describe, it } from 'node:test'
-import { ConsumeStats } from '../../../../ts/consumer/consume-stats.js'
+import { ConsumeStats } from '../../../../ts/consumer/queues/consume-stats.js'
 import type { OrderlyServiceOptions } from '../../../../ts/consumer/listener/orderly-service.js'
 import { ConsumeOrderlyService } from '../../../../ts/consumer/listener/orderly-service.js'
 import type { ConsumeOrderlyContext, OrderlyListenerResult } from '../../../../ts/consumer/listener/orderly-types.js'
@@ -11,6 +11,7 @@ import { viewRecords } from '../../../../ts/message/message-ext.js'
 import { MessageQueue } from '../../../../ts/message/message-queue.js'
 import { settle } from '../../helpers/fake-remoting.js'
 import { range, recordsAt } from '../../helpers/records.js'
+import { mockTimers } from '../../helpers/mock-timers.js'
 
 const FROM = { brokerName: 'a', offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }
 
@@ -33,7 +34,7 @@ class Fixture {
   readonly service: ConsumeOrderlyService
 
   constructor(t: TestContext, options: Partial<OrderlyServiceOptions> = {}) {
-    t.mock.timers.enable({ apis: ['setTimeout', 'Date'], now: 1_000_000 })
+    mockTimers(t)
     this.service = new ConsumeOrderlyService({
       listener: (messages, context) =>
         new Promise(resolve => {
@@ -190,7 +191,7 @@ describe('an orderly listener', () => {
     const [before, after] = [fixture.queue(), fixture.queue()]
     fixture.take(before, [5, 6])
     before.dropped = true
-    before.offsetGivenUp = true
+    before.offsetReleased = true
     fixture.take(after, [2])
     assert.deepEqual(fixture.offsets, [[5]])
     await fixture.calls[0]!.end()

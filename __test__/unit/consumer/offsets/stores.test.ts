@@ -7,8 +7,8 @@ import { describe, it } from 'node:test'
 import { CLIENT_OPTIONS } from '../../../../ts/client/client-config.js'
 import { LocalFileOffsetStore } from '../../../../ts/consumer/offsets/local-file-store.js'
 import { RemoteBrokerOffsetStore } from '../../../../ts/consumer/offsets/store.js'
-import type { StoredOffset } from '../../../../ts/consumer/offsets/own-store.js'
-import { OwnOffsetStore } from '../../../../ts/consumer/offsets/own-store.js'
+import type { StoredOffset } from '../../../../ts/consumer/config/offset-storage.js'
+import { CustomOffsetStore } from '../../../../ts/consumer/offsets/custom-store.js'
 import { MessageQueue } from '../../../../ts/message/message-queue.js'
 import { readOptions } from '../../../../ts/options.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
@@ -40,15 +40,15 @@ function remote(): { store: RemoteBrokerOffsetStore; remoting: FakeRemoting; rep
 }
 
 describe('offsets in memory', () => {
-  it('are not replaced by an answer of the store that was under way when they were set', async () => {
-    const store = new OwnOffsetStore({ readOffset: () => 3, persist: () => undefined }, undefined, assert.fail)
+  it('are not replaced by an answer of the store that was in flight when they were set', async () => {
+    const store = new CustomOffsetStore({ readOffset: () => 3, persist: () => undefined }, undefined, assert.fail)
     const reading = store.readFromStore(MQ)
     store.update(MQ, 9, false)
     assert.deepEqual([await reading, store.readFromMemory(MQ)], [3, 9])
   })
 
   it('stay unknown when a database answers null', async () => {
-    const store = new OwnOffsetStore({ readOffset: () => null, persist: () => undefined }, undefined, assert.fail)
+    const store = new CustomOffsetStore({ readOffset: () => null, persist: () => undefined }, undefined, assert.fail)
     assert.deepEqual([await store.readFromStore(MQ), store.readFromMemory(MQ)], [-1, -1])
   })
 
@@ -129,22 +129,22 @@ describe('offsets on the broker', () => {
       await store.readFromStore(mq)
       store.update(mq, 5, true)
     }
-    const underWay: (() => void)[] = []
+    const inFlight: (() => void)[] = []
     const asked: string[] = []
     remoting.answers.set(RequestCode.UPDATE_CONSUMER_OFFSET, ({ address, extFields }) => {
       asked.push(`${address} ${extFields['queueId']}`)
-      return new Promise(resolve => underWay.push(() => resolve({})))
+      return new Promise(resolve => inFlight.push(() => resolve({})))
     })
     const flushed = store.flush(new Set(queues.map(mq => mq.key)))
     await settle()
     assert.deepEqual(asked.splice(0), ['a:10911 0', 'b:10911 0'])
-    underWay[1]!()
+    inFlight[1]!()
     await settle()
     assert.deepEqual(asked.splice(0), ['b:10911 1', 'b:10911 2'])
-    underWay[0]!()
+    inFlight[0]!()
     await settle()
     assert.deepEqual(asked, ['a:10911 1', 'a:10911 2'])
-    for (const answer of underWay) answer()
+    for (const answer of inFlight) answer()
     await flushed
   })
 })
@@ -268,7 +268,11 @@ describe('offsets that the program keeps', () => {
         return answer
       }
     }
-    const store = new OwnOffsetStore(storage, 'ns', (error, doing) => void reports.push(`${doing}: ${error.message}`))
+    const store = new CustomOffsetStore(
+      storage,
+      'ns',
+      (error, doing) => void reports.push(`${doing}: ${error.message}`)
+    )
     const mq = new MessageQueue('ns%T', 'a', 1)
     const keys = new Set([mq.key])
     assert.equal(await store.readFromStore(mq), 5)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { ConsumeStats } from '../../../../ts/consumer/consume-stats.js'
+import { ConsumeStats } from '../../../../ts/consumer/queues/consume-stats.js'
 import { ProcessQueue } from '../../../../ts/consumer/queues/process-queue.js'
 import type { MessageExt } from '../../../../ts/message/message-ext.js'
 import { viewRecords } from '../../../../ts/message/message-ext.js'

@@ -7,6 +7,7 @@ import { ConnectionError } from '../../../../ts/errors.js'
 import { FakeRemoting, registryOf, settle } from '../../helpers/fake-remoting.js'
 import { recordsAt } from '../../helpers/records.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
+import { mockTimers } from '../../helpers/mock-timers.js'
 
 type Queue = { topic: string; brokerName: string; queueId: number }
 
@@ -21,7 +22,7 @@ class Fixture {
   #timers: TestContext['mock']['timers']
 
   constructor(t: TestContext) {
-    t.mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'Date'], now: 1_000_000 })
+    mockTimers(t)
     this.#timers = t.mock.timers
     const { remoting } = this
     remoting.route({ T: { a: 2 } })

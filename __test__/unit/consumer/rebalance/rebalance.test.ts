@@ -2,13 +2,14 @@ import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { describe, it } from 'node:test'
 import Long from 'long'
-import type { PushConsumerInit } from '../../../../ts/consumer/options.js'
+import type { PushConsumerInit } from '../../../../ts/consumer/config/options.js'
 import { PushConsumer } from '../../../../ts/consumer/push-consumer.js'
 import type { MessageListenerConcurrently } from '../../../../ts/consumer/listener/types.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
 import type { FakePull } from '../../helpers/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../../helpers/fake-remoting.js'
 import { recordsAt } from '../../helpers/records.js'
+import { mockTimers } from '../../helpers/mock-timers.js'
 
 /** A consumer of a topic T with two queues on one broker, whose group has the members that the test says. */
 class Member {
@@ -24,7 +25,7 @@ class Member {
 
   constructor(t: TestContext, options: Partial<PushConsumerInit> = {}, listener?: MessageListenerConcurrently) {
     this.#t = t
-    t.mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'Date'], now: 1_000_000 })
+    mockTimers(t)
     const { remoting } = this
     remoting.route({ T: { a: 2 } })
     const onError = (error: Error, doing: string): void => void this.reports.push(`${doing}: ${error.message}`)

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { MessageSelector } from '../../../../ts/consumer/subscription/message-selector.js'
-import { buildSubscriptionData, doubtAbout } from '../../../../ts/consumer/subscription/subscription.js'
+import { buildSubscriptionData, warningAbout } from '../../../../ts/consumer/subscription/subscription.js'
 import { InvalidArgumentError } from '../../../../ts/errors.js'
 
 function doubt(expression: string): string | undefined {
-  return doubtAbout(buildSubscriptionData('T', expression, 1))
+  return warningAbout(buildSubscriptionData('T', expression, 1))
 }
 
 describe('a subscription', () => {

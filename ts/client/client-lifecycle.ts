@@ -1,0 +1,131 @@
+import { checkedSignal } from '../abort-listeners.js'
+import { ClientStateError } from '../errors.js'
+import { abortable } from './abortable.js'
+import type { ClientInstance, ClientGroup } from './client-instance.js'
+import type { StatusOptions } from './client-status.js'
+import { ClientStatus } from './client-status.js'
+import { ServiceState, notRunning, notStartable } from './service-state.js'
+
+/** What a kind of client does at the steps of its life; each is called once at most, in this order. */
+export interface LifecycleSteps {
+  /** Enters its client instance ({@link ClientLifecycle.enter}). Leaves nothing behind when it fails. */
+  open(signal: AbortSignal | undefined): Promise<void>
+  /** Does what has to be done before the client is of use. When it fails, or the signal fires, the client is closed. */
+  prepare(signal: AbortSignal | undefined): Promise<void>
+  /** Ends all that it does and leaves the client instance. The signal ends the waits in it, not the rest. */
+  close(signal: AbortSignal | undefined): Promise<void>
+}
+
+/** The life of a producer or consumer: it is started once, and shut down once, whoever asks for it and when. */
+export class ClientLifecycle {
+  /** What happens to the client; its readers' loops end with it, and after a start that failed. */
+  readonly status: ClientStatus
+  readonly #what: string
+  readonly #steps: LifecycleSteps
+  #state: ServiceState = ServiceState.CREATE_JUST
+  #starting: Promise<void> = Promise.resolve()
+  #ending: Promise<void> = Promise.resolve()
+
+  /** @param what the kind of client, for error texts */
+  constructor(what: string, options: StatusOptions, steps: LifecycleSteps) {
+    this.#what = what
+    this.status = new ClientStatus(options)
+    this.#steps = steps
+  }
+
+  /** Where it is. */
+  get state(): ServiceState {
+    return this.#state
+  }
+
+  /** The error for who calls what needs a running client. */
+  notRunning(): ClientStateError {
+    return notRunning(this.#what, this.#state)
+  }
+
+  /** @throws ClientStateError when it was started */
+  checkFresh(): void {
+    if (this.#state !== ServiceState.CREATE_JUST) throw notStartable(this.#what, this.#state)
+  }
+
+  /**
+   * Starts the client.
+   *
+   * @param given a signal that gives the start up
+   * @throws ClientStateError when it was started before, AbortedError, and what {@link LifecycleSteps} throw
+   */
+  async start(given: AbortSignal | undefined): Promise<void> {
+    const signal = checkedSignal(given)
+    this.checkFresh()
+    this.#state = ServiceState.START_FAILED
+    this.#starting = this.#start(signal)
+    return this.#starting
+  }
+
+  /**
+   * Registers the client with its instance and starts that, as a part of {@link LifecycleSteps.open}. Leaves nothing behind when it fails.
+   *
+   * @param registered false when the group is taken there; the client may be started again then
+   */
+  async enter(
+    instance: ClientInstance,
+    group: ClientGroup,
+    registered: boolean,
+    signal: AbortSignal | undefined
+  ): Promise<void> {
+    if (!registered) {
+      this.#state = ServiceState.CREATE_JUST
+      const { producerGroup, consumerGroup } = group
+      const taken = producerGroup === undefined ? `consumer group ${consumerGroup}` : `producer group ${producerGroup}`
+      throw new ClientStateError(
+        `the ${taken} exists on client ${instance.clientId} already; take another group or instanceName`
+      )
+    }
+    try {
+      await abortable(`starting the ${this.#what}`, instance.start(), signal)
+    } catch (error) {
+      await instance.discard(group)
+      throw error
+    }
+  }
+
+  /**
+   * Shuts the client down; one that is starting when its start has ended. Does nothing while it does not run.
+   *
+   * @param given a signal that ends the waits in it
+   */
+  async shutdown(given: AbortSignal | undefined): Promise<void> {
+    const signal = checkedSignal(given)
+    if (this.#state === ServiceState.START_FAILED) {
+      const shutdown = this.#starting.then(
+        () => this.shutdown(signal),
+        () => undefined
+      )
+      return abortable('waiting for the start', shutdown, signal).catch(() => undefined)
+    }
+    if (this.#state === ServiceState.RUNNING) this.#end(signal)
+    return this.#ending
+  }
+
+  async #start(signal: AbortSignal | undefined): Promise<void> {
+    try {
+      await this.#steps.open(signal)
+    } catch (error) {
+      if (this.#state === ServiceState.START_FAILED) this.status.end()
+      throw error
+    }
+    try {
+      await abortable(`starting the ${this.#what}`, this.#steps.prepare(signal), signal)
+      this.#state = ServiceState.RUNNING
+    } catch (error) {
+      this.#end(undefined)
+      await this.#ending
+      throw error
+    }
+  }
+
+  #end(signal: AbortSignal | undefined): void {
+    this.#state = ServiceState.SHUTDOWN_ALREADY
+    this.#ending = this.#steps.close(signal).finally(() => this.status.end())
+  }
+}

@@ -1,0 +1,24 @@
+import { timers } from '../timers.js'
+
+/** Things done again and again. They do not keep the process alive by themselves. */
+export class ScheduledTasks {
+  readonly #timers = new Set<NodeJS.Timeout>()
+
+  /** Does something `firstMs` from now and then every `intervalMs`. It must not throw. */
+  every(firstMs: number, intervalMs: number, task: () => void): void {
+    const first = timers
+      .setTimeout(() => {
+        this.#timers.delete(first)
+        this.#timers.add(timers.setInterval(task, intervalMs).unref())
+        task()
+      }, firstMs)
+      .unref()
+    this.#timers.add(first)
+  }
+
+  /** Nothing is done any more. */
+  stop(): void {
+    for (const timer of this.#timers) timers.clearInterval(timer)
+    this.#timers.clear()
+  }
+}

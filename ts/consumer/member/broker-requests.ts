@@ -1,0 +1,96 @@
+import type { ConsumerInner } from '../../client/client-instance.js'
+import type { ProcessQueueInfo } from '../../client/consumer-info.js'
+import { decompressBody } from '../../message/compression.js'
+import { MessageExt } from '../../message/message-ext.js'
+import { decodeRecord, encodeRecord } from '../../message/record.js'
+import { MessageSysFlag, compressionTypeOf } from '../../message/sys-flag.js'
+import type { QueueReader } from '../queues/assignment.js'
+import type { GroupMember } from './group-member.js'
+import type { OffsetStore } from '../offsets/store.js'
+import { messageWithoutNamespace } from '../queues/pull-task.js'
+
+const BYTES_PER_MIB = 1024 * 1024
+
+/** What a member does when a broker, or an administrator through it, asks something of it. */
+export function brokerRequests(
+  member: GroupMember
+): Pick<ConsumerInner, 'resetOffset' | 'offsetsOf' | 'runningInfo' | 'consumeMessageDirectly'> {
+  const { config, offsets, subscriptions, assignment, arrivals, retryTopic } = member
+  const startTimestampMs = Date.now()
+  return {
+    resetOffset: async (topic, given) => {
+      for (const reader of assignment.readers) {
+        const { key } = reader.messageQueue
+        const wanted = given.find(({ mq }) => mq.topic === topic && mq.key === key)
+        if (wanted !== undefined) assignment.restart(wanted.mq, wanted.offset)
+      }
+    },
+    offsetsOf: topic => offsets.offsetsOf(topic),
+    runningInfo: async () => ({
+      properties: propertiesOf(member),
+      consumeType: member.consumeType,
+      consumeOrderly: member.orderly,
+      threadPoolCoreSize: arrivals.concurrency,
+      startTimestampMs,
+      subscriptions: [...subscriptions.current.values()],
+      status: Object.fromEntries([...subscriptions.current.keys()].map(topic => [topic, member.stats(topic).status()])),
+      queues: await Promise.all(
+        assignment.readers.map(async reader => [reader.messageQueue, await infoOf(reader, offsets)] as const)
+      )
+    }),
+    consumeMessageDirectly: async (record, brokerName) => {
+      const message = new MessageExt(inflated(record), 0, {
+        brokerName,
+        offsetDelta: 0,
+        minOffset: undefined,
+        maxOffset: undefined,
+        retryTopic
+      })
+      return arrivals.consumeDirectly(messageWithoutNamespace(message, config.namespace))
+    }
+  }
+}
+
+/** `impl/consumer/DefaultMQPushConsumerImpl.java#consumerRunningInfo`, `ProcessQueue.java#fillProcessQueueInfo` */
+async function infoOf({ messageQueue, processQueue }: QueueReader, offsets: OffsetStore): Promise<ProcessQueueInfo> {
+  const known = offsets.readFromMemory(messageQueue)
+  return {
+    commitOffset: known >= 0 ? known : await offsets.readFromStore(messageQueue).catch(() => -1),
+    cachedMsgMinOffset: processQueue.minOffset,
+    cachedMsgMaxOffset: processQueue.maxOffset,
+    cachedMsgCount: processQueue.messageCount,
+    cachedMsgSizeInMiB: Math.floor(processQueue.messageBytes / BYTES_PER_MIB),
+    transactionMsgMinOffset: 0,
+    transactionMsgMaxOffset: 0,
+    transactionMsgCount: 0,
+    locked: processQueue.lock?.holds === true,
+    tryUnlockTimes: 0,
+    lastLockTimestamp: processQueue.lock?.confirmedMs ?? 0,
+    droped: processQueue.dropped,
+    lastPullTimestamp: processQueue.lastPullTimestamp,
+    lastConsumeTimestamp: processQueue.lastConsumeTimestamp
+  }
+}
+
+/** The record as a pull would bring it: its body inflated. */
+function inflated(bytes: Buffer): Buffer {
+  const record = decodeRecord(bytes)
+  if ((record.sysFlag & MessageSysFlag.COMPRESSED) === 0) return bytes
+  const body = decompressBody(compressionTypeOf(record.sysFlag), record.body)
+  return encodeRecord({ ...record, sysFlag: record.sysFlag & ~MessageSysFlag.COMPRESSED, body })
+}
+
+/** The options that are plain values, as texts, and what became of others, by the names that consoles know from Java's consumers. */
+function propertiesOf({ config, instance, arrivals }: GroupMember): Record<string, string> {
+  const plain = Object.entries(config).filter(([, value]) => ['string', 'number', 'boolean'].includes(typeof value))
+  const [clientIP, instanceName] = instance.clientId.split('@')
+  return {
+    ...Object.fromEntries(plain.map(([name, value]) => [name, String(value)])),
+    allocateMessageQueueStrategy: String(config.allocateMessageQueueStrategy.name),
+    clientIP: clientIP!,
+    consumeThreadMin: String(arrivals.concurrency),
+    instanceName: instanceName!,
+    language: 'NODE_JS',
+    namesrvAddr: instance.nameServerApi.nameServers.addresses.join(';')
+  }
+}

@@ -1,0 +1,343 @@
+import { join } from 'node:path'
+import type { ClientInstance, ConsumerInner } from '../../client/client-instance.js'
+import type { ClientStatus } from '../../client/client-status.js'
+import type { ConsumeType, ConsumerData, SubscriptionData } from '../../client/heartbeat.js'
+import { MessageModel } from '../../client/heartbeat.js'
+import { withoutNamespace } from '../../client/namespace.js'
+import { ServiceState } from '../../client/service-state.js'
+import type { ErrorReporter } from '../../diagnostics.js'
+import { TimeoutError, firstOf, toError } from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import type { MessageQueue } from '../../message/message-queue.js'
+import { MAX_TIMER_MS } from '../../options.js'
+import type { TopicRouteData } from '../../route/topic-route-data.js'
+import type { Arrivals } from '../queues/arrivals.js'
+import type { QueueReader } from '../queues/assignment.js'
+import { Assignment } from '../queues/assignment.js'
+import { brokerRequests } from './broker-requests.js'
+import { ConsumeStats } from '../queues/consume-stats.js'
+import { healthOf } from './health.js'
+import type { ConsumerHooks } from './hooks.js'
+import type { HandOver } from '../queues/hand-over.js'
+import { LockedHandOver, TimedHandOver } from '../queues/hand-over.js'
+import { LocalFileOffsetStore } from '../offsets/local-file-store.js'
+import type { OffsetStore } from '../offsets/store.js'
+import { RemoteBrokerOffsetStore } from '../offsets/store.js'
+import { CustomOffsetStore } from '../offsets/custom-store.js'
+import type { MemberConfig } from '../config/options.js'
+import type { PullContext } from '../queues/pull-task.js'
+import { PullTask } from '../queues/pull-task.js'
+import type { QueueLock } from '../queues/queue-locks.js'
+import { QueueLocks } from '../queues/queue-locks.js'
+import { Rebalance } from '../rebalance/rebalance.js'
+import { registerRunning } from './running-consumers.js'
+import { sendMessageBack } from './send-back.js'
+import { SUB_ALL, buildSubscriptionData } from '../subscription/subscription.js'
+import { Subscriptions } from '../subscription/subscriptions.js'
+import { StartOffset } from '../offsets/start-offset.js'
+import { retryTopicOf } from '../../message/topics.js'
+
+/** What is special to a kind of consumer. */
+export interface ConsumerKind {
+  /** What brokers and consoles are told of it. */
+  readonly consumeType: ConsumeType
+  /** Whether it consumes each queue in its order: then it reads, under locks of the brokers, what no other member reads. */
+  readonly orderly: boolean
+  /** Told of its messages. */
+  readonly hooks?: ConsumerHooks
+  /** Whether only the program says what the group has consumed: no offset moves by itself. @default false */
+  readonly explicitCommit?: boolean
+  /** Makes the place where the messages of a member go. */
+  createArrivals(member: GroupMember): Arrivals
+}
+
+/**
+ * A member of a consumer group, from its start on: its subscriptions, queues and offsets, and what brokers are told of it. What
+ * becomes of its messages is up to its {@link Arrivals}. Topics and groups have their names on the wire here.
+ */
+export class GroupMember {
+  readonly instance: ClientInstance
+  readonly config: MemberConfig
+  readonly status: ClientStatus
+  readonly report: ErrorReporter
+  readonly consumeType: ConsumeType
+  readonly orderly: boolean
+  /** The topic of messages that come again. */
+  readonly retryTopic: string
+  /** Whether the group shares the messages; else each member gets all of them. */
+  readonly clustering: boolean
+  readonly offsets: OffsetStore
+  readonly subscriptions: Subscriptions
+  /** The queues that are ours. */
+  readonly assignment: Assignment
+  readonly arrivals: Arrivals
+  readonly #locks: QueueLocks | undefined
+  readonly #rebalance: Rebalance
+  readonly #pullContext: PullContext
+  readonly #stats = new Map<string, ConsumeStats>()
+  readonly #hooks: ConsumerHooks | undefined
+  /** Ends that those find it who watch over all of the process. */
+  #unregister: (() => void) | undefined
+  /** Whether messages are read. */
+  #reads = false
+  /** Whether reading rests at the wish of the program. */
+  suspended = false
+  /** Whether it has greeted all brokers there were; queues are taken from then on, and new brokers greeted by themselves. */
+  #joined = false
+
+  private constructor(
+    instance: ClientInstance,
+    config: MemberConfig,
+    status: ClientStatus,
+    offsets: OffsetStore,
+    kind: ConsumerKind
+  ) {
+    const { report } = status
+    this.instance = instance
+    this.config = config
+    this.status = status
+    this.report = report
+    this.consumeType = kind.consumeType
+    this.orderly = kind.orderly
+    this.#hooks = kind.hooks
+    this.retryTopic = retryTopicOf(config.consumerGroup)
+    this.clustering = isClustering(config)
+    this.offsets = offsets
+    this.subscriptions = new Subscriptions(instance)
+    if (kind.orderly && this.clustering) {
+      const lost = (lock: QueueLock): void => this.assignment.lost(lock.mq)
+      this.#locks = new QueueLocks(instance, config.consumerGroup, lost, report)
+    }
+    this.assignment = new Assignment({
+      offsets,
+      explicitCommit: kind.explicitCommit === true,
+      report,
+      handOver: this.#handOver(),
+      isRunning: () => this.#reads,
+      createReader: (mq, offset) => this.#createReader(mq, offset)
+    })
+    this.#rebalance = new Rebalance(instance, config, this.subscriptions, this.assignment, report)
+    this.arrivals = kind.createArrivals(this)
+    this.#pullContext = this.#newPullContext()
+  }
+
+  /** Makes a member that nobody has heard of; reads the offsets of a broadcasting one. */
+  static async create(
+    instance: ClientInstance,
+    config: MemberConfig,
+    status: ClientStatus,
+    kind: ConsumerKind
+  ): Promise<GroupMember> {
+    return new GroupMember(instance, config, status, await offsetStoreOf(instance, config, status.report), kind)
+  }
+
+  /** Counts of a topic. */
+  stats(topic: string): ConsumeStats {
+    let stats = this.#stats.get(topic)
+    if (stats === undefined) this.#stats.set(topic, (stats = new ConsumeStats()))
+    return stats
+  }
+
+  /** What its client instance asks of it. */
+  inner(): ConsumerInner {
+    const { current } = this.subscriptions
+    return {
+      consumerData: () => this.#consumerData(),
+      subscribedTopics: () => current.keys(),
+      updateTopicRoute: (topic: string, route: TopicRouteData) => {
+        if (!current.has(topic) || !this.#rebalance.updateTopicRoute(topic, route)) return
+        // A broker may be new in it.
+        if (this.#joined) void this.#sendHeartbeat()
+      },
+      doRebalance: () => this.rebalance(),
+      reconnected: () => {
+        for (const reader of this.assignment.readers) if (reader.failed) reader.read()
+      },
+      persistConsumerOffset: () => this.offsets.persistAll(this.assignment.offsetKeys),
+      ...brokerRequests(this),
+      status: this.status
+    }
+  }
+
+  /**
+   * Finds the topics, greets the brokers, and asks for a share of the queues.
+   *
+   * @throws RouteError when no name server answers, BrokerError when a broker cannot filter as wanted
+   */
+  async join(subscriptions: Iterable<SubscriptionData>): Promise<void> {
+    this.#reads = true
+    this.#unregister = registerRunning({
+      clientId: this.instance.clientId,
+      consumerGroup: withoutNamespace(this.config.namespace, this.config.consumerGroup),
+      health: () => healthOf(this, ServiceState.RUNNING)
+    })
+    const retries = this.clustering ? [buildSubscriptionData(this.retryTopic, SUB_ALL, Date.now())] : []
+    const wanted = [...subscriptions, ...retries]
+    for (const data of wanted) this.subscriptions.current.set(data.topic, data)
+    await Promise.all(wanted.map(({ topic }) => this.instance.updateTopicRoute(topic)))
+    await Promise.all(wanted.map(data => this.#checkFilter(data)))
+    await this.#sendHeartbeat()
+    this.#joined = true
+    // Looks for topics that do not exist yet, when there was no broker to greet.
+    this.instance.rebalanceImmediately()
+  }
+
+  /**
+   * Takes its share of the queues, and tells whether everything settled. It does so also while it leaves: others may get
+   * its queues before its listener has ended.
+   */
+  async rebalance(): Promise<boolean> {
+    return this.#joined ? this.#rebalance.doRebalance() : true
+  }
+
+  /** Wants a topic, or wants it differently. */
+  subscribe(subscription: SubscriptionData): void {
+    const { topic } = subscription
+    const isChanged = this.subscriptions.current.get(topic)?.subString !== subscription.subString
+    const outdated = isChanged ? this.assignment.readers.filter(reader => reader.messageQueue.topic === topic) : []
+    this.subscriptions.current.set(topic, subscription)
+    this.instance
+      .updateTopicRoute(topic)
+      .then(() => this.#checkFilter(subscription))
+      .then(() => this.#sendHeartbeat())
+      // Pulls that brokers hold go by the old expression, and would skip the messages that are wanted now.
+      .then(() => outdated.forEach(reader => reader.read()))
+      .catch((error: unknown) => this.report(toError(error), `subscribing to ${topic}`))
+  }
+
+  /** Does not want a topic any more. */
+  unsubscribe(topic: string): void {
+    this.subscriptions.current.delete(topic)
+    void this.#sendHeartbeat()
+  }
+
+  /** See {@link sendMessageBack}. */
+  sendMessageBack(message: MessageExt, delayLevel: number, signal?: AbortSignal): Promise<void> {
+    return sendMessageBack(this, message, delayLevel, signal)
+  }
+
+  /** Takes no more messages, waits for those who have some, stores the offsets and leaves the group. */
+  async leave(signal: AbortSignal | undefined): Promise<void> {
+    this.#reads = false
+    this.#unregister?.()
+    const deadlineMs = Math.min(this.config.awaitTerminationMillisWhenShutdown, MAX_TIMER_MS)
+    // Aborted or not, the rest of the shutdown is the same.
+    if (!(await this.arrivals.stop(deadlineMs, signal).catch(() => true))) {
+      const text = `the message listener did not end within ${deadlineMs} ms${this.#unfinishedQueues()}`
+      this.report(new TimeoutError(text, deadlineMs), 'shutting down')
+    }
+    await this.#hooks?.close(signal)
+    const stored = this.offsets.flush(this.assignment.offsetKeys)
+    this.#rebalance.close()
+    this.assignment.close()
+    await stored
+    await this.#locks?.close()
+    await this.instance.unregisterConsumer(this.config.consumerGroup)
+  }
+
+  /** The end of an error text: the queues with messages that are not done. */
+  #unfinishedQueues(): string {
+    const places = this.assignment.readers.flatMap(({ processQueue: { userQueue, messageCount, minOffset } }) =>
+      messageCount === 0 ? [] : `${userQueue.toString()} from offset ${minOffset}`
+    )
+    return places.length === 0 ? '' : `, so the group gets again: ${firstOf(places)}`
+  }
+
+  #handOver(): HandOver {
+    const startOffset = new StartOffset(this.instance, this.config, this.offsets, this.retryTopic)
+    if (this.#locks === undefined) return new TimedHandOver(startOffset, this.offsets)
+    return new LockedHandOver(startOffset, this.#locks, this.config.consumeTimeout * 60_000)
+  }
+
+  #createReader(mq: MessageQueue, offset: number): QueueReader {
+    const task = new PullTask(this.#pullContext, mq, offset)
+    task.processQueue.lock = this.#locks?.of(mq)
+    return task
+  }
+
+  #newPullContext(): PullContext {
+    const { instance, config, report, retryTopic, arrivals, offsets, subscriptions } = this
+    const rebalance = this.#rebalance
+    return {
+      instance,
+      config,
+      report,
+      retryTopic,
+      arrivals,
+      thresholds: rebalance.thresholds,
+      isRunning: () => this.#reads,
+      isSuspended: () => this.suspended,
+      pick: (messages, mq) => this.#pick(messages, mq),
+      subscription: topic => subscriptions.announced(topic),
+      stats: topic => this.stats(topic),
+      // Pulls of a pull consumer tell none, as Java's: a broker may take it up behind the offset that a shutdown stores.
+      committedOffset: mq =>
+        this.clustering && this.consumeType === 'CONSUME_PASSIVELY' ? offsets.readFromMemory(mq) : -1,
+      skipTo: (mq, offset) => this.assignment.skipTo(mq, offset),
+      subscriptionRefused: (mq, error) => void rebalance.subscriptionRefused(mq, error),
+      offsetIllegal: (reader, offset) => this.#offsetIllegal(reader, offset)
+    }
+  }
+
+  /** What hooks leave of pulled messages; undefined when there are none. */
+  #pick(messages: readonly MessageExt[], mq: MessageQueue): readonly MessageExt[] | undefined {
+    if (this.#hooks?.anyFilter !== true) return undefined
+    const { consumerGroup: group, namespace, unitMode } = this.config
+    const consumerGroup = withoutNamespace(namespace, group)
+    const left = new Set(this.#hooks.filter({ consumerGroup, msgList: [...messages], mq, unitMode }))
+    return messages.filter(message => left.has(message))
+  }
+
+  /** The case OFFSET_ILLEGAL of `DefaultMQPushConsumerImpl.java#pullMessage`. */
+  #offsetIllegal(reader: QueueReader, offset: number): void {
+    // Where the program commits, the offset of the group must not move by this.
+    if (this.assignment.explicitCommit) {
+      this.assignment.restart(reader.messageQueue, offset)
+      return
+    }
+    this.offsets.updateAndFreeze(reader.messageQueue, offset)
+    this.assignment.revoke(reader)
+    this.instance.rebalanceImmediately()
+  }
+
+  #consumerData(): ConsumerData {
+    const { consumerGroup, messageModel, consumeFromWhere, unitMode } = this.config
+    return {
+      groupName: consumerGroup,
+      consumeType: this.consumeType,
+      messageModel,
+      consumeFromWhere,
+      subscriptionDataSet: [...this.subscriptions.current.values()],
+      unitMode
+    }
+  }
+
+  /** Asks a broker of the topic whether it can filter so (`impl/factory/MQClientInstance.java#checkClientInBroker`). */
+  async #checkFilter(subscription: SubscriptionData): Promise<void> {
+    const { clientId, routes, brokerApi } = this.instance
+    const address = routes.anyBrokerAddress(subscription.topic)
+    if (subscription.expressionType === 'TAG' || address === undefined) return
+    const client = { clientId, group: this.config.consumerGroup }
+    await brokerApi.checkSubscription(address, client, subscription, this.instance.waitOptions())
+  }
+
+  /** Brokers must know of a consumer before it asks them who else is in the group. */
+  async #sendHeartbeat(): Promise<void> {
+    if (await this.subscriptions.announce()) this.instance.rebalanceImmediately()
+  }
+}
+
+async function offsetStoreOf(
+  instance: ClientInstance,
+  config: MemberConfig,
+  report: ErrorReporter
+): Promise<OffsetStore> {
+  const { consumerGroup, localOffsetStoreDir, offsetStore, namespace } = config
+  if (offsetStore !== undefined) return new CustomOffsetStore(offsetStore, namespace, report)
+  if (isClustering(config)) return new RemoteBrokerOffsetStore(instance, consumerGroup, report)
+  return LocalFileOffsetStore.load(join(localOffsetStoreDir, instance.clientId, consumerGroup), report)
+}
+
+function isClustering({ messageModel }: MemberConfig): boolean {
+  return messageModel === MessageModel.CLUSTERING
+}

@@ -1,0 +1,19 @@
+import { performance } from 'node:perf_hooks'
+import { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } from 'node:timers'
+
+const { timeOrigin } = performance
+const elapsed = performance.now.bind(performance)
+
+/**
+ * The real timers, captured when the package is loaded. Applications install fake timers in their tests, but brokers
+ * keep running in real time, and a client that waited for a fake timer would hang.
+ */
+export const timers = {
+  setTimeout,
+  clearTimeout,
+  setInterval,
+  clearInterval,
+  setImmediate,
+  /** Monotonic time in whole milliseconds, for durations. It starts at the wall clock and ignores later clock steps. */
+  now: (): number => Math.floor(timeOrigin + elapsed())
+}
