@@ -4,6 +4,7 @@
  */
 import { spawnSync } from 'node:child_process'
 import { readdirSync, statSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 
 const options = process.argv.slice(2).filter(argument => argument.startsWith('-'))
@@ -20,6 +21,8 @@ if (files.length === 0) {
 // A file that hangs fails by name instead of holding everything up; the slowest takes four minutes.
 const [major, minor] = process.versions.node.split('.').map(Number)
 if (major > 20 || minor >= 11) options.push(`--test-timeout=${15 * 60_000}`)
+// Most files wait more than they compute, and Node's default leaves a core idle. A given option comes later and wins.
+if (major > 20 || minor >= 10) options.unshift(`--test-concurrency=${availableParallelism() + 1}`)
 const reporter = process.stdout.isTTY ? [] : ['--test-reporter=spec']
 const { status } = spawnSync(process.execPath, ['--test', ...reporter, ...options, ...files], { stdio: 'inherit' })
 process.exit(status ?? 1)

@@ -1,20 +1,17 @@
 /** Who gets which queue must be the same in Java and here, or members of one group read queues twice and others never. */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { it } from 'node:test'
-import { promisify } from 'node:util'
 import { compareAllocations } from '../unit/helpers/allocations.js'
-import { peerClassPath } from './helpers/java-peer.js'
+import { javaOutput } from './helpers/java-program.js'
 import { TemporaryDirectory } from './helpers/owned.js'
 import { repositoryRoot } from './helpers/repository.js'
 
 it("shares out queues as Apache's strategies do, whatever queues and members there are", async () => {
   using home = new TemporaryDirectory()
   const made = join(home.path, 'allocations.jsonl')
-  const flags = ['-Xmx256m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', `-Duser.home=${home.path}`]
-  await promisify(execFile)('java', [...flags, '-cp', await peerClassPath(), 'AllocationGolden', '1000', made])
+  await javaOutput('AllocationGolden', '1000', made)
   const golden = readFileSync(made, 'utf8')
   assert.ok(compareAllocations(golden) > 10_000)
   const kept = readFileSync(join(repositoryRoot, '__test__', 'fixtures', 'allocations.jsonl'), 'utf8')

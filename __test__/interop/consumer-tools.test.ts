@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { LitePullConsumer, Producer, PushConsumer } from '../../ts/index.js'
-import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { JavaClient } from './helpers/java-client.js'
 import { NativeNameServer, NativeServer } from './helpers/native-server.js'
+import { sharedApache, type SharedServer } from './helpers/shared-apache.js'
 import { updateTopic } from './helpers/topics.js'
 import { until } from './helpers/until.js'
 
@@ -52,15 +52,17 @@ async function start(kind: (typeof KINDS)[number], namesrvAddr: string, topic: s
 
 for (const whose of ["Apache's", 'our'] as const) {
   describe(`mqadmin and our consumers at ${whose} broker`, () => {
-    let names: ApacheNameServer | NativeNameServer
-    let broker: ApacheBroker | NativeServer
+    let names: SharedServer | NativeNameServer
+    let broker: SharedServer | NativeServer
     let java: JavaClient
     let producer: Producer
 
     before(async () => {
-      const [Names, Broker] = whose === 'our' ? [NativeNameServer, NativeServer] : [ApacheNameServer, ApacheBroker]
-      names = await Names.start()
-      ;[broker, java] = await Promise.all([Broker.start({ nameServerPort: names.port }), JavaClient.start()])
+      java = await JavaClient.start()
+      if (whose === 'our') {
+        names = await NativeNameServer.start()
+        broker = await NativeServer.start({ nameServerPort: names.port })
+      } else [names, broker] = await sharedApache()
       producer = new Producer({ namesrvAddr: names.address, producerGroup: 'tools' })
       await producer.start()
     })

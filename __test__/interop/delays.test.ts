@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { BrokerError, type MessageInit, Producer, SendError } from '../../ts/index.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
+import { sharedApache } from './helpers/shared-apache.js'
 import { TextConsumer } from './helpers/text-consumer.js'
 
 /** Times of delivery are rounded down to this. */
@@ -83,8 +84,9 @@ describe("delayed messages on Apache's broker", () => {
 
 describe("recalls on Apache's broker as it comes", () => {
   it('are forbidden, which the broker says', async () => {
-    await using nameServer = await ApacheNameServer.start()
-    await using _ = await ApacheBroker.start({ nameServerPort: nameServer.port })
+    const servers = await sharedApache()
+    await using nameServer = servers[0]
+    await using _ = servers[1]
     await using producer = new Producer({
       namesrvAddr: nameServer.address,
       producerGroup: 'recalls',

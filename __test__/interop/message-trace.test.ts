@@ -1,21 +1,17 @@
 /** Message trace on Apache's broker: what Apache's tools make of the records our producer sends. */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
-import { promisify } from 'node:util'
 import { Producer, PushConsumer, type SendResult } from '../../ts/index.js'
 import type { PubTraceContext } from '../../ts/trace/trace-context.js'
 import { decodeTraceData } from '../../ts/trace/trace-data-encoder.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
-import { peerClassPath } from './helpers/java-peer.js'
+import { javaOutput } from './helpers/java-program.js'
 import { TemporaryDirectory } from './helpers/owned.js'
 import { repositoryRoot } from './helpers/repository.js'
+import { sharedApache, type SharedServer } from './helpers/shared-apache.js'
 import { until } from './helpers/until.js'
-
-const run = promisify(execFile)
-const SMALL_JVM = ['-Xmx128m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1']
 
 interface Received {
   readonly records: PubTraceContext[]
@@ -62,28 +58,22 @@ function comparable(record: PubTraceContext): unknown {
 
 describe('message trace', () => {
   const home = new TemporaryDirectory()
-  let nameServer: ApacheNameServer
-  let broker: ApacheBroker
+  let nameServer: SharedServer
+  let broker: SharedServer
 
   before(async () => {
-    nameServer = await ApacheNameServer.start()
-    broker = await ApacheBroker.start({ nameServerPort: nameServer.port, properties: { traceTopicEnable: true } })
+    ;[nameServer, broker] = await sharedApache()
   })
   after(async () => {
     for (const each of [broker, nameServer]) await each?.[Symbol.asyncDispose]()
     home[Symbol.dispose]()
   })
 
-  async function java(main: string, ...programArguments: string[]): Promise<string> {
-    const flags = [...SMALL_JVM, `-Duser.home=${home.path}`, '-cp', await peerClassPath(), main]
-    return (await run('java', [...flags, ...programArguments], { maxBuffer: 16 * 1024 * 1024 })).stdout
-  }
-
   /** What `mqadmin queryMsgTraceById` prints, once it has something to print. */
   function traceOf(msgId: string, consumed: boolean): Promise<string> {
     const query = ['queryMsgTraceById', '-i', msgId, '-n', nameServer.address, '-t', 'RMQ_SYS_TRACE_TOPIC']
     return until(`the trace of ${msgId}`, async () => {
-      const printed = await java('org.apache.rocketmq.tools.command.MQAdminStartup', ...query).catch(() => '')
+      const printed = await javaOutput('org.apache.rocketmq.tools.command.MQAdminStartup', ...query).catch(() => '')
       return printed.includes('#ProducerGroup') && printed.includes('#ConsumerGroup') === consumed && printed
     })
   }
@@ -125,7 +115,7 @@ describe('message trace', () => {
 
   it("says of messages of all kinds what that of Apache's producer says", async () => {
     const { address } = nameServer
-    await java('TraceProduce', address, 'theirs', 'Traced')
+    await javaOutput('TraceProduce', address, 'theirs', 'Traced')
     await using producer = new Producer({ namesrvAddr: address, producerGroup: 'ours', enableTrace: true })
     await producer.start()
     const sent = [
@@ -174,7 +164,7 @@ describe('message trace', () => {
   it("is encoded in the golden file as Apache's TraceDataEncoder does", async () => {
     const fixtures = join(repositoryRoot, '__test__', 'fixtures')
     const made = join(home.path, 'trace-data.jsonl')
-    await java('TraceGolden', join(fixtures, 'trace-contexts.json'), made)
+    await javaOutput('TraceGolden', join(fixtures, 'trace-contexts.json'), made)
     assert.equal(readFileSync(made, 'utf8'), readFileSync(join(fixtures, 'trace-data.jsonl'), 'utf8'))
   })
 })

@@ -1,23 +1,20 @@
 /** Our client on Apache's name server and broker. */
 import { after, before, describe } from 'node:test'
-import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { describeExchange } from './helpers/exchange.js'
 import { JavaClient } from './helpers/java-client.js'
 import { NativeClient } from './helpers/native-client.js'
+import { sharedApache, type SharedServer } from './helpers/shared-apache.js'
 
 describe("our client on Apache's name server and broker", () => {
   const json = new NativeClient('JSON')
   const binary = new NativeClient('ROCKETMQ')
-  let nameServer: ApacheNameServer
-  let broker: ApacheBroker
+  let nameServer: SharedServer
+  let broker: SharedServer
   let java: JavaClient
 
   before(async () => {
-    nameServer = await ApacheNameServer.start()
-    ;[broker, java] = await Promise.all([
-      ApacheBroker.start({ nameServerPort: nameServer.port }),
-      JavaClient.start('ROCKETMQ')
-    ])
+    ;[nameServer, broker] = await sharedApache()
+    java = await JavaClient.start('ROCKETMQ')
   })
 
   after(async () => {

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { LitePullConsumer } from '../../ts/index.js'
-import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { crcOf } from './helpers/bodies.js'
 import type { GroupMember, ReceivedRow } from './helpers/client.js'
 import { JavaClient } from './helpers/java-client.js'
 import { NativeClient } from './helpers/native-client.js'
+import { sharedApache, type SharedServer } from './helpers/shared-apache.js'
 import { until } from './helpers/until.js'
 
 const BYTES = 100
@@ -25,13 +25,13 @@ function upTo(count: number, from = 0): number[] {
 
 describe("a pull consumer on Apache's broker", () => {
   const native = new NativeClient()
-  let names: ApacheNameServer
-  let broker: ApacheBroker
+  let names: SharedServer
+  let broker: SharedServer
   let java: JavaClient
 
   before(async () => {
-    names = await ApacheNameServer.start()
-    ;[broker, java] = await Promise.all([ApacheBroker.start({ nameServerPort: names.port }), JavaClient.start()])
+    ;[names, broker] = await sharedApache()
+    java = await JavaClient.start()
   })
 
   after(async () => {

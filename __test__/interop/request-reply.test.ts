@@ -9,26 +9,23 @@ import {
   createReplyMessage,
   getReplyToClient
 } from '../../ts/index.js'
-import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { JavaClient } from './helpers/java-client.js'
+import { sharedApache, type SharedServer } from './helpers/shared-apache.js'
 import { until } from './helpers/until.js'
 
 const echo = (request: MessageExt, replies: Producer) =>
   replies.send(createReplyMessage(request, `re: ${request.body.toString()}`))
 
 describe("requests and replies on Apache's broker", () => {
-  let nameServer: ApacheNameServer
-  let broker: ApacheBroker
+  let nameServer: SharedServer
+  let broker: SharedServer
   let java: JavaClient
   let producer: Producer
   let topics = 0
 
   before(async () => {
-    nameServer = await ApacheNameServer.start()
-    ;[broker, java] = await Promise.all([
-      ApacheBroker.start({ nameServerPort: nameServer.port }),
-      JavaClient.start('ROCKETMQ')
-    ])
+    ;[nameServer, broker] = await sharedApache()
+    java = await JavaClient.start('ROCKETMQ')
     producer = await startProducer('requests')
   })
 

@@ -1,8 +1,6 @@
 /** Every form of a send, on Apache's broker; Apache's consumer reads what was sent. */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { after, before, describe, it } from 'node:test'
-import { promisify } from 'node:util'
 import { BrokerApi } from '../../ts/client/broker-api.js'
 import { RemotingClient } from '../../ts/remoting/remoting-client.js'
 import type { ProducerOptions, RocketMQError, SendCallback, SendResult } from '../../ts/index.js'
@@ -19,8 +17,7 @@ import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { bodyOf, crcOf } from './helpers/bodies.js'
 import type { GroupMember, ReceivedRow } from './helpers/client.js'
 import { JavaClient } from './helpers/java-client.js'
-import { peerClassPath } from './helpers/java-peer.js'
-import { TemporaryDirectory } from './helpers/owned.js'
+import { runJava } from './helpers/java-program.js'
 import { storedRecord } from './helpers/raw-command.js'
 import { until } from './helpers/until.js'
 
@@ -189,12 +186,8 @@ describe('the look of the reachability detector', () => {
 })
 
 /** Runs SendInterop.java. */
-async function sendInterop(...command: string[]): Promise<Record<string, unknown>[]> {
-  using home = new TemporaryDirectory()
-  const flags = ['-Xmx256m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', `-Duser.home=${home.path}`]
-  const all = [...flags, '-cp', await peerClassPath(), 'SendInterop', ...command]
-  const { stdout } = await promisify(execFile)('java', all)
-  return JSON.parse(stdout.trim().split('\n').at(-1)!) as Record<string, unknown>[]
+function sendInterop(...command: string[]): Promise<Record<string, unknown>[]> {
+  return runJava('SendInterop', ...command)
 }
 
 /** Java's unique ids have an IPv6 address in them where there is one, 24 digits more. */

@@ -1,14 +1,11 @@
 /** Our client and a static topic of Apache's: logical queues that are spread over two brokers. */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { after, before, describe, it } from 'node:test'
-import { promisify } from 'node:util'
 import type { MessagePage } from '../../ts/console/types.js'
 import { Admin, type MessageExt, type MessageQueue, Producer, PushConsumer, type SendResult } from '../../ts/index.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { ask, startConsole } from './helpers/console.js'
-import { peerClassPath } from './helpers/java-peer.js'
-import { TemporaryDirectory } from './helpers/owned.js'
+import { javaOutput } from './helpers/java-program.js'
 import { until } from './helpers/until.js'
 
 const TOPIC = 'Static'
@@ -131,9 +128,7 @@ function place({ brokerName, queueId }: { brokerName: string; queueId: number },
 
 /** `mqadmin updateStaticTopic` */
 async function updateStaticTopic(nameServer: string): Promise<void> {
-  using home = new TemporaryDirectory()
-  const flags = ['-Xmx128m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', `-Duser.home=${home.path}`]
   const main = 'org.apache.rocketmq.tools.command.MQAdminStartup'
   const command = ['updateStaticTopic', '-n', nameServer, '-t', TOPIC, '-qn', String(QUEUES), '-b', 'a,b']
-  await promisify(execFile)('java', [...flags, '-cp', await peerClassPath(), main, ...command])
+  await javaOutput(main, ...command)
 }

@@ -8,7 +8,7 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
-import { PEER_JVM_FLAGS, peerClassPath } from './helpers/java-peer.js'
+import { PEER_JVM_FLAGS, peerClassPath, QUICK_JVM_FLAGS } from './helpers/java-peer.js'
 import { TemporaryDirectory } from './helpers/owned.js'
 import { repositoryRoot } from './helpers/repository.js'
 
@@ -156,11 +156,12 @@ describe('a store directory of small files', { concurrency: 2 }, () => {
 
   before(async () => {
     const classPath = await peerClassPath()
-    const build = ['build', '-p', 'rocketmq-testkit', '--bin', 'store_tool', '--message-format', 'json']
+    // The packages of `npm run test:rust`: another selection resolves other features and compiles everything again.
+    const build = 'test --workspace --exclude rocketmq-node --test kill --no-run --message-format json'.split(' ')
     const { stdout } = await run('cargo', build, { cwd: repositoryRoot, maxBuffer: MAX_OUTPUT_BYTES })
     const tool = /"executable":"([^"]*store_tool[^"]*)"/.exec(stdout)?.[1]
     assert.ok(tool !== undefined, 'cargo names the executable that it built')
-    const flags = [...PEER_JVM_FLAGS, '-XX:TieredStopAtLevel=1', '-cp', classPath]
+    const flags = [...PEER_JVM_FLAGS, ...QUICK_JVM_FLAGS, '-cp', classPath]
     stores = {
       apache: storeProgram('java', directory => [...flags, `-Duser.home=${directory}`, 'StorePeer']),
       ours: storeProgram(tool, () => [])

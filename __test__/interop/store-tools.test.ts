@@ -6,7 +6,7 @@ import { before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { MessageStore } from '../../ts/index.js'
 import { cli } from '../integration/helpers/cli.js'
-import { PEER_JVM_FLAGS, peerClassPath } from './helpers/java-peer.js'
+import { PEER_JVM_FLAGS, peerClassPath, QUICK_JVM_FLAGS } from './helpers/java-peer.js'
 import { TemporaryDirectory } from './helpers/owned.js'
 
 const run = promisify(execFile)
@@ -63,7 +63,7 @@ describe("the store commands on a directory of Apache's", { concurrency: 2 }, ()
   })
 
   async function apache(directory: string, ...words: (string | number)[]): Promise<void> {
-    const flags = [...PEER_JVM_FLAGS, '-XX:TieredStopAtLevel=1', `-Duser.home=${directory}`, '-cp', classPath]
+    const flags = [...PEER_JVM_FLAGS, ...QUICK_JVM_FLAGS, `-Duser.home=${directory}`, '-cp', classPath]
     await run('java', [...flags, 'StorePeer', directory, ...SMALL_FILES, ...words.map(String)], { timeout: 120_000 })
   }
 

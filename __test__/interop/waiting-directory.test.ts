@@ -19,7 +19,7 @@ type Broker = AsyncDisposable & { readonly port: number; stop(): Promise<void> }
 type Start = (storeDirectory: string, nameServerPort: number, properties: BrokerProperties) => Promise<Broker>
 
 const apache: Start = (storeDirectory, nameServerPort, properties) =>
-  ApacheBroker.start({ storeDirectory, nameServerPort, properties })
+  ApacheBroker.start({ storeDirectory, nameServerPort, properties: { timerFlushIntervalMs: 1000, ...properties } })
 const ours: Start = (storeDirectory, nameServerPort, properties) =>
   NativeServer.start({ storeDirectory, nameServerPort, properties })
 

@@ -64,7 +64,7 @@ export async function startApache(): Promise<BenchServer> {
 }
 
 function apacheOptions(nameServerPort: number) {
-  return { nameServerPort, heap: APACHE_BROKER_HEAP, properties: APACHE_BROKER_PROPERTIES }
+  return { nameServerPort, heap: APACHE_BROKER_HEAP, benchmark: true, properties: APACHE_BROKER_PROPERTIES }
 }
 
 /** Creates a topic with four queues, what a producer gets that does not create it first, and waits for its route. */

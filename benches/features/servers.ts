@@ -55,7 +55,7 @@ export class MeasuredBroker implements AsyncDisposable {
     this.#broker =
       this.side === 'ours'
         ? await NativeServer.start(options)
-        : await ApacheBroker.start({ ...options, heap: APACHE_BROKER_HEAP })
+        : await ApacheBroker.start({ ...options, heap: APACHE_BROKER_HEAP, benchmark: true })
     return performance.now() - startedAt
   }
 

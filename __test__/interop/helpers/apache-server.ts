@@ -2,14 +2,22 @@
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ConnectionOptions } from 'node:tls'
-import { peerClassPath, PEER_JVM_FLAGS } from './java-peer.js'
+import { peerClassPath, PEER_JVM_FLAGS, QUICK_JVM_FLAGS } from './java-peer.js'
 import { OwnedProcess, TemporaryDirectory } from './owned.js'
 import { freePort } from './ports.js'
 import { answers, brokerRegistered } from './raw-command.js'
 import { type BrokerProperties, type ServerProcess, untilReady, writeProperties } from './server-process.js'
 
-/** JVM flags for memory that is not needed. */
-export const SMALL_HEAP: readonly string[] = ['-Xms256m', '-Xmx256m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1']
+/** JVM flags of a server in a test. With TLS enabled, half of its start goes into a self-signed certificate. */
+export const SMALL_HEAP: readonly string[] = [...QUICK_JVM_FLAGS, '-Xms256m', '-Dtls.server.mode=disabled']
+
+/** Keeps an idle broker from using the CPU that other tests need. */
+const LOW_IDLE_CPU: BrokerProperties = {
+  // `TransactionMetricsFlushService` spins until its first interval has passed.
+  transactionMetricFlushInterval: 500,
+  // Each flush compares the 37 MB timer wheel byte by byte. A clean stop flushes it regardless.
+  timerFlushIntervalMs: 60_000
+}
 
 async function startJava(home: string, flags: readonly string[], main: string, config: string): Promise<OwnedProcess> {
   const java = [`-Duser.home=${home}`, ...flags, ...PEER_JVM_FLAGS, '-cp', await peerClassPath()]
@@ -60,6 +68,8 @@ export interface ApacheBrokerOptions {
   readonly properties?: BrokerProperties
   /** JVM flags for memory; a small heap by default. */
   readonly heap?: readonly string[]
+  /** Keeps Apache's default flush intervals, which tests change to save CPU time. */
+  readonly benchmark?: boolean
   /** How to talk to the name server over TLS; plain TCP by default. */
   readonly nameServerTls?: ConnectionOptions
 }
@@ -106,6 +116,7 @@ export class ApacheBroker implements ServerProcess {
       autoCreateTopicEnable: true,
       // It refuses sends that waited longer than this: by default 200 ms, which pass quickly beside many other processes.
       waitTimeMillsInSendQueue: 10_000,
+      ...(options.benchmark === true ? {} : LOW_IDLE_CPU),
       ...options.properties
     })
     const main = 'org.apache.rocketmq.broker.BrokerStartup'

@@ -1,5 +1,5 @@
 /** Apache's Java client in a process of its own; see PeerClient.java for what it can do. */
-import { peerClassPath } from './java-peer.js'
+import { peerClassPath, QUICK_JVM_FLAGS } from './java-peer.js'
 import type { Client, GroupMember, JoinRequest, ProduceRequest, SentRow } from './client.js'
 import { MemberProcess } from './member-process.js'
 import { TemporaryDirectory } from './owned.js'
@@ -59,9 +59,7 @@ export interface JavaTransactions {
 }
 
 const JVM_FLAGS = [
-  '-Xmx256m',
-  '-XX:+UseSerialGC',
-  '-XX:TieredStopAtLevel=1',
+  ...QUICK_JVM_FLAGS,
   // Consumers look for new queues this often, not every 20 seconds.
   '-Drocketmq.client.rebalance.waitInterval=1000'
 ]

@@ -23,6 +23,14 @@ export const PEER_JVM_FLAGS: readonly string[] = [
   '--add-opens=java.base/sun.nio.ch=ALL-UNNAMED'
 ]
 
+/** Flags for a short-lived JVM of a test, where start-up time counts and throughput does not. */
+export const QUICK_JVM_FLAGS: readonly string[] = [
+  '-Xmx256m',
+  '-XX:+UseSerialGC',
+  '-XX:TieredStopAtLevel=1',
+  `-Drmq.logback.configurationFile=${join(interop, 'peer', 'logback.xml')}`
+]
+
 /** Gives what was made its name, unless another process that made the same was faster. */
 function publish(partial: string, directory: string): void {
   try {

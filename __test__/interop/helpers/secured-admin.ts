@@ -1,8 +1,5 @@
 /** Runs mqadmin's commands about users, permissions and topics, signed for a user; see SecuredAdmin.java. */
-import { execFile } from 'node:child_process'
-import { promisify } from 'node:util'
-import { peerClassPath } from './java-peer.js'
-import { TemporaryDirectory } from './owned.js'
+import { javaOutput } from './java-program.js'
 
 /** A user of a broker with ACL. */
 export interface User {
@@ -16,7 +13,5 @@ export interface User {
  * @param commands each as on mqadmin's command line, parts separated by single blanks
  */
 export async function mqadmin(user: User, nameServer: string, ...commands: string[]): Promise<void> {
-  using home = new TemporaryDirectory()
-  const java = [`-Duser.home=${home.path}`, `-Drocketmq.namesrv.addr=${nameServer}`, '-cp', await peerClassPath()]
-  await promisify(execFile)('java', [...java, 'SecuredAdmin', user.accessKey, user.secretKey, ...commands])
+  await javaOutput(`-Drocketmq.namesrv.addr=${nameServer}`, 'SecuredAdmin', user.accessKey, user.secretKey, ...commands)
 }
