@@ -21,7 +21,13 @@ const LAYERS = [
 const EVERYWHERE = new Set(['errors', 'options', 'diagnostics', 'abort-listeners', 'timers', 'realm'])
 
 /** Crates from the top down. */
-const CRATE_LAYERS = [['node'], ['broker', 'namesrv'], ['remoting', 'store'], ['log'], ['codec', 'env', 'filter']]
+const CRATE_LAYERS = [
+  ['node'],
+  ['broker', 'namesrv'],
+  ['remoting', 'store'],
+  ['auth', 'log'],
+  ['codec', 'env', 'filter']
+]
 
 function layerOf(layers: string[][], module: string): number {
   return layers.findIndex(layer => layer.includes(module))

@@ -16,6 +16,7 @@ mod frame;
 pub mod header;
 pub mod json;
 pub mod message;
+pub mod properties;
 
 pub use bytes::{i32_at, i64_at};
 pub use codes::{language_code, request_code, response_code};

@@ -154,6 +154,10 @@ impl Fs for FilePool {
         Ok(Arc::new(PooledFile { pool: Arc::clone(&self.shared), path: path.to_owned(), mode, slot }))
     }
 
+    fn create_private(&self, path: &Path) -> io::Result<Arc<dyn File>> {
+        self.shared.fs.create_private(path)
+    }
+
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         self.shared.fs.create_dir_all(path)
     }

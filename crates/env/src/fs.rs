@@ -21,6 +21,12 @@ pub trait Fs: Send + Sync + Debug {
     /// Opens the file at `path`.
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>>;
 
+    /// Creates a file that must not exist yet and that only its owner can read. Where files have no mode (Windows), it
+    /// inherits the permissions of its directory.
+    fn create_private(&self, path: &Path) -> io::Result<Arc<dyn File>> {
+        self.open(path, OpenMode::CreateNew)
+    }
+
     /// Creates a directory and its missing parents. An existing directory is fine.
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
 

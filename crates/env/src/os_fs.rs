@@ -31,6 +31,13 @@ impl Fs for OsFs {
         Ok(Arc::new(options.open(path).map_err(explain_open)?))
     }
 
+    #[cfg(unix)]
+    fn create_private(&self, path: &Path) -> io::Result<Arc<dyn File>> {
+        use std::os::unix::fs::OpenOptionsExt;
+        let file = fs::OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(path);
+        Ok(Arc::new(file.map_err(explain_open)?))
+    }
+
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         fs::create_dir_all(path)
     }

@@ -13,7 +13,7 @@ use crate::processor::NameServerService;
 
 impl NameServerService {
     pub(crate) fn put_kv_config(&self, from: &Arc<Connection>, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
-        self.kept.put(field(request, "namespace")?, field(request, "key")?, field(request, "value")?);
+        self.kept.put(field(request, "namespace")?, field(request, "key")?, field(request, "value")?)?;
         self.answer_when_kept(from, request, out)
     }
 

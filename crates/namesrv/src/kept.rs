@@ -10,10 +10,11 @@ use parking_lot::{Mutex, RwLock};
 use rocketmq_codec::body::KVTable;
 use rocketmq_codec::json;
 use rocketmq_env::OsFs;
+use rocketmq_remoting::reply::Handled;
 use rocketmq_store::config_file::ConfigFile;
 use serde::{Deserialize, Serialize};
 
-use crate::NameServerConfig;
+use crate::{NameServerConfig, limits};
 
 /// Topics whose queues each have their place, with `broker:queues;...` (`NamesrvUtil.java`).
 pub(crate) const ORDER_TOPIC_CONFIG: &str = "ORDER_TOPIC_CONFIG";
@@ -133,9 +134,18 @@ impl Kept {
         Ok(())
     }
 
-    pub(crate) fn put(&self, namespace: &str, key: &str, value: &str) {
+    pub(crate) fn put(&self, namespace: &str, key: &str, value: &str) -> Handled {
         let mut table = self.table.write();
+        let values = table.config_table.get(namespace);
+        limits::check("namespaces", table.config_table.len() + usize::from(values.is_none()), limits::MAX_NAMESPACES)?;
+        let others = values.into_iter().flatten().filter(|(other, _)| *other != key);
+        let bytes = others.map(|(key, value)| key.len() + value.len()).sum::<usize>()
+            + namespace.len()
+            + key.len()
+            + value.len();
+        limits::check("bytes in a namespace", bytes, limits::MAX_NAMESPACE_BYTES)?;
         table.config_table.entry(namespace.to_owned()).or_default().insert(key.to_owned(), value.to_owned());
+        Ok(())
     }
 
     pub(crate) fn get(&self, namespace: &str, key: &str) -> Option<String> {

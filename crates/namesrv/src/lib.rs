@@ -9,8 +9,11 @@
 
 mod admin;
 mod awaited;
+mod gate;
 mod kept;
+mod limits;
 mod processor;
+mod register;
 mod route;
 
 use std::io;
@@ -19,10 +22,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rocketmq_env::{Clock, sleep};
-use rocketmq_remoting::{Acceptance, EventLoops, Server, ServerOptions};
+use rocketmq_auth::{AccessControl, AuditLog, SecurityConfig, SecurityError};
+use rocketmq_env::{Clock, Fs, OsFs, sleep};
+use rocketmq_remoting::{Admission, EventLoops, Server, ServerOptions};
 use tokio::sync::watch;
 
+use gate::Gate;
 use kept::Kept;
 use processor::NameServerService;
 
@@ -41,24 +46,26 @@ pub struct NameServerConfig {
     pub directory: Option<PathBuf>,
     /// How connections are treated.
     pub server: ServerOptions,
-    /// Hears when new connections are refused, and when they are taken again. Default: nobody does.
-    pub on_acceptance: Option<AcceptanceListener>,
+    /// TLS, credentials and limits before authentication. Default: TLS is optional, and no request needs credentials.
+    pub security: SecurityConfig,
+    /// Receives a line for each refusal and administrative change. Default: they are dropped.
+    pub on_event: EventListener,
 }
 
-/// See [`NameServerConfig::on_acceptance`]; called on an event loop and must not block.
+/// See [`NameServerConfig::on_event`]; called on an event loop and must not block.
 #[derive(Clone)]
-pub struct AcceptanceListener(Arc<dyn Fn(Acceptance) + Send + Sync>);
+pub struct EventListener(Arc<dyn Fn(String) + Send + Sync>);
 
-impl AcceptanceListener {
-    /// Hands every change to `receive`.
-    pub fn new(receive: impl Fn(Acceptance) + Send + Sync + 'static) -> Self {
+impl EventListener {
+    /// Passes every line to `receive`.
+    pub fn new(receive: impl Fn(String) + Send + Sync + 'static) -> Self {
         Self(Arc::new(receive))
     }
 }
 
-impl std::fmt::Debug for AcceptanceListener {
+impl std::fmt::Debug for EventListener {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("AcceptanceListener")
+        f.write_str("EventListener")
     }
 }
 
@@ -71,7 +78,8 @@ impl Default for NameServerConfig {
             enable_topic_list: true,
             directory: None,
             server: ServerOptions::default(),
-            on_acceptance: None,
+            security: SecurityConfig::default(),
+            on_event: EventListener::new(drop),
         }
     }
 }
@@ -89,6 +97,9 @@ pub enum NameServerError {
         #[source]
         source: io::Error,
     },
+    /// Its security settings or certificates cannot be used.
+    #[error(transparent)]
+    Security(#[from] SecurityError),
     /// What it keeps can neither be read from `kvConfig.json` nor from its `.bak`.
     #[error("cannot read {}", path.display())]
     Kept {
@@ -103,6 +114,8 @@ pub enum NameServerError {
 /// A running name server. Dropping it stops accepting; [`NameServer::shutdown`] ends it in good order.
 pub struct NameServer {
     server: Server,
+    service: Arc<NameServerService>,
+    warnings: Vec<String>,
     clock: Arc<dyn Clock>,
     stop: watch::Sender<bool>,
 }
@@ -119,21 +132,43 @@ impl NameServer {
             let path = config.directory.clone().unwrap_or_default().join("kvConfig.json");
             NameServerError::Kept { path, source }
         })?;
-        let service = Arc::new(NameServerService::new(config, kept, Arc::clone(&clock)));
-        let server = Server::bind(address, options, Arc::clone(&service), loops, Arc::clone(&clock))
-            .map_err(|source| NameServerError::Bind { address, source })?;
+        let fs: Arc<dyn Fs> = Arc::new(OsFs);
+        let mut warnings = Vec::new();
+        let security = config.security.clone().resolve(&*fs, &mut warnings)?;
+        let EventListener(on_event) = config.on_event.clone();
+        let audit = Arc::new(AuditLog::new(Arc::clone(&clock), move |_, line| on_event(line)));
+        let gate = Gate::new(&security, Arc::clone(&audit))?;
+        if !gate.requires_credentials() && security.is_exposed(address.ip()) {
+            warnings.push(format!("the name server listens on {} without credentials: anyone who reaches it can redirect clients; set namesrvCredentials", address.ip()));
+        }
+        let admission = Admission::new(&security, gate.requires_credentials(), &fs, &audit)?;
+        let service = NameServerService::new(config, kept, gate, Arc::clone(&clock));
+        let server =
+            Server::bind_with(address, options, Some(admission), Arc::clone(&service), loops, Arc::clone(&clock))
+                .map_err(|source| NameServerError::Bind { address, source })?;
         let (stop, mut stopped) = watch::channel(false);
-        let scan_clock = Arc::clone(&clock);
+        let (scan_clock, scanned) = (Arc::clone(&clock), Arc::clone(&service));
         loops.spawn(async move {
             loop {
                 tokio::select! {
-                    () = sleep(&scan_clock, interval) => service.scan_not_active_broker(),
+                    () = sleep(&scan_clock, interval) => scanned.scan_not_active_broker(),
                     // An error means that the name server was dropped, which is a stop as well.
                     _ = stopped.changed() => return,
                 }
             }
         });
-        Ok(NameServer { server, clock, stop })
+        Ok(NameServer { server, service, warnings, clock, stop })
+    }
+
+    /// What its security settings leave unprotected.
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
+    }
+
+    /// Where credentials are required, also accepts the users of a broker in this process, as their policies allow. So one set of
+    /// credentials deletes a topic on both. Only the first call has an effect.
+    pub fn accept_users_of(&self, access: Arc<AccessControl>, cluster: String) {
+        self.service.gate.broker_users.get_or_init(|| (access, cluster));
     }
 
     /// Where it listens, with the port that was given for port 0.

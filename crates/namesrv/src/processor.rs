@@ -1,16 +1,15 @@
 //! Requests to a name server (`namesrv/processor/DefaultRequestProcessor.java`, `ClientRequestProcessor.java`).
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use parking_lot::RwLock;
-use rocketmq_codec::body::{DataVersion, RegisterBrokerBody, TopicConfigSerializeWrapper, TopicRouteData};
+use rocketmq_codec::body::{DataVersion, TopicRouteData};
 use rocketmq_codec::header::{
     BrokerHeartbeatRequestHeader, DeleteTopicFromNamesrvRequestHeader, GetRouteInfoRequestHeader,
     GetTopicsByClusterRequestHeader, QueryDataVersionRequestHeader, QueryDataVersionResponseHeader,
-    RegisterBrokerRequestHeader, RegisterBrokerResponseHeader, UnRegisterBrokerRequestHeader,
+    UnRegisterBrokerRequestHeader,
 };
-use rocketmq_codec::message::body_crc;
 use rocketmq_codec::{Command, json, request_code, response_code};
 use rocketmq_env::Clock;
 use rocketmq_remoting::reply::{
@@ -18,18 +17,16 @@ use rocketmq_remoting::reply::{
 };
 use rocketmq_remoting::{Acceptance, Burst, Connection, Service};
 use serde::Serialize;
+use tokio::sync::{Mutex, Semaphore};
 
 use crate::awaited::tell;
+use crate::gate::Gate;
 use crate::kept::{Kept, ORDER_TOPIC_CONFIG};
-use crate::route::{BrokerAddrInfo, Registration, RouteTables};
-use crate::{AcceptanceListener, NameServerConfig};
+use crate::route::{BrokerAddrInfo, RouteTables};
+use crate::{NameServerConfig, limits};
 
-/// Brokers from this version on register with a [`RegisterBrokerBody`] (V3_0_11).
-const VERSION_REGISTER_BROKER_BODY: i32 = 37;
 /// Clients from this version on get routes in strict JSON (V4_9_4).
 const VERSION_STRICT_JSON: i32 = 401;
-/// A compressed register body may inflate to so much; a topic takes some 250 bytes of it.
-const MAX_REGISTER_BODY_BYTES: usize = 256 * 1024 * 1024;
 /// Field of 105 by which a client asks to be told when a topic that is unknown appears; none of Apache's.
 const TELL_WHEN_KNOWN: &str = "tellWhenKnown";
 /// Apache's hint behind the remark of an unknown topic (`common/help/FAQUrl.java`).
@@ -55,27 +52,33 @@ struct BrokerMemberGroup<'a> {
 pub(crate) struct NameServerService {
     pub(crate) config: NameServerConfig,
     pub(crate) kept: Arc<Kept>,
-    clock: Arc<dyn Clock>,
-    tables: RwLock<RouteTables>,
+    pub(crate) gate: Gate,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) tables: RwLock<RouteTables>,
+    /// Held while a large registration is decoded.
+    pub(crate) decoding: Arc<Mutex<()>>,
+    /// A permit for each byte of the registrations that wait for it.
+    pub(crate) queued_bytes: Arc<Semaphore>,
+    pub(crate) this: Weak<Self>,
 }
 
 impl Service for NameServerService {
     type Session = ();
 
     fn serve(&self, connection: &Arc<Connection>, _: &mut (), burst: &mut Burst<'_>) {
-        while let Some(request) = burst.next_command() {
+        for _ in 0..limits::REQUESTS_PER_TURN {
+            let Some(request) = burst.next_command() else { return };
             if request.is_response() {
                 continue;
             }
             // The client has got the refusal, if there is one.
             let _ = respond(&request, burst.reply, |out| self.process(connection, &request, out));
         }
+        burst.pause();
     }
 
     fn acceptance(&self, change: Acceptance) {
-        if let Some(AcceptanceListener(receive)) = &self.config.on_acceptance {
-            receive(change);
-        }
+        (self.config.on_event.0)(change.to_string());
     }
 
     fn disconnected(&self, connection: &Arc<Connection>, _: &str) {
@@ -84,8 +87,17 @@ impl Service for NameServerService {
 }
 
 impl NameServerService {
-    pub(crate) fn new(config: NameServerConfig, kept: Kept, clock: Arc<dyn Clock>) -> Self {
-        Self { config, kept: Arc::new(kept), clock, tables: RwLock::default() }
+    pub(crate) fn new(config: NameServerConfig, kept: Kept, gate: Gate, clock: Arc<dyn Clock>) -> Arc<Self> {
+        Arc::new_cyclic(|this| Self {
+            config,
+            kept: Arc::new(kept),
+            gate,
+            clock,
+            tables: RwLock::default(),
+            decoding: Arc::default(),
+            queued_bytes: Arc::new(Semaphore::new(limits::MAX_QUEUED_BYTES)),
+            this: Weak::clone(this),
+        })
     }
 
     /// Forgets brokers that did not register in time and ends their connections (`#scanNotActiveBroker`).
@@ -96,6 +108,10 @@ impl NameServerService {
     }
 
     fn process(&self, from: &Arc<Connection>, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
+        self.gate.check(from, request)?;
+        if request.code != request_code::REGISTER_BROKER {
+            limits::check("bytes of body", request.body.len(), limits::MAX_BODY_BYTES)?;
+        }
         match request.code {
             request_code::GET_ROUTEINFO_BY_TOPIC => self.get_route_info_by_topic(from, request, out),
             request_code::REGISTER_BROKER => self.register_broker(from, request, out),
@@ -166,52 +182,6 @@ impl NameServerService {
         route
     }
 
-    fn register_broker(&self, from: &Arc<Connection>, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
-        let header: RegisterBrokerRequestHeader<'_> = header(request)?;
-        if header.body_crc32 != 0 && header.body_crc32 != body_crc(request.body) {
-            return Err(Refusal::system_error("crc32 not match"));
-        }
-        let mut body = decode_register_body(request, header.compressed)?;
-        let version = &mut body.topic_config_serialize_wrapper.data_version;
-        if !request.body.is_empty() && *version == DataVersion::default() {
-            // Topics that come without a version are new (`DataVersion.java`).
-            version.timestamp = self.clock.now_ms();
-        }
-        let registration = Registration {
-            cluster_name: &header.cluster_name,
-            broker_addr: &header.broker_addr,
-            broker_name: &header.broker_name,
-            broker_id: header.broker_id,
-            ha_server_addr: &header.ha_server_addr,
-            zone_name: header.zone_name.as_deref(),
-            timeout: header.heartbeat_timeout_millis,
-            enable_acting_master: header.enable_acting_master,
-            has_all_topics: header.all_topics == Some(true),
-            body,
-        };
-        let (registered, appeared) = {
-            let mut tables = self.tables.write();
-            let registered = tables.register_broker(registration, from, self.clock.uptime());
-            (registered, tables.awaited.take_appeared())
-        };
-        tell(appeared);
-        let Some(master) = registered else {
-            return Err(Refusal::system_error("register broker failed"));
-        };
-        let answer = RegisterBrokerResponseHeader {
-            ha_server_addr: master.ha_server_addr.map(Into::into),
-            master_addr: master.master_addr.map(Into::into),
-        };
-        let returns_order = self.kept.settings().return_order_topic_config_to_broker;
-        let ordered = returns_order.then(|| self.kept.namespace(ORDER_TOPIC_CONFIG)).flatten();
-        succeed(request, out, |frame| {
-            frame.header(&answer);
-            if let Some(ordered) = ordered {
-                frame.begin_body().extend_from_slice(&json::to_vec(&ordered));
-            }
-        })
-    }
-
     /// Topics by whether they and their subscriptions belong to a unit (`RouteInfoManager#getUnitTopics` and those behind it).
     fn unit_topics(&self, request: &Command<'_>, out: &mut Vec<u8>, is_meant: fn(bool, bool) -> bool) -> Handled {
         enabled(self.kept.settings().enable_topic_list)?;
@@ -279,19 +249,6 @@ impl NameServerService {
         let name = if add { "addTopicCount" } else { "wipeTopicCount" };
         succeed(request, out, |frame| frame.ext_i32(name, count))
     }
-}
-
-/// The body of 103 in the form that belongs to the broker's version.
-fn decode_register_body(request: &Command<'_>, compressed: bool) -> Result<RegisterBrokerBody, Refusal> {
-    if request.body.is_empty() {
-        return Ok(RegisterBrokerBody::default());
-    }
-    if request.version >= VERSION_REGISTER_BROKER_BODY {
-        return RegisterBrokerBody::decode(request.body, compressed, request.version, MAX_REGISTER_BODY_BYTES)
-            .map_err(Refusal::system_error);
-    }
-    let topic_config_serialize_wrapper: TopicConfigSerializeWrapper = json_body(request)?;
-    Ok(RegisterBrokerBody { topic_config_serialize_wrapper, ..RegisterBrokerBody::default() })
 }
 
 /// `None` without a body: then Apache's name server goes on with null.

@@ -9,8 +9,10 @@ use rocketmq_codec::body::{
     TopicQueueMappingInfo, TopicRouteData, perm,
 };
 use rocketmq_remoting::Connection;
+use rocketmq_remoting::reply::Handled;
 
 use crate::awaited::AwaitedTopics;
+use crate::limits;
 
 /// A broker that says nothing for so long is forgotten, unless it asked for another time.
 const DEFAULT_BROKER_CHANNEL_EXPIRED: Duration = Duration::from_secs(120);
@@ -77,6 +79,16 @@ pub(crate) struct RouteTables {
 }
 
 impl RouteTables {
+    /// Refuses a registration that would add one broker too many.
+    pub(crate) fn check_capacity(&self, registration: &Registration<'_>, connection: &Connection) -> Handled {
+        let is_new = !self.brokers.contains_key(registration.broker_name);
+        limits::check("brokers", self.brokers.len() + usize::from(is_new), limits::MAX_BROKERS)?;
+        let address = BrokerAddrInfo::new(registration.cluster_name, registration.broker_addr);
+        let others =
+            self.live.iter().filter(|(other, live)| live.connection.id() == connection.id() && **other != address);
+        limits::check("brokers on one connection", others.count() + 1, limits::MAX_BROKERS_PER_CONNECTION)
+    }
+
     /// Takes over a broker's registration. `None`: refused, because a broker that is not known yet came with exactly one
     /// topic, which must be an increment to a registration that got lost.
     pub(crate) fn register_broker(

@@ -10,7 +10,7 @@ use napi_derive::napi;
 use parking_lot::Mutex;
 use rocketmq_broker::{Broker, BrokerConfigFile, BrokerError, EventSink, ShutdownSummary};
 use rocketmq_env::{Clock, OsFs, VirtualClock};
-use rocketmq_namesrv::{AcceptanceListener, NameServer, NameServerConfig};
+use rocketmq_namesrv::{EventListener, NameServer, NameServerConfig};
 use rocketmq_remoting::EventLoops;
 
 use crate::clock::{NativeClock, moving};
@@ -90,14 +90,13 @@ impl Task for StartNameServer {
             Error::new(Status::InvalidArg, format!("host {} is not an IP address to listen on", self.host))
         })?;
         let (loops, clock) = threads(&self.clock)?;
-        let on_acceptance = self.events.take().map(|events| {
-            AcceptanceListener::new(move |change| {
-                events.call(change.to_string(), ThreadsafeFunctionCallMode::NonBlocking);
-            })
+        let events = self.events.take().ok_or_else(stopped)?;
+        let on_event = EventListener::new(move |line| {
+            events.call(line, ThreadsafeFunctionCallMode::NonBlocking);
         });
         let listen = SocketAddr::new(ip, self.port);
         let directory = self.data_dir.take().map(Into::into);
-        let config = NameServerConfig { listen, directory, on_acceptance, ..NameServerConfig::default() };
+        let config = NameServerConfig { listen, directory, on_event, ..NameServerConfig::default() };
         let server = NameServer::start(config, &loops, clock).map_err(|error| failure(&error))?;
         let address = server.local_addr().to_string();
         Ok(NativeNameServer { address, clock: self.clock.take(), running: Mutex::new(Some((server, loops))) })

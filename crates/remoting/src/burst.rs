@@ -7,20 +7,23 @@ pub struct Burst<'a> {
     bytes: &'a [u8],
     consumed: usize,
     max_frame_bytes: usize,
+    max_reply_bytes: usize,
+    is_paused: bool,
     error: Option<FrameError>,
     /// Reply frames; written to the socket in one go after the burst.
     pub reply: &'a mut Vec<u8>,
 }
 
 impl<'a> Burst<'a> {
-    pub(crate) fn new(bytes: &'a [u8], max_frame_bytes: usize, reply: &'a mut Vec<u8>) -> Self {
-        Self { bytes, consumed: 0, max_frame_bytes, error: None, reply }
+    pub(crate) fn new(bytes: &'a [u8], max_frame_bytes: usize, max_reply_bytes: usize, reply: &'a mut Vec<u8>) -> Self {
+        Self { bytes, consumed: 0, max_frame_bytes, max_reply_bytes, is_paused: false, error: None, reply }
     }
 
     /// The next whole frame, or `None` when the rest has not arrived yet or is malformed (the connection then ends after
-    /// the replies so far).
+    /// the replies so far). A burst also pauses when its replies are large, so that many small requests cannot fill the memory.
     pub fn next_command(&mut self) -> Option<Command<'a>> {
-        if self.error.is_some() {
+        self.is_paused |= self.reply.len() > self.max_reply_bytes;
+        if self.is_paused || self.error.is_some() {
             return None;
         }
         let rest = self.bytes.get(self.consumed..)?;
@@ -38,6 +41,16 @@ impl<'a> Burst<'a> {
             Ok(None) => None,
             Err(error) => self.fail(error),
         }
+    }
+
+    /// Ends this burst. The remaining frames come in another one, after the other connections had their turn.
+    pub fn pause(&mut self) {
+        self.is_paused = true;
+    }
+
+    /// Whether a pause left bytes unserved.
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.is_paused && self.consumed < self.bytes.len()
     }
 
     fn fail(&mut self, error: FrameError) -> Option<Command<'a>> {

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rocketmq_codec::{Command, EncodeHeader, FrameWriter, Head, SerializeType, response_code};
+use rocketmq_auth::Credentials;
+use rocketmq_codec::{Command, EncodeHeader, FrameWriter, Head, SerializeType, Signer, response_code};
 use rocketmq_env::Clock;
 use tokio::sync::oneshot;
 
@@ -75,12 +76,20 @@ impl ChannelHandler for WakeFutures {
 /// Calls other servers.
 pub struct Client {
     channels: Channels<WakeFutures>,
+    signer: Option<Signer>,
 }
 
 impl Client {
     /// A client without connections; they are made as addresses are used.
     pub fn new(loops: Arc<EventLoops>, clock: Arc<dyn Clock>, options: ChannelOptions) -> Self {
-        Self { channels: Channels::new(Arc::new(WakeFutures), loops, clock, options) }
+        Self { channels: Channels::new(Arc::new(WakeFutures), loops, clock, options), signer: None }
+    }
+
+    /// Signs all requests with these credentials, if there are any.
+    #[must_use]
+    pub fn with_credentials(mut self, credentials: Option<&Credentials>) -> Self {
+        self.signer = credentials.map(|user| Signer::new(&user.access_key, user.secret_key.expose(), None));
+        self
     }
 
     /// Sends a request to `address` (`host:port`) and waits for the answer, whatever its code.
@@ -96,6 +105,9 @@ impl Client {
         self.channels.channel(address).submit(|submission| {
             submission.request(waiter, timeout, |out, opaque| {
                 let mut frame = FrameWriter::begin(out, SerializeType::Json, Head::request(code, opaque));
+                if let Some(signer) = &self.signer {
+                    frame.sign_with(signer);
+                }
                 frame.header(header);
                 frame.begin_body().extend_from_slice(body);
                 frame.finish()

@@ -5,6 +5,8 @@ use std::io;
 use rocketmq_codec::frame_length;
 use tokio::net::TcpStream;
 
+use crate::close::{CloseKind, CloseReason};
+
 /// Bytes asked of the socket in one read.
 const READ_BYTES: usize = 128 * 1024;
 /// A buffer that grew beyond this for one large frame is given back once it is empty.
@@ -29,6 +31,11 @@ impl Input {
         self.bytes.get(self.consumed..).unwrap_or_default()
     }
 
+    /// The bytes that count against a limit: those in the buffer, or what it has grown by, because that memory stays in use.
+    pub(crate) fn footprint(&self) -> usize {
+        self.bytes.len().max((self.bytes.capacity() / 2).saturating_sub(READ_BYTES))
+    }
+
     /// The first `count` unread bytes were dealt with.
     pub(crate) fn consume(&mut self, count: usize) {
         self.consumed += count;
@@ -43,7 +50,7 @@ impl Input {
 
     /// One read. `Ok(false)`: nothing there after all. The buffer grows with what has arrived, not with what a frame
     /// announces, so that an announced length alone costs no memory.
-    pub(crate) fn read(&mut self, stream: &TcpStream, max_frame_bytes: usize) -> Result<bool, String> {
+    pub(crate) fn read(&mut self, stream: &TcpStream, max_frame_bytes: usize) -> Result<bool, CloseReason> {
         self.make_room(max_frame_bytes)?;
         read_some(stream, &mut self.bytes)
     }
@@ -53,8 +60,8 @@ impl Input {
         &mut self,
         stream: &TcpStream,
         max_frame_bytes: usize,
-        decrypt: impl FnOnce(&[u8], &mut Vec<u8>) -> Result<bool, String>,
-    ) -> Result<bool, String> {
+        decrypt: impl FnOnce(&[u8], &mut Vec<u8>) -> Result<bool, CloseReason>,
+    ) -> Result<bool, CloseReason> {
         self.make_room(max_frame_bytes)?;
         self.cipher.clear();
         self.cipher.reserve(READ_BYTES);
@@ -67,9 +74,10 @@ impl Input {
     }
 
     /// Makes room for one read.
-    fn make_room(&mut self, max_frame_bytes: usize) -> Result<(), String> {
+    fn make_room(&mut self, max_frame_bytes: usize) -> Result<(), CloseReason> {
         // Refuses a hostile length before the buffer is made larger for it.
-        frame_length(self.unread(), max_frame_bytes).map_err(|error| format!("malformed frame: {error}"))?;
+        frame_length(self.unread(), max_frame_bytes)
+            .map_err(|error| CloseKind::MalformedFrame.because(format!("malformed frame: {error}")))?;
         if self.consumed > 0 && self.bytes.capacity() - self.bytes.len() < READ_BYTES {
             self.bytes.drain(..self.consumed);
             self.consumed = 0;
@@ -80,11 +88,11 @@ impl Input {
 }
 
 /// One read to the end of `into`, which has room. `Ok(false)`: nothing there after all.
-fn read_some(stream: &TcpStream, into: &mut Vec<u8>) -> Result<bool, String> {
+fn read_some(stream: &TcpStream, into: &mut Vec<u8>) -> Result<bool, CloseReason> {
     match stream.try_read_buf(into) {
-        Ok(0) => Err(PEER_CLOSED.to_owned()),
+        Ok(0) => Err(CloseKind::Normal.because(PEER_CLOSED)),
         Ok(_) => Ok(true),
         Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => Ok(false),
-        Err(error) => Err(format!("read failed: {error}")),
+        Err(error) => Err(CloseKind::IoError.because(format!("read failed: {error}"))),
     }
 }

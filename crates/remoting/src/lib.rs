@@ -1,4 +1,4 @@
-//! Sockets under the remoting protocol: event loops, connections, the server's accept loop, the client's channels and their TLS; answers to requests.
+//! Sockets under the remoting protocol: event loops, connections, the server's accept loop, the client's channels, TLS for both, and responses.
 //!
 //! Both ends drive a [`Connection`] with a [`Service`]: the service sees all whole frames that one read brought
 //! (a [`Burst`]) and its replies go out in one write. Nothing here waits on a clock to make a write fuller; the work in
@@ -10,11 +10,13 @@
 #![forbid(unsafe_code)]
 
 mod acceptance;
+mod admission;
 mod burst;
 mod channel;
 mod channel_handler;
 mod channels;
 mod client;
+mod close;
 mod connection;
 mod event_loops;
 mod input;
@@ -25,13 +27,15 @@ mod text_page;
 mod tls;
 
 pub use acceptance::Acceptance;
+pub use admission::Admission;
 pub use burst::Burst;
 pub use channel::{Channel, Submission};
 pub use channel_handler::{ChannelHandler, ChannelOptions, Failure, FailureKind};
 pub use channels::Channels;
 pub use client::{Client, OwnedCommand};
-pub use connection::{Connection, Limits, Service};
+pub use close::CloseKind;
+pub use connection::{Connection, Limits, Service, Trust};
 pub use event_loops::EventLoops;
 pub use server::{Server, ServerOptions};
 pub use text_page::serve_text;
-pub use tls::{TlsClient, TlsClientOptions, TlsError, Verification};
+pub use tls::{SelfSigned, TlsClient, TlsClientOptions, TlsError, Verification};

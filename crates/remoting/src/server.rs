@@ -14,7 +14,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
 
 use crate::acceptance::{Acceptance, Refusals};
+use crate::admission::Admission;
 use crate::burst::Burst;
+use crate::close::CloseKind;
 use crate::connection::{Connection, Limits, Service, uptime_ms};
 use crate::event_loops::EventLoops;
 
@@ -65,6 +67,7 @@ struct Shared {
     stopping: watch::Sender<bool>,
     accept_ended: AtomicBool,
     refusals: Refusals,
+    admission: Option<Arc<Admission>>,
 }
 
 /// The user's service, with the list of connections kept beside it.
@@ -108,10 +111,22 @@ impl<S: Service> Service for Tracked<S> {
 }
 
 impl Server {
-    /// Binds `address` (port 0 for any free one) and starts to accept. The error is the operating system's.
+    /// Binds `address` (port 0 for any free one) and accepts plain connections. The error is the operating system's.
     pub fn bind<S: Service>(
         address: SocketAddr,
         options: ServerOptions,
+        service: Arc<S>,
+        loops: &Arc<EventLoops>,
+        clock: Arc<dyn Clock>,
+    ) -> io::Result<Server> {
+        Self::bind_with(address, options, None, service, loops, clock)
+    }
+
+    /// As [`Server::bind`], with the TLS and the limits of `admission`.
+    pub fn bind_with<S: Service>(
+        address: SocketAddr,
+        options: ServerOptions,
+        admission: Option<Arc<Admission>>,
         service: Arc<S>,
         loops: &Arc<EventLoops>,
         clock: Arc<dyn Clock>,
@@ -132,6 +147,7 @@ impl Server {
             stopping: watch::channel(false).0,
             accept_ended: AtomicBool::new(false),
             refusals: Refusals::default(),
+            admission,
         });
         let tracked = Arc::new(Tracked { service, shared: Arc::clone(&shared) });
         let (accepting, scanned) = (Arc::clone(&shared), Arc::clone(&tracked));
@@ -223,8 +239,8 @@ async fn accept<S: Service>(
             _ = stopping.wait_for(|stop| *stop) => return,
             accepted = listener.accept() => accepted,
         };
-        let stream = match accepted {
-            Ok((stream, _)) => stream,
+        let (stream, peer) = match accepted {
+            Ok(accepted) => accepted,
             // It was reset before it was accepted: that says nothing of others.
             Err(error) if matches!(error.kind(), ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset) => continue,
             Err(error) => {
@@ -239,6 +255,11 @@ async fn accept<S: Service>(
             tracked.refused(cause);
             continue;
         }
+        let admission = shared.admission.clone();
+        let reserve = |admission: &Arc<Admission>| {
+            admission.reserve(peer.ip()).map_err(|cause| admission.log_refusal(peer, &cause))
+        };
+        let Ok(reservation) = admission.as_ref().map_or(Ok(None), reserve) else { continue };
         // The connection lives on a loop of its own choice: registered here, it would be woken through this one.
         let Ok(stream) = stream.into_std() else { continue };
         let (tracked, clock, limits) = (Arc::clone(&tracked), Arc::clone(&clock), options.limits);
@@ -250,7 +271,10 @@ async fn accept<S: Service>(
             if *tracked.shared.stopping.borrow() {
                 connection.close("the server is shutting down");
             }
-            connection.run(tracked, limits).await;
+            match admission {
+                Some(admission) => connection.run_accepted(tracked, limits, &admission, reservation).await,
+                None => connection.run(tracked, limits).await,
+            }
         });
     }
 }
@@ -270,7 +294,7 @@ async fn close_idle<S: Service>(tracked: Arc<Tracked<S>>, max_idle: Duration, cl
         let now = uptime_ms(&clock);
         for connection in shared.connections.lock().values() {
             if now.saturating_sub(connection.last_active_ms()) >= max_idle_ms {
-                connection.close("idle");
+                connection.close_as(CloseKind::Idle, "idle");
             }
         }
     }

@@ -52,3 +52,19 @@ fn files_of_any_bytes_open_or_are_refused() {
 fn a_good_log_with_damaged_queues_index_and_checkpoint_gives_all_that_was_put() {
     run_random(2_000, 64, fuzz::derived);
 }
+
+#[test]
+fn damaged_access_files_are_refused_or_mean_the_same_after_a_restart() {
+    let targets = [fuzz::plain_acl, fuzz::users, fuzz::security_settings];
+    for (name, target) in ["plain_acl", "users", "security_settings"].into_iter().zip(targets) {
+        run_seeds(name, |seed| {
+            run_random(3_000, 9, |edits| {
+                let mut bytes = seed.to_vec();
+                for [low, high, byte] in edits.as_chunks().0 {
+                    bytes[usize::from(u16::from_le_bytes([*low, *high])) % seed.len()] = *byte;
+                }
+                target(&bytes);
+            });
+        });
+    }
+}

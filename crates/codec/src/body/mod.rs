@@ -3,6 +3,7 @@
 //! Structs declare their members in alphabetical order of the JSON names, so that they come out as Apache writes them. Reading
 //! ignores unknown members and gives absent ones Java's default, except that where Java takes the time of the moment it is 0 here.
 
+mod acl;
 mod assignment;
 mod client;
 mod cluster;
@@ -11,6 +12,7 @@ mod queue;
 mod register;
 mod topic;
 
+pub use acl::*;
 pub use assignment::*;
 pub use client::*;
 pub use cluster::*;

@@ -56,6 +56,13 @@ impl<'a> ExtFields<'a> {
         BinaryFields(Reader::new(binary)).chain(json.iter().map(|(key, value)| (&**key, &**value)))
     }
 
+    /// The names of the binary fields that [`ExtFields::iter`] skips because their value is empty.
+    pub(super) fn null_names(&self) -> impl Iterator<Item = &[u8]> {
+        let mut reader = Reader::new(if let Repr::Binary(block) = self.0 { block } else { &[] });
+        std::iter::from_fn(move || Some((reader.i16_prefixed()?, reader.i32_prefixed()?)))
+            .filter_map(|(name, value)| value.is_empty().then_some(name))
+    }
+
     /// The value of a field; with duplicates the last.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.iter().filter(|(name, _)| *name == key).last().map(|(_, value)| value)

@@ -25,7 +25,21 @@ const SIGNATURE: &str = "Signature";
 /// Base64 of the 20 bytes of an HMAC-SHA1.
 const SIGNATURE_BYTES: usize = 28;
 
-/// Signs the frames of one user (`acl/common/SessionCredentials.java`). Its `Debug` form shows no secret.
+/// Clients up to this version (V4_9_3) add [`UNIQUE_KEY_QUERY`] after they have signed.
+const LAST_VERSION_WITH_UNSIGNED_FIELD: i32 = 399;
+const UNIQUE_KEY_QUERY: &str = "_UNIQUE_KEY_QUERY";
+
+/// A request with more fields is invalid. They are sorted before the sender is known; real requests have about 20.
+const MAX_SIGNED_FIELDS: usize = 256;
+
+impl Command<'_> {
+    /// The user that the request claims to come from. Only [`Signer::verify`] proves the claim.
+    pub fn access_key(&self) -> Option<&str> {
+        self.ext.get(ACCESS_KEY)
+    }
+}
+
+/// Signs and verifies the frames of one user (`acl/common/SessionCredentials.java`). Its `Debug` form shows no secret.
 #[derive(Clone)]
 pub struct Signer {
     access_key: String,
@@ -44,6 +58,32 @@ impl Signer {
             security_token: security_token.map(str::to_owned),
             mac: mac.unwrap_or_else(|_| unreachable!("an HMAC takes keys of every length")),
         }
+    }
+
+    /// Whether the request was signed with this secret key (`DefaultAuthenticationContextBuilder.java`). Signatures are compared
+    /// in constant time.
+    pub fn verify(&self, request: &Command<'_>) -> bool {
+        let mut fields: Vec<(&[u8], &[u8])> = Vec::with_capacity(32);
+        fields.extend(request.ext.null_names().take(MAX_SIGNED_FIELDS).map(|name| (name, b"null".as_slice())));
+        let mut signature = "";
+        for (name, value) in request.ext.iter() {
+            match name {
+                SIGNATURE => signature = value,
+                UNIQUE_KEY_QUERY if request.version <= LAST_VERSION_WITH_UNSIGNED_FIELD => {}
+                _ if fields.len() == MAX_SIGNED_FIELDS => return false,
+                _ => fields.push((name.as_bytes(), value.as_bytes())),
+            }
+        }
+        let mut claimed = [0; SIGNATURE_BYTES];
+        let Ok(length) = STANDARD.decode_slice(signature, &mut claimed) else { return false };
+        // Java's binary headers repeat fields. The sort is stable, so the value that is verified is the one that handlers read.
+        fields.sort_by_key(|(name, _)| *name);
+        let mut mac = self.mac.clone();
+        for (name, value) in fields.chunk_by(|left, right| left.0 == right.0).filter_map(<[_]>::last) {
+            update(&mut mac, name, value);
+        }
+        mac.update(request.body);
+        mac.verify_slice(claimed.get(..length).unwrap_or_default()).is_ok()
     }
 
     /// Has `field` write the fields that a signed frame has; returns how long the signature is, which is the last of them and is to

@@ -3,11 +3,15 @@
 use std::fmt;
 use std::sync::Arc;
 
+use rocketmq_auth::{AuditLog, SecurityError, TlsConfig};
+use rocketmq_env::Fs;
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 
+use super::configure::client_config;
+use super::reload::Reloading;
 use super::verifier::Verifier;
 
 /// What a client wants to know of a server's certificate.
@@ -76,8 +80,14 @@ pub enum TlsError {
 /// Makes the TLS sessions of a client.
 #[derive(Clone)]
 pub struct TlsClient {
-    pub(super) config: Arc<ClientConfig>,
+    config: ConfigSource,
     server_name: Option<ServerName<'static>>,
+}
+
+#[derive(Clone)]
+enum ConfigSource {
+    Fixed(Arc<ClientConfig>),
+    Files(Arc<Reloading<ClientConfig>>),
 }
 
 impl TlsClient {
@@ -109,7 +119,28 @@ impl TlsClient {
             _ => return Err(TlsError::Half),
         };
         let server_name = options.server_name.map(parse_name).transpose()?;
-        Ok(Self { config: Arc::new(config), server_name })
+        Ok(Self { config: ConfigSource::Fixed(Arc::new(config)), server_name })
+    }
+
+    /// The client for a server's own connections; `None` unless `tls.enable` is set. Renewed files are reloaded.
+    pub fn for_server(
+        config: &TlsConfig,
+        fs: &Arc<dyn Fs>,
+        audit: &Arc<AuditLog>,
+    ) -> Result<Option<Self>, SecurityError> {
+        if !config.outgoing {
+            return Ok(None);
+        }
+        let (files, config) = (config.client.clone(), config.clone());
+        let files = Reloading::load(files, fs, audit, Box::new(move |files| client_config(&config, files)))?;
+        Ok(Some(Self { config: ConfigSource::Files(files), server_name: None }))
+    }
+
+    pub(super) async fn config(&self) -> Arc<ClientConfig> {
+        match &self.config {
+            ConfigSource::Fixed(config) => Arc::clone(config),
+            ConfigSource::Files(files) => files.get().await,
+        }
     }
 
     /// The name that the server at `address` (`host:port`) must prove.

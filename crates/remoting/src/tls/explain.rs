@@ -15,6 +15,21 @@ pub(crate) fn explain(error: &Error) -> String {
     }
 }
 
+/// A clause that goes on after "refused the connection from host:port: ".
+pub(super) fn explain_to_server(error: &Error) -> String {
+    match error {
+        Error::NoCertificatesPresented => "it has no client certificate, which is required".to_owned(),
+        Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
+            "its client certificate is not signed by a CA in tls.server.trustCertPath".to_owned()
+        }
+        Error::InvalidCertificate(error) => format!("its client certificate is invalid: {error}"),
+        Error::AlertReceived(alert) => {
+            format!("it aborted TLS (alert {alert:?}); it may not trust this server's certificate")
+        }
+        error => format!("TLS failed: {error}"),
+    }
+}
+
 fn explain_certificate(error: &CertificateError) -> String {
     match error {
         CertificateError::UnknownIssuer => {

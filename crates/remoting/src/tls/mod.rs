@@ -1,13 +1,19 @@
-//! TLS on the client's side. Verification is on unless its options say otherwise by name.
+//! TLS for clients and servers. A client verifies the server unless its options turn that off.
 //!
 //! Apache's servers have TLS and plain text on one port and tell them apart by the first byte
 //! (`NettyRemotingServer.java`, `HandshakeHandler`), so a client needs nothing but a handshake in front of its frames.
 
 mod client;
+mod configure;
 mod explain;
+mod pem_files;
+mod reload;
+mod self_signed;
+mod server;
 mod session;
 mod verifier;
 
 pub use client::{TlsClient, TlsClientOptions, TlsError, Verification};
-pub(crate) use explain::explain;
+pub use self_signed::SelfSigned;
+pub(crate) use server::TlsServer;
 pub(crate) use session::TlsSession;

@@ -1,16 +1,18 @@
 //! The TLS of one connection: plain bytes to encrypted ones and back; the socket is another's.
 
 use std::io::{self, Read, Write};
+use std::sync::Arc;
 
-use rustls::{ClientConnection, Error};
+use rustls::{ClientConnection, Connection, Error, ServerConfig, ServerConnection};
 use tokio::net::TcpStream;
 
-use super::{TlsClient, explain};
+use super::client::TlsClient;
+use super::explain::{explain, explain_to_server};
 
-/// A session whose handshake is done.
+/// A client's session after its handshake, or a server's, whose handshake advances with [`TlsSession::decrypt`].
 #[derive(Debug)]
 pub(crate) struct TlsSession {
-    connection: ClientConnection,
+    connection: Connection,
 }
 
 impl TlsSession {
@@ -19,8 +21,8 @@ impl TlsSession {
     /// this protocol speaks only when spoken to.
     pub(crate) async fn connect(client: &TlsClient, address: &str, stream: &TcpStream) -> Result<Self, String> {
         let name = client.server_name(address).map_err(|error| error.to_string())?;
-        let connection = ClientConnection::new(std::sync::Arc::clone(&client.config), name);
-        let mut connection = connection.map_err(|error| explain(&error))?;
+        let connection = ClientConnection::new(client.config().await, name);
+        let mut connection = Connection::from(connection.map_err(|error| explain(&error))?);
         // What is encrypted is taken at once, so a limit would only make large frames fail.
         connection.set_buffer_limit(None);
         loop {
@@ -55,6 +57,27 @@ impl TlsSession {
         }
     }
 
+    /// The session of an accepted connection.
+    pub(super) fn accept(config: Arc<ServerConfig>) -> Result<Self, String> {
+        let mut connection = ServerConnection::new(config).map_err(|error| explain_to_server(&error))?;
+        connection.set_buffer_limit(None);
+        Ok(Self { connection: connection.into() })
+    }
+
+    pub(crate) fn is_handshaking(&self) -> bool {
+        self.connection.is_handshaking()
+    }
+
+    /// Whether the session has records of its own to send, such as its part of the handshake.
+    pub(crate) fn has_output(&self) -> bool {
+        self.connection.wants_write()
+    }
+
+    /// An error of [`TlsSession::decrypt`], for the operator of this end.
+    pub(crate) fn explain(&self, error: &Error) -> String {
+        explain_for(&self.connection, error)
+    }
+
     /// Appends `plain` to `out`, encrypted.
     pub(crate) fn encrypt(&mut self, plain: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
         self.connection.writer().write_all(plain)?;
@@ -70,7 +93,7 @@ impl TlsSession {
     }
 
     /// Appends to `plain` what there is in `cipher`, the next bytes that came. Half records are kept for the next call. True: the peer
-    /// has said that it sends nothing more. What the session itself has to answer, new keys say, goes out with what is sent next.
+    /// has said that it sends nothing more.
     pub(crate) fn decrypt(&mut self, mut cipher: &[u8], plain: &mut Vec<u8>) -> Result<bool, Error> {
         let mut ended = false;
         while !cipher.is_empty() && !ended {
@@ -98,10 +121,17 @@ impl TlsSession {
     }
 }
 
-fn last_words(connection: &mut ClientConnection, stream: &TcpStream) -> Option<String> {
+fn explain_for(connection: &Connection, error: &Error) -> String {
+    match connection {
+        Connection::Client(_) => explain(error),
+        Connection::Server(_) => explain_to_server(error),
+    }
+}
+
+fn last_words(connection: &mut Connection, stream: &TcpStream) -> Option<String> {
     while connection.read_tls(&mut Socket(stream)).is_ok_and(|bytes| bytes > 0) {
         if let Err(error) = connection.process_new_packets() {
-            return Some(explain(&error));
+            return Some(explain_for(connection, &error));
         }
     }
     None

@@ -6,6 +6,7 @@ mod derived;
 mod frame;
 mod record;
 mod recovery;
+mod security;
 
 use std::path::Path;
 
@@ -15,6 +16,7 @@ pub use derived::derived;
 pub use frame::frame;
 pub use record::record;
 pub use recovery::recovery;
+pub use security::{plain_acl, security_settings, users};
 
 /// Makes a file, and the directories above it.
 fn write_file(fs: &dyn Fs, path: &Path, bytes: &[u8]) {

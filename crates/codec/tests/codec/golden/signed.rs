@@ -75,3 +75,31 @@ fn a_signer_that_is_printed_tells_no_secret() {
     let printed = format!("{:?}", Signer::new("alice", "the secret", Some("the token")));
     assert!(printed.contains("alice") && !printed.contains("secret") && !printed.contains("token"), "{printed}");
 }
+
+#[test]
+fn apaches_signatures_verify_until_a_value_or_the_body_changes() {
+    for (name, hex) in lines(FILE) {
+        let frame = unhex(hex);
+        let command = Command::decode(&frame).unwrap();
+        let key = signer(command.access_key().unwrap());
+        assert!(key.verify(&command) && !Signer::new("alice", "other", None).verify(&command), "{name}");
+        let content = |command: &Command<'_>| {
+            let fields: BTreeMap<_, _> = command.ext.iter().collect();
+            [
+                fields
+                    .into_iter()
+                    .filter(|(name, _)| *name != "Signature")
+                    .flat_map(|(_, value)| value.bytes())
+                    .collect(),
+                command.body.to_vec(),
+            ]
+            .concat()
+        };
+        for at in 0..frame.len().min(2_000) {
+            let mut changed = frame.clone();
+            changed[at] ^= 1;
+            let Ok(changed) = Command::decode(&changed) else { continue };
+            assert!(!key.verify(&changed) || content(&changed) == content(&command), "{name} at {at}");
+        }
+    }
+}

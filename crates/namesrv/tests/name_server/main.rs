@@ -1,6 +1,8 @@
 //! A name server over plain sockets.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+mod protection;
+
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::PathBuf;
@@ -12,8 +14,8 @@ use rocketmq_codec::body::{
 };
 use rocketmq_codec::message::body_crc;
 use rocketmq_codec::{
-    Command, FrameWriter, Head, MAX_FRAME_BYTES, SerializeType, frame_length, json, language_code, request_code,
-    response_code,
+    Command, FrameWriter, Head, MAX_FRAME_BYTES, SerializeType, Signer, frame_length, json, language_code,
+    request_code, response_code,
 };
 use rocketmq_env::{Clock, VirtualClock};
 use rocketmq_namesrv::{NameServer, NameServerConfig};
@@ -38,9 +40,13 @@ fn start() -> Fixture {
 }
 
 fn start_in(directory: Option<PathBuf>) -> Fixture {
+    start_with(NameServerConfig { directory, ..NameServerConfig::default() })
+}
+
+fn start_with(config: NameServerConfig) -> Fixture {
     let loops = EventLoops::new(1, "test-loop").unwrap();
     let clock = Arc::new(VirtualClock::new(1_700_000_000_000));
-    let config = NameServerConfig { listen: ([127, 0, 0, 1], 0).into(), directory, ..NameServerConfig::default() };
+    let config = NameServerConfig { listen: ([127, 0, 0, 1], 0).into(), ..config };
     let server = NameServer::start(config, &loops, clock.clone() as Arc<dyn Clock>).unwrap();
     Fixture { server, clock, _loops: loops }
 }
@@ -56,6 +62,7 @@ struct Answer {
 struct Peer {
     stream: TcpStream,
     version: i32,
+    signer: Option<Signer>,
     serialize_type: SerializeType,
 }
 
@@ -63,7 +70,7 @@ impl Peer {
     fn connect(fixture: &Fixture) -> Self {
         let stream = TcpStream::connect(fixture.server.local_addr()).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
-        Self { stream, version: 513, serialize_type: SerializeType::Json }
+        Self { stream, version: 513, signer: None, serialize_type: SerializeType::Json }
     }
 
     fn call(&mut self, code: i32, fields: &[(&str, &str)], body: &[u8]) -> Answer {
@@ -84,6 +91,9 @@ impl Peer {
     fn write(&mut self, head: Head<'_>, fields: &[(&str, &str)], body: &[u8]) {
         let mut out = Vec::new();
         let mut frame = FrameWriter::begin(&mut out, self.serialize_type, head);
+        if let Some(signer) = &self.signer {
+            frame.sign_with(signer);
+        }
         for (key, value) in fields {
             frame.ext_str(key, value);
         }

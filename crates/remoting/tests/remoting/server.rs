@@ -1,5 +1,4 @@
 //! What the server promises its peers, over raw sockets.
-#![expect(clippy::unwrap_used, reason = "a failed unwrap is how these tests fail")]
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -7,11 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
+use rocketmq_auth::{AuditLog, SecurityConfig, SecurityError};
 use rocketmq_codec::{Command, FrameWriter, Head, SerializeType, frame_length};
-use rocketmq_env::{Clock, SystemClock, VirtualClock};
-use rocketmq_remoting::{Burst, Connection, EventLoops, Limits, Server, ServerOptions, Service};
+use rocketmq_env::{Clock, Fs, OsFs, SystemClock, VirtualClock};
+use rocketmq_remoting::{Admission, Burst, Connection, EventLoops, Limits, Server, ServerOptions, Service, Trust};
 
-/// Answers every request with its own body, as often as its code says.
+/// Answers every request with its own body, as often as its code says. The body `login` authenticates the connection.
 #[derive(Default)]
 struct Echo {
     served: AtomicUsize,
@@ -21,9 +22,12 @@ struct Echo {
 impl Service for Echo {
     type Session = ();
 
-    fn serve(&self, _: &Arc<Connection>, _: &mut (), burst: &mut Burst<'_>) {
+    fn serve(&self, connection: &Arc<Connection>, _: &mut (), burst: &mut Burst<'_>) {
         while let Some(command) = burst.next_command() {
             self.served.fetch_add(1, Ordering::SeqCst);
+            if command.body == b"login" {
+                connection.raise_trust(Trust::Authenticated);
+            }
             for _ in 0..command.code {
                 let mut frame =
                     FrameWriter::begin(burst.reply, SerializeType::RocketMq, Head::response(0, command.opaque));
@@ -38,18 +42,50 @@ impl Service for Echo {
     }
 }
 
-struct Fixture {
-    server: Server,
+pub struct Fixture {
+    pub server: Server,
     echo: Arc<Echo>,
     loops: Arc<EventLoops>,
     clock: Arc<dyn Clock>,
 }
 
 fn start(options: ServerOptions, clock: Arc<dyn Clock>) -> Fixture {
+    start_with(options, None, clock)
+}
+
+/// A server with security settings, on a virtual clock.
+pub struct Secured {
+    pub fixture: Fixture,
+    pub address: String,
+    pub clock: Arc<VirtualClock>,
+    pub log: Arc<Mutex<String>>,
+}
+
+impl Secured {
+    pub fn start(settings: &str) -> Result<Self, SecurityError> {
+        let (clock, log) = (Arc::new(VirtualClock::new(0)), Arc::new(Mutex::new(String::new())));
+        let sink = Arc::clone(&log);
+        let audit = Arc::new(AuditLog::new(clock.clone(), move |_, line| *sink.lock() += &(line + "\n")));
+        let fs: Arc<dyn Fs> = Arc::new(OsFs);
+        let config = SecurityConfig::parse(&settings.replace('\\', "/"), &mut Vec::new())
+            .unwrap()
+            .resolve(&*fs, &mut Vec::new())?;
+        let admission = Admission::new(&config, config.acl.authentication_enabled, &fs, &audit)?;
+        let options = ServerOptions { max_idle: Duration::MAX, ..ServerOptions::default() };
+        let fixture = start_with(options, Some(admission), clock.clone());
+        Ok(Self { address: fixture.server.local_addr().to_string(), fixture, clock, log })
+    }
+
+    pub fn wait_for_log(&self, text: &str) {
+        eventually(text, || self.log.lock().contains(text));
+    }
+}
+
+fn start_with(options: ServerOptions, admission: Option<Arc<Admission>>, clock: Arc<dyn Clock>) -> Fixture {
     let loops = EventLoops::new(2, "test").unwrap();
     let echo = Arc::new(Echo::default());
     let address = SocketAddr::from(([127, 0, 0, 1], 0));
-    let server = Server::bind(address, options, Arc::clone(&echo), &loops, Arc::clone(&clock)).unwrap();
+    let server = Server::bind_with(address, options, admission, Arc::clone(&echo), &loops, Arc::clone(&clock)).unwrap();
     Fixture { server, echo, loops, clock }
 }
 
@@ -58,18 +94,18 @@ fn started() -> Fixture {
 }
 
 impl Fixture {
-    fn connect(&self) -> TcpStream {
+    pub fn connect(&self) -> TcpStream {
         let stream = TcpStream::connect(self.server.local_addr()).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
         stream
     }
 
-    fn shutdown(&self) -> usize {
+    pub fn shutdown(&self) -> usize {
         self.loops.first().block_on(self.server.shutdown(Duration::from_secs(5), &self.clock))
     }
 }
 
-fn request(code: i32, opaque: i32, body: &[u8]) -> Vec<u8> {
+pub fn request(code: i32, opaque: i32, body: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     let mut frame = FrameWriter::begin(&mut out, SerializeType::RocketMq, Head::request(code, opaque));
     frame.begin_body().extend_from_slice(body);
@@ -77,7 +113,7 @@ fn request(code: i32, opaque: i32, body: &[u8]) -> Vec<u8> {
     out
 }
 
-fn read_frame(stream: &mut TcpStream) -> (i32, Vec<u8>) {
+pub fn read_frame(stream: &mut TcpStream) -> (i32, Vec<u8>) {
     let mut bytes = vec![0; 4];
     stream.read_exact(&mut bytes).unwrap();
     let total = frame_length(&bytes, usize::MAX).unwrap().unwrap();
@@ -87,7 +123,7 @@ fn read_frame(stream: &mut TcpStream) -> (i32, Vec<u8>) {
     (command.opaque, command.body.to_vec())
 }
 
-fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
+pub fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
         assert!(start.elapsed() < Duration::from_secs(20), "never: {what}");
@@ -234,4 +270,17 @@ fn connections_beyond_the_limit_are_closed_at_once() {
     assert_eq!(second.read(&mut [0]).unwrap_or(0), 0);
     first.write_all(&request(1, 2, b"b")).unwrap();
     assert_eq!(read_frame(&mut first).0, 2);
+}
+
+#[test]
+fn small_requests_with_large_responses_are_served_as_the_peer_reads() {
+    let fixture = started();
+    let mut stream = fixture.connect();
+    // 50 KB of requests in one read, for 100 MB of responses.
+    stream.write_all(&(0..50).flat_map(|n| request(2_000, n, &[0; 1_000])).collect::<Vec<_>>()).unwrap();
+    assert_eq!(read_frame(&mut stream).0, 0);
+    assert!(fixture.echo.served.load(Ordering::SeqCst) < 25);
+    for frame in 1..100_000 {
+        assert_eq!(read_frame(&mut stream).0, frame / 2_000);
+    }
 }

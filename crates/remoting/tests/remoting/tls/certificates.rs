@@ -6,7 +6,7 @@ use rcgen::{BasicConstraints, Certificate, CertificateParams, CertifiedIssuer, D
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use time::{Duration, OffsetDateTime};
 
-use crate::server::ServerSettings;
+use super::server::ServerSettings;
 
 /// So many days from now.
 pub fn days(days: i64) -> OffsetDateTime {
@@ -77,6 +77,14 @@ impl Authority {
         let key = KeyPair::generate().unwrap();
         let certificate = params(&["client"], days(-1), days(1)).signed_by(&key, &self.issuer).unwrap();
         (certificate.pem(), key.serialize_der())
+    }
+
+    /// Certificate and key in PEM for 127.0.0.1, valid until so many days from now.
+    pub fn issue(&self, key: &KeyPair, until: i64) -> (String, String) {
+        (
+            params(&["127.0.0.1"], days(-10), days(until)).signed_by(key, &self.issuer).unwrap().pem(),
+            key.serialize_pem(),
+        )
     }
 
     /// The certificate itself.

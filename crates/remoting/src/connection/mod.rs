@@ -1,23 +1,26 @@
 //! One TCP connection, the same for both ends: bursts in, coalesced writes out.
 
+mod accepted;
+mod drive;
+
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::task::Poll;
-use std::time::{Duration, Instant};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use rocketmq_codec::MAX_FRAME_BYTES;
 use rocketmq_env::Clock;
-use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
 use crate::acceptance::Acceptance;
 use crate::burst::Burst;
-use crate::input::{Input, KEEP_BYTES, PEER_CLOSED};
-use crate::tls::{TlsSession, explain};
+use crate::close::{CloseKind, CloseReason};
+use crate::input::KEEP_BYTES;
+use crate::tls::TlsSession;
+pub use accepted::Trust;
 
 /// What one connection may cost.
 #[derive(Debug, Clone, Copy)]
@@ -37,10 +40,6 @@ impl Default for Limits {
         Self { max_frame_bytes: MAX_FRAME_BYTES, max_outbound_bytes: 4 * 1024 * 1024, busy_poll: Duration::ZERO }
     }
 }
-
-/// Little, for [`Limits::busy_poll`]: some requests of a peer that waits for their answers. One that sends without waiting
-/// sends more at a time.
-const LITTLE_BYTES: usize = 1024;
 
 /// What is done with the frames of a connection.
 pub trait Service: Send + Sync + 'static {
@@ -108,7 +107,10 @@ pub struct Connection {
     peer: SocketAddr,
     local: SocketAddr,
     stream: TcpStream,
-    encrypted: bool,
+    /// On an accepted connection it is set when the first byte arrives.
+    encrypted: AtomicBool,
+    /// A [`Trust`], or 0.
+    trust: AtomicU8,
     outbound: Mutex<Outbound>,
     /// How many bytes wait, those that the event loop took included.
     outbound_bytes: AtomicUsize,
@@ -117,7 +119,7 @@ pub struct Connection {
     closed: AtomicBool,
     /// To be closed once the peer has taken what waits.
     finishing: AtomicBool,
-    close_reason: Mutex<Option<String>>,
+    close_reason: Mutex<Option<CloseReason>>,
     clock: Arc<dyn Clock>,
     last_read_ms: AtomicU64,
     last_write_ms: AtomicU64,
@@ -135,7 +137,8 @@ impl Connection {
             peer: stream.peer_addr()?,
             local: stream.local_addr()?,
             stream,
-            encrypted: tls.is_some(),
+            encrypted: AtomicBool::new(tls.is_some()),
+            trust: AtomicU8::new(0),
             outbound: Mutex::new(Outbound { tls: tls.map(Box::new), ..Outbound::default() }),
             outbound_bytes: AtomicUsize::new(0),
             changed: Notify::new(),
@@ -168,6 +171,15 @@ impl Connection {
         !self.closed.load(Ordering::Acquire)
     }
 
+    fn is_encrypted(&self) -> bool {
+        self.encrypted.load(Ordering::Acquire)
+    }
+
+    /// Why it ended. Valid from [`Service::disconnected`] on.
+    pub fn close_kind(&self) -> CloseKind {
+        self.close_reason.lock().as_ref().map_or(CloseKind::Normal, |reason| reason.kind)
+    }
+
     /// Bytes that wait for the peer to read.
     pub fn outbound_bytes(&self) -> usize {
         self.outbound_bytes.load(Ordering::Acquire)
@@ -189,7 +201,7 @@ impl Connection {
         if frames.is_empty() || !self.is_open() {
             return;
         }
-        if self.encrypted {
+        if self.is_encrypted() {
             return self.send_encrypted(frames);
         }
         let mut outbound = self.outbound.lock();
@@ -199,7 +211,7 @@ impl Connection {
                 Ok(count) => written = count,
                 Err(error) => {
                     drop(outbound);
-                    self.close(&format!("{WRITE_FAILED}: {error}"));
+                    self.close_as(CloseKind::IoError, &format!("{WRITE_FAILED}: {error}"));
                     return;
                 }
             }
@@ -215,7 +227,7 @@ impl Connection {
     /// As [`send`](Connection::send), but the connection's event loop writes them. Leaves memory in `frames`, which may hold
     /// anything.
     pub(crate) fn hand_over(&self, frames: &mut Vec<u8>) {
-        if frames.is_empty() || self.encrypted || !self.is_open() {
+        if frames.is_empty() || self.is_encrypted() || !self.is_open() {
             return self.send(frames);
         }
         let mut outbound = self.outbound.lock();
@@ -235,7 +247,7 @@ impl Connection {
         match sent {
             Ok(true) => {}
             Ok(false) => self.changed.notify_one(),
-            Err(error) => self.close(&format!("{WRITE_FAILED}: {error}")),
+            Err(error) => self.close_as(CloseKind::IoError, &format!("{WRITE_FAILED}: {error}")),
         }
     }
 
@@ -260,9 +272,12 @@ impl Connection {
     /// Closes the connection; of what waits in its outbound buffer the peer gets what the socket takes at once. The first
     /// reason given is the one reported.
     pub fn close(&self, reason: &str) {
-        if !self.closed.swap(true, Ordering::AcqRel) {
-            *self.close_reason.lock() = Some(reason.to_owned());
-        }
+        self.close_as(CloseKind::Normal, reason);
+    }
+
+    pub(crate) fn close_as(&self, kind: CloseKind, reason: &str) {
+        self.close_reason.lock().get_or_insert_with(|| kind.because(reason));
+        self.closed.store(true, Ordering::Release);
         self.changed.notify_one();
     }
 
@@ -320,124 +335,6 @@ impl Connection {
         std::mem::swap(&mut outbound.bytes, &mut writing.bytes);
         outbound.taken = !writing.bytes.is_empty();
         outbound.taken
-    }
-
-    /// Reads and serves until the connection ends, then tells the service.
-    pub(crate) async fn run<S: Service>(self: Arc<Self>, service: Arc<S>, limits: Limits) {
-        let mut writing = Writing::default();
-        service.connected(&self);
-        let reason = match self.drive(&*service, limits, &mut writing).await {
-            Ok(()) => self.close_reason.lock().take().unwrap_or_else(|| "closed".to_owned()),
-            Err(reason) => reason,
-        };
-        let reason = self.end(reason, &mut writing);
-        self.closed.store(true, Ordering::Release);
-        service.disconnected(&self, &reason);
-    }
-
-    /// Writes what was handed over and not written yet: who submitted a oneway request has no other way to know that it left.
-    /// Through TLS takes leave of the peer, and prefers its words to ours for why the connection ends.
-    fn end(&self, reason: String, writing: &mut Writing) -> String {
-        if self.encrypted && reason.starts_with(WRITE_FAILED) {
-            let mut outbound = self.outbound.lock();
-            let last_words = outbound.tls.as_mut().and_then(|tls| tls.last_words(&self.stream));
-            return last_words.unwrap_or(reason);
-        }
-        // The connection ends either way, and for the reason that is known; good manners only.
-        let _ = self.flush(writing);
-        let _ = self.encrypt_and_write(TlsSession::end);
-        reason
-    }
-
-    async fn drive<S: Service>(
-        self: &Arc<Self>,
-        service: &S,
-        limits: Limits,
-        writing: &mut Writing,
-    ) -> Result<(), String> {
-        let mut session = S::Session::default();
-        let mut input = Input::default();
-        let mut reply = Vec::new();
-        let mut heard = false;
-        let mut little_came = false;
-        while self.is_open() {
-            let waiting = self.outbound_bytes();
-            let finishing = self.finishing.load(Ordering::Acquire);
-            // A peer that does not read what it asked for is not asked for more.
-            let interest = match waiting {
-                0 if finishing => return Ok(()),
-                0 => Interest::READABLE,
-                n if finishing || n > limits.max_outbound_bytes => Interest::WRITABLE,
-                _ => Interest::READABLE | Interest::WRITABLE,
-            };
-            let ready = tokio::select! {
-                biased;
-                () = self.changed.notified() => continue,
-                ready = self.stream.ready(interest) => ready.map_err(|error| format!("socket failed: {error}"))?,
-            };
-            if waiting > 0 && ready.is_writable() {
-                self.flush(writing).map_err(|error| format!("{WRITE_FAILED}: {error}"))?;
-            }
-            if interest.is_readable() && ready.is_readable() {
-                let read = match self.encrypted {
-                    false => input.read(&self.stream, limits.max_frame_bytes),
-                    true => input.read_encrypted(&self.stream, limits.max_frame_bytes, |cipher, plain| {
-                        self.decrypt(cipher, plain)
-                    }),
-                };
-                match read {
-                    Ok(true) => heard = true,
-                    Ok(false) => {
-                        if std::mem::take(&mut little_came) && !limits.busy_poll.is_zero() {
-                            self.poll_busily(limits.busy_poll).await;
-                        }
-                        continue;
-                    }
-                    Err(reason) if reason == PEER_CLOSED && !heard => return Err(PEER_CLOSED_UNHEARD.to_owned()),
-                    Err(reason) => return Err(reason),
-                }
-                self.last_read_ms.store(uptime_ms(&self.clock), Ordering::Relaxed);
-                let mut burst = Burst::new(input.unread(), limits.max_frame_bytes, &mut reply);
-                service.serve(self, &mut session, &mut burst);
-                let (consumed, error) = burst.finish();
-                input.consume(consumed);
-                little_came = consumed < LITTLE_BYTES;
-                self.send(&reply);
-                reply.clear();
-                if reply.capacity() > KEEP_BYTES {
-                    reply = Vec::new();
-                }
-                service.after_burst(self, &mut session);
-                if let Some(error) = error {
-                    return Err(format!("malformed frame: {error}"));
-                }
-                if input.ended {
-                    return Err(PEER_CLOSED.to_owned());
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Waits until there is something to read, at most so long, and keeps the event loop from sleeping. (Of a virtual clock
-    /// nothing would be saved.)
-    async fn poll_busily(&self, time: Duration) {
-        let end = Instant::now() + time;
-        std::future::poll_fn(|context| {
-            if self.stream.poll_read_ready(context).is_ready() || Instant::now() >= end {
-                return Poll::Ready(());
-            }
-            context.waker().wake_by_ref();
-            Poll::Pending
-        })
-        .await;
-    }
-
-    /// Appends to `plain` what there is in `cipher`. True: the peer sends nothing more.
-    fn decrypt(&self, cipher: &[u8], plain: &mut Vec<u8>) -> Result<bool, String> {
-        let mut outbound = self.outbound.lock();
-        let ended = outbound.tls.as_mut().map(|tls| tls.decrypt(cipher, plain));
-        ended.unwrap_or(Ok(true)).map_err(|error| explain(&error))
     }
 }
 

@@ -1,6 +1,6 @@
 //! TLS of a client's channels, against scripted servers. Certificates are made as the tests run.
-#![expect(clippy::unwrap_used, reason = "a failed unwrap is how these tests fail")]
 
+mod accepting;
 mod certificates;
 mod server;
 

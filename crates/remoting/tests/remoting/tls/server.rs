@@ -12,7 +12,7 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig, ServerConnection, SupportedProtocolVersion};
 use time::OffsetDateTime;
 
-use crate::certificates::{Authority, days};
+use super::certificates::{Authority, days};
 
 type Make = dyn Fn(OffsetDateTime, OffsetDateTime) -> (Vec<CertificateDer<'static>>, PrivatePkcs8KeyDer<'static>);
 

@@ -1,0 +1,134 @@
+//! Administrative changes to users and policies (`AuthenticationMetadataManagerImpl`, `AuthorizationMetadataManagerImpl`).
+
+use std::fmt;
+
+use rocketmq_codec::body::{AclInfo, UserInfo};
+
+use crate::error::SecurityError;
+use crate::policy::{PolicyType, Rule};
+use crate::resource::Pattern;
+use crate::user::{User, Users};
+
+/// A change. Its `Display` form is for the audit log and has no password.
+#[derive(Debug, Clone)]
+pub enum Change {
+    /// Fails if the user exists.
+    CreateUser(UserInfo),
+    /// Changes the members that are present.
+    UpdateUser(UserInfo),
+    /// Deletes a user with its policies. An unknown user is not an error.
+    DeleteUser(String),
+    /// Adds rules, which replace those for the same resources.
+    PutAcl(AclInfo),
+    /// Deletes rules. Fails if none matches, so that a typo does not look like a revocation.
+    DeleteAcl {
+        /// `User:name`.
+        subject: String,
+        /// With `resource`: only the rules of this type. Default: the Custom ones, or else the Default ones.
+        policy_type: Option<String>,
+        /// Default: all rules of the user.
+        resource: Option<String>,
+    },
+}
+
+/// Why a change was not applied.
+#[derive(Debug, thiserror::Error)]
+pub enum ChangeError {
+    /// It is malformed, or conflicts with the existing users.
+    #[error("{0}")]
+    Invalid(String),
+    /// It concerns a super user, and the caller is not one.
+    #[error("only a super user can create, change or delete the super user User:{0}")]
+    NeedsSuperUser(String),
+    /// It could not be made durable.
+    #[error(transparent)]
+    Storage(#[from] SecurityError),
+}
+
+impl Change {
+    pub(crate) fn apply(&self, users: &mut Users, by_super_user: bool) -> Result<(), ChangeError> {
+        let (name, next) = self.result(users).map_err(ChangeError::Invalid)?;
+        let mut versions = users.get(&name).map(|user| &**user).into_iter().chain(&next);
+        if !by_super_user && versions.any(|user| user.is_super) {
+            return Err(ChangeError::NeedsSuperUser(name));
+        }
+        let has_administrator = |users: &Users| users.iter().any(|user| user.is_super && user.is_enabled);
+        let had_administrator = has_administrator(users);
+        match next {
+            Some(user) => users.insert(user),
+            None => drop(users.0.remove(&name)),
+        }
+        if had_administrator && !has_administrator(users) {
+            return Err(ChangeError::Invalid(format!(
+                "User:{name} is the last enabled super user: create another one first"
+            )));
+        }
+        Ok(())
+    }
+
+    /// The name of the affected user, and its next version.
+    fn result(&self, users: &Users) -> Result<(String, Option<User>), String> {
+        let user = match self {
+            Self::DeleteUser(name) => return Ok((name.clone(), None)),
+            Self::CreateUser(info) if users.get(&info.username).is_some() => {
+                return Err(format!("User:{} already exists", info.username));
+            }
+            Self::CreateUser(info) => User::from_info(info)?,
+            Self::UpdateUser(info) => users.subject(&format!("User:{}", info.username))?.updated(info)?,
+            Self::PutAcl(acl) => {
+                let mut user = User::clone(users.subject(&acl.subject)?);
+                let rules = Rule::parse_all(&acl.policies)?;
+                if rules.is_empty() {
+                    return Err("the request has no policy entries".to_owned());
+                }
+                user.rules.put(rules);
+                user
+            }
+            Self::DeleteAcl { subject, policy_type, resource } => {
+                let mut user = User::clone(users.subject(subject)?);
+                let removed = match resource.as_deref().map(Pattern::parse).transpose()? {
+                    None => user.rules.remove(|_| true),
+                    Some(pattern) => {
+                        let mut remove =
+                            |wanted| user.rules.remove(|rule| rule.policy_type == wanted && rule.pattern == pattern);
+                        remove(PolicyType::parse(policy_type.as_deref())?)
+                            || (policy_type.is_none() && remove(PolicyType::Default))
+                    }
+                };
+                if !removed {
+                    return Err(format!(
+                        "{subject} has no policy for {}",
+                        resource.as_deref().unwrap_or("any resource")
+                    ));
+                }
+                user
+            }
+        };
+        Ok((user.name.clone(), Some(user)))
+    }
+}
+
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::CreateUser(info) | Self::UpdateUser(info) => {
+                let verb = if matches!(self, Self::CreateUser(_)) { "created" } else { "updated" };
+                let password = info.password.as_ref().map(|_| "new password");
+                let members: Vec<_> =
+                    [info.user_type.as_deref(), info.user_status.as_deref(), password].into_iter().flatten().collect();
+                write!(f, "{verb} User:{} ({})", info.username, members.join(", "))
+            }
+            Self::DeleteUser(name) => write!(f, "deleted User:{name}"),
+            Self::PutAcl(acl) => {
+                write!(f, "set policies of {}", acl.subject)?;
+                acl.policies.iter().flat_map(|policy| &policy.entries).try_for_each(|entry| {
+                    write!(f, "; {} {} on {}", entry.decision, entry.actions.join(","), entry.resource)?;
+                    if entry.source_ips.is_empty() { Ok(()) } else { write!(f, " from {}", entry.source_ips.join(",")) }
+                })
+            }
+            Self::DeleteAcl { subject, resource, .. } => {
+                write!(f, "deleted the policies of {subject} for {}", resource.as_deref().unwrap_or("all resources"))
+            }
+        }
+    }
+}

@@ -1,0 +1,27 @@
+//! Apache's ACL 2.0, independent of the wire protocol: users, policies, decisions, and the security settings of a server.
+//!
+//! A front end authenticates a request against a snapshot of the [`Users`], then calls [`User::authorize`] for each
+//! [`Resource`] that the request touches. Neither takes a lock. A [`Change`] is written to disk, then published as a new snapshot.
+
+#![forbid(unsafe_code)]
+
+mod access_control;
+mod audit;
+mod change;
+mod config;
+mod error;
+mod plain_acl;
+mod policy;
+mod resource;
+mod text_file;
+mod user;
+mod user_file;
+
+pub use access_control::AccessControl;
+pub use audit::{AuditKind, AuditLog};
+pub use change::{Change, ChangeError};
+pub use config::{AclConfig, ClientAuth, Credentials, PreAuthLimits, SecurityConfig, TlsConfig, TlsFiles, TlsMode};
+pub use error::SecurityError;
+pub use resource::{Actions, Resource};
+pub use text_file::read_text;
+pub use user::{Denied, User, Users};

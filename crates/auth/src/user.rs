@@ -1,0 +1,210 @@
+//! Users, and the decisions about their requests.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use rocketmq_codec::Signer;
+use rocketmq_codec::body::{AclInfo, Secret, UserInfo};
+
+use crate::config::Credentials;
+use crate::policy::{Decision, Rules};
+use crate::resource::{Actions, Resource};
+use crate::text_file::by_name;
+
+const MAX_NAME_BYTES: usize = 255;
+const MAX_PASSWORD_BYTES: usize = 1024;
+
+/// Why a request is refused. Clients see the text.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Denied {
+    /// It names no user.
+    #[error("authentication failed: the request is not signed; give the client an access key and a secret key")]
+    Unsigned,
+    /// One text for both causes, so that a stranger cannot find out which users exist.
+    #[error(
+        "authentication failed for User:{0}: unknown user or wrong signature; check the access key and the secret key"
+    )]
+    BadCredentials(String),
+    /// The password is right, but the user is disabled.
+    #[error("authentication failed: User:{0} is disabled")]
+    Disabled(String),
+    /// No rule allows it. The text starts like Apache's.
+    #[error("User:{user} has no permission to access {resource} from {address}, {} {actions}",
+        if *is_explicit { "a policy denies" } else { "no policy allows" })]
+    Forbidden {
+        /// The user's name.
+        user: String,
+        /// Such as `Topic:Orders`.
+        resource: String,
+        /// Any of these would be enough.
+        actions: Actions,
+        /// Where the request came from.
+        address: IpAddr,
+        /// Whether a Deny rule decided.
+        is_explicit: bool,
+    },
+}
+
+/// One version of a user. A change creates a new one.
+#[derive(Debug, Clone)]
+pub struct User {
+    pub(crate) name: String,
+    /// Apache's signature is an HMAC with the password as its key, so a one-way hash cannot replace it.
+    pub(crate) password: Secret,
+    key: Signer,
+    pub(crate) is_super: bool,
+    pub(crate) is_enabled: bool,
+    pub(crate) rules: Rules,
+}
+
+impl User {
+    /// An enabled user without rules.
+    pub(crate) fn new(name: &str, password: &Secret, is_super: bool) -> Result<Self, String> {
+        if name.is_empty() || name != name.trim() || name.len() > MAX_NAME_BYTES || name.contains(char::is_control) {
+            return Err(format!(
+                "a user name has 1 to {MAX_NAME_BYTES} bytes, no control characters and no spaces around it"
+            ));
+        }
+        if password.expose().trim().is_empty() || password.expose().len() > MAX_PASSWORD_BYTES {
+            return Err(format!("User:{name} needs a password of 1 to {MAX_PASSWORD_BYTES} bytes"));
+        }
+        let key = Signer::new(name, password.expose(), None);
+        Ok(Self {
+            name: name.to_owned(),
+            password: password.clone(),
+            key,
+            is_super,
+            is_enabled: true,
+            rules: Rules::default(),
+        })
+    }
+
+    pub(crate) fn from_info(info: &UserInfo) -> Result<Self, String> {
+        Self::new(&info.username, &info.password.clone().unwrap_or_default(), false)?.updated(info)
+    }
+
+    /// This user with the members that `info` has.
+    pub(crate) fn updated(&self, info: &UserInfo) -> Result<Self, String> {
+        let flag = |text: &Option<String>, what: &str, [yes, no]: [&str; 2], current: bool| {
+            by_name(&[("", current), (yes, true), (no, false)], text.as_deref().unwrap_or_default())
+                .ok_or_else(|| format!("{what} must be {yes} or {no}"))
+        };
+        let is_super = flag(&info.user_type, "userType", ["Super", "Normal"], self.is_super)?;
+        let is_enabled = flag(&info.user_status, "userStatus", ["enable", "disable"], self.is_enabled)?;
+        let password =
+            info.password.as_ref().filter(|password| !password.expose().is_empty()).unwrap_or(&self.password);
+        Ok(Self { is_enabled, rules: self.rules.clone(), ..Self::new(&self.name, password, is_super)? })
+    }
+
+    /// The access key.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Checks that the user may do one of `actions` to `resource` from `address`.
+    pub fn authorize(&self, resource: Resource<'_>, actions: Actions, address: IpAddr) -> Result<(), Denied> {
+        if self.is_super {
+            return Ok(());
+        }
+        // A dual-stack listener reports IPv4 peers as ::ffff:a.b.c.d.
+        let address = address.to_canonical();
+        match self.rules.decide(resource, actions, address) {
+            Some(Decision::Allow) => Ok(()),
+            decision => {
+                let (user, resource) = (self.name.clone(), resource.to_string());
+                Err(Denied::Forbidden { user, resource, actions, address, is_explicit: decision.is_some() })
+            }
+        }
+    }
+
+    /// The user without its password.
+    pub fn info(&self) -> UserInfo {
+        UserInfo {
+            password: None,
+            user_status: Some(if self.is_enabled { "enable" } else { "disable" }.to_owned()),
+            user_type: Some(if self.is_super { "Super" } else { "Normal" }.to_owned()),
+            username: self.name.clone(),
+        }
+    }
+
+    /// Its rules whose resource contains `resource_filter`; `None` if there are none.
+    pub fn acl(&self, resource_filter: &str) -> Option<AclInfo> {
+        let policies = self.rules.info(resource_filter);
+        (!policies.is_empty()).then(|| AclInfo { policies, subject: format!("User:{}", self.name) })
+    }
+}
+
+/// A snapshot of all users.
+#[derive(Debug, Clone, Default)]
+pub struct Users(pub(crate) BTreeMap<String, Arc<User>>);
+
+impl Users {
+    /// Super users that live in the settings only. The error says what is wrong with a name or password.
+    pub fn administrators<'a>(credentials: impl IntoIterator<Item = &'a Credentials>) -> Result<Self, String> {
+        let mut users = Self::default();
+        for Credentials { access_key, secret_key } in credentials {
+            users.insert(User::new(access_key, secret_key, true)?);
+        }
+        Ok(users)
+    }
+
+    /// The user called `name`, if `verify` accepts the request's signature with that user's key.
+    pub fn authenticate(&self, name: Option<&str>, verify: impl FnOnce(&Signer) -> bool) -> Result<&Arc<User>, Denied> {
+        let name = name.ok_or(Denied::Unsigned)?;
+        let user = self.get(name);
+        // An unknown user takes as long as a wrong password.
+        let is_verified = match user {
+            Some(user) => verify(&user.key),
+            None => std::hint::black_box(verify(&Signer::new("", "", None))),
+        };
+        enabled(name, user.filter(|_| is_verified))
+    }
+
+    /// The current version of a user that authenticated earlier, if the same password would still be accepted.
+    pub fn reauthenticate(&self, earlier: &User) -> Result<&Arc<User>, Denied> {
+        enabled(&earlier.name, self.get(&earlier.name).filter(|user| user.password == earlier.password))
+    }
+
+    /// A refusal as it may be logged. A client with swapped keys sends its password as its name.
+    pub fn redact(&self, denied: &Denied) -> Denied {
+        match denied {
+            Denied::BadCredentials(name) if self.iter().any(|user| user.password.expose() == name) => {
+                Denied::BadCredentials("***".to_owned())
+            }
+            denied => denied.clone(),
+        }
+    }
+
+    /// The user with this name.
+    pub fn get(&self, name: &str) -> Option<&Arc<User>> {
+        self.0.get(name)
+    }
+
+    /// The user that a subject such as `User:alice` names. The error says why there is none.
+    pub fn subject(&self, subject: &str) -> Result<&Arc<User>, String> {
+        match subject.split_once(':') {
+            Some((kind, name)) if kind.eq_ignore_ascii_case("User") => {
+                self.get(name).ok_or_else(|| format!("User:{name:.255} does not exist"))
+            }
+            _ => Err(format!("\"{subject:.255}\" is not a subject: use User:name")),
+        }
+    }
+
+    /// All users, sorted by name.
+    pub fn iter(&self) -> impl Iterator<Item = &Arc<User>> {
+        self.0.values()
+    }
+
+    pub(crate) fn insert(&mut self, user: User) {
+        self.0.insert(user.name.clone(), Arc::new(user));
+    }
+}
+
+fn enabled<'a>(name: &str, user: Option<&'a Arc<User>>) -> Result<&'a Arc<User>, Denied> {
+    match user {
+        Some(user) if user.is_enabled => Ok(user),
+        Some(_) => Err(Denied::Disabled(name.to_owned())),
+        None => Err(Denied::BadCredentials(format!("{name:.MAX_NAME_BYTES$}"))),
+    }
+}

@@ -1,0 +1,121 @@
+//! `users.json`: readable by its owner only, and replaced atomically.
+//!
+//! Unlike the broker's other tables it has no `.bak`: falling back to an older version would restore revoked rights.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use rocketmq_codec::body::{PolicyInfo, Secret, UserInfo};
+use rocketmq_codec::json;
+use rocketmq_env::Fs;
+use serde::{Deserialize, Serialize};
+
+use crate::error::SecurityError;
+use crate::policy::Rule;
+use crate::text_file::{MAX_FILE_BYTES, read_text};
+use crate::user::{User, Users};
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Content {
+    #[serde(default)]
+    imported: BTreeSet<String>,
+    users: Vec<StoredUser>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct StoredUser {
+    username: String,
+    password: Secret,
+    user_type: Option<String>,
+    user_status: Option<String>,
+    #[serde(default)]
+    policies: Vec<PolicyInfo>,
+}
+
+#[derive(Debug)]
+pub(crate) struct UserFile {
+    fs: Arc<dyn Fs>,
+    directory: PathBuf,
+    /// Accounts that were imported from a `plain_acl.yml`. Remembered so that a deleted one does not return at the next start.
+    pub(crate) imported: BTreeSet<String>,
+}
+
+impl UserFile {
+    pub(crate) fn new(fs: Arc<dyn Fs>, directory: PathBuf) -> Self {
+        Self { fs, directory, imported: BTreeSet::new() }
+    }
+
+    pub(crate) fn path(&self) -> PathBuf {
+        self.directory.join("users.json")
+    }
+
+    pub(crate) fn exists(&self) -> Result<bool, SecurityError> {
+        self.fs.exists(&self.path()).map_err(|error| SecurityError::file(&self.path(), error))
+    }
+
+    pub(crate) fn load(&mut self) -> Result<Users, SecurityError> {
+        let mut users = Users::default();
+        if !self.exists()? {
+            return Ok(users);
+        }
+        let path = self.path();
+        let invalid = |cause: String| {
+            SecurityError::file(&path, format_args!("{cause}; fix the file or restore it from a backup"))
+        };
+        // serde's own message may quote a password.
+        let content: Content = serde_json::from_str(&read_text(&*self.fs, &path)?).map_err(|error| {
+            let what =
+                if error.is_data() { "a member is missing, unknown or of the wrong type" } else { "malformed JSON" };
+            invalid(format!("line {}, column {}: {what}", error.line(), error.column()))
+        })?;
+        for StoredUser { username, password, user_type, user_status, policies } in content.users {
+            let info = UserInfo { username, password: Some(password), user_type, user_status };
+            let invalid = |cause: String| invalid(format!("user {:?}: {cause}", info.username));
+            if users.get(&info.username).is_some() {
+                return Err(invalid("it is listed twice".to_owned()));
+            }
+            let mut user = User::from_info(&info).map_err(invalid)?;
+            user.rules.put(Rule::parse_all(&policies).map_err(invalid)?);
+            users.insert(user);
+        }
+        self.imported = content.imported;
+        Ok(users)
+    }
+
+    pub(crate) fn save(&self, users: &Users) -> Result<(), SecurityError> {
+        let stored = |user: &Arc<User>| {
+            let UserInfo { username, user_type, user_status, .. } = user.info();
+            StoredUser {
+                username,
+                password: user.password.clone(),
+                user_type,
+                user_status,
+                policies: user.rules.info(""),
+            }
+        };
+        let content = Content { imported: self.imported.clone(), users: users.iter().map(stored).collect() };
+        self.replace(&json::to_vec_pretty(&content))
+            .map_err(|error| SecurityError::file(&self.path(), format_args!("writing failed: {error}")))
+    }
+
+    fn replace(&self, bytes: &[u8]) -> io::Result<()> {
+        if bytes.len() as u64 > MAX_FILE_BYTES {
+            return Err(io::Error::other(format!("users and policies would exceed {MAX_FILE_BYTES} bytes")));
+        }
+        let temporary = self.directory.join("users.json.tmp");
+        self.fs.create_dir_all_durably(&self.directory)?;
+        if self.fs.exists(&temporary)? {
+            self.fs.remove_file(&temporary)?;
+        }
+        let file = self.fs.create_private(&temporary)?;
+        file.write_all_at(bytes, 0)?;
+        file.sync_all()?;
+        drop(file);
+        self.fs.rename(&temporary, &self.path())?;
+        self.fs.sync_dir(&self.directory)
+    }
+}

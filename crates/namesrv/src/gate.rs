@@ -1,0 +1,124 @@
+//! Who may send what. Lookups are open, as on Apache's name server; with credentials configured, all else needs them.
+
+use std::sync::{Arc, OnceLock};
+
+use rocketmq_auth::{
+    AccessControl, Actions, AuditKind, AuditLog, Denied, Resource, SecurityConfig, SecurityError, Users,
+};
+use rocketmq_codec::{Command, request_code, response_code};
+use rocketmq_remoting::reply::{Handled, Refusal};
+use rocketmq_remoting::{Connection, Trust};
+
+pub(crate) struct Gate {
+    /// `None`: no request needs credentials.
+    administrators: Option<Users>,
+    /// The users of the broker in this process, and the name of its cluster.
+    pub(crate) broker_users: OnceLock<(Arc<AccessControl>, String)>,
+    audit: Arc<AuditLog>,
+}
+
+impl Gate {
+    pub(crate) fn new(config: &SecurityConfig, audit: Arc<AuditLog>) -> Result<Self, SecurityError> {
+        let is_enabled = config.acl.authentication_enabled;
+        let credentials: Vec<_> =
+            config.acl.administrators().filter(|_| is_enabled).chain(&config.name_server_credentials).collect();
+        if is_enabled && credentials.is_empty() {
+            return Err(SecurityError::Settings(
+                "authentication is enabled, but the name server has no user: set namesrvCredentials".to_owned(),
+            ));
+        }
+        let administrators = (!credentials.is_empty()).then(|| Users::administrators(credentials));
+        Ok(Self {
+            administrators: administrators.transpose().map_err(SecurityError::Settings)?,
+            broker_users: OnceLock::new(),
+            audit,
+        })
+    }
+
+    pub(crate) fn requires_credentials(&self) -> bool {
+        self.administrators.is_some()
+    }
+
+    pub(crate) fn check(&self, from: &Connection, request: &Command<'_>) -> Handled {
+        let Some(administrators) = &self.administrators else { return Ok(()) };
+        if is_lookup(request.code) {
+            from.raise_trust(Trust::Anonymous);
+            return Ok(());
+        }
+        let (name, peer) = (request_code::name(request.code).unwrap_or("an unknown request"), from.peer());
+        let checked = administrators.authenticate(request.access_key(), |key| key.verify(request)).map(drop);
+        if let Err(denied) = checked.or_else(|denied| self.check_broker_user(from, request).unwrap_or(Err(denied))) {
+            self.audit.record(AuditKind::Refusal, || {
+                format!("refused {name} from {peer}: {}", self.redact(administrators, &denied))
+            });
+            return Err(Refusal::new(
+                response_code::NO_PERMISSION,
+                format!("the name server requires credentials for {name}: {denied}"),
+            ));
+        }
+        from.raise_trust(Trust::Authenticated);
+        if !is_routine(request.code) {
+            self.audit.record(AuditKind::Change, || {
+                let target = ["topic", "brokerName", "key"]
+                    .iter()
+                    .find_map(|field| request.ext.get(field))
+                    .unwrap_or("the settings");
+                format!("User:{} from {peer} requested {name} for {target}", request.access_key().unwrap_or_default())
+            });
+        }
+        Ok(())
+    }
+
+    /// `None` if there are no such users.
+    fn check_broker_user(&self, from: &Connection, request: &Command<'_>) -> Option<Result<(), Denied>> {
+        let (access, cluster) = self.broker_users.get().filter(|(access, _)| access.config().authentication_enabled)?;
+        let (resource, actions) = match request.code {
+            request_code::DELETE_TOPIC_IN_NAMESRV => {
+                (Resource::topic(request.ext.get("topic").unwrap_or_default()), Actions::DELETE)
+            }
+            request_code::GET_NAMESRV_CONFIG => (Resource::cluster(cluster), Actions::GET),
+            _ => (Resource::cluster(cluster), Actions::UPDATE),
+        };
+        let users = access.users();
+        let user = users.authenticate(request.access_key(), |key| key.verify(request));
+        Some(user.and_then(|user| user.authorize(resource, actions, from.peer().ip())))
+    }
+
+    fn redact(&self, administrators: &Users, denied: &Denied) -> Denied {
+        let denied = administrators.redact(denied);
+        self.broker_users.get().map(|(access, _)| access.users().redact(&denied)).unwrap_or(denied)
+    }
+}
+
+/// An allow list, so that a request that is added later needs credentials by default.
+fn is_lookup(code: i32) -> bool {
+    use request_code::*;
+    matches!(
+        code,
+        GET_ROUTEINFO_BY_TOPIC
+            | GET_BROKER_CLUSTER_INFO
+            | GET_BROKER_MEMBER_GROUP
+            | GET_ALL_TOPIC_LIST_FROM_NAMESERVER
+            | GET_TOPICS_BY_CLUSTER
+            | GET_SYSTEM_TOPIC_LIST_FROM_NS
+            | GET_UNIT_TOPIC_LIST
+            | GET_HAS_UNIT_SUB_TOPIC_LIST
+            | GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST
+            | GET_KV_CONFIG
+            | GET_KVLIST_BY_NAMESPACE
+    )
+}
+
+/// Requests that are not an administrator's change.
+fn is_routine(code: i32) -> bool {
+    use request_code::*;
+    matches!(
+        code,
+        REGISTER_BROKER
+            | UNREGISTER_BROKER
+            | REGISTER_TOPIC_IN_NAMESRV
+            | QUERY_DATA_VERSION
+            | BROKER_HEARTBEAT
+            | GET_NAMESRV_CONFIG
+    )
+}

@@ -1,0 +1,176 @@
+//! The task of a connection: read, serve, write.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+use tokio::io::Interest;
+
+use super::accepted::PreAuth;
+use super::{Connection, Limits, PEER_CLOSED_UNHEARD, Service, WRITE_FAILED, Writing, uptime_ms};
+use crate::burst::Burst;
+use crate::close::{CloseKind, CloseReason};
+use crate::input::{Input, KEEP_BYTES, PEER_CLOSED};
+use crate::tls::TlsSession;
+
+/// Little, for [`Limits::busy_poll`]: some requests of a peer that waits for their answers. One that sends without waiting
+/// sends more at a time.
+const LITTLE_BYTES: usize = 1024;
+
+impl Connection {
+    /// Reads and serves until the connection ends, then notifies the service.
+    pub(crate) async fn run<S: Service>(self: Arc<Self>, service: Arc<S>, limits: Limits) {
+        service.connected(&self);
+        let reason = self.serve(&*service, limits, None).await;
+        service.disconnected(&self, &reason);
+    }
+
+    /// Returns why the connection ended.
+    pub(super) async fn serve<S: Service>(
+        self: &Arc<Self>,
+        service: &S,
+        limits: Limits,
+        pre_auth: Option<PreAuth>,
+    ) -> String {
+        let mut writing = Writing::default();
+        let reason = match self.drive(service, limits, &mut writing, pre_auth).await {
+            Ok(()) => self.close_reason.lock().get_or_insert_with(|| CloseKind::Normal.because("closed")).clone(),
+            Err(reason) => self.close_reason.lock().insert(reason).clone(),
+        };
+        let text = self.end(reason, &mut writing);
+        self.closed.store(true, Ordering::Release);
+        text
+    }
+
+    /// Flushes what is buffered, because the sender of a oneway request cannot wait for a response, and ends the TLS session.
+    /// After an I/O error, an alert from the peer is the better explanation.
+    fn end(&self, reason: CloseReason, writing: &mut Writing) -> String {
+        if self.is_encrypted() && reason.kind == CloseKind::IoError {
+            let alert = self.outbound.lock().tls.as_mut().and_then(|tls| tls.last_words(&self.stream));
+            return alert.unwrap_or(reason.text);
+        }
+        // Best effort: the connection ends either way.
+        let _ = self.flush(writing);
+        let _ = self.encrypt_and_write(TlsSession::end);
+        reason.text
+    }
+
+    async fn drive<S: Service>(
+        self: &Arc<Self>,
+        service: &S,
+        limits: Limits,
+        writing: &mut Writing,
+        mut pre_auth: Option<PreAuth>,
+    ) -> Result<(), CloseReason> {
+        let mut session = S::Session::default();
+        let mut input = Input::default();
+        let mut reply = Vec::new();
+        let mut heard = false;
+        let mut little_came = false;
+        let mut has_backlog = false;
+        while self.is_open() {
+            let waiting = self.outbound_bytes();
+            if let Some(limited) = pre_auth {
+                pre_auth = limited
+                    .check(self, input.footprint() + waiting)
+                    .map_err(|cause| CloseKind::Refused.because(cause))?;
+            }
+            let finishing = self.finishing.load(Ordering::Acquire);
+            // Back-pressure: a peer that does not read its responses gets no more requests served.
+            let interest = match waiting {
+                0 if finishing => return Ok(()),
+                0 => Interest::READABLE,
+                n if finishing || n > limits.max_outbound_bytes => Interest::WRITABLE,
+                _ => Interest::READABLE | Interest::WRITABLE,
+            };
+            if has_backlog && interest.is_readable() {
+                tokio::task::yield_now().await;
+            } else if !self.wait_for_socket(interest, writing).await? {
+                continue;
+            } else if !self.read(&mut input, limits, heard)? {
+                if std::mem::take(&mut little_came) && !limits.busy_poll.is_zero() {
+                    self.poll_busily(limits.busy_poll).await;
+                }
+                continue;
+            }
+            heard = true;
+            self.last_read_ms.store(uptime_ms(&self.clock), Ordering::Relaxed);
+            let mut burst = Burst::new(input.unread(), limits.max_frame_bytes, limits.max_outbound_bytes, &mut reply);
+            service.serve(self, &mut session, &mut burst);
+            has_backlog = burst.has_backlog();
+            let (consumed, error) = burst.finish();
+            input.consume(consumed);
+            little_came = consumed < LITTLE_BYTES;
+            self.send(&reply);
+            reply.clear();
+            if reply.capacity() > KEEP_BYTES {
+                reply = Vec::new();
+            }
+            service.after_burst(self, &mut session);
+            if let Some(error) = error {
+                return Err(CloseKind::MalformedFrame.because(format!("malformed frame: {error}")));
+            }
+            if input.ended && !has_backlog {
+                return Err(CloseKind::Normal.because(PEER_CLOSED));
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits for the socket or a notification, and writes what the socket takes. Returns whether to read.
+    async fn wait_for_socket(&self, interest: Interest, writing: &mut Writing) -> Result<bool, CloseReason> {
+        // `ready` never yields while there are bytes, so a peer that keeps sending would starve the event loop.
+        tokio::task::coop::consume_budget().await;
+        let ready = tokio::select! {
+            biased;
+            () = self.changed.notified() => return Ok(false),
+            ready = self.stream.ready(interest) => ready,
+        };
+        let ready = ready.map_err(|error| CloseKind::IoError.because(format!("socket failed: {error}")))?;
+        if interest.is_writable() && ready.is_writable() {
+            self.flush(writing).map_err(|error| CloseKind::IoError.because(format!("{WRITE_FAILED}: {error}")))?;
+        }
+        Ok(interest.is_readable() && ready.is_readable())
+    }
+
+    /// One read. Returns whether it brought anything to serve.
+    fn read(&self, input: &mut Input, limits: Limits, heard: bool) -> Result<bool, CloseReason> {
+        let read = match self.is_encrypted() {
+            false => input.read(&self.stream, limits.max_frame_bytes),
+            true => {
+                input.read_encrypted(&self.stream, limits.max_frame_bytes, |cipher, plain| self.decrypt(cipher, plain))
+            }
+        };
+        read.map_err(|reason| match reason.kind {
+            CloseKind::Normal if !heard => CloseKind::Normal.because(PEER_CLOSED_UNHEARD),
+            _ => reason,
+        })
+    }
+
+    /// Waits until there is something to read, at most so long, and keeps the event loop from sleeping. (Of a virtual clock
+    /// nothing would be saved.)
+    async fn poll_busily(&self, time: Duration) {
+        let end = Instant::now() + time;
+        std::future::poll_fn(|context| {
+            if self.stream.poll_read_ready(context).is_ready() || Instant::now() >= end {
+                return Poll::Ready(());
+            }
+            context.waker().wake_by_ref();
+            Poll::Pending
+        })
+        .await;
+    }
+
+    /// Appends the plain text of `cipher` to `plain`, and continues the handshake. True: the peer sends nothing more.
+    fn decrypt(&self, cipher: &[u8], plain: &mut Vec<u8>) -> Result<bool, CloseReason> {
+        let mut outbound = self.outbound.lock();
+        let Some(tls) = &mut outbound.tls else { return Ok(true) };
+        let ended = tls.decrypt(cipher, plain).map_err(|error| CloseKind::Refused.because(tls.explain(&error)))?;
+        if tls.has_output() {
+            drop(outbound);
+            self.send_encrypted(&[]);
+        }
+        Ok(ended)
+    }
+}

@@ -1,0 +1,65 @@
+//! A TLS configuration that follows its files.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use rocketmq_auth::{AuditKind, AuditLog, SecurityError, TlsFiles};
+use rocketmq_env::Fs;
+
+use super::pem_files::PemFiles;
+
+type Build<T> = Box<dyn Fn(&PemFiles) -> Result<T, SecurityError> + Send + Sync>;
+
+/// The files are compared by content before a handshake. That costs less than the handshake, needs no timer, and also notices
+/// the symbolic links that Kubernetes and certbot swap.
+pub(super) struct Reloading<T> {
+    current: Mutex<Arc<T>>,
+    /// What was read last. Locked while the files are checked.
+    seen: Arc<tokio::sync::Mutex<Result<PemFiles, SecurityError>>>,
+    files: TlsFiles,
+    build: Build<T>,
+    fs: Arc<dyn Fs>,
+    audit: Arc<AuditLog>,
+}
+
+impl<T: Send + Sync + 'static> Reloading<T> {
+    pub(super) fn load(
+        files: TlsFiles,
+        fs: &Arc<dyn Fs>,
+        audit: &Arc<AuditLog>,
+        build: Build<T>,
+    ) -> Result<Arc<Self>, SecurityError> {
+        let content = PemFiles::read(&**fs, &files)?;
+        let current = Mutex::new(Arc::new(build(&content)?));
+        let seen = Arc::new(tokio::sync::Mutex::new(Ok(content)));
+        Ok(Arc::new(Self { current, seen, files, build, fs: Arc::clone(fs), audit: Arc::clone(audit) }))
+    }
+
+    /// The configuration for a new connection. One connection checks at a time, so a slow disk delays only that one.
+    pub(super) async fn get(self: &Arc<Self>) -> Arc<T> {
+        let has_files = self.files.certificate.is_some() || self.files.authorities.is_some();
+        if has_files && let Ok(mut seen) = Arc::clone(&self.seen).try_lock_owned() {
+            let this = Arc::clone(self);
+            // It fails only when the event loop stops.
+            let _ = tokio::task::spawn_blocking(move || this.check(&mut seen)).await;
+        }
+        Arc::clone(&self.current.lock())
+    }
+
+    fn check(&self, seen: &mut Result<PemFiles, SecurityError>) {
+        let content = PemFiles::read(&*self.fs, &self.files);
+        if content == *seen {
+            return;
+        }
+        match content.as_ref().map_err(Clone::clone).and_then(&self.build) {
+            Ok(config) => {
+                *self.current.lock() = Arc::new(config);
+                self.audit.record(AuditKind::Change, || "reloaded the TLS certificates".to_owned());
+            }
+            Err(error) => {
+                self.audit.record(AuditKind::Failure, || format!("{error}; the previous certificates stay in use"))
+            }
+        }
+        *seen = content;
+    }
+}
