@@ -11,6 +11,10 @@ use std::sync::Arc;
 use crate::fault_fs::FaultMap;
 use crate::prefetch::prefetch_bytes;
 
+/// The unit in which zeros are written. A file system with large folios allocates that many pages at once; larger allocations
+/// come from memory that a hypervisor may have reclaimed, which costs ten times as much.
+static ZEROS: [u8; 32 * 1024] = [0; 32 * 1024];
+
 /// Whether a call failed because the disk is full, or what its user may have of it.
 pub fn lacks_room(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
@@ -60,6 +64,11 @@ pub trait Fs: Send + Sync + Debug {
     /// Whether somebody holds the lock that [`try_lock`](Fs::try_lock) takes. No file is made.
     fn is_locked(&self, path: &Path) -> io::Result<bool> {
         Ok(self.exists(path)? && self.try_lock(path)?.is_none())
+    }
+
+    /// Whether file names follow the rules of Windows, which reserve some characters and device names.
+    fn has_windows_names(&self) -> bool {
+        cfg!(windows)
     }
 
     /// Whether there is a file or directory at `path`.
@@ -212,20 +221,31 @@ pub trait File: Send + Sync + Debug {
 
     /// Makes `len` bytes from `offset` read as zero. By a hole where the file system can, else by writing.
     fn zero_range(&self, offset: u64, len: u64) -> io::Result<()> {
-        self.write_zeros(offset, len)
+        self.overwrite_nonzero(offset, len)
+    }
+
+    /// Reads the range and writes zeros only over the parts that hold data, so that a sparse file stays sparse.
+    fn overwrite_nonzero(&self, offset: u64, len: u64) -> io::Result<()> {
+        let end = offset.saturating_add(len).min(self.len()?);
+        let mut buffer = ZEROS.to_vec();
+        for at in (offset..end).step_by(ZEROS.len()) {
+            buffer.truncate(usize::try_from(end - at).unwrap_or(usize::MAX));
+            self.read_exact_at(&mut buffer, at)?;
+            if !ZEROS.starts_with(&buffer) {
+                self.write_zeros(at, buffer.len() as u64)?;
+            }
+        }
+        Ok(())
     }
 
     /// Writes `len` zeros from `offset` on, not beyond the end of the file. What is written there later has its place on disk,
     /// so syncing it changes nothing but the bytes.
     fn write_zeros(&self, offset: u64, len: u64) -> io::Result<()> {
-        // A file system with large folios takes that many pages at once. More at once come from memory that a hypervisor may
-        // have taken back, which costs ten times as much.
-        static CHUNK: [u8; 32 * 1024] = [0; 32 * 1024];
         let end = offset.saturating_add(len).min(self.len()?);
         let mut at = offset;
         while at < end {
-            let chunk = usize::try_from(end - at).map_or(CHUNK.len(), |left| left.min(CHUNK.len()));
-            self.write_all_at(CHUNK.get(..chunk).unwrap_or_default(), at)?;
+            let chunk = usize::try_from(end - at).map_or(ZEROS.len(), |left| left.min(ZEROS.len()));
+            self.write_all_at(ZEROS.get(..chunk).unwrap_or_default(), at)?;
             at += chunk as u64;
         }
         Ok(())

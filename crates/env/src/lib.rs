@@ -11,6 +11,7 @@ mod file_pool;
 mod fs;
 mod open_files;
 mod os_fs;
+#[cfg(target_os = "linux")]
 mod os_linux;
 mod os_lock;
 mod overlay_fs;

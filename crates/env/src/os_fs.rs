@@ -12,6 +12,7 @@ use std::time::UNIX_EPOCH;
 use crate::fs::WriteMap;
 use crate::fs::{DirEntry, DiskSpace, File, Fs, Map, Metadata, OpenMode};
 use crate::open_files::explain_open;
+#[cfg(target_os = "linux")]
 use crate::os_linux;
 use crate::os_lock::{LockedFile, is_locked, try_lock};
 
@@ -133,14 +134,20 @@ impl File for fs::File {
     }
 
     fn map(&self) -> io::Result<Option<Map>> {
+        #[cfg(target_os = "linux")]
         if os_linux::holes_take_space(self)? {
+            return Ok(None);
+        }
+        // Windows may refuse to delete a mapped file, and retention deletes files that readers still hold.
+        if cfg!(windows) {
             return Ok(None);
         }
         memmap2::MmapOptions::new().map_raw_read_only(self).map(|raw| Some(Map::new(raw)))
     }
 
+    #[cfg(target_os = "linux")]
     fn allocate(&self, offset: u64, len: u64) -> io::Result<bool> {
-        fallocate(self, 0, offset, len)
+        os_linux::fallocate(self, 0, offset, len)
     }
 
     /// Pages come one by one: the kernel would else read ahead, that is, clear many pages at once, and where it has to get
@@ -152,6 +159,7 @@ impl File for fs::File {
         Ok(Some(WriteMap::new(raw)))
     }
 
+    #[cfg(target_os = "linux")]
     fn may_have_data(&self, offset: u64) -> io::Result<bool> {
         os_linux::may_have_data(self, offset)
     }
@@ -161,44 +169,19 @@ impl File for fs::File {
         os_linux::expect_random_reads(self, random)
     }
 
+    #[cfg(target_os = "linux")]
     fn sync_file_system(&self) -> io::Result<bool> {
         os_linux::sync_file_system(self)
     }
 
+    #[cfg(target_os = "linux")]
     fn zero_range(&self, offset: u64, len: u64) -> io::Result<()> {
-        if fallocate(self, PUNCH_HOLE, offset, len)? { Ok(()) } else { self.write_zeros(offset, len) }
+        if os_linux::fallocate(self, os_linux::PUNCH_HOLE, offset, len)? {
+            Ok(())
+        } else {
+            self.overwrite_nonzero(offset, len)
+        }
     }
-}
-
-#[cfg(target_os = "linux")]
-const PUNCH_HOLE: i32 = libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE;
-
-#[cfg(not(target_os = "linux"))]
-const PUNCH_HOLE: i32 = 0;
-
-/// False where the platform or the file system cannot.
-#[cfg(target_os = "linux")]
-fn fallocate(file: &fs::File, mode: i32, offset: u64, len: u64) -> io::Result<bool> {
-    use std::os::fd::AsRawFd;
-    if len == 0 {
-        return Ok(true);
-    }
-    let offset = libc::off_t::try_from(offset).map_err(io::Error::other)?;
-    let len = libc::off_t::try_from(len).map_err(io::Error::other)?;
-    // SAFETY: the descriptor is open for the duration of the call; no memory is passed.
-    if unsafe { libc::fallocate(file.as_raw_fd(), mode, offset, len) } == 0 {
-        return Ok(true);
-    }
-    let error = io::Error::last_os_error();
-    match error.raw_os_error() {
-        Some(libc::EOPNOTSUPP | libc::ENOSYS) => Ok(false),
-        _ => Err(error),
-    }
-}
-
-#[cfg(not(target_os = "linux"))]
-fn fallocate(_file: &fs::File, _mode: i32, _offset: u64, _len: u64) -> io::Result<bool> {
-    Ok(false)
 }
 
 impl File for LockedFile {
@@ -279,6 +262,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg(unix)]
     fn a_map_sees_what_is_written_later() {
         let directory = tempfile::tempdir().unwrap();
         let file = OsFs.open(&directory.path().join("segment"), OpenMode::CreateNew).unwrap();

@@ -1,16 +1,22 @@
 //! The exclusive lock on byte 0 of a lock file, compatible with Java's `FileChannel.tryLock(0, 1, false)`, and effective
 //! within one process as well.
 
+#[cfg(all(unix, any(test, not(target_os = "linux"))))]
+mod posix;
+
 use std::fs::{File, OpenOptions};
 use std::io;
+#[cfg(any(target_os = "linux", windows))]
 use std::path::Path;
 
+#[cfg(all(unix, not(target_os = "linux")))]
+pub(crate) use posix::{LockedFile, is_locked, try_lock};
+
 /// A locked file; the lock ends when it is dropped.
+#[cfg(any(target_os = "linux", windows))]
 #[derive(Debug)]
 pub(crate) struct LockedFile {
     pub(crate) file: File,
-    #[cfg(all(unix, not(target_os = "linux")))]
-    _registration: in_process::Registration,
 }
 
 fn open_options() -> OpenOptions {
@@ -25,15 +31,6 @@ fn open_options() -> OpenOptions {
 pub(crate) fn try_lock(path: &Path) -> io::Result<Option<LockedFile>> {
     let file = open_options().open(path)?;
     set_lock(&file, libc::F_OFD_SETLK).map(|locked| locked.then_some(LockedFile { file }))
-}
-
-#[cfg(all(unix, not(target_os = "linux")))]
-pub(crate) fn try_lock(path: &Path) -> io::Result<Option<LockedFile>> {
-    // A POSIX record lock does not exclude its own process, and closing any descriptor of the file drops it: ask the
-    // registry before opening.
-    let Some(registration) = in_process::register(path)? else { return Ok(None) };
-    let file = open_options().open(path)?;
-    set_lock(&file, libc::F_SETLK).map(|locked| locked.then_some(LockedFile { file, _registration: registration }))
 }
 
 /// Nobody else may have the file open at all: Java opens it before it locks.
@@ -52,13 +49,6 @@ pub(crate) fn try_lock(path: &Path) -> io::Result<Option<LockedFile>> {
 #[cfg(target_os = "linux")]
 pub(crate) fn is_locked(path: &Path) -> io::Result<bool> {
     query_lock(&File::open(path)?, libc::F_OFD_GETLK)
-}
-
-#[cfg(all(unix, not(target_os = "linux")))]
-pub(crate) fn is_locked(path: &Path) -> io::Result<bool> {
-    // Registered while the file is open: closing it would drop a lock that this process took meanwhile.
-    let Some(_registration) = in_process::register(path)? else { return Ok(true) };
-    query_lock(&File::open(path)?, libc::F_GETLK)
 }
 
 #[cfg(windows)]
@@ -107,34 +97,5 @@ fn set_lock(file: &File, command: libc::c_int) -> io::Result<bool> {
     match error.raw_os_error() {
         Some(libc::EAGAIN | libc::EACCES) => Ok(false),
         _ => Err(error),
-    }
-}
-
-#[cfg(all(unix, not(target_os = "linux")))]
-mod in_process {
-    use std::collections::HashSet;
-    use std::io;
-    use std::path::{Path, PathBuf};
-
-    use parking_lot::Mutex;
-
-    static HELD: Mutex<Option<HashSet<PathBuf>>> = Mutex::new(None);
-
-    #[derive(Debug)]
-    pub(crate) struct Registration(PathBuf);
-
-    pub(crate) fn register(path: &Path) -> io::Result<Option<Registration>> {
-        let directory = path.parent().unwrap_or(Path::new(".")).canonicalize()?;
-        let path = directory.join(path.file_name().unwrap_or_default());
-        let inserted = HELD.lock().get_or_insert_default().insert(path.clone());
-        Ok(inserted.then_some(Registration(path)))
-    }
-
-    impl Drop for Registration {
-        fn drop(&mut self) {
-            if let Some(held) = HELD.lock().as_mut() {
-                held.remove(&self.0);
-            }
-        }
     }
 }

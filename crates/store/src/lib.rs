@@ -40,6 +40,7 @@ mod retention;
 mod seat;
 mod store;
 mod tags;
+mod topic_directories;
 mod unit;
 
 pub use batch::PutBatch;

@@ -20,6 +20,7 @@ use crate::light::is_light;
 use crate::queue::ext::Ext;
 use crate::queue::{Grown, Queue, TAIL_FULL_BYTES, TAIL_LIMIT_BYTES};
 use crate::seat::Seats;
+use crate::topic_directories::{TopicDirectories, TopicDirectory, is_legal_name, is_path_component};
 use crate::{StoreConfig, StoreError};
 
 /// Above this many queues it pays to treat them together instead of one by one.
@@ -52,6 +53,8 @@ pub(crate) struct Queues {
     /// Open since before the first write, so that syncing it tells of every failure; empty where directories cannot be opened.
     file_system: Mutex<Option<Arc<dyn File>>>,
     table: RwLock<Table>,
+    /// Changes only while `table` is locked for writing.
+    topic_directories: Mutex<TopicDirectories>,
     seats: RwLock<Seats>,
     /// Queues with a tail to write.
     tails: Mutex<Vec<Arc<Queue>>>,
@@ -82,8 +85,8 @@ impl Queues {
                 .then(|| (config.root.join("consumequeue_ext"), config.consume_queue_ext_segment_bytes)),
         };
         let mut strays = Vec::new();
-        let topics = subdirectories(&*folders.fs, &folders.directory, &mut strays)?;
-        let loaded = in_parts(&topics, |topics| folders.load(topics))?;
+        let topic_directories = TopicDirectories::load(Arc::clone(&raw_fs), &config.root, &mut strays)?;
+        let loaded = in_parts(&topic_directories.all(), |topics| folders.load(topics))?;
         let (mut table, mut seats) = (Table::new(), Seats::default());
         for (queues, mut strays_of_part) in loaded {
             strays.append(&mut strays_of_part);
@@ -99,6 +102,7 @@ impl Queues {
             batch_directory: config.root.join("batchconsumequeue"),
             file_system: Mutex::new(file_system),
             table: RwLock::new(table),
+            topic_directories: Mutex::new(topic_directories),
             seats: RwLock::new(seats),
             tails: Mutex::default(),
             unsynced: Mutex::default(),
@@ -138,19 +142,19 @@ impl Queues {
         if let Some(queue) = self.find(topic, queue_id) {
             return Ok(queue);
         }
-        if !is_directory_name(topic) || queue_id < 0 {
+        if !is_path_component(topic) || queue_id < 0 {
             return Err(StoreError::IllegalTopic { topic: format!("{topic}/{queue_id}") });
         }
         self.check_kind(topic)?;
-        let directory = self.folders.directory.join(topic).join(queue_id.to_string());
         let mut table = self.table.write();
-        let name = table.get_key_value(topic).map_or_else(|| SmolStr::from(topic), |(name, _)| name.clone());
-        let of_topic = table.entry(name.clone()).or_default();
+        let parent = self.topic_directories.lock().reserve(topic)?;
+        let of_topic = table.entry(parent.topic.clone()).or_default();
         if let Some(queue) = of_topic.get(&queue_id) {
             return Ok(Arc::clone(queue));
         }
+        let directory = self.folders.directory.join(&*parent.name).join(queue_id.to_string());
         let files = Segments::open_new(Arc::clone(&self.folders.fs), directory, self.folders.segment_bytes)?;
-        let queue = self.seats.write().add(self.folders.queue(name, queue_id, files, true)?);
+        let queue = self.seats.write().add(self.folders.queue(&parent, queue_id, files, true)?);
         of_topic.insert(queue_id, Arc::clone(&queue));
         Ok(queue)
     }
@@ -159,7 +163,7 @@ impl Queues {
     /// Apache's broker from starting (`ConsumeQueueStore#queueTypeShouldBe`).
     pub(crate) fn check_kind(&self, topic: &str) -> Result<(), StoreError> {
         let directory = self.batch_directory.join(topic);
-        match is_directory_name(topic).then(|| self.folders.fs.exists(&directory)) {
+        match is_legal_name(&*self.raw_fs, topic).then(|| self.folders.fs.exists(&directory)) {
             Some(Ok(true)) => Err(StoreError::BatchConsumeQueue { directory }),
             Some(Err(error)) => Err(io_at("stat", &directory)(error)),
             _ => Ok(()),
@@ -189,10 +193,11 @@ impl Queues {
         for queue in queues {
             queue.destroy()?;
         }
+        let name = self.topic_directories.lock().name_of(topic)?;
         if let Some((ext, _)) = &self.folders.ext {
-            self.remove_topic(ext, topic)?;
+            self.remove_topic(ext, &name)?;
         }
-        self.remove_topic(&self.folders.directory, topic)?;
+        let is_removed = self.remove_topic(&self.folders.directory, &name)?;
         let mut table = self.table.write();
         if let Some(of_topic) = table.get_mut(topic) {
             of_topic.retain(|_, queue| !queues.iter().any(|removed| Arc::ptr_eq(removed, queue)));
@@ -200,25 +205,28 @@ impl Queues {
                 table.remove(topic);
             }
         }
+        if is_removed && !table.contains_key(topic) {
+            self.topic_directories.lock().release(topic);
+        }
         drop(table);
         let mut seats = self.seats.write();
         queues.iter().for_each(|queue| seats.vacate(queue.seat()));
         Ok(())
     }
 
-    /// Removes the directory of a topic if no queue is left in it.
-    fn remove_topic(&self, parent: &Path, topic: &str) -> Result<(), StoreError> {
-        let directory = parent.join(topic);
-        if self.folders.fs.exists(&directory).map_err(io_at("stat", &directory))? {
+    /// Removes the directory of a topic if no queue is left in it. Returns whether it is gone.
+    fn remove_topic(&self, parent: &Path, name: &str) -> Result<bool, StoreError> {
+        let directory = parent.join(name);
+        if is_path_component(name) && self.folders.fs.exists(&directory).map_err(io_at("stat", &directory))? {
             self.folders.fs.sync_dir(&directory).map_err(sync_failed(&directory))?;
             match self.folders.fs.remove_dir(&directory) {
                 Ok(()) => self.folders.fs.sync_dir(parent).map_err(sync_failed(parent))?,
                 // Of other queues of the topic, or of one that is just being made.
-                Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => {}
+                Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => return Ok(false),
                 Err(error) => return Err(io_at("remove", &directory)(error)),
             }
         }
-        Ok(())
+        Ok(true)
     }
 
     /// How many there are and how far they go.
@@ -382,16 +390,15 @@ fn in_parts<T: Sync, R: Send>(
 
 impl Folders {
     /// Opens the queues of topics. Returns what is no file of theirs as well.
-    fn load(&self, topics: &[(String, PathBuf)]) -> Result<(Vec<Queue>, Vec<PathBuf>), StoreError> {
+    fn load(&self, topics: &[TopicDirectory]) -> Result<(Vec<Queue>, Vec<PathBuf>), StoreError> {
         let (mut queues, mut strays) = (Vec::new(), Vec::new());
-        for (topic, path) in topics {
-            let topic = SmolStr::from(topic.as_str());
-            for (number, path) in subdirectories(&*self.fs, path, &mut strays)? {
+        for parent in topics {
+            for (number, path) in subdirectories(&*self.fs, &self.directory.join(&*parent.name), &mut strays)? {
                 // Apache skips other names as well.
                 let Ok(queue_id) = number.parse::<i32>() else { continue };
                 let mut files = Segments::open(Arc::clone(&self.fs), path, self.segment_bytes)?;
                 strays.append(&mut files.take_strays());
-                queues.push(self.queue(topic.clone(), queue_id, files, false)?);
+                queues.push(self.queue(parent, queue_id, files, false)?);
             }
         }
         Ok((queues, strays))
@@ -399,22 +406,16 @@ impl Folders {
 
     /// A queue with its ext files, if it has them. Light queues never do (`ConsumeQueue#doDispatchLmqQueue`). To those of a new
     /// queue nothing points: a deletion that was interrupted left them.
-    fn queue(&self, topic: SmolStr, queue_id: i32, files: Segments, is_new: bool) -> Result<Queue, LogError> {
+    fn queue(&self, parent: &TopicDirectory, queue_id: i32, files: Segments, is_new: bool) -> Result<Queue, LogError> {
         let mut ext = None;
-        if let Some((directory, segment_bytes)) = self.ext.as_ref().filter(|_| !is_light(&topic)) {
-            let directory = directory.join(&*topic).join(queue_id.to_string());
+        if let Some((directory, segment_bytes)) = self.ext.as_ref().filter(|_| !is_light(&parent.topic)) {
+            let directory = directory.join(&*parent.name).join(queue_id.to_string());
             let mut files = Segments::open(Arc::clone(&self.fs), directory, *segment_bytes)?;
             if is_new {
                 files.clear()?;
             }
             ext = Some(Ext::new(files));
         }
-        Ok(Queue::new(topic, queue_id, files, ext))
+        Ok(Queue::new(parent.topic.clone(), queue_id, files, ext))
     }
-}
-
-/// Whether a topic, which comes from clients, names a directory of its own.
-fn is_directory_name(topic: &str) -> bool {
-    let separates = |byte: u8| matches!(byte, b'/' | b'\\' | 0);
-    !topic.is_empty() && topic.len() <= 255 && topic != "." && topic != ".." && !topic.bytes().any(separates)
 }

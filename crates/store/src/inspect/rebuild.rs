@@ -17,6 +17,7 @@ use crate::batch::takes_slot;
 use crate::checkpoint::Checkpoint;
 use crate::deletion::DeletedTopics;
 use crate::directory::{io_at, lock, write_abort};
+use crate::topic_directories::TopicDirectories;
 use crate::{MessageStore, StoreConfig, StoreError};
 
 /// Makes the consume queues and the index of a stopped store anew and closes it cleanly. Queues of which the log has no record any more stay
@@ -56,12 +57,13 @@ pub fn rebuild(
     checkpoint.forget_queues()?;
     checkpoint.index_flushed(0)?;
     checkpoint.sync()?;
+    let directories = TopicDirectories::load(Arc::clone(fs), root, &mut Vec::new())?;
     for (topic, of_topic) in &topics {
         if of_topic.anew_from > 0 {
             deleted_topics.add(&[topic], of_topic.anew_from, 0)?;
         }
         for queue_id in of_topic.queues.keys() {
-            let directory = root.join("consumequeue").join(topic).join(queue_id.to_string());
+            let directory = root.join("consumequeue").join(&*directories.name_of(topic)?).join(queue_id.to_string());
             remove_files(&**fs, &directory, config.consume_queue_segment_bytes)?;
         }
     }

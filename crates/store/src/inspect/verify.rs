@@ -22,6 +22,7 @@ use crate::read::record_at;
 use crate::recover::Records;
 use crate::store::Parts;
 use crate::tags::TagsCode;
+use crate::topic_directories::{TopicDirectories, TopicDirectory};
 use crate::unit::Unit;
 use crate::{StoreConfig, StoreError};
 
@@ -255,15 +256,16 @@ impl<'a> Verifier<'a> {
 
     fn list_queues(&mut self) -> Result<(), StoreError> {
         let directory = self.config.root.join("consumequeue");
-        for (topic, path) in subdirectories(&**self.fs, &directory, &mut self.report.strays)? {
-            for (number, path) in subdirectories(&**self.fs, &path, &mut self.report.strays)? {
+        let topics = TopicDirectories::load(Arc::clone(self.fs), &self.config.root, &mut self.report.strays)?;
+        for TopicDirectory { topic, name } in topics.all() {
+            for (number, path) in subdirectories(&**self.fs, &directory.join(&*name), &mut self.report.strays)? {
                 let Ok(queue_id) = number.parse::<i32>() else { continue };
                 let segment_bytes = self.config.consume_queue_segment_bytes;
                 let ListedFiles { files, faults, mut strays } = ListedFiles::of(&**self.fs, &path, segment_bytes)?;
                 self.wrong_files(&faults);
                 self.report.strays.append(&mut strays);
                 let queue = QueueUnits::of(files, path, segment_bytes);
-                self.queues.entry(topic.clone()).or_default().insert(queue_id, queue);
+                self.queues.entry(topic.to_string()).or_default().insert(queue_id, queue);
                 self.report.queues += 1;
             }
         }

@@ -12,6 +12,8 @@ mod full_disk;
 mod index;
 mod index_power_cut;
 mod inspect;
+mod portable;
+mod portable_fs;
 mod power_cut;
 mod put_get;
 mod queues;
