@@ -44,7 +44,7 @@ struct Slot {
 }
 
 impl FilePool {
-    /// The files of `fs` below `root`, at most `capacity` open at once (and one more for each call that is under way).
+    /// The files of `fs` below `root`, at most `capacity` open at once (and one more for each call that is in flight).
     pub fn new(fs: Arc<dyn Fs>, root: PathBuf, capacity: usize) -> Self {
         let shared = Shared { fs, capacity, open: Mutex::default() };
         Self { shared: Arc::new(shared), root, synced: Mutex::default() }
@@ -62,7 +62,7 @@ impl Shared {
             if slot.was_used.swap(false, Ordering::Relaxed) {
                 open.push_back(oldest);
             } else {
-                // Calls that are under way keep the file open until they end.
+                // Calls that are in flight keep the file open until they end.
                 drop(slot.file.lock().take());
             }
         }

@@ -16,7 +16,7 @@ use crate::prefetch::prefetch_bytes;
 static ZEROS: [u8; 32 * 1024] = [0; 32 * 1024];
 
 /// Whether a call failed because the disk is full, or what its user may have of it.
-pub fn lacks_room(error: &io::Error) -> bool {
+pub fn is_out_of_space(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
@@ -181,7 +181,7 @@ pub trait File: Send + Sync + Debug {
     /// Makes content and metadata durable (fsync).
     fn sync_all(&self) -> io::Result<()>;
 
-    /// Has `range` written to the disk, so that a sync has less to do, and waits for what is under way there if `wait`. Durable
+    /// Has `range` written to the disk, so that a sync has less to do, and waits for what is in flight there if `wait`. Durable
     /// only after a sync, which may not hear any more of what failed here. Nothing where no call does that.
     fn write_back(&self, _range: Range<u64>, _wait: bool) -> io::Result<()> {
         Ok(())

@@ -26,7 +26,7 @@ pub use clock::{Clock, Sleep, sleep, sleep_until};
 #[cfg(any(test, feature = "fault-fs"))]
 pub use fault_fs::{Fault, FaultFs, Operation};
 pub use file_pool::FilePool;
-pub use fs::{DirEntry, DiskSpace, File, Fs, Map, Metadata, OpenMode, WriteMap, lacks_room};
+pub use fs::{DirEntry, DiskSpace, File, Fs, Map, Metadata, OpenMode, WriteMap, is_out_of_space};
 pub use open_files::{explain_open, open_file_limit, open_files_of_pool, takes_a_file};
 pub use os_fs::OsFs;
 pub use overlay_fs::OverlayFs;

@@ -4,7 +4,7 @@
 use std::io;
 
 /// So many at most are kept for files.
-const MOST_FOR_FILES: u64 = 1024;
+const MAX_RESERVED_FILES: u64 = 1024;
 
 /// What to do where the limit is too low.
 const ADVICE: &str = "raise the limit: ulimit -n, LimitNOFILE of systemd, --ulimit nofile of Docker";
@@ -34,14 +34,14 @@ pub fn open_file_limit() -> u64 {
 }
 
 /// How many files are kept for files.
-fn for_files() -> u64 {
-    (open_file_limit() / 4).min(MOST_FOR_FILES)
+fn reserved_files() -> u64 {
+    (open_file_limit() / 4).min(MAX_RESERVED_FILES)
 }
 
 /// How many files a [`FilePool`](crate::FilePool) may have open, of `wanted`: half of those that are kept for files, for the others
 /// are opened one by one.
 pub fn open_files_of_pool(wanted: usize) -> usize {
-    usize::try_from(for_files() / 2).map_or(wanted, |most| wanted.min(most)).max(1)
+    usize::try_from(reserved_files() / 2).map_or(wanted, |most| wanted.min(most)).max(1)
 }
 
 /// Why a socket that was just accepted must be closed again, if it must: it is one of the files that are kept. A new file has the
@@ -50,7 +50,7 @@ pub fn open_files_of_pool(wanted: usize) -> usize {
 pub fn takes_a_file(socket: &impl std::os::fd::AsRawFd) -> Option<String> {
     let limit = open_file_limit();
     let number = u64::try_from(socket.as_raw_fd()).unwrap_or(0);
-    (number >= limit - for_files()).then(|| {
+    (number >= limit - reserved_files()).then(|| {
         format!("this process may have {limit} files open, and the rest is kept for those of the store; {ADVICE}")
     })
 }

@@ -54,13 +54,13 @@ impl Parker {
     }
 
     /// Whether its clock stands still until somebody moves it.
-    pub fn is_moved_by_hand(&self) -> bool {
+    pub fn is_virtual(&self) -> bool {
         self.clock.instant_at(Duration::ZERO).is_none()
     }
 
     /// Sleeps until unparked. On a clock that is moved by hand it has a timer as well, one that never falls due.
     pub fn park(&self) {
-        if self.is_moved_by_hand() {
+        if self.is_virtual() {
             while !self.park_for(Duration::MAX) {}
             return;
         }

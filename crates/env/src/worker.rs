@@ -1,4 +1,4 @@
-//! A thread with one duty.
+//! A thread with one task.
 
 use std::io;
 use std::sync::Arc;
@@ -48,7 +48,7 @@ impl Worker {
                 }
                 // Work that takes longer than the pause has to leave the disk to others too. But a clock that is moved by hand may
                 // have moved during the work, and stand still from then on.
-                if !parker.is_moved_by_hand() {
+                if !parker.is_virtual() {
                     rest_from = parker.uptime();
                 }
             }

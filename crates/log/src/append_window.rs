@@ -20,7 +20,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rocketmq_env::{File, WriteMap, lacks_room};
+use rocketmq_env::{File, WriteMap, is_out_of_space};
 
 /// So much is reserved first. What follows is as long as all before it, so that a log that hardly grows takes little.
 const FIRST_BYTES: u64 = 128 * 1024;
@@ -152,14 +152,14 @@ impl OpenWindow {
 
     /// Moves on if `from` is not in the window. Returns how many bytes there lie in it.
     fn enter(&mut self, windows: &Windows, target: Target<'_>, (from, to): (u64, u64)) -> io::Result<usize> {
-        if self.room_at(from) == 0 {
+        if self.remaining_at(from) == 0 {
             *self = Self::None;
             // If somebody is just writing zeros ahead, this waits for them.
             *self = windows.lock().window_at(target, (from, to))?;
         }
         let wanted = usize::try_from(to - from).map_err(io::Error::other)?;
         // A range that goes on behind the file does not fit into any window.
-        Ok(Some(self.room_at(from)).filter(|room| *room > 0).unwrap_or(wanted))
+        Ok(Some(self.remaining_at(from)).filter(|room| *room > 0).unwrap_or(wanted))
     }
 
     /// # Safety
@@ -176,7 +176,7 @@ impl OpenWindow {
     }
 
     /// How many bytes from `offset` on can be written without moving on.
-    fn room_at(&self, offset: u64) -> usize {
+    fn remaining_at(&self, offset: u64) -> usize {
         match self {
             Self::Some(Window { range, .. }) if range.contains(&offset) => {
                 usize::try_from(range.end - offset).unwrap_or(usize::MAX)
@@ -213,8 +213,8 @@ impl Windows {
         if frontier.ready_to >= written_to + ahead {
             return Ok(Prepared::Nothing);
         }
-        let went_on = shared.go_on(target, frontier, frontier.ready_to, true)?;
-        Ok(if went_on { Prepared::Zeros } else { Prepared::Nothing })
+        let advanced = shared.advance(target, frontier, frontier.ready_to, true)?;
+        Ok(if advanced { Prepared::Zeros } else { Prepared::Nothing })
     }
 
     /// Reserves all space, holding up nobody who is at what is reserved already.
@@ -230,9 +230,9 @@ impl Windows {
             return Ok(());
         }
         let mut shared = self.lock();
-        let is_as_it_was = shared.resets == resets;
+        let is_unchanged = shared.resets == resets;
         if let Space::Reserved(frontier) = &mut shared.space
-            && is_as_it_was
+            && is_unchanged
         {
             frontier.reserved_to = to;
         }
@@ -286,7 +286,7 @@ impl Shared {
             let zeros = frontier.is_some() && target.mapped;
             let start = from - from % WriteMap::ALIGNMENT;
             let frontier = frontier.unwrap_or(Frontier { start, ready_to: start, reserved_to: start });
-            if !self.go_on(target, frontier, to, zeros)? {
+            if !self.advance(target, frontier, to, zeros)? {
                 return Ok(OpenWindow::Unsupported);
             }
         }
@@ -297,7 +297,7 @@ impl Shared {
 
     /// Makes more ready behind `frontier`, as much as goes at a time, for a write that ends at `to`; false where no space can be
     /// reserved.
-    fn go_on(&mut self, target: Target<'_>, frontier: Frontier, to: u64, zeros: bool) -> io::Result<bool> {
+    fn advance(&mut self, target: Target<'_>, frontier: Frontier, to: u64, zeros: bool) -> io::Result<bool> {
         let Target { file, file_bytes, mapped } = target;
         let Some(mut frontier) = frontier.reserved(file, file_bytes, to)? else {
             self.space = Space::Unsupported;
@@ -344,7 +344,7 @@ impl Frontier {
         let mut end = (from + len).max(to).min(file_bytes);
         let reserved = match file.allocate(from, end - from) {
             // Space for this write may be left.
-            Err(error) if lacks_room(&error) && to > from => {
+            Err(error) if is_out_of_space(&error) && to > from => {
                 end = to.min(file_bytes);
                 file.allocate(from, end - from)?
             }

@@ -100,7 +100,7 @@ impl Appender {
     }
 
     /// Gives back what is reserved of the current file behind the end of the log, on a full disk on which others need it more.
-    pub fn give_back_space(&mut self) -> Result<(), LogError> {
+    pub fn release_reserved_space(&mut self) -> Result<(), LogError> {
         self.touched = self.touched.max(self.at.next_multiple_of(self.log.files().segment_bytes()));
         self.discard()
     }

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use rocketmq_env::lacks_room;
+use rocketmq_env::is_out_of_space;
 
 /// A failure of one file or directory.
 #[derive(Debug, thiserror::Error)]
@@ -87,7 +87,7 @@ impl LogError {
 
     /// Whether the disk was full: what could not be written can be later. After a sync that failed it is not.
     pub fn is_storage_full(&self) -> bool {
-        matches!(self, Self::Io { source, .. } if lacks_room(source))
+        matches!(self, Self::Io { source, .. } if is_out_of_space(source))
     }
 }
 

@@ -168,14 +168,14 @@ impl Shared {
     fn work(&self, options: &FlusherOptions, is_last: bool) {
         let waiting = mem::take(&mut self.waiting.lock().list);
         self.flush(options);
-        self.answer(waiting);
+        self.notify(waiting);
         if is_last {
             let late = {
                 let mut waiting = self.waiting.lock();
                 waiting.is_closed = true;
                 mem::take(&mut waiting.list)
             };
-            self.answer(late);
+            self.notify(late);
         }
     }
 
@@ -205,7 +205,7 @@ impl Shared {
         }
     }
 
-    fn answer(&self, waiting: Vec<(u64, FlushDone)>) {
+    fn notify(&self, waiting: Vec<(u64, FlushDone)>) {
         for (position, done) in waiting {
             done(self.outcome(position).unwrap_or(Err(FlushError::Closed)));
         }

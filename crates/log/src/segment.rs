@@ -31,7 +31,7 @@ pub struct Segment {
     /// Whether the file's length and directory entry are known to be on disk.
     entry_synced: AtomicBool,
     /// The file may be closed between two calls, so nobody may write to it: a sync would not hear of a write that failed.
-    pub(crate) is_only_read: bool,
+    pub(crate) is_read_only: bool,
 }
 
 impl Segment {
@@ -45,7 +45,7 @@ impl Segment {
             windows,
             // Whoever made the file may have died before syncing the directory.
             entry_synced: AtomicBool::new(false),
-            is_only_read: false,
+            is_read_only: false,
         }
     }
 
@@ -60,7 +60,7 @@ impl Segment {
 
     /// Opens a file, by an `fs` that closes it when it likes.
     pub(crate) fn open_to_read(fs: &dyn Fs, path: PathBuf, base: u64) -> Result<Self, LogError> {
-        Ok(Self { is_only_read: true, ..Self::open(fs, path, base, None)? })
+        Ok(Self { is_read_only: true, ..Self::open(fs, path, base, None)? })
     }
 
     /// Makes a new file of its full length. On failure no file is left. One that somebody else made is taken if it is empty, or of
@@ -144,7 +144,7 @@ impl Segment {
         let prepared = self.windows.prepare_next(target, log_end.saturating_sub(self.base), at_least);
         let prepared = prepared.map_err(io_failed("reserve space in", &self.path, 0))?;
         if prepared == Prepared::Zeros && !mapped {
-            self.open_apart(fs)?.sync_data().map_err(sync_failed(&self.path))?;
+            self.open_separate_handle(fs)?.sync_data().map_err(sync_failed(&self.path))?;
         }
         Ok(prepared)
     }
@@ -158,7 +158,7 @@ impl Segment {
     /// A handle of its own, for those who sync while others wait for a sync: the operating system tells each handle once of
     /// bytes that it could not write, takes them for written, and nobody may hear of that in place of the others (Linux:
     /// `errseq_t`).
-    fn open_apart(&self, fs: &dyn Fs) -> Result<Arc<dyn File>, LogError> {
+    fn open_separate_handle(&self, fs: &dyn Fs) -> Result<Arc<dyn File>, LogError> {
         fs.open(&self.path, OpenMode::ReadWrite).map_err(io_failed("open", &self.path, 0))
     }
 
@@ -224,12 +224,12 @@ impl Segment {
     /// Has `from..to` of this file written to the disk, a little at a time: what others read from the disk or sync meanwhile
     /// waits for no more than that.
     pub(crate) fn write_back(&self, from: u64, to: u64) -> Result<(), LogError> {
-        let (mut at, mut under_way) = (from, None);
+        let (mut at, mut in_flight) = (from, None);
         while at < to {
             let part = at..at.saturating_add(WRITE_BACK_BYTES).min(to);
             at = part.end;
             self.file.write_back(part.clone(), false).map_err(sync_failed(&self.path))?;
-            if let Some(before) = under_way.replace(part) {
+            if let Some(before) = in_flight.replace(part) {
                 self.file.write_back(before, true).map_err(sync_failed(&self.path))?;
             }
         }
@@ -238,7 +238,11 @@ impl Segment {
 
     /// Makes a new file's length and directory entry durable, beside those who wait for what is written to it.
     pub(crate) fn sync_entry(&self, fs: &dyn Fs) -> Result<(), LogError> {
-        if self.entry_synced.load(Ordering::Acquire) { Ok(()) } else { self.sync_entry_by(&*self.open_apart(fs)?, fs) }
+        if self.entry_synced.load(Ordering::Acquire) {
+            Ok(())
+        } else {
+            self.sync_entry_by(&*self.open_separate_handle(fs)?, fs)
+        }
     }
 
     fn sync_entry_by(&self, file: &dyn File, fs: &dyn Fs) -> Result<(), LogError> {

@@ -53,7 +53,7 @@ impl Segments {
 
     /// As [`open_long`](Segments::open_long), but does without the files that would be refused, and tells of them: for those who
     /// look at what may be damaged.
-    pub fn open_sound(
+    pub fn open_undamaged(
         fs: Arc<dyn Fs>,
         directory: PathBuf,
         segment_bytes: u64,
@@ -199,7 +199,7 @@ impl Segments {
 
     /// The segment with a file that stays open.
     fn to_be_written(&self, segment: Arc<Segment>) -> Result<Arc<Segment>, LogError> {
-        if !segment.is_only_read {
+        if !segment.is_read_only {
             return Ok(segment);
         }
         let segment = Arc::new(Segment::open(&*self.fs, segment.path().to_owned(), segment.base(), None)?);
@@ -238,7 +238,7 @@ impl Segments {
     /// more. Does nothing but for a log that was [`opened`](Segments::open_long) as a long one.
     pub(crate) fn close_before(&self, synced: u64) -> Result<(), LogError> {
         let Some(old_fs) = &self.old_fs else { return Ok(()) };
-        let is_left = |segment: &&Arc<Segment>| !segment.is_only_read && segment.base() + self.segment_bytes <= synced;
+        let is_left = |segment: &&Arc<Segment>| !segment.is_read_only && segment.base() + self.segment_bytes <= synced;
         for segment in self.segments().iter().rev().skip(1).filter(is_left) {
             let path = segment.path().to_owned();
             self.replace(Arc::new(Segment::open_to_read(&**old_fs, path, segment.base())?));

@@ -4,7 +4,7 @@ use crate::append_window::Prepared;
 use crate::{LogError, LogReader, Space, io_failed};
 
 /// A file is reserved as a whole, long before it is needed, only where there is room for so many.
-const FILES_OF_ROOM: u64 = 8;
+const MIN_FREE_FILES: u64 = 8;
 
 /// Makes files and space ready on other threads than the appender's, which does without where this comes too late.
 #[derive(Debug, Clone)]
@@ -62,7 +62,7 @@ impl SpaceAhead {
         }
         let space = files.fs.disk_space(files.directory());
         let space = space.map_err(io_failed("ask for the free space of", files.directory(), 0))?;
-        if space.available_bytes / FILES_OF_ROOM < segment_bytes { Ok(()) } else { next.reserve_all(segment_bytes) }
+        if space.available_bytes / MIN_FREE_FILES < segment_bytes { Ok(()) } else { next.reserve_all(segment_bytes) }
     }
 
     /// Removes the file made ahead, at a clean stop (Apache does too).

@@ -15,7 +15,7 @@ use crate::disk::Disk;
 use crate::dispatch::Dispatcher;
 use crate::health::End;
 use crate::index::Index;
-use crate::owed::Owed;
+use crate::pending_writes::PendingWrites;
 use crate::queue_syncer::QueueSyncer;
 use crate::queues::Queues;
 use crate::retention::Retention;
@@ -43,12 +43,12 @@ pub(crate) struct Background {
     pub(crate) keeps_files: AtomicBool,
     /// How many rounds more delete expired files at any hour.
     pub(crate) manual_rounds: AtomicU32,
-    pub(crate) owed: Mutex<Option<Owed>>,
+    pub(crate) pending_writes: Mutex<Option<PendingWrites>>,
 }
 
 impl Background {
     /// What the thread does each time, and how long it then sleeps.
-    pub(crate) fn duty(self: Arc<Self>) -> impl FnMut(bool) -> Duration + Send {
+    pub(crate) fn task(self: Arc<Self>) -> impl FnMut(bool) -> Duration + Send {
         let mut thorough_at = self.clock.uptime() + self.thorough_interval;
         let mut thorough_end = self.commit_log.log.end();
         let mut retention = Retention::new(self.clock.uptime());
@@ -58,7 +58,7 @@ impl Background {
             self.commit_log.log.files().release_maps(MAPPED_READ_BYTES);
             self.dispatcher.catch_up();
             // Failures of writes are kept by the queues, refuse puts, and are retried here.
-            let written = self.settle().and_then(|()| self.with_room(|| self.queues.write_tails_if_worth_it()));
+            let written = self.settle().and_then(|()| self.retry_if_disk_full(|| self.queues.write_tails_if_due()));
             let now = self.clock.uptime();
             // By amount as well as by time: that bounds what the next start has to scan.
             let is_due = now >= thorough_at
@@ -70,7 +70,7 @@ impl Background {
                 // What could not be written is tried again.
                 written_to = self.queues.write_tails().is_ok().then(|| (self.commit_log.log.end(), progress));
             }
-            self.queues.health.distrust_unless(self.checkpoint.sync());
+            self.queues.health.require_recovery_on_error(self.checkpoint.sync());
             retention.step(&self, self.clock.uptime());
             if retention.due() <= self.clock.uptime() || is_last {
                 return Duration::ZERO;
@@ -87,29 +87,31 @@ impl Background {
 
     /// Writes what the start could not for want of room, if there is something.
     fn settle(&self) -> Result<(), StoreError> {
-        let mut owed = self.owed.lock();
-        let Some(start) = &*owed else { return Ok(()) };
+        let mut pending_writes = self.pending_writes.lock();
+        let Some(start) = &*pending_writes else { return Ok(()) };
         self.queues.health.trusted()?;
-        if let Err(error) = self.with_room(|| start.write(&self.commit_log.log, &self.queues, &self.checkpoint)) {
+        if let Err(error) =
+            self.retry_if_disk_full(|| start.write(&self.commit_log.log, &self.queues, &self.checkpoint))
+        {
             let reason = with_causes(&error);
             if !error.is_storage_full() {
-                self.queues.health.distrust(&error);
+                self.queues.health.require_recovery(&error);
                 self.queues.health.end(End::Poisoned(reason.clone()));
             }
-            self.queues.health.change(|reasons| reasons.owed = Some(reason));
+            self.queues.health.change(|reasons| reasons.pending_writes = Some(reason));
             return Err(error);
         }
-        *owed = None;
-        self.queues.health.change(|reasons| reasons.owed = None);
-        self.index.go_on();
+        *pending_writes = None;
+        self.queues.health.change(|reasons| reasons.pending_writes = None);
+        self.index.advance();
         Ok(())
     }
 
     /// Has the commit log give back the space reserved for messages if `write` finds none, and tries again.
-    fn with_room(&self, write: impl Fn() -> Result<(), StoreError>) -> Result<(), StoreError> {
+    fn retry_if_disk_full(&self, write: impl Fn() -> Result<(), StoreError>) -> Result<(), StoreError> {
         match write() {
             Err(error) if error.is_storage_full() => {
-                self.commit_log.give_back_space()?;
+                self.commit_log.release_reserved_space()?;
                 write()
             }
             outcome => outcome,
@@ -120,7 +122,7 @@ impl Background {
     pub(crate) fn sync_queues(&self) -> Result<(), StoreError> {
         self.settle()?;
         let progress = self.dispatcher.progress();
-        self.with_room(|| self.queues.write_tails())?;
+        self.retry_if_disk_full(|| self.queues.write_tails())?;
         if self.flusher.wait_flushed(self.commit_log.log.end(), LOG_FLUSH_TIMEOUT).is_err() {
             // A slow disk: next time. A failed flush poisons the store itself.
             return Ok(());

@@ -31,7 +31,7 @@ pub(crate) struct Entry {
     pub(crate) record: Range<usize>,
     pub(crate) tags_code: TagsCode,
     /// Prepared and rollback messages take no offset of the queue and get no unit.
-    pub(crate) takes_slot: bool,
+    pub(crate) has_queue_offset: bool,
     /// Must lie in the same file as the record before it.
     pub(crate) joined: bool,
 }
@@ -97,11 +97,11 @@ impl PutBatch {
 
     /// What arrives in queues once it is stored.
     pub(crate) fn arrivals(&self) -> impl Iterator<Item = &Arrival> + Clone {
-        self.entries.iter().filter(|entry| entry.takes_slot).map(|entry| &entry.arrival)
+        self.entries.iter().filter(|entry| entry.has_queue_offset).map(|entry| &entry.arrival)
     }
 
     fn encode(&mut self, store: &MessageStore, message: &PutMessage<'_>, joined: bool) -> Result<usize, PutError> {
-        store.hints.prefetch(message.queue.seat());
+        store.hints.prefetch(message.queue.slot());
         let config = store.config();
         check_len(message.body.len(), config.max_message_bytes)?;
         if message.properties.as_bytes().contains(&0) {
@@ -137,7 +137,7 @@ impl PutBatch {
         }
         self.entries.push(Entry {
             arrival: Arrival {
-                seat: message.queue.seat(),
+                slot: message.queue.slot(),
                 queue_offset: 0,
                 tags_code: 0,
                 physical_offset: 0,
@@ -146,7 +146,7 @@ impl PutBatch {
             },
             record: start..start + size,
             tags_code: tags.in_topic(message.queue.topic(), message.properties, &config.message_delay_levels),
-            takes_slot: takes_slot(message.sys_flag),
+            has_queue_offset: has_queue_offset(message.sys_flag),
             joined: joined && start > 0,
         });
         Ok(self.entries.len() - 1)
@@ -154,7 +154,7 @@ impl PutBatch {
 }
 
 /// Whether a message with this sysFlag gets an offset and a unit in its queue.
-pub(crate) fn takes_slot(flag: i32) -> bool {
+pub(crate) fn has_queue_offset(flag: i32) -> bool {
     matches!(sys_flag::transaction_type(flag), 0 | sys_flag::TRANSACTION_COMMIT)
 }
 

@@ -16,7 +16,7 @@ use crate::batch::PutBatch;
 use crate::dispatch::{Claim, Dispatcher};
 use crate::health::{End, Health};
 use crate::message::PutTicket;
-use crate::seat::NextOffsets;
+use crate::slot::NextOffsets;
 
 /// Bytes of a blank record, which must stay free behind every other record.
 pub(crate) const BLANK_BYTES: usize = 8;
@@ -62,7 +62,7 @@ impl CommitLog {
         self.last_store_timestamp.load(Ordering::Acquire)
     }
 
-    /// No put succeeds from now on; those that are under way have ended when this returns.
+    /// No put succeeds from now on; those that are in flight have ended when this returns.
     pub(crate) fn close(&self) {
         self.health.end(End::Closed);
         drop(self.append.lock());
@@ -74,8 +74,8 @@ impl CommitLog {
     }
 
     /// Gives back what is reserved behind the log's end, on a full disk on which others need it more.
-    pub(crate) fn give_back_space(&self) -> Result<(), LogError> {
-        self.append.lock().log.give_back_space()
+    pub(crate) fn release_reserved_space(&self) -> Result<(), LogError> {
+        self.append.lock().log.release_reserved_space()
     }
 
     /// Runs `work` with the end of the log, and of its queues, while nothing is appended.
@@ -93,7 +93,7 @@ impl CommitLog {
         let mut state = self.append.lock();
         let state = &mut *state;
         self.health.writable()?;
-        if let Some(deleted) = batch.entries.iter().position(|entry| !state.offsets.is_open(entry.arrival.seat)) {
+        if let Some(deleted) = batch.entries.iter().position(|entry| !state.offsets.is_open(entry.arrival.slot)) {
             return Err(StoreError::TopicDeleted { topic: batch.topic(deleted) });
         }
         let start = self.log.end();
@@ -101,7 +101,7 @@ impl CommitLog {
         let store_timestamp = self.clock.now_ms().max(self.last_store_timestamp());
         let end = self.place(batch, start, store_timestamp, &mut state.offsets, &mut state.rolls)?;
         if let Err(error) = write(&mut state.log, batch, &state.rolls) {
-            give_back(batch, &mut state.offsets);
+            roll_back_offsets(batch, &mut state.offsets);
             // What did get written must not come back as whole records behind the next, shorter batch.
             if let Err(error) = state.log.discard() {
                 self.health.end(End::Poisoned(with_causes(&error)));
@@ -132,7 +132,7 @@ impl CommitLog {
                 at = at.next_multiple_of(self.log.files().segment_bytes());
             }
             let arrival = &mut entry.arrival;
-            let queue_offset = if entry.takes_slot { offsets.take(arrival.seat) } else { 0 };
+            let queue_offset = if entry.has_queue_offset { offsets.take(arrival.slot) } else { 0 };
             (arrival.queue_offset, arrival.physical_offset) = (queue_offset, at as i64);
             (arrival.store_timestamp, arrival.tags_code) =
                 (store_timestamp, entry.tags_code.stored_at(store_timestamp));
@@ -194,8 +194,8 @@ fn blank(length: u64) -> [u8; BLANK_BYTES] {
     bytes
 }
 
-fn give_back(batch: &PutBatch, offsets: &mut NextOffsets) {
-    for entry in batch.entries.iter().rev().filter(|entry| entry.takes_slot) {
-        offsets.set(entry.arrival.seat, entry.arrival.queue_offset);
+fn roll_back_offsets(batch: &PutBatch, offsets: &mut NextOffsets) {
+    for entry in batch.entries.iter().rev().filter(|entry| entry.has_queue_offset) {
+        offsets.set(entry.arrival.slot, entry.arrival.queue_offset);
     }
 }

@@ -27,7 +27,7 @@ struct State {
     /// Length of the file when it was written last.
     len: u64,
     /// Whether the `.bak` has the same content.
-    has_twin: bool,
+    backup_is_current: bool,
 }
 
 /// What is at the path, and what becomes of it when it is replaced.
@@ -60,7 +60,7 @@ struct Unusable {
 impl ConfigFile {
     /// The file at `path`, which need not exist.
     pub fn new(fs: Arc<dyn Fs>, path: PathBuf) -> Self {
-        let state = State { newest: Newest::Whole, len: 0, has_twin: false };
+        let state = State { newest: Newest::Whole, len: 0, backup_is_current: false };
         Self { fs, path, state: Mutex::new(state) }
     }
 
@@ -80,7 +80,7 @@ impl ConfigFile {
             Err(unusable) => unusable,
         };
         self.state.lock().newest = if newest.is_damaged { Newest::Refused } else { Newest::Partial };
-        let backup = self.beside(".bak");
+        let backup = self.with_suffix(".bak");
         let previous = match self.version(&backup, &parse)? {
             Ok(value) => return Ok(Some(Loaded { value, fallback: Some(newest.why) })),
             Err(unusable) => unusable,
@@ -117,18 +117,18 @@ impl ConfigFile {
     pub fn persist(&self, bytes: &[u8]) -> io::Result<()> {
         let directory = self.directory();
         self.fs.create_dir_all_durably(directory)?;
-        self.write_durably(&self.beside(".tmp"), bytes)?;
+        self.write_durably(&self.with_suffix(".tmp"), bytes)?;
         let mut state = self.state.lock();
-        state.has_twin = false;
+        state.backup_is_current = false;
         let old = match state.newest {
-            Newest::Whole => self.fs.rename(&self.path, &self.beside(".bak")),
+            Newest::Whole => self.fs.rename(&self.path, &self.with_suffix(".bak")),
             Newest::Partial => Ok(()),
-            Newest::Refused => self.fs.rename(&self.path, &self.beside(".damaged")),
+            Newest::Refused => self.fs.rename(&self.path, &self.with_suffix(".damaged")),
         };
         old.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })?;
         // There is no file at `path`, and the `.bak` is loaded, until the new one is.
         state.newest = Newest::Partial;
-        self.fs.rename(&self.beside(".tmp"), &self.path)?;
+        self.fs.rename(&self.with_suffix(".tmp"), &self.path)?;
         (state.newest, state.len) = (Newest::Whole, bytes.len() as u64);
         self.fs.sync_dir(directory)
     }
@@ -142,9 +142,9 @@ impl ConfigFile {
     /// written.
     pub fn replace_end(&self, at: u64, end: &[u8]) -> io::Result<()> {
         let mut state = self.state.lock();
-        let backup = self.beside(".bak");
-        if !state.has_twin {
-            let copy = self.beside(".bak.tmp");
+        let backup = self.with_suffix(".bak");
+        if !state.backup_is_current {
+            let copy = self.with_suffix(".bak.tmp");
             self.write_durably(&copy, &self.fs.read(&self.path, MAX_BYTES)?)?;
             self.fs.rename(&copy, &backup)?;
             self.fs.sync_dir(self.directory())?;
@@ -155,11 +155,11 @@ impl ConfigFile {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "somebody else has changed the file"));
         }
         let overwrite = |file: &dyn File| file.write_all_at(end, at).and_then(|()| file.sync_data());
-        state.has_twin = false;
+        state.backup_is_current = false;
         overwrite(&*twin)?;
         state.newest = Newest::Partial;
         overwrite(&*file)?;
-        *state = State { newest: Newest::Whole, len: at + end.len() as u64, has_twin: true };
+        *state = State { newest: Newest::Whole, len: at + end.len() as u64, backup_is_current: true };
         Ok(())
     }
 
@@ -173,7 +173,7 @@ impl ConfigFile {
         file.sync_all()
     }
 
-    fn beside(&self, suffix: &str) -> PathBuf {
+    fn with_suffix(&self, suffix: &str) -> PathBuf {
         let mut name = self.path.as_os_str().to_owned();
         name.push(suffix);
         name.into()

@@ -122,8 +122,8 @@ impl MessageStore {
     /// Either nothing was deleted, or the topics take no puts until a repetition succeeds or the store is opened again,
     /// which finishes the deletion.
     pub fn delete_topics(&self, topics: &[&str]) -> Result<usize, StoreError> {
-        let _one_at_a_time = self.deleting.lock();
-        self.queues.health.not_ended()?;
+        let _guard = self.deleting.lock();
+        self.queues.health.ensure_running()?;
         let topics: Vec<&str> =
             topics.iter().copied().filter(|topic| !self.queues.of_topic(topic).is_empty()).collect();
         if topics.is_empty() {
@@ -132,14 +132,14 @@ impl MessageStore {
         // Under the append lock: every record of these queues lies before the end, none comes behind it.
         let (queues, closed, end) = self.commit_log.exclusively(|end, offsets| {
             let queues: Vec<_> = topics.iter().map(|topic| self.queues.of_topic(topic)).collect();
-            let mut seats: Vec<_> = queues.iter().flatten().map(|queue| queue.seat()).collect();
+            let mut slots: Vec<_> = queues.iter().flatten().map(|queue| queue.slot()).collect();
             // Those of an attempt that failed half way stay closed whatever comes of this one.
-            seats.retain(|seat| offsets.is_open(*seat));
-            seats.iter().for_each(|seat| offsets.set_closed(*seat, true));
-            (queues, seats, end)
+            slots.retain(|slot| offsets.is_open(*slot));
+            slots.iter().for_each(|slot| offsets.set_closed(*slot, true));
+            (queues, slots, end)
         });
         if let Err(error) = self.deleted_topics.add(&topics, end, self.min_physical_offset()) {
-            self.commit_log.exclusively(|_, offsets| closed.iter().for_each(|seat| offsets.set_closed(*seat, false)));
+            self.commit_log.exclusively(|_, offsets| closed.iter().for_each(|slot| offsets.set_closed(*slot, false)));
             return Err(error);
         }
         self.dispatcher.drain();
@@ -152,8 +152,8 @@ impl MessageStore {
     /// Removes queues of which all messages are gone from the commit log, with their files; the next message gets offset 0.
     /// Returns the topics that lost a queue. (`ConsumeQueueStore#cleanExpired`)
     pub fn clean_expired_queues(&self, is_kept: impl Fn(&str) -> bool) -> Result<BTreeSet<String>, StoreError> {
-        let _one_at_a_time = self.deleting.lock();
-        self.queues.health.not_ended()?;
+        let _guard = self.deleting.lock();
+        self.queues.health.ensure_running()?;
         self.dispatcher.drain();
         let log_start = self.min_physical_offset();
         let mut removed = BTreeSet::new();
@@ -162,9 +162,9 @@ impl MessageStore {
             let closed = is_expired()
                 && self.commit_log.exclusively(|_, offsets| {
                     // Messages that wait for their units are newer.
-                    let has_all_units = queue.max_offset() == offsets.next(queue.seat());
+                    let has_all_units = queue.max_offset() == offsets.next(queue.slot());
                     has_all_units && is_expired() && {
-                        offsets.set_closed(queue.seat(), true);
+                        offsets.set_closed(queue.slot(), true);
                         true
                     }
                 });

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use rocketmq_env::{DirEntry, File, Fs, OpenMode};
 use rocketmq_log::sync_failed;
 
-use crate::error::unless_full;
+use crate::error::ignore_disk_full;
 use crate::{StoreConfig, StoreError};
 
 /// Makes the directory of the store, and that of its log, which tells those who only read that a store is there. A start that
@@ -85,7 +85,7 @@ pub(crate) fn lock(fs: &dyn Fs, root: &Path) -> Result<Arc<dyn File>, StoreError
     let lock = fs.try_lock(&path).map_err(io_at("lock", &path))?;
     let lock = lock.ok_or_else(|| StoreError::Locked { root: root.to_owned() })?;
     // What Apache writes there; the lock is not in the bytes.
-    unless_full(lock.write_all_at(b"lock", 0).map_err(io_at("write", &path)))?;
+    ignore_disk_full(lock.write_all_at(b"lock", 0).map_err(io_at("write", &path)))?;
     Ok(lock)
 }
 
@@ -97,7 +97,7 @@ pub(crate) fn write_abort(fs: &dyn Fs, root: &Path) -> Result<(), StoreError> {
     let path = root.join("abort");
     let file = fs.open(&path, OpenMode::CreateTruncate).map_err(io_at("create", &path))?;
     let text = format!("{}\n{ABORT_IS_OURS}\n", std::process::id());
-    unless_full(file.write_all_at(text.as_bytes(), 0).map_err(io_at("write", &path)))?;
+    ignore_disk_full(file.write_all_at(text.as_bytes(), 0).map_err(io_at("write", &path)))?;
     file.sync_all().map_err(sync_failed(&path))?;
     Ok(fs.sync_dir(root).map_err(sync_failed(root))?)
 }

@@ -173,20 +173,20 @@ impl Dispatcher {
     }
 
     fn dispatch<'a>(&self, running: MutexGuard<'_, Running>, arrivals: impl Iterator<Item = &'a Arrival> + Clone) {
-        let seats = self.queues.seats();
-        // A queue has its seat until it has all its units.
-        let with_queues = arrivals.clone().filter_map(|arrival| Some((seats.get(arrival.seat)?, arrival)));
+        let slots = self.queues.slots();
+        // A queue has its slot until it has all its units.
+        let with_queues = arrivals.clone().filter_map(|arrival| Some((slots.get(arrival.slot)?, arrival)));
         let mut ahead = arrivals.clone();
-        ahead.by_ref().take(EXPECTED).for_each(|arrival| seats.prefetch(arrival.seat));
+        ahead.by_ref().take(EXPECTED).for_each(|arrival| slots.prefetch(arrival.slot));
         let (mut last, mut long) = (None, Vec::new());
         let mut rest = with_queues.clone();
         let mut next = rest.next();
         while let Some((queue, first)) = next {
             // A run for one queue, as lists of messages are, takes its lock once.
             let mut appends = queue.appends();
-            while let Some((_, arrival)) = next.filter(|(_, next)| next.seat == first.seat) {
+            while let Some((_, arrival)) = next.filter(|(_, next)| next.slot == first.slot) {
                 if let Some(later) = ahead.next() {
-                    seats.prefetch(later.seat);
+                    slots.prefetch(later.slot);
                 }
                 // Next offsets are given out by this process, in order: there are no gaps but the one before the first unit.
                 appends.append(arrival.queue_offset, arrival.unit(), arrival.store_timestamp, true);
@@ -194,7 +194,7 @@ impl Dispatcher {
                 next = rest.next();
             }
             let grown = appends.end();
-            seats.note_tail_end(first.seat, grown.end);
+            slots.note_tail_end(first.slot, grown.end);
             if self.queues.tail_grew(queue, &grown) {
                 long.push(Arc::clone(queue));
             }
@@ -208,7 +208,7 @@ impl Dispatcher {
             listener(&mut with_queues.clone());
         }
         // That may wait for a disk, and nobody else for this one.
-        drop(seats);
+        drop(slots);
         long.iter().for_each(|queue| drop(self.queues.write_long_tail(queue)));
     }
 }

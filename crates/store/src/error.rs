@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use rocketmq_env::lacks_room;
+use rocketmq_env::is_out_of_space;
 use rocketmq_log::LogError;
 
 /// Why the store as a whole could not do what it was asked.
@@ -147,7 +147,7 @@ impl StoreError {
     pub fn is_storage_full(&self) -> bool {
         match self {
             Self::Log(error) => error.is_storage_full(),
-            Self::Io { source, .. } => lacks_room(source),
+            Self::Io { source, .. } => is_out_of_space(source),
             Self::DiskFull { .. } | Self::NoRoomToStart { .. } => true,
             _ => false,
         }
@@ -219,6 +219,6 @@ pub enum PutError {
 }
 
 /// Goes on where the disk was full, for what is tried again.
-pub(crate) fn unless_full(outcome: Result<(), StoreError>) -> Result<(), StoreError> {
+pub(crate) fn ignore_disk_full(outcome: Result<(), StoreError>) -> Result<(), StoreError> {
     outcome.or_else(|error| if error.is_storage_full() { Ok(()) } else { Err(error) })
 }

@@ -8,7 +8,7 @@ use rocketmq_log::with_causes;
 
 use crate::StoreError;
 use crate::disk::TooFull;
-use crate::error::unless_full;
+use crate::error::ignore_disk_full;
 
 /// Why no message is taken until the next start.
 #[derive(Debug, Clone)]
@@ -34,14 +34,14 @@ pub(crate) struct Health {
 pub(crate) struct Reasons {
     end: Option<End>,
     /// What the start could not write yet for want of room.
-    pub(crate) owed: Option<String>,
+    pub(crate) pending_writes: Option<String>,
     pub(crate) too_full: Option<TooFull>,
     /// Why tails of consume queues cannot be written.
     pub(crate) queues_behind: Option<String>,
     /// Why files cannot be deleted. That alone keeps no message out.
     pub(crate) cleaning: Option<String>,
     /// Why the next start has to recover: what is on disk is not known, or not told by the checkpoint.
-    distrust: Option<String>,
+    needs_recovery: Option<String>,
 }
 
 impl Health {
@@ -50,9 +50,9 @@ impl Health {
         if !self.refuses.load(Ordering::Acquire) {
             return Ok(());
         }
-        self.not_ended()?;
+        self.ensure_running()?;
         let reasons = self.reasons.lock();
-        if let Some(reason) = reasons.owed.clone() {
+        if let Some(reason) = reasons.pending_writes.clone() {
             return Err(StoreError::NoRoomToStart { reason });
         }
         if let Some(TooFull { used_percent, limit_percent }) = reasons.too_full {
@@ -63,7 +63,7 @@ impl Health {
     }
 
     /// Fails if no message is taken until the next start. Topics can be deleted while this is well.
-    pub(crate) fn not_ended(&self) -> Result<(), StoreError> {
+    pub(crate) fn ensure_running(&self) -> Result<(), StoreError> {
         match self.reasons.lock().end.clone() {
             None => Ok(()),
             Some(End::Closed) => Err(StoreError::Closed),
@@ -83,8 +83,8 @@ impl Health {
     pub(crate) fn change(&self, change: impl FnOnce(&mut Reasons)) {
         let mut reasons = self.reasons.lock();
         change(&mut reasons);
-        let Reasons { end, owed, too_full, queues_behind, .. } = &*reasons;
-        let refuses = end.is_some() || owed.is_some() || too_full.is_some() || queues_behind.is_some();
+        let Reasons { end, pending_writes, too_full, queues_behind, .. } = &*reasons;
+        let refuses = end.is_some() || pending_writes.is_some() || too_full.is_some() || queues_behind.is_some();
         self.refuses.store(refuses, Ordering::Release);
     }
 
@@ -94,21 +94,21 @@ impl Health {
     }
 
     /// The next start has to recover; the first reason stays.
-    pub(crate) fn distrust(&self, error: &dyn Error) {
-        self.reasons.lock().distrust.get_or_insert_with(|| with_causes(error));
+    pub(crate) fn require_recovery(&self, error: &dyn Error) {
+        self.reasons.lock().needs_recovery.get_or_insert_with(|| with_causes(error));
     }
 
     /// It has to if this write or sync of the checkpoint failed. Not on a full disk: what could not be written is with the next
     /// change.
-    pub(crate) fn distrust_unless(&self, outcome: Result<(), StoreError>) {
-        if let Err(error) = unless_full(outcome) {
-            self.distrust(&error);
+    pub(crate) fn require_recovery_on_error(&self, outcome: Result<(), StoreError>) {
+        if let Err(error) = ignore_disk_full(outcome) {
+            self.require_recovery(&error);
         }
     }
 
     /// Fails if the next start has to recover: the checkpoint must not tell it otherwise.
     pub(crate) fn trusted(&self) -> Result<(), StoreError> {
-        let distrust = self.reasons.lock().distrust.clone();
-        distrust.map_or(Ok(()), |reason| Err(StoreError::Poisoned { reason }))
+        let needs_recovery = self.reasons.lock().needs_recovery.clone();
+        needs_recovery.map_or(Ok(()), |reason| Err(StoreError::Poisoned { reason }))
     }
 }

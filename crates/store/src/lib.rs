@@ -9,7 +9,6 @@
 
 #![forbid(unsafe_code)]
 
-mod ahead;
 mod background;
 mod batch;
 mod checkpoint;
@@ -28,7 +27,8 @@ mod inspect;
 mod light;
 mod log_read;
 mod message;
-mod owed;
+mod pending_writes;
+mod preallocator;
 mod queue;
 mod queue_syncer;
 mod queues;
@@ -37,7 +37,7 @@ mod record;
 mod recover;
 mod recovery_progress;
 mod retention;
-mod seat;
+mod slot;
 mod store;
 mod tags;
 mod topic_directories;

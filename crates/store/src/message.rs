@@ -3,7 +3,7 @@
 use rocketmq_codec::message::HostAddr;
 
 use crate::queue::QueueHandle;
-use crate::seat::Seat;
+use crate::slot::Slot;
 use crate::unit::Unit;
 
 /// One message to store.
@@ -55,7 +55,7 @@ pub struct PutTicket {
 #[derive(Debug, Clone)]
 pub struct Arrival {
     /// That of its queue.
-    pub(crate) seat: Seat,
+    pub(crate) slot: Slot,
     /// Its offset in its queue; the queue's max offset is at least one more.
     pub queue_offset: i64,
     /// Hash code of its tags (0 without tags), which pulls on hold filter by; in the schedule topic its time of delivery.

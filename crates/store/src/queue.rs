@@ -3,11 +3,11 @@
 //! Units are readable as soon as they are appended: the newest are in a tail in memory, which a background thread writes to
 //! the files. What a crash takes from the tail is rebuilt from the commit log. (`ConsumeQueue`)
 
+mod buffered;
 mod expire;
 pub(crate) mod ext;
 mod handle;
 mod recovery;
-mod tailed;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -18,13 +18,13 @@ use rocketmq_env::prefetch;
 use rocketmq_log::{LogError, Segments};
 use smol_str::SmolStr;
 
+use buffered::BufferedSegments;
 pub use handle::QueueHandle;
-pub(crate) use recovery::{Head, Kept, Known};
-use tailed::Tailed;
+pub(crate) use recovery::{Durability, Head, Kept};
 
 use crate::get::QueueEntry;
 use crate::queue::ext::{Ext, Window};
-use crate::seat::Seat;
+use crate::slot::Slot;
 use crate::unit::{UNIT_BYTES, Unit};
 
 /// A tail of this length asks for the background thread.
@@ -49,7 +49,7 @@ pub struct Queue {
     state: Mutex<State>,
     topic: SmolStr,
     queue_id: i32,
-    seat: Seat,
+    slot: Slot,
     /// One writer of the files at a time.
     writing: Mutex<()>,
     /// One sync of the files at a time. A writer may wait for that, not the other way round.
@@ -62,7 +62,7 @@ pub struct Queue {
 
 #[derive(Debug)]
 struct State {
-    units: Tailed,
+    units: BufferedSegments,
     /// End in the commit log of the last message.
     max_physical_offset: i64,
     /// Where the tags codes stand instead of in the units, if they do.
@@ -91,7 +91,7 @@ pub(crate) enum Appended {
 impl Queue {
     pub(crate) fn new(topic: SmolStr, queue_id: i32, files: Segments, ext: Option<Ext>) -> Self {
         let state = State {
-            units: Tailed::new(files, 0),
+            units: BufferedSegments::new(files, 0),
             max_physical_offset: -1,
             ext: ext.map(Box::new),
             is_destroyed: false,
@@ -102,7 +102,7 @@ impl Queue {
             state: Mutex::new(state),
             topic,
             queue_id,
-            seat: Seat::default(),
+            slot: Slot::default(),
             writing: Mutex::new(()),
             syncing: Mutex::new(()),
             is_unsynced: AtomicBool::new(false),
@@ -110,9 +110,9 @@ impl Queue {
         }
     }
 
-    /// The same in its seat.
-    pub(crate) fn at(self, seat: Seat) -> Self {
-        Self { seat, ..self }
+    /// The same in its slot.
+    pub(crate) fn at(self, slot: Slot) -> Self {
+        Self { slot, ..self }
     }
 
     /// Its topic.
@@ -126,8 +126,8 @@ impl Queue {
     }
 
     /// Where puts find what they need of it.
-    pub(crate) fn seat(&self) -> Seat {
-        self.seat
+    pub(crate) fn slot(&self) -> Slot {
+        self.slot
     }
 
     /// Tells the processor that a unit will be appended.
@@ -190,7 +190,7 @@ impl Queue {
 
     /// The tags code that a unit's one means, which may be in the ext files; `window` is for units that follow.
     pub(crate) fn tags_code(&self, tags_code: i64, window: &mut Window) -> Result<i64, LogError> {
-        window.tags_code(tags_code, |position| self.state.lock().ext.as_ref().map(|ext| ext.look_at(position)))
+        window.tags_code(tags_code, |position| self.state.lock().ext.as_ref().map(|ext| ext.probe(position)))
     }
 
     /// The unit at `offset`.
@@ -227,7 +227,7 @@ impl Queue {
     /// in another file than the one before. Before a file is begun all but the last are synced, so that recovery finds holes in
     /// the last two only.
     pub(crate) fn write_tail(&self, written: impl Fn(bool)) -> Result<(), LogError> {
-        let _one_at_a_time = self.writing.lock();
+        let _guard = self.writing.lock();
         let (end, ext) = {
             let state = self.state.lock();
             if state.units.tail.is_empty() {
@@ -273,16 +273,17 @@ impl Queue {
             return Ok(());
         }
         let one_at_a_time = self.syncing.lock();
-        if is_synced() { Ok(()) } else { self.sync_as_the_one(&one_at_a_time) }
+        if is_synced() { Ok(()) } else { self.sync_locked(&one_at_a_time) }
     }
 
     /// Makes the files durable.
     pub(crate) fn sync(&self) -> Result<(), LogError> {
-        self.sync_as_the_one(&self.syncing.lock())
+        self.sync_locked(&self.syncing.lock())
     }
 
-    fn sync_as_the_one(&self, _one_at_a_time: &MutexGuard<'_, ()>) -> Result<(), LogError> {
-        let unsynced = |units: &Tailed| (Arc::clone(&units.files), units.synced_position, units.tail_position);
+    fn sync_locked(&self, _guard: &MutexGuard<'_, ()>) -> Result<(), LogError> {
+        let unsynced =
+            |units: &BufferedSegments| (Arc::clone(&units.files), units.synced_position, units.tail_position);
         let (ext, own) = {
             let state = self.state.lock();
             (state.ext.as_ref().map(|ext| unsynced(&ext.units)), unsynced(&state.units))
@@ -335,11 +336,11 @@ pub(crate) struct Appends<'q> {
 
 impl Appends<'_> {
     /// Ends the appends and tells how far the tail has grown.
-    pub(crate) fn end(mut self) -> Grown {
+    pub(crate) fn end(mut self) -> TailGrowth {
         let tail = &self.state.units.tail;
         let (bytes, end) = (self.tail_before..tail.len(), tail.as_ptr_range().end.cast_mut());
         let to_list = !bytes.is_empty() && !std::mem::replace(&mut self.state.is_listed, true);
-        Grown { bytes, to_list, end }
+        TailGrowth { bytes, to_list, end }
     }
 
     /// Appends the unit of a message, idempotently. A queue without units may start anywhere; in one with units a gap is
@@ -380,7 +381,7 @@ impl Appends<'_> {
 }
 
 /// What appends made of a queue's tail.
-pub(crate) struct Grown {
+pub(crate) struct TailGrowth {
     /// From how many bytes to how many it has grown.
     pub(crate) bytes: Range<usize>,
     /// It is to be put on the list of tails to write.

@@ -29,7 +29,7 @@ struct Shared {
     /// All units up to here are in the files, and their records on disk.
     written: Mutex<Option<Progress>>,
     /// Whether a sync of all was asked for that has not ended.
-    is_asked: AtomicBool,
+    is_requested: AtomicBool,
 }
 
 impl QueueSyncer {
@@ -42,7 +42,7 @@ impl QueueSyncer {
             queues: Arc::clone(queues),
             checkpoint: Arc::clone(checkpoint),
             written: Mutex::new(None),
-            is_asked: AtomicBool::new(false),
+            is_requested: AtomicBool::new(false),
         });
         let worker = Worker::start("rocketmq-queues", Parker::new(clock), Duration::MAX, {
             let shared = Arc::clone(&shared);
@@ -55,7 +55,7 @@ impl QueueSyncer {
                 let written = shared.written.lock().take();
                 let Some(progress) = written else { return Duration::MAX };
                 let _ = shared.sync(progress);
-                shared.is_asked.store(false, Ordering::Release);
+                shared.is_requested.store(false, Ordering::Release);
                 Duration::ZERO
             }
         })?;
@@ -67,15 +67,15 @@ impl QueueSyncer {
         self.worker.unparker().unpark();
     }
 
-    /// Whether a sync of all is under way.
+    /// Whether a sync of all is in flight.
     pub(crate) fn is_busy(&self) -> bool {
-        self.shared.is_asked.load(Ordering::Acquire)
+        self.shared.is_requested.load(Ordering::Acquire)
     }
 
     /// Has all queues synced, and the checkpoint told, once the log is on disk up to `log_end`: their files have the units up to
     /// `progress`, whose records lie before that.
     pub(crate) fn sync_behind(&self, flusher: &Flusher, log_end: u64, progress: Progress) {
-        self.shared.is_asked.store(true, Ordering::Release);
+        self.shared.is_requested.store(true, Ordering::Release);
         let (shared, worker) = (Arc::clone(&self.shared), self.worker.unparker().clone());
         let when_flushed = move |outcome: Result<(), _>| {
             if outcome.is_ok() {
@@ -83,7 +83,7 @@ impl QueueSyncer {
                 worker.unpark();
             } else {
                 // A failed flush poisons the store itself.
-                shared.is_asked.store(false, Ordering::Release);
+                shared.is_requested.store(false, Ordering::Release);
             }
         };
         flusher.when_flushed(log_end, Box::new(when_flushed));

@@ -14,12 +14,12 @@ use smol_str::SmolStr;
 
 use crate::checkpoint::QueueTotals;
 use crate::directory::{io_at, subdirectories};
-use crate::error::unless_full;
+use crate::error::ignore_disk_full;
 use crate::health::Health;
 use crate::light::is_light;
 use crate::queue::ext::Ext;
-use crate::queue::{Grown, Queue, TAIL_FULL_BYTES, TAIL_LIMIT_BYTES};
-use crate::seat::Seats;
+use crate::queue::{Queue, TAIL_FULL_BYTES, TAIL_LIMIT_BYTES, TailGrowth};
+use crate::slot::Slots;
 use crate::topic_directories::{TopicDirectories, TopicDirectory, is_legal_name, is_path_component};
 use crate::{StoreConfig, StoreError};
 
@@ -55,7 +55,7 @@ pub(crate) struct Queues {
     table: RwLock<Table>,
     /// Changes only while `table` is locked for writing.
     topic_directories: Mutex<TopicDirectories>,
-    seats: RwLock<Seats>,
+    slots: RwLock<Slots>,
     /// Queues with a tail to write.
     tails: Mutex<Vec<Arc<Queue>>>,
     /// Queues with files to sync.
@@ -87,11 +87,11 @@ impl Queues {
         let mut strays = Vec::new();
         let topic_directories = TopicDirectories::load(Arc::clone(&raw_fs), &config.root, &mut strays)?;
         let loaded = in_parts(&topic_directories.all(), |topics| folders.load(topics))?;
-        let (mut table, mut seats) = (Table::new(), Seats::default());
+        let (mut table, mut slots) = (Table::new(), Slots::default());
         for (queues, mut strays_of_part) in loaded {
             strays.append(&mut strays_of_part);
             for queue in queues {
-                let queue = seats.add(queue);
+                let queue = slots.add(queue);
                 table.entry(queue.topic().into()).or_default().insert(queue.queue_id(), queue);
             }
         }
@@ -103,7 +103,7 @@ impl Queues {
             file_system: Mutex::new(file_system),
             table: RwLock::new(table),
             topic_directories: Mutex::new(topic_directories),
-            seats: RwLock::new(seats),
+            slots: RwLock::new(slots),
             tails: Mutex::default(),
             unsynced: Mutex::default(),
             full: Mutex::default(),
@@ -121,7 +121,7 @@ impl Queues {
         let mut file_system = self.file_system.lock();
         if file_system.is_none() {
             let made = self.raw_fs.create_dir_all_durably(&self.folders.directory);
-            unless_full(made.map_err(io_at("create", &self.folders.directory)))?;
+            ignore_disk_full(made.map_err(io_at("create", &self.folders.directory)))?;
             *file_system = self.raw_fs.open(&self.folders.directory, OpenMode::Read).ok();
         }
         Ok(())
@@ -154,7 +154,7 @@ impl Queues {
         }
         let directory = self.folders.directory.join(&*parent.name).join(queue_id.to_string());
         let files = Segments::open_new(Arc::clone(&self.folders.fs), directory, self.folders.segment_bytes)?;
-        let queue = self.seats.write().add(self.folders.queue(&parent, queue_id, files, true)?);
+        let queue = self.slots.write().add(self.folders.queue(&parent, queue_id, files, true)?);
         of_topic.insert(queue_id, Arc::clone(&queue));
         Ok(queue)
     }
@@ -170,9 +170,9 @@ impl Queues {
         }
     }
 
-    /// All by their seats; nobody can make or remove any while this is held.
-    pub(crate) fn seats(&self) -> RwLockReadGuard<'_, Seats> {
-        self.seats.read()
+    /// All by their slots; nobody can make or remove any while this is held.
+    pub(crate) fn slots(&self) -> RwLockReadGuard<'_, Slots> {
+        self.slots.read()
     }
 
     /// All, by topic and number: recovery makes the same calls each time.
@@ -209,8 +209,8 @@ impl Queues {
             self.topic_directories.lock().release(topic);
         }
         drop(table);
-        let mut seats = self.seats.write();
-        queues.iter().for_each(|queue| seats.vacate(queue.seat()));
+        let mut slots = self.slots.write();
+        queues.iter().for_each(|queue| slots.vacate(queue.slot()));
         Ok(())
     }
 
@@ -252,7 +252,7 @@ impl Queues {
 
     /// Notes what became of a queue's tail; true if whoever appended is to write it.
     #[must_use]
-    pub(crate) fn tail_grew(&self, queue: &Arc<Queue>, grown: &Grown) -> bool {
+    pub(crate) fn tail_grew(&self, queue: &Arc<Queue>, grown: &TailGrowth) -> bool {
         let bytes = &grown.bytes;
         if grown.to_list {
             self.tails.lock().push(Arc::clone(queue));
@@ -274,7 +274,7 @@ impl Queues {
 
     /// Writes tails to the files, as is done every second: all of them if they are few or long together. Of many short ones
     /// each would cost an open and a write for a few units.
-    pub(crate) fn write_tails_if_worth_it(&self) -> Result<(), StoreError> {
+    pub(crate) fn write_tails_if_due(&self) -> Result<(), StoreError> {
         let are_behind = self.health.with(|reasons| reasons.queues_behind.is_some());
         if are_behind || self.tails.lock().len() <= MANY_QUEUES || self.tails_bytes() >= TAILS_LIMIT_BYTES {
             return self.write_tails();
@@ -326,7 +326,7 @@ impl Queues {
     pub(crate) fn sync_full(&self) -> Result<(), StoreError> {
         while let Some(queue) = { self.full.lock().pop() } {
             queue.has_full_file.store(false, Ordering::Release);
-            queue.sync().inspect_err(|error| self.health.distrust(error))?;
+            queue.sync().inspect_err(|error| self.health.require_recovery(error))?;
         }
         Ok(())
     }
@@ -341,7 +341,7 @@ impl Queues {
     /// Makes all files that changed durable: many with one call for the whole file system, where there is one. After a failure
     /// the next start recovers, so nothing is kept to be tried again.
     pub(crate) fn sync(&self) -> Result<(), StoreError> {
-        let _one_at_a_time = self.syncing.lock();
+        let _guard = self.syncing.lock();
         let queues = std::mem::take(&mut *self.unsynced.lock());
         // What is written from here on puts the queue on the list again.
         queues.iter().for_each(|queue| queue.is_unsynced.store(false, Ordering::Release));
@@ -349,7 +349,7 @@ impl Queues {
         let at_once = queues.len() > MANY_QUEUES && self.folders.ext.is_none();
         let synced = if at_once { self.sync_at_once(&queues) } else { Ok(false) };
         let each = |is_synced| if is_synced { Ok(()) } else { queues.iter().try_for_each(|queue| queue.sync()) };
-        Ok(synced.and_then(each).inspect_err(|error| self.health.distrust(error))?)
+        Ok(synced.and_then(each).inspect_err(|error| self.health.require_recovery(error))?)
     }
 
     /// Whether there is a call for that.
@@ -365,7 +365,7 @@ impl Queues {
 
     fn failed(&self, error: &LogError) {
         if error.is_sync_failure() {
-            self.health.distrust(error);
+            self.health.require_recovery(error);
         }
         self.health.change(|reasons| reasons.queues_behind = Some(with_causes(error)));
     }

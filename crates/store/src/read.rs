@@ -142,20 +142,20 @@ impl Loop<'_> {
         if let Some(filter) = self.get.filter
             && !filter.matches(self.queue.tags_code(unit.tags_code, &mut self.ext)?)
         {
-            self.pass_over();
+            self.skip();
             return Ok(true);
         }
         let mut is_wanted = true;
         let show = |record: &[u8]| {
-            if !self.is_its_own(record, offset) {
+            if !self.is_record_of(record, offset) {
                 return false;
             }
             is_wanted = self.get.filter.is_none_or(|filter| filter.matches_record(record));
             !is_wanted || each(record)
         };
-        if show_record(reader, unit, show)? {
+        if visit_record(reader, unit, show)? {
             if !is_wanted {
-                self.pass_over();
+                self.skip();
                 return Ok(true);
             }
             self.result.status = GetStatus::Found;
@@ -178,14 +178,14 @@ impl Loop<'_> {
     }
 
     /// The message at `next` did not match the filter.
-    fn pass_over(&mut self) {
+    fn skip(&mut self) {
         if self.result.count == 0 {
             self.result.status = GetStatus::NoMatchedMessage;
         }
     }
 
     /// Whether the record's head says that it is the message at `offset`. Those of light queues are of another queue.
-    fn is_its_own(&self, record: &[u8], offset: i64) -> bool {
+    fn is_record_of(&self, record: &[u8], offset: i64) -> bool {
         let is_here = i32_at(record, QUEUE_ID_AT) == Some(self.queue.queue_id())
             && i64_at(record, QUEUE_OFFSET_AT) == Some(offset);
         is_here || is_light(self.queue.topic())
@@ -194,7 +194,7 @@ impl Loop<'_> {
 
 /// Shows the record of a unit, if one is there; whether `show` wants it. A unit or a record that is damaged must not make the
 /// answer unreadable, nor return another message.
-fn show_record(reader: &mut Cursor<'_>, unit: Unit, show: impl FnOnce(&[u8]) -> bool) -> Result<bool, LogError> {
+fn visit_record(reader: &mut Cursor<'_>, unit: Unit, show: impl FnOnce(&[u8]) -> bool) -> Result<bool, LogError> {
     let (Ok(offset), Ok(size)) = (u64::try_from(unit.physical_offset), usize::try_from(unit.size)) else {
         return Ok(false);
     };
@@ -225,7 +225,7 @@ pub(crate) fn with_record<R>(
 ) -> Result<Option<R>, LogError> {
     let Some(head) = record_head(reader, offset)? else { return Ok(None) };
     let mut seen = None;
-    show_record(reader, Unit { physical_offset: offset, size: head.size, tags_code: 0 }, |record| {
+    visit_record(reader, Unit { physical_offset: offset, size: head.size, tags_code: 0 }, |record| {
         seen = RecordParts::of(record).ok().map(|parts| look(&parts));
         true
     })?;

@@ -41,17 +41,17 @@ pub(crate) fn record_head(reader: &mut Cursor<'_>, offset: i64) -> Result<Option
 }
 
 /// Where in `bytes`, which lie at `at` of the log, records begin, most probably.
-pub(crate) fn beginnings(bytes: &[u8], at: u64) -> impl Iterator<Item = usize> {
+pub(crate) fn likely_record_starts(bytes: &[u8], at: u64) -> impl Iterator<Item = usize> {
     let windows = bytes.windows(PLACE_BYTES).enumerate();
     windows.filter(move |(index, window)| begins_at(window, (at + *index as u64) as i64)).map(|(index, _)| index)
 }
 
-/// The first place in `from..until`, which lies in one file, where a record begins that `is_meant`.
+/// The first place in `from..until`, which lies in one file, where a record begins that `is_match`.
 pub(crate) fn find_record(
     reader: &mut Cursor<'_>,
     from: u64,
     until: u64,
-    mut is_meant: impl FnMut(&mut Cursor<'_>, u64) -> Result<bool, LogError>,
+    mut is_match: impl FnMut(&mut Cursor<'_>, u64) -> Result<bool, LogError>,
 ) -> Result<Option<u64>, LogError> {
     let (mut at, mut found) = (from, Vec::new());
     while at + PLACE_BYTES as u64 <= until {
@@ -59,11 +59,11 @@ pub(crate) fn find_record(
         reader.with_bytes(at, len as usize, |bytes| {
             // Most of a file may be empty.
             if bytes.iter().any(|byte| *byte != 0) {
-                found.extend(beginnings(bytes, at).map(|index| at + index as u64));
+                found.extend(likely_record_starts(bytes, at).map(|index| at + index as u64));
             }
         })?;
         for place in found.drain(..) {
-            if is_meant(reader, place)? {
+            if is_match(reader, place)? {
                 return Ok(Some(place));
             }
         }

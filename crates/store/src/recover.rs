@@ -23,8 +23,8 @@ use rocketmq_log::{Appender, LogError};
 use crate::checkpoint::Checkpoint;
 use crate::deletion::DeletedTopics;
 use crate::dispatch::Progress;
-use crate::error::unless_full;
-use crate::queue::{Kept, Known, Queue};
+use crate::error::ignore_disk_full;
+use crate::queue::{Durability, Kept, Queue};
 use crate::queues::Queues;
 use crate::recovery_progress::{RecoveryPhase, Reporter};
 use crate::unit::Unit;
@@ -95,7 +95,7 @@ impl Recovery<'_> {
         if scan.at_damage {
             self.refuse_to_cut(&scan)?;
         }
-        unless_full(self.queues.write_tails())?;
+        ignore_disk_full(self.queues.write_tails())?;
         self.cut_queues(scan.end)?;
         self.log.truncate(scan.end)?;
         self.queues.for_each(|queue, _| {
@@ -140,7 +140,7 @@ impl Recovery<'_> {
     fn recover_to_start(&self, first: u64) -> Result<Start, StoreError> {
         if !self.was_clean {
             let start = self.unclean_start()?;
-            self.recover_queues(start.map_or(Known::Nothing, |start| Known::Below(start as i64)))?;
+            self.recover_queues(start.map_or(Durability::Nothing, |start| Durability::Below(start as i64)))?;
             let start = start.unwrap_or(first);
             self.cut_queues(start)?;
             // A process that died while it recovered may have cut units, which the disk still has.
@@ -148,14 +148,14 @@ impl Recovery<'_> {
             return Ok(Start::at(start));
         }
         if let Some(start) = self.closed_start()? {
-            self.recover_queues(Known::Closed)?;
+            self.recover_queues(Durability::Closed)?;
             if self.queues.totals() == self.checkpoint.values().closed_with {
                 return Ok(Start::at(start));
             }
             // Which queue lost what is not known.
             self.checkpoint.queues_lost()?;
         }
-        self.recover_queues(Known::Nothing)?;
+        self.recover_queues(Durability::Nothing)?;
         if self.checkpoint.values().logics_msg_timestamp <= 0 {
             return Ok(Start::at(first));
         }
@@ -164,7 +164,7 @@ impl Recovery<'_> {
         Ok(Start { from, dispatched_to })
     }
 
-    fn recover_queues(&self, known: Known) -> Result<(), StoreError> {
+    fn recover_queues(&self, known: Durability) -> Result<(), StoreError> {
         let records = self.records();
         let reporter = Reporter::new(self.config, self.clock, RecoveryPhase::ConsumeQueues);
         let total = self.queues.all().len() as u64;

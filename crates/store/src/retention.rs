@@ -11,7 +11,7 @@ use rocketmq_log::with_causes;
 
 use crate::background::Background;
 use crate::disk::DiskUsage;
-use crate::error::unless_full;
+use crate::error::ignore_disk_full;
 use crate::queue::Queue;
 use crate::{RetentionConfig, StoreError};
 
@@ -116,9 +116,9 @@ impl Retention {
         let synced = if end > store.safe_log_start() { store.sync_queues() } else { Ok(()) };
         // What the next start needs is not on disk yet: next time. Where there is no room for it, it comes after the deletion that
         // makes some; Apache's store never waits for it.
-        let lacks_room = synced.as_ref().is_err_and(StoreError::is_storage_full);
-        unless_full(synced)?;
-        if end > store.safe_log_start() && !lacks_room {
+        let is_out_of_space = synced.as_ref().is_err_and(StoreError::is_storage_full);
+        ignore_disk_full(synced)?;
+        if end > store.safe_log_start() && !is_out_of_space {
             return self.begin_queues(store, now);
         }
         if let Err(error) = store.commit_log.log.files().remove_before(end) {
@@ -126,8 +126,8 @@ impl Retention {
             // What is gone already is to be seen in the queues all the same.
             return self.begin_queues(store, now);
         }
-        if lacks_room {
-            unless_full(store.sync_queues())?;
+        if is_out_of_space {
+            ignore_disk_full(store.sync_queues())?;
         }
         let files_left = if reason == Reason::Bytes { files_left } else { files_left.saturating_sub(1) };
         let next_step_at = now + store.retention.read().delete_commit_log_files_interval;

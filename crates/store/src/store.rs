@@ -14,7 +14,6 @@ use rocketmq_codec::message::RecordParts;
 use rocketmq_env::{File, Fs, Worker};
 use rocketmq_log::{FlushDone, FlushError};
 
-use crate::ahead::Ahead;
 use crate::background::Background;
 use crate::batch::PutBatch;
 use crate::commit_log::CommitLog;
@@ -25,10 +24,11 @@ use crate::get::{Boundary, GetResult, GetStatus, MessageFilter, QueueEntry, Read
 use crate::index::{IndexKey, QueryResult};
 use crate::log_read::LogRead;
 use crate::message::PutTicket;
+use crate::preallocator::Preallocator;
 use crate::queue::{Queue, QueueHandle};
 use crate::queues::Queues;
 use crate::record::record_head;
-use crate::seat::Hints;
+use crate::slot::Hints;
 use crate::{RetentionConfig, StoreConfig, StoreError, log_read, read};
 
 /// The message store: a directory with commit log, consume queues and checkpoint, as Apache's `DefaultMessageStore` keeps it.
@@ -43,7 +43,7 @@ pub struct MessageStore {
     pub(crate) queues: Arc<Queues>,
     pub(crate) dispatcher: Arc<Dispatcher>,
     pub(crate) hints: Hints,
-    ahead: Ahead,
+    ahead: Preallocator,
     pub(crate) background: Arc<Background>,
     housekeeper: Worker,
     closed: AtomicBool,
@@ -287,14 +287,14 @@ impl MessageStore {
         let (key, range) = (key.into(), (begin_ms, end_ms));
         self.while_open(|| {
             let mut reader = self.commit_log.log.cursor();
-            let mut is_meant = |offset| {
+            let mut is_match = |offset| {
                 let is_it = |record: &RecordParts<'_>| {
                     let is_in_time = (begin_ms..=end_ms).contains(&record.store_timestamp());
                     is_in_time && *record.topic == *topic.as_bytes() && key.is_in(record.properties)
                 };
                 Ok(read::with_record(&mut reader, offset, is_it)? == Some(true))
             };
-            self.background.index.query((topic, key), max_count, range, &mut is_meant)
+            self.background.index.query((topic, key), max_count, range, &mut is_match)
         })
     }
 

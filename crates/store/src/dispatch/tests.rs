@@ -161,7 +161,7 @@ fn where_nobody_listens_messages_wait_for_a_run_or_a_reader_and_a_listener_hears
 /// The message at an offset of a queue.
 fn arrival_of(queue: &Queue, queue_offset: i64) -> Arrival {
     Arrival {
-        seat: queue.seat(),
+        slot: queue.slot(),
         queue_offset,
         tags_code: 0,
         physical_offset: 100 * queue_offset,

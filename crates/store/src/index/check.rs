@@ -13,7 +13,7 @@ use rocketmq_env::{Fs, OpenMode};
 use super::file::IndexFile;
 use super::keys::{Entry, TopicHash, push_entries};
 use super::layout::{Header, ITEM_BYTES, Item, Layout, SLOT_BYTES};
-use super::load::{self, Judge};
+use super::load::{self, CheckContext};
 use crate::{StoreConfig, StoreError};
 
 /// Items, or slots, read together.
@@ -64,8 +64,8 @@ struct FileCheck {
 
 impl IndexCheck {
     /// Lists the files. One of another length than the settings give is a fault.
-    pub(crate) fn open(fs: &dyn Fs, config: &StoreConfig, judge: &Judge<'_>) -> Result<Self, StoreError> {
-        let log_start = judge.log.files().first_offset().unwrap_or(0) as i64;
+    pub(crate) fn open(fs: &dyn Fs, config: &StoreConfig, context: &CheckContext<'_>) -> Result<Self, StoreError> {
+        let log_start = context.log.files().first_offset().unwrap_or(0) as i64;
         let layout = Layout::of(config);
         let (mut files, mut faults) = (VecDeque::<FileCheck>::new(), Vec::new());
         let (paths, strays) = load::list(fs, &config.root.join("index"))?;
@@ -77,11 +77,11 @@ impl IndexCheck {
                     layout.items,
                     layout.file_bytes()
                 );
-                faults.push(IndexFault { file: path, offset: 0, what, is_unfinished: !judge.was_clean });
+                faults.push(IndexFault { file: path, offset: 0, what, is_unfinished: !context.was_clean });
                 continue;
             };
             let before = files.back().map(|before| &before.file);
-            let is_unfinished = !judge.is_on_disk(&file, before);
+            let is_unfinished = !context.is_on_disk(&file, before);
             let before = before.map(|before| before.header);
             files.push_back(FileCheck::new(file, before, is_unfinished));
         }
@@ -105,7 +105,7 @@ impl IndexCheck {
         let mut wanted = self.entries.len();
         while let Some((item, behind)) = self.next_item()? {
             let Some(file) = &mut self.current else { break };
-            if item.physical_offset > place && !file.is_astray(&item, behind) {
+            if item.physical_offset > place && !file.is_misplaced(&item, behind) {
                 break;
             }
             if item.physical_offset != place {
@@ -181,7 +181,7 @@ impl FileCheck {
 
     /// Whether an item that points further than the walk is will never be right: it leaves the file's range, or it is the
     /// one that breaks the order.
-    fn is_astray(&self, item: &Item, behind: Option<i64>) -> bool {
+    fn is_misplaced(&self, item: &Item, behind: Option<i64>) -> bool {
         let place = item.physical_offset;
         place > self.file.header.end_physical_offset
             || behind.is_some_and(|behind| behind < place && behind >= self.last_offset)

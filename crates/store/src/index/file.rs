@@ -30,7 +30,7 @@ pub(super) struct Search<'a> {
     pub(super) log_start: i64,
     /// Whether the message at a place is one that is asked for: other keys have the hash as well, and the time of an item is near
     /// its message's.
-    pub(super) is_meant: &'a mut dyn FnMut(i64) -> Result<bool, LogError>,
+    pub(super) is_match: &'a mut dyn FnMut(i64) -> Result<bool, LogError>,
     /// Places of messages, the newest of each file first.
     pub(super) found: Vec<i64>,
 }
@@ -87,7 +87,7 @@ impl IndexFile {
 
 impl Search<'_> {
     /// Whether an older file may have more. (`IndexService#queryOffset`)
-    pub(super) fn goes_on_before(&self, header: &Header) -> bool {
+    pub(super) fn continues_in_older_file(&self, header: &Header) -> bool {
         header.begin_timestamp >= self.begin && self.found.len() < self.max_count
     }
 
@@ -119,7 +119,7 @@ impl Search<'_> {
             if item.hash == self.hash
                 && time.saturating_sub(SECOND_MS) <= self.end
                 && looked_at.replace(place) != Some(place)
-                && (self.is_meant)(place)?
+                && (self.is_match)(place)?
             {
                 self.found.push(place);
             }

@@ -36,7 +36,7 @@ impl IndexKey<'_> {
 
     /// Whether a message with these properties has it: others have keys with the same hash.
     pub(crate) fn is_in(self, properties: &[u8]) -> bool {
-        let named = Named::of(properties);
+        let named = IndexedFields::of(properties);
         // What is not UTF-8 is found by what Java reads instead, as it is indexed by that.
         let is = |found: &[u8], wanted: &str| String::from_utf8_lossy(found) == wanted;
         match self {
@@ -48,13 +48,13 @@ impl IndexKey<'_> {
 }
 
 /// What a message is indexed by.
-struct Named<'a> {
+struct IndexedFields<'a> {
     unique_key: Option<&'a [u8]>,
     list: Option<&'a [u8]>,
     tag: Option<&'a [u8]>,
 }
 
-impl<'a> Named<'a> {
+impl<'a> IndexedFields<'a> {
     fn of(properties: &'a [u8]) -> Self {
         let wanted = [name::UNIQ_KEY, name::KEYS, name::TAGS];
         let [unique_key, list, tag] = properties::bytes_of_each(properties, wanted);
@@ -126,7 +126,7 @@ pub(super) fn push_entries(record: &RecordParts<'_>, topics: &mut TopicHash, ent
     if sys_flag::transaction_type(record.sys_flag) == sys_flag::TRANSACTION_ROLLBACK {
         return;
     }
-    let named = Named::of(record.properties);
+    let named = IndexedFields::of(record.properties);
     if named.is_empty() {
         return;
     }

@@ -15,7 +15,7 @@ use crate::{StoreConfig, StoreError};
 
 /// What a start must know to judge index files.
 #[derive(Debug)]
-pub(crate) struct Judge<'a> {
+pub(crate) struct CheckContext<'a> {
     /// The recovered log.
     pub(crate) log: &'a LogReader,
     /// Whether the last stop was clean.
@@ -42,14 +42,14 @@ pub(crate) struct IndexFiles {
 
 impl IndexFiles {
     /// Reads the headers of all files, changes nothing.
-    pub(crate) fn load(fs: Arc<dyn Fs>, config: &StoreConfig, judge: &Judge<'_>) -> Result<Self, StoreError> {
+    pub(crate) fn load(fs: Arc<dyn Fs>, config: &StoreConfig, context: &CheckContext<'_>) -> Result<Self, StoreError> {
         let (directory, layout) = (config.root.join("index"), Layout::of(config));
         let (paths, strays) = list(&*fs, &directory)?;
         let (mut good, mut bad) = (Vec::<Arc<IndexFile>>::new(), Vec::new());
         for path in paths {
             if bad.is_empty()
                 && let Some(file) = open(&*fs, &path, layout, OpenMode::ReadWrite)?
-                && judge.is_good(&file, good.last().map(|file| &**file))?
+                && context.is_good(&file, good.last().map(|file| &**file))?
             {
                 good.push(Arc::new(file));
             } else {
@@ -102,7 +102,7 @@ pub(super) fn open(fs: &dyn Fs, path: &Path, layout: Layout, mode: OpenMode) -> 
     IndexFile::load(path.to_owned(), file, layout).map(Some)
 }
 
-impl Judge<'_> {
+impl CheckContext<'_> {
     /// Whether a file behind `before` can be used. An empty one is of no use, and would hide those before it from queries.
     fn is_good(&self, file: &IndexFile, before: Option<&IndexFile>) -> Result<bool, LogError> {
         let header = &file.header;

@@ -41,7 +41,7 @@ use keys::Entry;
 pub use keys::IndexKey;
 use layout::Header;
 pub(crate) use layout::Layout;
-pub(crate) use load::{IndexFiles, Judge};
+pub(crate) use load::{CheckContext, IndexFiles};
 use scan::Scanner;
 pub(crate) use sizes::layout_on_disk;
 
@@ -95,7 +95,7 @@ struct State {
 }
 
 impl Index {
-    /// Goes on where the files end, at the start of the log without any; if `is_held`, not before [`go_on`](Index::go_on).
+    /// Goes on where the files end, at the start of the log without any; if `is_held`, not before [`advance`](Index::advance).
     pub(crate) fn start(
         clock: Arc<dyn Clock>,
         config: &StoreConfig,
@@ -156,7 +156,7 @@ impl Index {
     }
 
     /// Files may be written from now on.
-    pub(crate) fn go_on(&self) {
+    pub(crate) fn advance(&self) {
         self.is_held.store(false, Ordering::Release);
     }
 
@@ -175,7 +175,7 @@ impl Index {
         self.seal(&mut self.state.lock())
     }
 
-    /// Lets go of the files. A query that is under way makes none any more.
+    /// Lets go of the files. A query that is in flight makes none any more.
     pub(crate) fn release(&self) {
         let mut state = self.state.lock();
         state.is_released = true;
@@ -183,25 +183,25 @@ impl Index {
         state.active = None;
     }
 
-    /// Places of the newest messages of a topic that may have a key, may be stored between `begin` and `end`, and are `is_meant`.
+    /// Places of the newest messages of a topic that may have a key, may be stored between `begin` and `end`, and are `is_match`.
     /// (`IndexService#queryOffset`)
     pub(crate) fn query(
         &self,
         (topic, key): (&str, IndexKey<'_>),
         max_count: usize,
         (begin, end): (i64, i64),
-        is_meant: &mut dyn FnMut(i64) -> Result<bool, LogError>,
+        is_match: &mut dyn FnMut(i64) -> Result<bool, LogError>,
     ) -> Result<QueryResult, StoreError> {
         // A disk that takes no index does not keep what is indexed from being found.
         let _ = self.catch_up(QUERY_CATCH_UP_BYTES);
         let max_count = max_count.min(self.max_count);
         let log_start = self.log.files().first_offset().unwrap_or(0) as i64;
         let hash = key.hash(topic);
-        let mut search = Search { hash, begin, end, max_count, log_start, is_meant, found: Vec::new() };
+        let mut search = Search { hash, begin, end, max_count, log_start, is_match, found: Vec::new() };
         let (last, files) = self.search_active(&mut search)?;
         for file in files.iter().rev() {
             file.search(&mut search)?;
-            if !search.goes_on_before(&file.header) {
+            if !search.continues_in_older_file(&file.header) {
                 break;
             }
         }
@@ -219,7 +219,7 @@ impl Index {
         let state = self.state.lock();
         if let Some(active) = &state.active {
             active.search(search)?;
-            if !search.goes_on_before(active.header()) {
+            if !search.continues_in_older_file(active.header()) {
                 return Ok((Some(*active.header()), Vec::new()));
             }
         }
@@ -273,7 +273,7 @@ impl Index {
             state.drop_resumed();
         }
         while !state.pending.is_empty() {
-            self.make_room(state)?;
+            self.ensure_capacity(state)?;
             let State { active, pending, .. } = state;
             let taken = active.as_mut().map_or(0, |active| active.append_all(pending));
             pending.drain(..taken);
@@ -285,7 +285,7 @@ impl Index {
     }
 
     /// Sees to it that there is a file being written, with room for an item.
-    fn make_room(&self, state: &mut State) -> Result<(), StoreError> {
+    fn ensure_capacity(&self, state: &mut State) -> Result<(), StoreError> {
         if state.active.as_ref().is_some_and(ActiveFile::is_full) {
             self.seal(state)?;
         }
@@ -328,7 +328,7 @@ impl Index {
         let Some(active) = state.active.take() else { return Ok(()) };
         if let Err(error) = active.sync(&*state.files.fs) {
             // Nobody knows what is on disk of it. It answers queries, and the next start makes it again.
-            self.health.distrust(&error);
+            self.health.require_recovery(&error);
         }
         let file = active.into_file();
         let (is_full, end_timestamp) = (file.is_full(), file.header.end_timestamp);

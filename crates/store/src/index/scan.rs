@@ -5,7 +5,7 @@ use rocketmq_env::prefetch_bytes;
 use rocketmq_log::{LogError, LogReader};
 
 use super::keys::{Entry, TopicHash, push_entries};
-use crate::record::{PLACE_BYTES, beginnings};
+use crate::record::{PLACE_BYTES, likely_record_starts};
 
 /// Bytes looked at together; a larger record is looked at alone.
 const CHUNK_BYTES: u64 = 256 * 1024;
@@ -90,8 +90,10 @@ impl Scanner {
                     return End::Record(need as u64);
                 }
                 _ => {
-                    let behind =
-                        rest.get(1..).and_then(|behind| beginnings(behind, self.at + 1).next()).map(|index| index + 1);
+                    let behind = rest
+                        .get(1..)
+                        .and_then(|behind| likely_record_starts(behind, self.at + 1).next())
+                        .map(|index| index + 1);
                     // What may begin a record that goes on behind the chunk is looked at again.
                     let skipped = behind.unwrap_or(rest.len().saturating_sub(PLACE_BYTES - 1)).max(1);
                     self.at += skipped as u64;

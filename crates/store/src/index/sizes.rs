@@ -12,7 +12,7 @@ use crate::StoreError;
 
 /// So many numbers of slots are tried on a file of unusual length, which takes a second at most: a file that was cut is not
 /// worth more.
-const MOST_GUESSES: usize = 1_000_000;
+const MAX_GUESSES: usize = 1_000_000;
 
 /// Slots and items of the files in `directory`: `usual` if that fits, else what the first file with items says. `None` if
 /// there is no such file, or it fits no settings.
@@ -31,7 +31,7 @@ pub(crate) fn layout_on_disk(fs: &dyn Fs, directory: &Path, usual: Layout) -> Re
         let Some(most_slots) = words.checked_sub(file.header.next_item.saturating_mul(words_of_item)) else { continue };
         let as_usual = words / (1 + words_of_item * 4);
         let others = (1..=most_slots).filter(|slots| slots % words_of_item == words % words_of_item);
-        for slots in std::iter::once(as_usual).filter(|slots| *slots > 0).chain(others.take(MOST_GUESSES)) {
+        for slots in std::iter::once(as_usual).filter(|slots| *slots > 0).chain(others.take(MAX_GUESSES)) {
             file.layout = Layout { slots, items: (words - slots) / words_of_item };
             if file.layout.file_bytes() == len && holds_items(&file)? {
                 return Ok(Some(file.layout));

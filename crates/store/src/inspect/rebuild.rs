@@ -13,7 +13,7 @@ use rocketmq_env::{Clock, Fs};
 use rocketmq_log::{ListedFiles, sync_failed};
 
 use super::verify::{VerifyReport, verify_log};
-use crate::batch::takes_slot;
+use crate::batch::has_queue_offset;
 use crate::checkpoint::Checkpoint;
 use crate::deletion::DeletedTopics;
 use crate::directory::{io_at, lock, write_abort};
@@ -59,8 +59,8 @@ pub fn rebuild(
     checkpoint.sync()?;
     let directories = TopicDirectories::load(Arc::clone(fs), root, &mut Vec::new())?;
     for (topic, of_topic) in &topics {
-        if of_topic.anew_from > 0 {
-            deleted_topics.add(&[topic], of_topic.anew_from, 0)?;
+        if of_topic.recreated_at > 0 {
+            deleted_topics.add(&[topic], of_topic.recreated_at, 0)?;
         }
         for queue_id in of_topic.queues.keys() {
             let directory = root.join("consumequeue").join(&*directories.name_of(topic)?).join(queue_id.to_string());
@@ -80,7 +80,7 @@ pub fn rebuild(
 #[derive(Default)]
 struct OfTopic {
     /// Place of the first record that began a queue again; 0 without one.
-    anew_from: i64,
+    recreated_at: i64,
     /// Number to whether it began again.
     queues: HashMap<i32, bool>,
     /// Place of a record with which a queue began for the third time: then nothing tells which of the others are left.
@@ -89,14 +89,14 @@ struct OfTopic {
 
 impl OfTopic {
     fn see(&mut self, record: &MessageRecord<'_>) {
-        let is_first = takes_slot(record.sys_flag) && record.queue_offset == 0;
+        let is_first = has_queue_offset(record.sys_flag) && record.queue_offset == 0;
         match self.queues.get_mut(&record.queue_id) {
             None => drop(self.queues.insert(record.queue_id, false)),
             Some(began_again) if is_first && *began_again => self.unclear_at = Some(record.physical_offset),
             Some(began_again) if is_first => {
                 *began_again = true;
-                if self.anew_from == 0 {
-                    self.anew_from = record.physical_offset;
+                if self.recreated_at == 0 {
+                    self.recreated_at = record.physical_offset;
                 }
             }
             Some(_) => {}

@@ -9,12 +9,12 @@ use rocketmq_env::{Fs, OverlayFs, SystemClock};
 use rocketmq_log::{ListedFiles, LogError, LogReader, Segments, with_causes};
 
 use super::queue_units::QueueUnits;
-use super::walk::{Sight, walk};
-use crate::batch::takes_slot;
+use super::walk::{WalkEvent, walk};
+use crate::batch::has_queue_offset;
 use crate::checkpoint::Checkpoint;
 use crate::deletion::DeletedTopics;
 use crate::directory::{check_stopped, subdirectories, was_clean};
-use crate::index::{IndexCheck, IndexFault, Judge};
+use crate::index::{CheckContext, IndexCheck, IndexFault};
 use crate::light::light_queues;
 use crate::queue::SMALLEST_RECORD_BYTES;
 use crate::queue::ext::is_address;
@@ -130,7 +130,7 @@ impl<'a> Verifier<'a> {
         let was_clean = was_clean(&**fs, &config.root)?;
         let overlay: Arc<dyn Fs> = Arc::new(OverlayFs::new(Arc::clone(fs)));
         let checkpoint = Checkpoint::open(&*overlay, &config.root)?.values();
-        let files = Segments::open_sound(overlay, config.commit_log_dir.clone(), config.commit_log_segment_bytes);
+        let files = Segments::open_undamaged(overlay, config.commit_log_dir.clone(), config.commit_log_segment_bytes);
         let (mut files, faults) = files?;
         let strays = files.take_strays();
         let log = LogReader::new(files);
@@ -156,7 +156,11 @@ impl<'a> Verifier<'a> {
         let mut index = IndexCheck::open(
             &**self.fs,
             self.config,
-            &Judge { log: &self.log, was_clean: self.report.was_clean, index_msg_timestamp: self.index_msg_timestamp },
+            &CheckContext {
+                log: &self.log,
+                was_clean: self.report.was_clean,
+                index_msg_timestamp: self.index_msg_timestamp,
+            },
         )?;
         self.note(&mut index);
         let end = self.walk_log(&mut progress, |verifier, record, bytes| {
@@ -229,8 +233,8 @@ impl<'a> Verifier<'a> {
             log,
             |done| progress(done, total),
             |found| match found {
-                Sight::Record(record, bytes) => see(self, record, bytes),
-                Sight::Fault { at, what } => {
+                WalkEvent::Record(record, bytes) => see(self, record, bytes),
+                WalkEvent::Fault { at, what } => {
                     let named = self.config.commit_log_dir.join(format!("{at:020}"));
                     if log.files().segment_at(at).is_none()
                         && self.report.faults.iter().any(|fault| fault.file == named)
@@ -242,10 +246,10 @@ impl<'a> Verifier<'a> {
                     self.fault(file, offset, what);
                     Ok(())
                 }
-                Sight::Tail { at } => {
+                WalkEvent::Tail { at } => {
                     let (file, offset) = log.files().place(at);
                     let is_cut = !self.report.was_clean;
-                    self.left_behind(is_cut, file, offset, "bytes behind the last record");
+                    self.fault_unless_recoverable(is_cut, file, offset, "bytes behind the last record");
                     Ok(())
                 }
             },
@@ -275,7 +279,7 @@ impl<'a> Verifier<'a> {
     fn record(&mut self, record: &MessageRecord<'_>) -> Result<(), StoreError> {
         self.report.records += 1;
         // Inner batches belong to queues of another kind.
-        let has_unit = takes_slot(record.sys_flag) && record.sys_flag & sys_flag::INNER_BATCH == 0;
+        let has_unit = has_queue_offset(record.sys_flag) && record.sys_flag & sys_flag::INNER_BATCH == 0;
         let is_deleted = self.deleted_topics.covers(&record.topic, record.physical_offset);
         if !has_unit || is_deleted || self.is_of_deleted_topic(record)? {
             return Ok(());
@@ -383,14 +387,14 @@ impl<'a> Verifier<'a> {
             self.report.units += 1;
             return Ok(());
         }
-        let is_put_right = self.is_put_right(queue, index, |unit| unit.is_some_and(is_its))?;
+        let is_repaired = self.is_repaired(queue, index, |unit| unit.is_some_and(is_its))?;
         let Some(unit) = unit else {
             let (file, offset) = queue.place(index);
             let what = format!("no unit for the record at {}", record.physical_offset);
-            self.left_behind(is_put_right, file, offset, &what);
+            self.fault_unless_recoverable(is_repaired, file, offset, &what);
             return Ok(());
         };
-        if is_put_right {
+        if is_repaired {
             self.report.unfinished += 1;
             return Ok(());
         }
@@ -433,10 +437,10 @@ impl<'a> Verifier<'a> {
         }
         let (file, offset) = queue.place(index);
         let what = format!("unit {index} points to {}, where no such record is", unit.physical_offset);
-        if self.is_put_right(queue, index, |recovered| recovered != Some(unit))? {
+        if self.is_repaired(queue, index, |recovered| recovered != Some(unit))? {
             self.report.unfinished += 1;
         } else if unit.physical_offset >= log_end {
-            self.left_behind(false, file, offset, &what);
+            self.fault_unless_recoverable(false, file, offset, &what);
         } else {
             self.fault(file, offset, what);
         }
@@ -444,14 +448,14 @@ impl<'a> Verifier<'a> {
     }
 
     /// Whether the next start leaves something right in the place of a unit.
-    fn is_put_right(
+    fn is_repaired(
         &self,
         queue: &mut QueueUnits,
         index: i64,
-        is_right: impl FnOnce(Option<Unit>) -> bool,
+        is_correct: impl FnOnce(Option<Unit>) -> bool,
     ) -> Result<bool, StoreError> {
         let Some(fs) = &self.recovered else { return Ok(false) };
-        Ok(is_right(queue.recovered(&**fs)?.at(&**fs, index)?))
+        Ok(is_correct(queue.recovered(&**fs)?.at(&**fs, index)?))
     }
 
     /// What a queue has behind its last record.
@@ -467,15 +471,15 @@ impl<'a> Verifier<'a> {
                 Some(fs) => queue.recovered(&**fs)?.first_byte_set(&**fs, next)?.is_none(),
                 None => false,
             };
-            self.left_behind(is_cut, file, offset, "bytes behind the last unit");
+            self.fault_unless_recoverable(is_cut, file, offset, "bytes behind the last unit");
         }
         Ok(())
     }
 
     /// A fault, unless the store was not stopped cleanly and recovery, if it is not refused, takes care of it.
-    fn left_behind(&mut self, is_put_right: bool, file: PathBuf, offset: u64, what: &str) {
+    fn fault_unless_recoverable(&mut self, is_repaired: bool, file: PathBuf, offset: u64, what: &str) {
         let is_refused = !self.report.was_clean && self.recovered.is_none();
-        if is_put_right || is_refused {
+        if is_repaired || is_refused {
             self.report.unfinished += 1;
         } else {
             self.fault(file, offset, what.to_owned());

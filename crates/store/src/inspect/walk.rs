@@ -7,7 +7,7 @@ use rocketmq_log::{Cursor, LogError, LogReader};
 use crate::record::find_record;
 
 /// What the walk comes upon.
-pub(super) enum Sight<'a> {
+pub(super) enum WalkEvent<'a> {
     /// A record and its bytes; it stands at its `physical_offset` and its parts fit together.
     Record(&'a MessageRecord<'a>, &'a [u8]),
     /// Bytes that are wrong, and how. The walk goes on behind them.
@@ -24,7 +24,7 @@ const PROGRESS_BYTES: u64 = 4 * 1024 * 1024;
 pub(super) fn walk(
     log: &LogReader,
     mut progress: impl FnMut(u64),
-    mut found: impl FnMut(Sight<'_>) -> Result<(), crate::StoreError>,
+    mut found: impl FnMut(WalkEvent<'_>) -> Result<(), crate::StoreError>,
 ) -> Result<u64, crate::StoreError> {
     let Some(first) = log.files().first_offset() else { return Ok(0) };
     let mut reader = log.cursor();
@@ -38,30 +38,30 @@ pub(super) fn walk(
         if log.files().segment_at(at).is_none() {
             let next =
                 log.files().segments().iter().map(|segment| segment.base()).find(|base| *base > at).unwrap_or(at);
-            found(Sight::Fault { at, what: format!("the file is missing; the next one begins at {next}") })?;
+            found(WalkEvent::Fault { at, what: format!("the file is missing; the next one begins at {next}") })?;
             at = next;
             continue;
         }
-        match look_at(&mut reader, at, file_end, &mut found)? {
-            Look::Whole(size) => {
+        match probe(&mut reader, at, file_end, &mut found)? {
+            Probe::Whole(size) => {
                 at += size;
                 end = at;
             }
-            Look::Blank(length) => {
+            Probe::Blank(length) => {
                 if length != file_end - at {
                     let what = format!("blank record of {length} bytes, {} are left in the file", file_end - at);
-                    found(Sight::Fault { at, what })?;
+                    found(WalkEvent::Fault { at, what })?;
                 }
                 at = file_end;
             }
-            Look::Wrong(why) => match next_record(log, &mut reader, at + 1)? {
+            Probe::Wrong(why) => match next_record(log, &mut reader, at + 1)? {
                 Some(next) => {
-                    found(Sight::Fault { at, what: format!("{why}; the next record begins at {next}") })?;
+                    found(WalkEvent::Fault { at, what: format!("{why}; the next record begins at {next}") })?;
                     at = next;
                 }
                 None => {
                     if let Some(at) = first_byte_set(log, &mut reader, at)? {
-                        found(Sight::Tail { at })?;
+                        found(WalkEvent::Tail { at })?;
                     }
                     break;
                 }
@@ -72,25 +72,25 @@ pub(super) fn walk(
     Ok(end)
 }
 
-enum Look {
+enum Probe {
     Whole(u64),
     Blank(u64),
     Wrong(String),
 }
 
-fn look_at(
+fn probe(
     reader: &mut Cursor<'_>,
     at: u64,
     file_end: u64,
-    found: &mut impl FnMut(Sight<'_>) -> Result<(), crate::StoreError>,
-) -> Result<Look, crate::StoreError> {
+    found: &mut impl FnMut(WalkEvent<'_>) -> Result<(), crate::StoreError>,
+) -> Result<Probe, crate::StoreError> {
     let size = match head(reader, at)? {
-        Some((size, BLANK_MAGIC)) => return Ok(Look::Blank(u64::try_from(size).unwrap_or(0))),
+        Some((size, BLANK_MAGIC)) => return Ok(Probe::Blank(u64::try_from(size).unwrap_or(0))),
         Some((size, _)) => u64::try_from(size).unwrap_or(0),
-        None => return Ok(Look::Wrong("fewer than 8 bytes are left".to_owned())),
+        None => return Ok(Probe::Wrong("fewer than 8 bytes are left".to_owned())),
     };
     if size < 8 || at + size > file_end {
-        return Ok(Look::Wrong(format!("no record: length {size}")));
+        return Ok(Probe::Wrong(format!("no record: length {size}")));
     }
     let look = reader.with_bytes(at, size as usize, |bytes| {
         let mut bad_crc = None;
@@ -102,19 +102,19 @@ fn look_at(
             other => Err(other),
         });
         let record = match decoded {
-            Err(error) => return Ok(Look::Wrong(format!("no record: {error}"))),
+            Err(error) => return Ok(Probe::Wrong(format!("no record: {error}"))),
             Ok((record, _)) if record.physical_offset != at as i64 => {
-                return Ok(Look::Wrong(format!("a record that belongs to {}", record.physical_offset)));
+                return Ok(Probe::Wrong(format!("a record that belongs to {}", record.physical_offset)));
             }
             Ok((record, _)) => record,
         };
         if let Some(what) = bad_crc {
-            found(Sight::Fault { at, what })?;
+            found(WalkEvent::Fault { at, what })?;
         }
-        found(Sight::Record(&record, bytes))?;
-        Ok(Look::Whole(size))
+        found(WalkEvent::Record(&record, bytes))?;
+        Ok(Probe::Whole(size))
     })?;
-    look.unwrap_or_else(|| Ok(Look::Wrong("the record leaves its file".to_owned())))
+    look.unwrap_or_else(|| Ok(Probe::Wrong("the record leaves its file".to_owned())))
 }
 
 fn head(reader: &mut Cursor<'_>, at: u64) -> Result<Option<(i32, i32)>, LogError> {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use rocketmq_log::{LogError, Segments};
 
-use super::tailed::Tailed;
+use super::buffered::BufferedSegments;
 
 /// Length of a unit without bit map.
 const UNIT_BYTES: usize = 20;
@@ -44,7 +44,7 @@ fn position_of(address: i64) -> i64 {
 /// The files, and what is to be written to them.
 #[derive(Debug)]
 pub(crate) struct Ext {
-    pub(super) units: Tailed,
+    pub(super) units: BufferedSegments,
 }
 
 /// Bytes from a position on, of which the first are yet to be read from the files.
@@ -65,7 +65,7 @@ impl Ext {
     /// What is in the files counts once [`settle`](Ext::settle) has found the end.
     pub(crate) fn new(files: Segments) -> Self {
         let tail_position = files.end_of_files() as i64;
-        Self { units: Tailed::new(files, tail_position) }
+        Self { units: BufferedSegments::new(files, tail_position) }
     }
 
     /// Appends a unit; returns what stands for the tags code. (`#put`)
@@ -88,7 +88,7 @@ impl Ext {
     }
 
     /// What is at the place that an address means, as far as it is in one file.
-    pub(super) fn look_at(&self, position: i64) -> Place {
+    pub(super) fn probe(&self, position: i64) -> Place {
         let mut bytes = vec![0; self.units.left_at(position).min(WINDOW_BYTES)];
         let in_files = self.units.copy(position, &mut bytes);
         Place { bytes, in_files, files: Arc::clone(&self.units.files) }
@@ -127,7 +127,7 @@ impl Ext {
     /// Length of the unit at `position`, 0 if none is there.
     fn size_at(&self, position: i64, window: &mut Window) -> Result<i16, LogError> {
         if window.at(position, 2).is_none() {
-            window.fill(position, self.look_at(position))?;
+            window.fill(position, self.probe(position))?;
         }
         let size = window.at(position, 2).and_then(|bytes| bytes.first_chunk());
         Ok(size.map_or(0, |size| i16::from_be_bytes(*size)))
@@ -192,7 +192,7 @@ mod tests {
     }
 
     fn code(ext: &Ext, address: i64) -> i64 {
-        Window::default().tags_code(address, |position| Some(ext.look_at(position))).unwrap()
+        Window::default().tags_code(address, |position| Some(ext.probe(position))).unwrap()
     }
 
     fn write(ext: &mut Ext) {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use smol_str::SmolStr;
 
 use super::Queue;
-use crate::seat::Seat;
+use crate::slot::Slot;
 
 /// A queue of a store, from [`MessageStore::queue`](crate::MessageStore::queue); may be kept, and is good for that store only.
 ///
@@ -15,7 +15,7 @@ pub struct QueueHandle {
     /// In the handle itself, unless it is long.
     topic: SmolStr,
     queue_id: i32,
-    seat: Seat,
+    slot: Slot,
     queue: Arc<Queue>,
 }
 
@@ -30,8 +30,8 @@ impl QueueHandle {
         self.queue_id
     }
 
-    pub(crate) fn seat(&self) -> Seat {
-        self.seat
+    pub(crate) fn slot(&self) -> Slot {
+        self.slot
     }
 
     pub(crate) fn queue(&self) -> &Arc<Queue> {
@@ -47,6 +47,6 @@ impl QueueHandle {
 
 impl From<Arc<Queue>> for QueueHandle {
     fn from(queue: Arc<Queue>) -> Self {
-        Self { topic: queue.topic.clone(), queue_id: queue.queue_id, seat: queue.seat, queue }
+        Self { topic: queue.topic.clone(), queue_id: queue.queue_id, slot: queue.slot, queue }
     }
 }

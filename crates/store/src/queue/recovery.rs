@@ -15,7 +15,7 @@ const CHUNK_BYTES: usize = 64 * 1024 / UNIT_BYTES * UNIT_BYTES;
 
 /// What is known of the files of all queues before they are read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Known {
+pub(crate) enum Durability {
     /// This store was closed: units from the first to the last, zeros behind.
     Closed,
     /// The units of all records that start below this physical offset are on disk; those of others may be, in any part.
@@ -65,7 +65,7 @@ impl Queue {
     /// `log_end` is damaged, or its record is gone. (`ConsumeQueue#recover`)
     pub(crate) fn recover(
         &self,
-        known: Known,
+        known: Durability,
         log_end: i64,
         is_unit_of: impl FnOnce(i64, Unit) -> Result<bool, LogError>,
     ) -> Result<(), LogError> {
@@ -74,12 +74,12 @@ impl Queue {
         let files = Arc::clone(&state.units.files);
         let Some(first) = files.first_offset() else {
             drop(files);
-            return state.start_anew();
+            return state.reset();
         };
         let end = match known {
-            Known::Nothing => scan(&files, |unit| unit == Unit::BLANK || unit.end() <= log_end)?,
-            Known::Closed => search(&files, |unit| unit == Unit::BLANK || unit.end() <= log_end)?.0,
-            Known::Below(physical_offset) => {
+            Durability::Nothing => scan(&files, |unit| unit == Unit::BLANK || unit.end() <= log_end)?,
+            Durability::Closed => search(&files, |unit| unit == Unit::BLANK || unit.end() <= log_end)?.0,
+            Durability::Below(physical_offset) => {
                 let is_below = |unit: Unit| unit.physical_offset < physical_offset;
                 let (end, is_near) = search(&files, is_below)?;
                 // What is behind may be anything, so a search that went far may have been led astray.
@@ -93,9 +93,9 @@ impl Queue {
         let last = end.last.filter(|last| *last != Unit::BLANK);
         drop(files);
         let files = state.units.files_mut()?;
-        if known == Known::Closed {
+        if known == Durability::Closed {
             files.remove_behind(end.position)?;
-        } else if end.position == 0 && known == Known::Nothing {
+        } else if end.position == 0 && known == Durability::Nothing {
             // Its first file was hardly made: made again, its entry and that of its directory are sure to be synced.
             files.clear()?;
         } else {
@@ -103,14 +103,14 @@ impl Queue {
         }
         let segment_bytes = files.segment_bytes() as i64;
         let tail_position = end.position as i64;
-        let recent = if known == Known::Nothing { 3 * segment_bytes } else { tail_position % segment_bytes };
+        let recent = if known == Durability::Nothing { 3 * segment_bytes } else { tail_position % segment_bytes };
         (state.units.tail_position, state.units.synced_position) =
             (tail_position, (tail_position - recent).max(first as i64));
         state.min_position = first as i64;
         state.max_physical_offset = last.map_or(-1, Unit::end);
-        if matches!(known, Known::Below(_)) && end.last == Some(Unit::BLANK) {
+        if matches!(known, Durability::Below(_)) && end.last == Some(Unit::BLANK) {
             // Nothing but blanks is left.
-            state.start_anew()?;
+            state.reset()?;
         }
         state.settle_ext(end.last)
     }
@@ -140,7 +140,7 @@ impl Queue {
     pub(crate) fn clear(&self) -> Result<(), LogError> {
         let mut state = self.state.lock();
         state.max_physical_offset = -1;
-        state.start_anew()
+        state.reset()
     }
 
     /// Cuts all units of messages at or behind `physical_offset`; whether there were any.
@@ -164,7 +164,7 @@ impl Queue {
         state.max_physical_offset = last.map_or(-1, Unit::end);
         if last.is_none() {
             // Nothing but blanks is left.
-            state.start_anew()?;
+            state.reset()?;
         }
         state.settle_ext(last)?;
         Ok(true)
@@ -203,7 +203,7 @@ impl Queue {
 }
 
 impl State {
-    fn start_anew(&mut self) -> Result<(), LogError> {
+    fn reset(&mut self) -> Result<(), LogError> {
         self.units.clear()?;
         self.min_position = 0;
         self.ext.as_mut().map_or(Ok(()), |ext| ext.units.clear())

@@ -9,7 +9,7 @@ use smol_str::SmolStr;
 use super::Recovery;
 use super::records::Found;
 use crate::StoreError;
-use crate::batch::takes_slot;
+use crate::batch::has_queue_offset;
 use crate::light::light_queues;
 use crate::queue::{Head, Queue};
 
@@ -67,7 +67,7 @@ impl Recovery<'_> {
     }
 
     fn see_record(&self, record: &MessageRecord<'_>, suspects: &mut Suspects) {
-        if !takes_slot(record.sys_flag) || record.sys_flag & sys_flag::INNER_BATCH != 0 {
+        if !has_queue_offset(record.sys_flag) || record.sys_flag & sys_flag::INNER_BATCH != 0 {
             return;
         }
         let place = record.physical_offset;

@@ -42,7 +42,7 @@ impl Records<'_> {
             Found::Nothing => return Ok(Found::Nothing),
         };
         let mut is_followed = || Ok(!matches!(self.whole_record_at(reader, at + size, |_, _| ())?, Found::Nothing));
-        let is_damage = looks_torn && !(is_on_disk && (self.knows_what_is_on_disk() || is_followed()?));
+        let is_damage = looks_torn && !(is_on_disk && (self.is_flushed_position_known() || is_followed()?));
         Ok(if is_damage { Found::Nothing } else { Found::Record(value, size) })
     }
 
@@ -101,13 +101,13 @@ impl Records<'_> {
     }
 
     /// By position, or after a clean stop, it is certain what is on disk; by a timestamp that others share it is not.
-    fn knows_what_is_on_disk(&self) -> bool {
+    fn is_flushed_position_known(&self) -> bool {
         self.was_clean || self.values.flushed_position.is_some()
     }
 
     /// Whether a whole record is not to be taken for one without looking at what follows it.
-    pub(super) fn is_doubtful(&self, record: &MessageRecord<'_>, bytes: &[u8]) -> bool {
-        looks_torn(record, bytes) && !(self.knows_what_is_on_disk() && self.is_on_disk(record))
+    pub(super) fn is_suspect(&self, record: &MessageRecord<'_>, bytes: &[u8]) -> bool {
+        looks_torn(record, bytes) && !(self.is_flushed_position_known() && self.is_on_disk(record))
     }
 
     /// Looks for a whole record behind `damage`: in the same file as far as two records of the largest size reach, and at
@@ -117,18 +117,18 @@ impl Records<'_> {
         damage: u64,
         matches: impl Fn(&MessageRecord<'_>) -> bool,
     ) -> Result<Option<u64>, StoreError> {
-        let is_meant = |reader: &mut Cursor<'_>, at| {
+        let is_match = |reader: &mut Cursor<'_>, at| {
             let found = self.whole_record_at(reader, at, |record, _| matches(record))?;
             Ok::<_, LogError>(matches!(found, Found::Record(true, _)))
         };
         let mut reader = self.log.cursor();
         let file_end = reader.next_segment(damage);
         let until = file_end.min(damage + 2 * (self.max_message_bytes as u64 + 64 * 1024));
-        if let Some(at) = find_record(&mut reader, damage + 1, until, is_meant)? {
+        if let Some(at) = find_record(&mut reader, damage + 1, until, is_match)? {
             return Ok(Some(at));
         }
         for later in self.log.files().segments().iter().map(|segment| segment.base()).filter(|base| *base >= file_end) {
-            if is_meant(&mut reader, later)? {
+            if is_match(&mut reader, later)? {
                 return Ok(Some(later));
             }
         }

@@ -4,11 +4,11 @@ use rocketmq_codec::message::MessageRecord;
 
 use super::Recovery;
 use super::records::{Found, Records};
-use super::units::{Appendix, Run, Units};
+use super::units::{PendingUnit, Run, Units};
 use crate::StoreError;
-use crate::batch::takes_slot;
+use crate::batch::has_queue_offset;
 use crate::dispatch::Progress;
-use crate::error::unless_full;
+use crate::error::ignore_disk_full;
 use crate::queue::Appended;
 use crate::queues::TAILS_LIMIT_BYTES;
 use crate::recovery_progress::{RecoveryPhase, Reporter};
@@ -111,8 +111,8 @@ impl Scanner<'_> {
     /// Appends the units of records that follow the last ones.
     fn append(&mut self, run: &Run) -> Result<(), StoreError> {
         let queues = self.units.queues;
-        for (queue, appendix) in run.units() {
-            let Appendix { queue_offset, unit, store_timestamp, .. } = *appendix;
+        for (queue, pending_unit) in run.units() {
+            let PendingUnit { queue_offset, unit, store_timestamp, .. } = *pending_unit;
             let mut appends = queue.appends();
             match appends.append(queue_offset, unit, store_timestamp, self.from_first) {
                 Appended::Gap => {
@@ -122,7 +122,7 @@ impl Scanner<'_> {
                 Appended::Added => {
                     // On a full disk it stays in memory.
                     if queues.tail_grew(queue, &appends.end()) && queues.health.writable().is_ok() {
-                        unless_full(queues.write_long_tail(queue).map_err(Into::into))?;
+                        ignore_disk_full(queues.write_long_tail(queue).map_err(Into::into))?;
                     }
                     self.tails_bytes += UNIT_BYTES;
                 }
@@ -131,7 +131,7 @@ impl Scanner<'_> {
         }
         (self.scan.end, self.scan.last) = (run.end, run.last);
         if self.tails_bytes >= TAILS_LIMIT_BYTES {
-            unless_full(queues.write_tails())?;
+            ignore_disk_full(queues.write_tails())?;
             self.tails_bytes = 0;
         }
         if self.scan.end >= self.report_at {
@@ -147,10 +147,10 @@ impl Scanner<'_> {
         if self.records.was_clean || self.records.flushed_position().is_none() || self.records.is_on_disk(record) {
             return false;
         }
-        let Some((queue, appendix)) = run.units().next() else { return false };
-        let is_its = takes_slot(record.sys_flag) && *queue.topic() == *record.topic;
+        let Some((queue, pending_unit)) = run.units().next() else { return false };
+        let is_its = has_queue_offset(record.sys_flag) && *queue.topic() == *record.topic;
         let max_offset = queue.max_offset();
         // A queue without units may start anywhere.
-        is_its && max_offset > 0 && appendix.queue_offset != max_offset
+        is_its && max_offset > 0 && pending_unit.queue_offset != max_offset
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rocketmq_codec::message::{MessageRecord, properties, sys_flag};
 
-use crate::batch::takes_slot;
+use crate::batch::has_queue_offset;
 use crate::deletion::DeletedTopicsFile;
 use crate::dispatch::Progress;
 use crate::light::{self, light_queues};
@@ -33,7 +33,7 @@ pub(super) struct Run {
     queues: Vec<Arc<Queue>>,
     /// One more than an index into `queues`, by a hash.
     slots: Box<[u32; SLOTS]>,
-    units: Vec<Appendix>,
+    units: Vec<PendingUnit>,
     /// Where the first record begins.
     pub(super) start: u64,
     /// Where the last one ends.
@@ -43,7 +43,7 @@ pub(super) struct Run {
 }
 
 /// A unit to be appended.
-pub(super) struct Appendix {
+pub(super) struct PendingUnit {
     queue: usize,
     pub(super) queue_offset: i64,
     pub(super) unit: Unit,
@@ -72,8 +72,8 @@ impl Run {
     }
 
     /// Queues and what is to be appended there, in the order of the log.
-    pub(super) fn units(&self) -> impl Iterator<Item = (&Arc<Queue>, &Appendix)> {
-        self.units.iter().filter_map(|appendix| Some((self.queues.get(appendix.queue)?, appendix)))
+    pub(super) fn units(&self) -> impl Iterator<Item = (&Arc<Queue>, &PendingUnit)> {
+        self.units.iter().filter_map(|pending_unit| Some((self.queues.get(pending_unit.queue)?, pending_unit)))
     }
 
     /// The queue's index, found by `find` if it was not before.
@@ -109,7 +109,7 @@ impl Units<'_> {
         run.last = Progress { physical_offset: record.physical_offset, store_timestamp: record.store_timestamp };
         run.end = record.physical_offset as u64 + record.total_size as u64;
         // Inner batches belong to queues of another kind.
-        if !takes_slot(record.sys_flag) || record.sys_flag & sys_flag::INNER_BATCH != 0 {
+        if !has_queue_offset(record.sys_flag) || record.sys_flag & sys_flag::INNER_BATCH != 0 {
             return Ok(());
         }
         if self.deleted_topics.covers(&record.topic, record.physical_offset) {
@@ -132,7 +132,7 @@ impl Units<'_> {
         match run.queue(&record.topic, record.queue_id, || self.queues.get(&record.topic, record.queue_id)) {
             Ok(queue) => {
                 let (queue_offset, store_timestamp) = (record.queue_offset, record.store_timestamp);
-                run.units.push(Appendix { queue, queue_offset, unit, store_timestamp });
+                run.units.push(PendingUnit { queue, queue_offset, unit, store_timestamp });
             }
             // Such a record cannot have had a queue here.
             Err(StoreError::IllegalTopic { .. } | StoreError::BatchConsumeQueue { .. }) => {}
@@ -147,7 +147,7 @@ impl Units<'_> {
                 && !self.deleted_topics.covers(name, record.physical_offset)
             {
                 let (queue, store_timestamp) = (run.queues.len(), record.store_timestamp);
-                run.units.push(Appendix { queue, queue_offset, unit, store_timestamp });
+                run.units.push(PendingUnit { queue, queue_offset, unit, store_timestamp });
                 run.queues.push(found);
             }
         }

@@ -10,7 +10,6 @@ use rocketmq_env::{Clock, File, FilePool, Fs, OverlayFs, Parker, Worker, open_fi
 use rocketmq_log::{Appender, Flusher, FlusherOptions, Segments, Space, sync_failed, with_causes};
 
 use super::MessageStore;
-use crate::ahead::Ahead;
 use crate::background::Background;
 use crate::checkpoint::Checkpoint;
 use crate::commit_log::CommitLog;
@@ -18,14 +17,15 @@ use crate::deletion::DeletedTopics;
 use crate::directory::{check_stopped, io_at, lock, make_root, was_clean};
 use crate::disk::Disk;
 use crate::dispatch::Dispatcher;
-use crate::error::unless_full;
+use crate::error::ignore_disk_full;
 use crate::health::End;
-use crate::index::{Index, IndexFiles, Judge};
-use crate::owed::Owed;
+use crate::index::{CheckContext, Index, IndexFiles};
+use crate::pending_writes::PendingWrites;
+use crate::preallocator::Preallocator;
 use crate::queue_syncer::QueueSyncer;
 use crate::queues::Queues;
 use crate::recover::{Recovered, Recovery};
-use crate::seat::{Hints, NextOffsets};
+use crate::slot::{Hints, NextOffsets};
 use crate::{FlushDiskType, StoreConfig, StoreError};
 
 /// So many index files are open at once at most.
@@ -49,17 +49,17 @@ impl MessageStore {
         // There may be more of them than a process may open.
         let capacity = open_files_of_pool(INDEX_FILES);
         let index_fs: Arc<dyn Fs> = Arc::new(FilePool::new(Arc::clone(&fs), config.root.clone(), capacity));
-        let judge = Judge { log: parts.log.reader(), was_clean, index_msg_timestamp };
-        let mut index = IndexFiles::load(index_fs, &config, &judge)?;
+        let context = CheckContext { log: parts.log.reader(), was_clean, index_msg_timestamp };
+        let mut index = IndexFiles::load(index_fs, &config, &context)?;
         parts.strays.append(&mut index.strays);
-        // The checkpoint is written again with what is owed.
-        unless_full(index.settle(&parts.checkpoint))?;
+        // The checkpoint is written again with the pending writes.
+        ignore_disk_full(index.settle(&parts.checkpoint))?;
         let (root, deleted_topics) = (config.root.clone(), Arc::clone(&parts.deleted_topics));
-        let owed = Owed { fs: Arc::clone(&fs), root, deleted_topics, recovered: parts.recovered };
-        let written = owed.write(parts.log.reader(), &parts.queues, &parts.checkpoint);
-        let owed = written.as_ref().err().map(|error| (owed, with_causes(error)));
-        unless_full(written)?;
-        Self::start(config, fs, clock, parts, index, owed, lock)
+        let pending_writes = PendingWrites { fs: Arc::clone(&fs), root, deleted_topics, recovered: parts.recovered };
+        let written = pending_writes.write(parts.log.reader(), &parts.queues, &parts.checkpoint);
+        let pending_writes = written.as_ref().err().map(|error| (pending_writes, with_causes(error)));
+        ignore_disk_full(written)?;
+        Self::start(config, fs, clock, parts, index, pending_writes, lock)
     }
 
     /// Opens a stopped store to be read: puts fail with [`StoreError::ReadOnly`], and nothing in its directory is written, made
@@ -89,15 +89,15 @@ impl MessageStore {
         clock: Arc<dyn Clock>,
         parts: Parts,
         index: IndexFiles,
-        owed: Option<(Owed, String)>,
+        pending_writes: Option<(PendingWrites, String)>,
         lock: Arc<dyn File>,
     ) -> Result<Arc<Self>, StoreError> {
         let Parts { log, queues, deleted_topics, checkpoint, recovered, strays } = parts;
         let health = Arc::clone(&queues.health);
         let disk = Disk::new(Arc::clone(&fs), &config, Arc::clone(&health));
-        let (owed, reason) = owed.unzip();
+        let (pending_writes, reason) = pending_writes.unzip();
         let not_measured = disk.check().err().map(|error| with_causes(&error));
-        health.change(|reasons| (reasons.owed, reasons.cleaning) = (reason, not_measured));
+        health.change(|reasons| (reasons.pending_writes, reasons.cleaning) = (reason, not_measured));
         let parker = Parker::new(&clock);
         let root = config.root.clone();
         let no_thread = |source| io_at("start the threads of", &root)(source);
@@ -105,9 +105,9 @@ impl MessageStore {
         let syncer = QueueSyncer::start(&clock, &queues, &checkpoint).map_err(no_thread)?;
         queues.start(parker.unparker())?;
         let last_store_timestamp = recovered.progress.store_timestamp;
-        let offsets = NextOffsets::of_all(&queues.seats());
-        let hints = Hints { offsets: offsets.hint(), places: queues.seats().hint() };
-        let ahead = Ahead::start(log.space_ahead(), &clock).map_err(no_thread)?;
+        let offsets = NextOffsets::of_all(&queues.slots());
+        let hints = Hints { offsets: offsets.hint(), entries: queues.slots().hint() };
+        let ahead = Preallocator::start(log.space_ahead(), &clock).map_err(no_thread)?;
         let commit_log =
             Arc::new(CommitLog::new(log, Arc::clone(&clock), last_store_timestamp, offsets, Arc::clone(&health)));
         let log = commit_log.log.clone();
@@ -122,15 +122,22 @@ impl MessageStore {
             after_flush: Box::new({
                 let (checkpoint, health) = (Arc::clone(&checkpoint), Arc::clone(&health));
                 move |store_timestamp, flushed| match flushed {
-                    Ok(end) => health.distrust_unless(checkpoint.log_flushed(store_timestamp, end as i64)),
+                    Ok(end) => health.require_recovery_on_error(checkpoint.log_flushed(store_timestamp, end as i64)),
                     Err(reason) => health.end(End::Poisoned(reason.to_owned())),
                 }
             }),
         };
         let flusher = Flusher::start(log.clone(), options).map_err(no_thread)?;
-        let index =
-            Index::start(Arc::clone(&clock), &config, log, Arc::clone(&checkpoint), health, index, owed.is_some())
-                .map_err(no_thread)?;
+        let index = Index::start(
+            Arc::clone(&clock),
+            &config,
+            log,
+            Arc::clone(&checkpoint),
+            health,
+            index,
+            pending_writes.is_some(),
+        )
+        .map_err(no_thread)?;
         let background = Arc::new(Background {
             clock: Arc::clone(&clock),
             commit_log: Arc::clone(&commit_log),
@@ -146,10 +153,10 @@ impl MessageStore {
             index,
             keeps_files: AtomicBool::new(false),
             manual_rounds: AtomicU32::new(0),
-            owed: Mutex::new(owed),
+            pending_writes: Mutex::new(pending_writes),
         });
-        let duty = Arc::clone(&background).duty();
-        let housekeeper = Worker::start("rocketmq-store", parker, Duration::ZERO, duty).map_err(no_thread)?;
+        let task = Arc::clone(&background).task();
+        let housekeeper = Worker::start("rocketmq-store", parker, Duration::ZERO, task).map_err(no_thread)?;
         Ok(Arc::new(Self {
             config,
             fs,
@@ -170,13 +177,13 @@ impl MessageStore {
 
     /// Ends the store cleanly: refuses puts, dispatches, flushes everything, moves the checkpoint, removes the abort file, lets
     /// go of all files and mappings whoever still has the store or a queue of it, releases the directory. A deletion and reads
-    /// that are under way end first, or fail with [`StoreError::Closed`]. Idempotent.
+    /// that are in flight end first, or fail with [`StoreError::Closed`]. Idempotent.
     ///
     /// # Errors
     /// Whatever could not be flushed; the abort file stays then, so the next start recovers. So it does after a full disk had no
     /// room for consume queues and index, which is no error: the messages are on disk.
     pub fn close(&self) -> Result<(), StoreError> {
-        unless_full(self.close_whole())
+        ignore_disk_full(self.close_whole())
     }
 
     /// The same, but a full disk is an error.

@@ -12,12 +12,12 @@ use rocketmq_log::Cursor;
 
 use super::Scanner;
 use crate::StoreError;
-use crate::record::beginnings;
+use crate::record::likely_record_starts;
 use crate::recover::records::{Found, Records, whole_record};
 use crate::recover::units::{Run, Units};
 
 /// A log of less is scanned before the threads have started.
-const WORTH_IT_BYTES: u64 = 16 * 1024 * 1024;
+const MIN_PARALLEL_BYTES: u64 = 16 * 1024 * 1024;
 
 /// Length of a chunk; the last record that begins in it may go further.
 const CHUNK_BYTES: u64 = 1024 * 1024;
@@ -46,7 +46,7 @@ impl Scanner<'_> {
         // What may not be on disk is looked at closely, by `is_out_of_order`.
         let flushed = self.records.flushed_position().filter(|_| !self.records.was_clean);
         let until = flushed.unwrap_or(self.until);
-        if until.saturating_sub(self.scan.end) < WORTH_IT_BYTES {
+        if until.saturating_sub(self.scan.end) < MIN_PARALLEL_BYTES {
             return Ok(());
         }
         let records = self.records;
@@ -127,13 +127,13 @@ fn check(
     let mut run = Run::new();
     let len = usize::try_from(chunk.end - chunk.start).unwrap_or(0);
     let all_plain = reader.with_bytes(chunk.start, len, |bytes| {
-        let first = if chunk.is_aligned { Some(0) } else { beginnings(bytes, chunk.start).next() };
+        let first = if chunk.is_aligned { Some(0) } else { likely_record_starts(bytes, chunk.start).next() };
         let mut rest = bytes.get(first.unwrap_or(len)..).unwrap_or_default();
         run.start = chunk.end - rest.len() as u64;
         run.end = run.start;
         while let Some(record) = whole_record(rest, run.end) {
             let (bytes, behind) = rest.split_at(record.total_size);
-            if records.is_doubtful(&record, bytes) {
+            if records.is_suspect(&record, bytes) {
                 return Ok(false);
             }
             units.add(&record, &mut run)?;
@@ -148,7 +148,7 @@ fn check(
     while run.end < chunk.end {
         let at = run.end;
         let add = |record: &MessageRecord<'_>, bytes: &[u8]| {
-            let is_plain = !records.is_doubtful(record, bytes);
+            let is_plain = !records.is_suspect(record, bytes);
             if is_plain { units.add(record, &mut run).map(|()| true) } else { Ok(false) }
         };
         match records.whole_record_at(reader, at, add)? {

@@ -7,7 +7,7 @@ use rocketmq_log::{LogError, Segments};
 
 /// The files and their tail.
 #[derive(Debug)]
-pub(super) struct Tailed {
+pub(super) struct BufferedSegments {
     pub(super) tail: Vec<u8>,
     /// Where the tail starts: everything below is in the files.
     pub(super) tail_position: i64,
@@ -22,7 +22,7 @@ pub(super) struct Part {
     bytes: Vec<u8>,
 }
 
-impl Tailed {
+impl BufferedSegments {
     /// Files that are written up to `tail_position`.
     pub(super) fn new(files: Segments, tail_position: i64) -> Self {
         Self { tail: Vec::new(), tail_position, synced_position: 0, files: Arc::new(files) }

@@ -21,7 +21,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The threads and what wakes them.
 #[derive(Debug)]
-pub(crate) struct Ahead {
+pub(crate) struct Preallocator {
     pub(crate) log: SpaceAhead,
     segment_bytes: u64,
     step_bytes: u64,
@@ -35,7 +35,7 @@ pub(crate) struct Ahead {
     file: Worker,
 }
 
-impl Ahead {
+impl Preallocator {
     /// Starts them for `log`.
     pub(crate) fn start(log: SpaceAhead, clock: &Arc<dyn Clock>) -> io::Result<Self> {
         let segment_bytes = log.segment_bytes();

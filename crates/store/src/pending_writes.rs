@@ -1,8 +1,7 @@
-//! What a start owes the disk before the first put: the log as far as it was recovered, the queues with it, and the file that says
-//! that a store runs here.
+//! The writes that must follow recovery before the first put: the recovered log, the queues, the checkpoint and the abort file.
 //!
-//! A disk that messages filled may have no room for that. The store starts all the same, so that its messages can be read and the
-//! expired ones deleted; puts are refused, and nothing else is written, until this is.
+//! A full disk may refuse them. The store starts anyway, so that messages can be read and expired files deleted; it refuses puts
+//! and writes nothing else until these writes succeed.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -19,16 +18,15 @@ use crate::recover::Recovered;
 
 /// What there is to write.
 #[derive(Debug)]
-pub(crate) struct Owed {
+pub(crate) struct PendingWrites {
     pub(crate) fs: Arc<dyn Fs>,
     pub(crate) root: PathBuf,
     pub(crate) deleted_topics: Arc<DeletedTopics>,
     pub(crate) recovered: Recovered,
 }
 
-impl Owed {
-    /// Writes it. For want of room it can be tried again, after any other failure only by another start: who knows what a sync that
-    /// failed has lost.
+impl PendingWrites {
+    /// Can be retried after a full disk. Any other failure needs a restart, because a failed sync may have lost data.
     pub(crate) fn write(&self, log: &LogReader, queues: &Queues, checkpoint: &Checkpoint) -> Result<(), StoreError> {
         self.deleted_topics.cap(log.end() as i64)?;
         // What recovery found may be in the page cache only, and so may be what it cut. As told when it was flushed, so it is
