@@ -1,0 +1,72 @@
+import { join } from 'node:path'
+import type { MessageQueue } from '../../../ts/index.js'
+import { PULL_KINDS, type Subscriber } from '../model/subscriber.js'
+import type { Instant } from '../model/time.js'
+import type { World } from '../world.js'
+import type { ConsumerClient } from './consumer-client.js'
+import { Listener } from './listener.js'
+import { clientOptions } from './options.js'
+import { pullClient } from './pull.js'
+import { pushClient } from './push.js'
+
+/** A member of a group, which may join and leave many times. */
+export class Member {
+  readonly listener = new Listener(this)
+  readonly options
+  client: ConsumerClient | undefined
+  joinedAt: Instant
+  paused: { at: number; stableSince: number; queues: readonly MessageQueue[] | undefined } | undefined
+
+  constructor(
+    readonly world: World,
+    readonly subscriber: Subscriber,
+    readonly name: string
+  ) {
+    this.joinedAt = world.model.time.now
+    this.options = {
+      ...clientOptions(world.cluster, world.trace, name),
+      consumerGroup: subscriber.group,
+      consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' as const,
+      localOffsetStoreDir: join(world.directory, name),
+      pullTimeDelayMillsWhenException: 100,
+      // A blocked listener soon fills its queue.
+      pullBatchSize: 4,
+      pullThresholdForQueue: 4
+    }
+  }
+
+  get isRunning(): boolean {
+    return this.client !== undefined
+  }
+
+  /** The other running members that it shares queues with. */
+  get peers(): Member[] {
+    return this.world.members.filter(other => other !== this && other.subscriber === this.subscriber && other.isRunning)
+  }
+
+  async join(): Promise<void> {
+    if (this.isRunning) return
+    const { model } = this.world
+    const create = PULL_KINDS.some(kind => kind === this.subscriber.spec.kind) ? pullClient : pushClient
+    model.rebalancedAt = model.next()
+    this.joinedAt = model.time.now
+    this.client = await this.world.start(() => create(this))
+  }
+
+  async leave(): Promise<void> {
+    if (this.client === undefined) return
+    this.world.model.rebalancedAt = this.world.model.next()
+    await this.world.wait.during(`the shutdown of ${this.name}`, this.client.shutdown())
+    this.client = this.paused = undefined
+  }
+
+  pause(): void {
+    const { model } = this.world
+    if (this.client) this.paused ??= { queues: this.client.pause(), at: model.next(), stableSince: model.unblockedAt }
+  }
+
+  resume(): void {
+    if (this.paused) this.client!.resume()
+    this.paused = undefined
+  }
+}

@@ -1,0 +1,34 @@
+import { type MessageExt, PushConsumer } from '../../../ts/index.js'
+import { TOPICS } from '../model/model.js'
+import { type ConsumerClient, EXPRESSIONS } from './consumer-client.js'
+import type { Member } from './member.js'
+
+export function pushClient({ subscriber, options, listener }: Member): ConsumerClient {
+  const { kind, attempts, filter } = subscriber.spec
+  const consumer = new PushConsumer({
+    ...options,
+    ...(subscriber.isBroadcast ? { messageModel: 'BROADCASTING' } : { maxReconsumeTimes: attempts - 1 }),
+    consumeMessageBatchMaxSize: kind === 'batch' ? 3 : 1,
+    suspendCurrentQueueTimeMillis: 20
+  })
+  for (const topic of TOPICS) consumer.subscribe(topic, EXPRESSIONS[filter])
+
+  const each = async (message: MessageExt, { signal }: { signal: AbortSignal }): Promise<void> => {
+    if ((await listener.process([message], signal)) === 0) throw new Error('planned failure')
+  }
+  if (subscriber.isOrderly) consumer.eachMessage(each, { orderly: kind === 'keyed' ? 'orderingKey' : true })
+  else if (kind !== 'batch') consumer.eachMessage(each)
+  else {
+    consumer.registerMessageListener(async (messages, context) => {
+      context.ackIndex = (await listener.process(messages, context.signal)) - 1
+    })
+  }
+
+  return {
+    consumer,
+    start: () => consumer.start(),
+    shutdown: () => consumer.shutdown(),
+    pause: () => void consumer.suspend(),
+    resume: () => consumer.resume()
+  }
+}

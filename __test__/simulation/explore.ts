@@ -1,0 +1,55 @@
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import * as fc from 'fast-check'
+import { repositoryRoot } from '../interop/helpers/repository.js'
+import { Scenarios } from './generator.js'
+import { Violation } from './oracle/violation.js'
+import { type Outcome, PATIENCE_MS, type Scenario, run } from './scenario.js'
+
+const SHRINKING_PATIENCE_MS = 3_000
+
+const ruleOf = ({ error }: Outcome): string | undefined => (error instanceof Violation ? error.rule : error?.name)
+
+/** Runs a scenario, or that of a seed. If it fails, looks for `shrinkMs` for a smaller one that breaks the same rule. */
+export async function explore(source: number | Scenario, shrinkMs: number): Promise<Outcome> {
+  let first: Outcome | undefined
+  let shrunk: Outcome | undefined
+  let deadline = Infinity
+  const property = fc.asyncProperty(new Scenarios(), async scenario => {
+    if (performance.now() >= deadline) return true
+    const outcome = await run(scenario, first ? SHRINKING_PATIENCE_MS : PATIENCE_MS)
+    if (first === undefined) {
+      first = outcome
+      deadline = performance.now() + shrinkMs
+      return outcome.error === undefined
+    }
+    if (ruleOf(outcome) !== ruleOf(first)) return true
+    shrunk = outcome
+    return false
+  })
+  await fc.check(property, {
+    numRuns: 1,
+    ...(typeof source === 'number' ? { seed: source } : { examples: [[source]] })
+  })
+  // Shrinking is impatient, so its result counts only if it fails with full patience too.
+  const confirmed = shrunk && (await run(shrunk.scenario))
+  return confirmed?.error ? confirmed : first!
+}
+
+/** Saves the scenario and the trace of a failed run, and describes it. */
+export function report(name: string, { scenario, trace, error }: Outcome): string {
+  const directory = join(repositoryRoot, 'build', 'simulation-failures')
+  const path = join(directory, name.replaceAll(/\W+/g, '-'))
+  mkdirSync(directory, { recursive: true })
+  writeFileSync(`${path}.json`, JSON.stringify(scenario))
+  writeFileSync(`${path}.log`, `${trace.lines.join('\n')}\n`)
+  return [
+    `${name}: ${error instanceof Violation ? error.message : error?.stack}`,
+    `settings: ${JSON.stringify(scenario.settings)}`,
+    `groups: ${JSON.stringify(scenario.groups)}`,
+    'steps:',
+    ...scenario.steps.map(step => `  ${JSON.stringify(step)},`),
+    `trace: ${path}.log`,
+    `replay: npm run test:soak -- --replay ${path}.json`
+  ].join('\n')
+}

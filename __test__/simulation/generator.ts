@@ -1,0 +1,55 @@
+import * as fc from 'fast-check'
+import { PULL_KINDS, PUSH_KINDS } from './model/subscriber.js'
+import type { Scenario } from './scenario.js'
+import { STEP } from './steps/index.js'
+import { SETTINGS } from './system/settings.js'
+
+const GROUP = fc.record({
+  kind: fc.constantFrom(...PUSH_KINDS, ...PULL_KINDS),
+  attempts: fc.constantFrom(3, 1),
+  filter: fc.constantFrom('none', 'none', 'tag', 'sql')
+})
+
+const SCENARIO = fc.record({
+  settings: fc.record(SETTINGS),
+  groups: fc.array(GROUP, { minLength: 1, maxLength: 3 }),
+  steps: fc.array(STEP, { minLength: 20, maxLength: 60, size: 'max' })
+})
+
+/** Where shrinking continues: it removes `size` steps that end before `end`. */
+interface Cursor {
+  readonly size: number
+  readonly end: number
+}
+
+/**
+ * Shrinks by removing ever smaller runs of steps, and then groups. That takes dozens of attempts. The shrinker of
+ * `fc.commands` needs hundreds, which is too many at several seconds each.
+ */
+export class Scenarios extends fc.Arbitrary<Scenario> {
+  generate(random: fc.Random): fc.Value<Scenario> {
+    return new fc.Value(SCENARIO.generate(random, undefined).value, undefined)
+  }
+
+  canShrinkWithoutContext(_value: unknown): _value is Scenario {
+    return true
+  }
+
+  shrink(scenario: Scenario, cursor: Cursor | undefined): fc.Stream<fc.Value<Scenario>> {
+    const { length } = scenario.steps
+    return fc.stream(smaller(scenario, cursor ?? { size: length >> 1, end: length }))
+  }
+}
+
+function* smaller(scenario: Scenario, { size, end }: Cursor): Generator<fc.Value<Scenario>> {
+  const { steps, groups } = scenario
+  for (; size > 0; size >>= 1, end = steps.length) {
+    for (; end > 0; end -= size) {
+      const start = Math.max(0, end - size)
+      yield new fc.Value({ ...scenario, steps: steps.toSpliced(start, end - start) }, { size, end: start })
+    }
+  }
+  for (const group of groups.length > 1 ? groups : []) {
+    yield new fc.Value({ ...scenario, groups: [group] }, { size: 1, end: steps.length })
+  }
+}

@@ -1,0 +1,75 @@
+import type { Instant, Timeline } from './time.js'
+import { SECOND } from './time.js'
+
+/** How long after its time a waiting message is overdue: a timer slot, and a round of the service. */
+export const DELIVERY_SLACK_MS = 2 * SECOND
+
+/** What a step chooses about a message. */
+export interface MessageSpec {
+  readonly topic: string
+  /** Groups with a filter do not want it. */
+  readonly filtered?: boolean
+  /** How often listeners of each group fail on it. */
+  readonly fails?: number
+  /** Listeners block on it until the next `settle`. */
+  readonly blocks?: boolean
+  /** It fits the broker's size limit only when compressed. */
+  readonly large?: boolean
+}
+
+/**
+ * - `optional`: may arrive, for example because its send was not acknowledged
+ * - `required`: must arrive
+ * - `cancelled`: was recalled or rolled back, and must not arrive
+ * - `orphaned`: its topic was deleted while it waited; must arrive in a recreated topic, or be reported as dropped
+ * - `deleted`: was deleted with its topic, and must not be stored again
+ */
+type Fate = 'optional' | 'required' | 'cancelled' | 'orphaned' | 'deleted'
+
+export class SentMessage {
+  fate: Fate = 'optional'
+  key?: string
+  /** Where the broker acknowledged to have stored it, unless it waits. */
+  position?: { readonly queueId: number; readonly offset: number }
+  /** A range, because the delay of a level can change at a restart. */
+  delay?: { minMs: number; maxMs: number; readonly level?: number }
+  recallHandle?: string | undefined
+  transaction?: { readonly commits: boolean; readonly undecidedFor: number; asked: number; decided: boolean }
+  /** The broker took it between these two. */
+  readonly sentAt: Instant
+  acknowledgedAt: Instant
+
+  /** @param id from the model's sequence, so it also says what happened before the send */
+  constructor(
+    readonly id: number,
+    readonly spec: MessageSpec,
+    private readonly time: Timeline
+  ) {
+    this.acknowledgedAt = this.sentAt = time.now
+  }
+
+  get body(): string {
+    return `${this.id} `.padEnd(this.spec.large ? 40_000 : 20, '.')
+  }
+
+  acknowledge(): void {
+    this.acknowledgedAt = this.time.now
+    if (this.fate === 'optional') this.fate = 'required'
+  }
+
+  /** Milliseconds until it may arrive; 0 or less if it may. */
+  get earliestIn(): number {
+    if (this.transaction !== undefined) return this.transaction.decided ? 0 : Infinity
+    return (this.delay?.minMs ?? 0) - this.time.mostSince(this.sentAt)
+  }
+
+  /** Milliseconds until its delay is over by every clock. */
+  get overdueIn(): number {
+    return this.delay ? this.delay.maxMs + DELIVERY_SLACK_MS - this.time.leastSince(this.acknowledgedAt) : 0
+  }
+
+  toString(): string {
+    const { spec, key, position, delay, transaction } = this
+    return `message ${this.id} ${JSON.stringify({ ...spec, key, position, delay, transaction })}`
+  }
+}

@@ -1,0 +1,69 @@
+import { type MessageSpec, SentMessage } from './message.js'
+import type { Subscriber } from './subscriber.js'
+import { Timeline } from './time.js'
+import type { Topic } from './topic.js'
+
+/** Every group subscribes to both. */
+export const TOPICS = ['A', 'B'] as const
+
+/** What was sent, stored and consumed. The oracle judges the system by it. */
+export class Model {
+  readonly time = new Timeline()
+  readonly messages = new Map<number, SentMessage>()
+  /** Those that exist now. */
+  readonly topics = new Map<string, Topic>()
+  readonly subscribers: Subscriber[] = []
+  /** How many messages the broker has reported as dropped, by topic. */
+  readonly dropped = new Map<string, number>()
+  /** Listeners no longer block on the messages that were sent before this. */
+  unblockedAt = 0
+  /** When a member last joined or left, or a topic changed. */
+  rebalancedAt = 0
+  brokerStart = { at: 0, time: this.time.now }
+  #sequence = 0
+
+  /** Orders all that happens in a run. */
+  next(): number {
+    return ++this.#sequence
+  }
+
+  createMessage(spec: MessageSpec): SentMessage {
+    const message = new SentMessage(this.next(), spec, this.time)
+    this.messages.set(message.id, message)
+    return message
+  }
+
+  messagesOf({ name }: Pick<Topic, 'name'>): SentMessage[] {
+    return [...this.messages.values()].filter(({ spec }) => spec.topic === name)
+  }
+
+  /** The messages that the audit has not found in their topic. */
+  notStored(topic: Topic): SentMessage[] {
+    const stored = new Set(topic.messages)
+    return this.messagesOf(topic).filter(message => !stored.has(message))
+  }
+
+  brokerStarted(): void {
+    this.brokerStart = { at: this.next(), time: this.time.now }
+    const own = this.subscribers.flatMap(({ retries, deadLetters }) => [retries, deadLetters])
+    for (const topic of [...this.topics.values(), ...own]) topic.markStale()
+  }
+
+  topicDeleted(topic: Topic): void {
+    this.topics.delete(topic.name)
+    for (const message of this.messagesOf(topic)) {
+      for (const subscriber of this.subscribers) subscriber.of(message).retryExcused = true
+      if (message.fate !== 'required' && message.fate !== 'orphaned') continue
+      if (message.position !== undefined) message.fate = 'deleted'
+      else message.fate = message.earliestIn > 0 ? 'orphaned' : 'optional'
+    }
+  }
+
+  /** A message may have arrived in a queue between the last look at it and its removal. */
+  queuesRemoved(topic: Topic, remaining: number): void {
+    for (const message of this.notStored(topic)) {
+      if (message.earliestIn <= 0 && ['required', 'orphaned'].includes(message.fate)) message.fate = 'optional'
+    }
+    topic.readQueues = remaining
+  }
+}

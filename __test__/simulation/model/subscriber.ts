@@ -1,0 +1,101 @@
+import type { SentMessage } from './message.js'
+import { type Entry, type QueueLog, Topic, keyOf } from './topic.js'
+
+export const PUSH_KINDS = ['concurrent', 'batch', 'orderly', 'keyed', 'broadcast'] as const
+export const PULL_KINDS = ['poll', 'loop', 'stream', 'manual', 'assign'] as const
+
+export interface GroupSpec {
+  readonly kind: (typeof PUSH_KINDS | typeof PULL_KINDS)[number]
+  /** After so many failures a message is a dead letter. */
+  readonly attempts: number
+  readonly filter: 'none' | 'tag' | 'sql'
+}
+
+/** What a subscriber did with a message. Times are numbers of the model's sequence, 0 for never. */
+class Progress {
+  failures = 0
+  succeeded = false
+  /** When it succeeded, or failed in a way that hands it to the broker. */
+  firstHandledAt = 0
+  lastHandledAt = 0
+  replayedAt = 0
+  /** It expired, or was skipped or deleted, before a retry was certain. */
+  retryExcused = false
+}
+
+/** Whoever must get every message: a consumer group, or one member of a broadcasting group. */
+export class Subscriber {
+  readonly progress = new Map<SentMessage, Progress>()
+  /** By the key of an entry. */
+  readonly firstDeliveredAt = new Map<string, number>()
+  /** As of the last audit. */
+  readonly storedOffsets = new Map<QueueLog, number>()
+  readonly retries: Topic
+  readonly deadLetters: Topic
+  /** By the key of an entry: it must be handled after this time, or need not be at all. */
+  readonly #moves = new Map<string, number | 'skipped'>()
+
+  constructor(
+    readonly group: string,
+    readonly spec: GroupSpec
+  ) {
+    this.retries = new Topic(`%RETRY%${group}`)
+    this.deadLetters = new Topic(`%DLQ%${group}`)
+  }
+
+  get isOrderly(): boolean {
+    return this.spec.kind === 'orderly' || this.spec.kind === 'keyed'
+  }
+
+  get isBroadcast(): boolean {
+    return this.spec.kind === 'broadcast'
+  }
+
+  get canRetry(): boolean {
+    return !this.isBroadcast && this.spec.kind !== 'assign'
+  }
+
+  wants(message: SentMessage): boolean {
+    return this.spec.filter === 'none' || !message.spec.filtered
+  }
+
+  of(message: SentMessage): Progress {
+    if (!this.progress.has(message)) this.progress.set(message, new Progress())
+    return this.progress.get(message)!
+  }
+
+  record(message: SentMessage, succeeded: boolean, at: number): void {
+    const progress = this.of(message)
+    if (succeeded) progress.succeeded = true
+    else if (++progress.failures < this.spec.attempts && this.isOrderly) return
+    progress.firstHandledAt ||= at
+    progress.lastHandledAt = at
+  }
+
+  /** The entries that the stored offset must not pass. */
+  unfinished(queue: QueueLog): Entry[] {
+    return queue.live.filter(entry => {
+      const after = this.#moves.get(keyOf(entry)) ?? 0
+      return this.wants(entry.message) && after !== 'skipped' && this.of(entry.message).lastHandledAt <= after
+    })
+  }
+
+  /** An operator or retention has moved the subscriber past the entry. */
+  skip(queue: QueueLog, entry: Entry, at: number): void {
+    const progress = this.of(entry.message)
+    this.#moves.set(keyOf(entry), 'skipped')
+    progress.firstHandledAt = Math.min(at, progress.firstHandledAt || at)
+    if ((this.storedOffsets.get(queue) ?? 0) <= entry.offset) progress.retryExcused = true
+  }
+
+  reset(queue: QueueLog, offset: number, at: number): void {
+    for (const entry of queue.live) {
+      if (entry.offset < offset) this.skip(queue, entry, at)
+      else this.#moves.set(keyOf(entry), at)
+    }
+  }
+
+  toString(): string {
+    return `group ${this.group}`
+  }
+}

@@ -1,0 +1,43 @@
+export const SECOND = 1_000
+export const MINUTE = 60 * SECOND
+export const HOUR = 60 * MINUTE
+export const DAY = 24 * HOUR
+
+/** A point of the server's time, in milliseconds. */
+export interface Instant {
+  readonly wall: number
+  readonly elapsed: number
+  /** How often the wall clock had been stepped. */
+  readonly steps: number
+}
+
+/** The server's time. It moves before the server's clock does, so nothing looks early because of a race. */
+export class Timeline {
+  now: Instant = { wall: Math.floor(Date.now() / SECOND) * SECOND, elapsed: 0, steps: 0 }
+  readonly #steps: [from: number, to: number][] = []
+
+  advance(ms: number): void {
+    this.now = { ...this.now, wall: this.now.wall + ms, elapsed: this.now.elapsed + ms }
+  }
+
+  step(ms: number): void {
+    const wall = this.now.wall + ms
+    this.now = { ...this.now, wall, steps: this.#steps.push([this.now.wall, wall]) }
+  }
+
+  /** The most time that a server can believe to have passed: it cannot tell a forward step from downtime. */
+  mostSince(then: Instant): number {
+    const forward = this.#steps.slice(then.steps).reduce((sum, [from, to]) => sum + Math.max(0, to - from), 0)
+    return this.now.elapsed - then.elapsed + forward
+  }
+
+  /** The time that has passed by both the wall clock and the monotonic one. */
+  leastSince(then: Instant): number {
+    return Math.min(this.now.elapsed - then.elapsed, this.now.wall - then.wall)
+  }
+
+  /** How far the wall clock is behind the latest time that it ever showed. */
+  get setBack(): number {
+    return Math.max(this.now.wall, ...this.#steps.flat()) - this.now.wall
+  }
+}

@@ -1,0 +1,76 @@
+import type { Subscriber } from '../model/subscriber.js'
+import { type QueueLog, type Topic, keyOf } from '../model/topic.js'
+import type { World } from '../world.js'
+import { readTopic } from './read-topic.js'
+import { Violation } from './violation.js'
+
+/** Reads what the broker stores, and checks the rules that hold at every moment. */
+export function audit(world: World): Promise<void> {
+  return world.wait.retry('reading the broker', async () => {
+    const { topics, subscribers } = world.model
+    const existing = await world.admin.topics.list({ all: true })
+    for (const topic of topics.values()) {
+      // Offsets first: whatever excuses them has happened by the time the topic is read.
+      const offsets = await Promise.all(subscribers.map(each => readOffsets(world, each, topic)))
+      await readTopic(world, topic, subscribers)
+      checkNoneResurrected(topic)
+      for (const [at, subscriber] of subscribers.entries()) {
+        for (const [queue, offset] of offsets[at]!) checkOffset(subscriber, queue, offset)
+        if (subscriber.isOrderly) for (const queue of topic.queues) checkOrder(subscriber, queue)
+      }
+    }
+    for (const subscriber of subscribers) {
+      const { retries, deadLetters, progress, storedOffsets } = subscriber
+      if (existing.includes(deadLetters.name)) await readTopic(world, deadLetters, [])
+      checkDeadLetters(subscriber)
+      if (!existing.includes(retries.name) || ![...progress.values()].some(each => each.failures > 0)) continue
+      const offsets = await readOffsets(world, subscriber, retries)
+      await readTopic(world, retries, [subscriber])
+      for (const [queue, offset] of offsets) storedOffsets.set(queue, offset)
+    }
+  })
+}
+
+async function readOffsets({ admin }: World, subscriber: Subscriber, topic: Topic): Promise<[QueueLog, number][]> {
+  if (subscriber.isBroadcast) return []
+  const { queues } = await admin.groups.lag(subscriber.group, { topic: topic.name })
+  return topic.queues.map(log => {
+    const reported = queues.find(({ queue }) => queue.topic === topic.name && queue.queueId === log.id)
+    if (reported === undefined) throw new Violation('lag', `the lag of ${subscriber} leaves out queue ${log}`)
+    return [log, reported.consumerOffset.toNumber()]
+  })
+}
+
+function checkNoneResurrected(topic: Topic): void {
+  const message = topic.messages.find(({ fate }) => fate === 'deleted')
+  if (message !== undefined) throw new Violation('cancelled', `${message} is back after its topic was deleted`)
+}
+
+function checkOffset(subscriber: Subscriber, queue: QueueLog, stored: number): void {
+  subscriber.storedOffsets.set(queue, stored)
+  const [first] = subscriber.unfinished(queue)
+  if (first === undefined || first.offset >= stored) return
+  throw new Violation('offset', `${subscriber} is at ${stored} in ${queue}, past ${first.message} at ${first.offset}`)
+}
+
+/** Redelivery may start over, but an entry is never delivered before those ahead of it have been handled. */
+function checkOrder(subscriber: Subscriber, queue: QueueLog): void {
+  const entries = queue.entries.filter(({ message }) => subscriber.wants(message))
+  for (const [at, entry] of entries.entries()) {
+    const deliveredAt = subscriber.firstDeliveredAt.get(keyOf(entry)) ?? Infinity
+    const { key } = entry.message
+    const overtaken = entries
+      .slice(0, at)
+      .filter(({ message }) => subscriber.spec.kind === 'orderly' || (key !== undefined && message.key === key))
+      .find(({ message }) => (subscriber.of(message).firstHandledAt || Infinity) > deliveredAt)
+    if (overtaken) throw new Violation('order', `${subscriber} got ${entry.message} before ${overtaken.message}`)
+  }
+}
+
+function checkDeadLetters(subscriber: Subscriber): void {
+  for (const message of subscriber.deadLetters.messages) {
+    const { failures } = subscriber.of(message)
+    if (failures >= subscriber.spec.attempts) continue
+    throw new Violation('attempts', `${message} is a dead letter of ${subscriber} after ${failures} failures`)
+  }
+}

@@ -1,0 +1,121 @@
+/** The rules that hold eventually, once nothing disturbs the system. */
+import type { SentMessage } from '../model/message.js'
+import type { Subscriber } from '../model/subscriber.js'
+import { SECOND } from '../model/time.js'
+import type { Topic } from '../model/topic.js'
+import { TRANSACTION_CHECK_MAX } from '../system/settings.js'
+import type { World } from '../world.js'
+import { audit } from './audit.js'
+import type { Rule } from './violation.js'
+
+/** Audits until `problems` finds none. */
+function converge(
+  world: World,
+  rule: Rule,
+  tickMs: number,
+  problems: () => string[] | Promise<string[]>
+): Promise<void> {
+  return world.wait.until(rule, tickMs, async () => {
+    await audit(world)
+    return (await problems()).slice(0, 3).join('\n')
+  })
+}
+
+/** Nobody knows which messages expired unread, only how many. */
+function beyond<T>(unread: number, missing: T[]): T[] {
+  return missing.length > unread ? missing : []
+}
+
+/** Time passes slowly here, so that a message that is minutes late does not pass. */
+export function dueMessagesAreStored(world: World): Promise<void> {
+  const { model } = world
+  const due = new Set([...model.messages.values()].filter(each => !each.transaction && each.overdueIn <= 0))
+  return converge(world, 'stored', 100, () =>
+    [...model.topics.values()].flatMap(topic => {
+      const missing = model.notStored(topic).filter(message => message.fate === 'required' && due.has(message))
+      return [...beyond(topic.unread, missing).map(message => `${message} is missing`), ...misplaced(world, topic)]
+    })
+  )
+}
+
+function misplaced({ model }: World, topic: Topic): string[] {
+  return model.messagesOf(topic).flatMap(message => {
+    const { fate, position } = message
+    const entry = position && topic.queues[position.queueId]?.entries.find(({ offset }) => offset === position.offset)
+    return fate === 'required' && entry && entry.message !== message ? `${entry.message} replaced ${message}` : []
+  })
+}
+
+/** Needs all delays to be over, and a transaction producer. Only a deleted topic is a reason to drop a message. */
+export function nothingWaits(world: World): Promise<void> {
+  const { model } = world
+  return converge(world, 'stored', SECOND, () =>
+    [...model.topics.values()].flatMap(topic => {
+      const missing = model.notStored(topic).filter(message => !mayBeGivenUp(message))
+      const orphaned = missing.filter(({ fate }) => fate === 'orphaned').slice(model.dropped.get(topic.name) ?? 0)
+      const lost = beyond(topic.unread, [...missing.filter(({ fate }) => fate === 'required'), ...orphaned])
+      return lost.map(message => `${message} is ${message.fate} and missing`)
+    })
+  )
+}
+
+/** The outcome could not be stored check after check. Some checks are lost with their connection. */
+function mayBeGivenUp({ transaction }: SentMessage): boolean {
+  return transaction !== undefined && transaction.asked > TRANSACTION_CHECK_MAX / 2
+}
+
+export function queuesAreConsumed(world: World, subscribers: readonly Subscriber[]): Promise<void> {
+  const queues = [...world.model.topics.values()].flatMap(topic => topic.queues)
+  return converge(world, 'delivered', SECOND / 2, () =>
+    subscribers.flatMap(subscriber =>
+      queues.flatMap(queue =>
+        subscriber
+          .unfinished(queue)
+          .map(({ message, offset }) => `${subscriber} lacks ${message} at ${queue}:${offset}`)
+      )
+    )
+  )
+}
+
+export function retriesAreOver(world: World): Promise<void> {
+  return converge(world, 'delivered', 3 * SECOND, () =>
+    world.model.subscribers.flatMap(subscriber => {
+      const { progress, retries, deadLetters } = subscriber
+      const dead = new Set(deadLetters.messages)
+      return [...progress]
+        .flatMap(([message, { failures, succeeded, retryExcused, replayedAt, lastHandledAt }]) => {
+          if (retryExcused) return []
+          if (replayedAt > lastHandledAt) return `${subscriber} lacks the replay of ${message}`
+          return failures === 0 || succeeded || dead.has(message) ? [] : `${subscriber} lacks a retry of ${message}`
+        })
+        .slice(retries.unread + deadLetters.unread)
+    })
+  )
+}
+
+/** For groups that have caught up, or had when their last member left. */
+export function lagMatches(world: World, subscribers: readonly Subscriber[]): Promise<void> {
+  return converge(world, 'lag', 3 * SECOND, async () => {
+    const problems = []
+    for (const subscriber of subscribers) {
+      const members = world.members.filter(member => member.subscriber === subscriber && member.isRunning)
+      const reports = []
+      for (const { client, name } of members) {
+        await client!.commit?.()
+        const { queues } = await client!.consumer.health()
+        reports.push(...queues.map(({ messageQueue, lag }) => ({ by: name, queue: messageQueue, lag })))
+      }
+      for (const topic of subscriber.isBroadcast ? [] : world.model.topics.keys()) {
+        const { queues } = await world.admin.groups.lag(subscriber.group, { topic })
+        reports.push(...queues.map(({ queue, lag }) => ({ by: 'Admin', queue, lag: lag.toNumber() })))
+      }
+      for (const { by, queue, lag } of reports) {
+        const log = world.model.topics.get(queue.topic)?.queues[queue.queueId]
+        if (log === undefined) continue
+        const expected = log.end - (subscriber.unfinished(log)[0]?.offset ?? log.end)
+        if (lag !== expected) problems.push(`${by} reports lag ${lag} of ${subscriber} in ${log}, not ${expected}`)
+      }
+    }
+    return problems
+  })
+}

@@ -1,0 +1,27 @@
+/** What the oracle checks. */
+const RULES = {
+  stored: 'an acknowledged message is stored on time, or reported as dropped',
+  delivered: 'a stored message reaches each group, or is a dead letter',
+  intact: 'what arrives was sent, and is wanted',
+  early: 'nothing arrives early',
+  cancelled: 'nothing arrives after a recall, a rollback or a deletion',
+  order: 'order holds where it is promised',
+  lock: 'one orderly member consumes a queue at a time',
+  offset: 'no stored offset passes an unfinished message',
+  commit: 'commits, seeks and resets do what they name',
+  attempts: 'only a real failure uses up an attempt',
+  pause: 'a pause holds until resume()',
+  lag: "reported lag equals the model's",
+  available: 'the system works again after a disturbance'
+}
+
+export type Rule = keyof typeof RULES
+
+export class Violation extends Error {
+  constructor(
+    readonly rule: Rule,
+    detail: string
+  ) {
+    super(`violated: ${RULES[rule]}\n${detail}`)
+  }
+}

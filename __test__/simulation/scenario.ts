@@ -1,0 +1,81 @@
+import * as fc from 'fast-check'
+import { FILLER_TOPIC } from './clients/producers.js'
+import { TOPICS } from './model/model.js'
+import type { GroupSpec } from './model/subscriber.js'
+import { SECOND } from './model/time.js'
+import { dueMessagesAreStored, lagMatches, nothingWaits, retriesAreOver } from './oracle/convergence.js'
+import { type Step, StepCommand } from './steps/index.js'
+import { drain, passTime, settle } from './steps/recovery.js'
+import { send } from './steps/sends.js'
+import { createTopic, ensureTopic } from './steps/topics.js'
+import type { Settings } from './system/settings.js'
+import type { Trace } from './trace.js'
+import { World } from './world.js'
+
+export interface Scenario {
+  readonly settings: Settings
+  readonly groups: readonly GroupSpec[]
+  readonly steps: readonly Step[]
+}
+
+export interface Outcome {
+  readonly scenario: Scenario
+  readonly trace: Trace
+  readonly error?: Error
+}
+
+/** Longer than the slowest real timer of a client, the 30 s of a pull. Only a failing run waits so long. */
+export const PATIENCE_MS = Number(process.env['SIM_PATIENCE_MS'] ?? 40_000)
+
+/** Runs the steps on a fresh system, and then demands every outstanding message. */
+export async function run(scenario: Scenario, patienceMs = PATIENCE_MS): Promise<Outcome> {
+  const world = new World(scenario.settings, patienceMs)
+  const commands = scenario.steps.map(step => new StepCommand(step))
+  const outcome = { scenario, trace: world.trace }
+  try {
+    await world.open()
+    await createTopic(world, FILLER_TOPIC, 1)
+    for (const topic of TOPICS) await ensureTopic(world, topic)
+    for (const [at, spec] of scenario.groups.entries()) await world.addGroup(`${spec.kind}${at}`, spec)
+    await fc.asyncModelRun(() => ({ model: world.model, real: world }), commands)
+    await finish(world)
+    return outcome
+  } catch (error) {
+    return { ...outcome, error: error as Error }
+  } finally {
+    world.trace.log('end of the run')
+    await world.close()
+  }
+}
+
+/** Stops just before and just after each due time. Cancelled messages get theirs too, to show that they stay away. */
+async function passDelays(world: World): Promise<void> {
+  for (const message of [...world.model.messages.values()].sort((a, b) => a.overdueIn - b.overdueIn)) {
+    for (const remaining of [() => message.earliestIn - 10 * SECOND, () => message.overdueIn]) {
+      if (message.delay === undefined || remaining() <= 0) continue
+      await passTime(world, remaining(), 1)
+      await dueMessagesAreStored(world)
+    }
+  }
+}
+
+async function finish(world: World): Promise<void> {
+  const { model, cluster } = world
+  world.trace.log('finishing')
+  for (const topic of TOPICS) await ensureTopic(world, topic)
+  await drain(world)
+  await world.producers.transactional()
+  await passDelays(world)
+  await cluster.advance(model.time.setBack)
+  await nothingWaits(world)
+  await settle(world)
+  await retriesAreOver(world)
+
+  // The broker still takes messages, and they show as lag of groups that have left.
+  for (const member of world.members) await member.leave()
+  await world.wait.until('available', 1000, async () => {
+    const sent = await send(world, 'plain', 3, { topic: TOPICS[0] })
+    return sent.every(({ fate }) => fate === 'required') ? '' : 'sends are not acknowledged'
+  })
+  await lagMatches(world, model.subscribers)
+}

@@ -1,0 +1,129 @@
+import { randomBytes } from 'node:crypto'
+import { constants } from 'node:os'
+import { setTimeout as sleep } from 'node:timers/promises'
+import * as fc from 'fast-check'
+import { FILLER_TOPIC, toInit } from '../clients/producers.js'
+import { DAY, HOUR, MINUTE, SECOND } from '../model/time.js'
+import { LOG_FILE_BYTES, RETENTION_MS, SETTINGS, type Settings, delayOfLevel } from '../system/settings.js'
+import type { World } from '../world.js'
+import { NO_ARGS, step } from './define.js'
+import { passTime, repairDisk, startBroker, stopBroker } from './recovery.js'
+import { track } from './sends.js'
+
+const OUTAGE = {
+  downMs: fc.constantFrom(0, 0, MINUTE, 3 * HOUR, 4 * DAY, 20 * DAY),
+  settings: fc.oneof({ withCrossShrink: true }, fc.constant({}), fc.record(SETTINGS, { requiredKeys: [] }))
+}
+
+async function comeBack(world: World, outage: { downMs: number; settings: Partial<Settings> }): Promise<void> {
+  const { cluster, model } = world
+  await cluster.advance(outage.downMs)
+  cluster.settings = { ...cluster.settings, ...outage.settings }
+  for (const { delay, fate } of model.messages.values()) {
+    if (delay?.level === undefined) continue
+    const ms = delayOfLevel(cluster.settings, delay.level)
+    delay.maxMs = Math.max(delay.maxMs, ms)
+    // A send that is still in flight gets the new delay.
+    if (fate === 'optional') delay.minMs = Math.min(delay.minMs, ms)
+  }
+  await startBroker(world)
+}
+
+/** Runs a disturbance while so many sends to each topic are in flight. */
+async function withSends(world: World, count: number, disturb: () => Promise<void> | void): Promise<void> {
+  const producer = await world.producers.plain()
+  const sends = []
+  for (let round = 0; round < count; round++) {
+    for (const topic of world.model.topics.keys()) {
+      const message = world.model.createMessage({ topic })
+      sends.push(track(world, message, producer.send(toInit(message))))
+    }
+    await sleep(1)
+  }
+  await disturb()
+  await world.wait.during('a send', Promise.all(sends))
+}
+
+const SENDS = fc.nat(3)
+
+export const DISTURBANCES = {
+  passTime: step(
+    8,
+    fc.record({ ms: fc.constantFrom(2 * SECOND, 15 * SECOND, 2 * MINUTE, HOUR, 4 * DAY) }),
+    (world, { ms }) => passTime(world, ms, ms < HOUR ? 20 : 2)
+  ),
+
+  stepClock: step(
+    4,
+    fc.record({ ms: fc.constantFrom(-5 * SECOND, 5 * SECOND, -10 * MINUTE, 10 * MINUTE, -DAY, DAY) }),
+    ({ cluster }, { ms }) => cluster.stepClock(ms)
+  ),
+
+  restart: step(4, fc.record({ sends: SENDS, ...OUTAGE }), (world, { sends, ...outage }) =>
+    withSends(world, sends, async () => {
+      await stopBroker(world)
+      await comeBack(world, outage)
+    })
+  ),
+
+  /** With `afterCalls` the broker dies in its background work, at that call of the file system. */
+  crash: step(
+    6,
+    fc.record({
+      powerCut: fc.option(fc.nat(999), { freq: 2 }),
+      afterCalls: fc.option(fc.nat(40), { freq: 2 }),
+      sends: SENDS,
+      ...OUTAGE
+    }),
+    (world, { powerCut, afterCalls, sends, ...outage }) =>
+      withSends(world, sends, async () => {
+        const { broker, process, settings, diskFaults } = world.cluster
+        // First, so that a dead broker acknowledges nothing.
+        broker.cut()
+        if (afterCalls !== null) {
+          await process.request({ command: 'freezeDisk', afterCalls })
+          await passTime(world, MINUTE, 3)
+        }
+        await world.wait.during('a kill', process.request({ command: 'killBroker' }))
+        // ASYNC_FLUSH promises only what has been flushed, so there the power goes off after a successful flush.
+        const syncCommitLog = settings.flushDiskType === 'ASYNC_FLUSH'
+        if (powerCut !== null && !(syncCommitLog && diskFaults.length > 0)) {
+          await process.request({ command: 'powerCut', seed: powerCut, syncCommitLog })
+        }
+        await comeBack(world, outage)
+      })
+  ),
+
+  /** Lasts until a step needs a working disk. */
+  failDisk: step(
+    4,
+    fc.record({
+      operation: fc.constantFrom('write', 'open', 'read', 'sync', 'rename', 'remove', 'allocate'),
+      path: fc.constantFrom('', 'commitlog', 'consumequeue', 'config', 'timer'),
+      errno: fc.constantFrom(constants.errno.EIO, constants.errno.ENOSPC)
+    }),
+    async (world, fault) => {
+      await world.cluster.failDisk(fault)
+      await passTime(world, 12 * SECOND, 4)
+    }
+  ),
+
+  repairDisk: step(2, NO_ARGS, repairDisk),
+
+  /** Fills the current log file and lets it expire. */
+  retention: step(3, NO_ARGS, async world => {
+    await repairDisk(world)
+    const producer = await world.producers.plain()
+    const filler = { topic: FILLER_TOPIC, body: randomBytes(LOG_FILE_BYTES / 5) }
+    for (let sent = 0; sent < 6; sent++) await world.wait.retry('a send', () => producer.send(filler))
+    await passTime(world, RETENTION_MS, 2)
+    await passTime(world, 2 * MINUTE, 8)
+  }),
+
+  /** Lasts until the next `settle`. */
+  hangNameServer: step(1, NO_ARGS, ({ cluster }) => cluster.nameServers[1].hang(true)),
+
+  dropConnections: step(2, fc.record({ sends: SENDS }), (world, { sends }) =>
+    withSends(world, sends, () => world.cluster.broker.dropConnections())
+  )
+}

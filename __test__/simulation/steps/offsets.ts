@@ -1,0 +1,91 @@
+import * as fc from 'fast-check'
+import { LitePullConsumer, MessageQueue } from '../../../ts/index.js'
+import { audit } from '../oracle/audit.js'
+import { queuesAreConsumed } from '../oracle/convergence.js'
+import { readTopic } from '../oracle/read-topic.js'
+import { Violation } from '../oracle/violation.js'
+import { INDEX, pick, step } from './define.js'
+import { drain, repairDisk } from './recovery.js'
+import { TOPIC, ensureTopic } from './topics.js'
+
+export const OFFSET_STEPS = {
+  /** `middle` sets the offset of one queue. */
+  reset: step(
+    4,
+    fc.record({ group: INDEX, topic: TOPIC, to: fc.constantFrom('begin', 'end', 'middle') }),
+    async (world, { to, ...args }) => {
+      const { model, admin, wait } = world
+      await repairDisk(world)
+      const topic = await ensureTopic(world, args.topic)
+      const { group, isBroadcast } = pick(model.subscribers, args.group)!
+      const subscribers = model.subscribers.filter(each => each.group === group)
+      // Broadcasting members keep their offsets themselves, so a reset reaches only those that are connected.
+      if (isBroadcast) await drain(world, subscribers)
+      await audit(world)
+      const at = model.next()
+      const ends = topic.queues.map(({ end }) => end)
+      const offsets = await wait.retry('a reset', async () => {
+        if (to !== 'middle')
+          return (await admin.offsets.reset(group, topic.name, to)).map(each => each.offset.toNumber())
+        const queue = new MessageQueue(topic.name, 'broker', 0)
+        const offset = Math.max((await admin.offsets.min(queue)).toNumber(), ends[0]! >> 1)
+        await admin.offsets.set(group, queue, offset)
+        return [offset]
+      })
+      world.trace.log(`group ${group} is reset to ${offsets.join()}`)
+      await wait.retry('reading the topic', () => readTopic(world, topic, model.subscribers))
+      for (const queue of to === 'middle' ? topic.queues.slice(0, 1) : topic.queues) {
+        const offset = offsets[queue.id]
+        if (
+          offset === undefined ||
+          (to === 'begin' && offset > queue.min) ||
+          (to === 'end' && offset < ends[queue.id]!)
+        ) {
+          throw new Violation('commit', `a reset to the ${to} of ${queue} went to offset ${offset}`)
+        }
+        for (const subscriber of subscribers) subscriber.reset(queue, offset, at)
+      }
+      if (isBroadcast) await queuesAreConsumed(world, subscribers)
+    }
+  ),
+
+  /** A seek is local to a member. So going back promises redelivery only while the member keeps the queue. */
+  seek: step(
+    3,
+    fc.record({ member: INDEX, topic: TOPIC, queue: INDEX, to: fc.constantFrom('begin', 'end') }),
+    async (world, args) => {
+      const { model, wait } = world
+      const alone = world.members.filter(
+        each => each.client?.consumer instanceof LitePullConsumer && !each.peers.length
+      )
+      const member = pick(alone, args.member)
+      if (member === undefined) return
+      const { subscriber } = member
+      const consumer = member.client!.consumer as LitePullConsumer
+      const topic = await ensureTopic(world, args.topic)
+      await (args.to === 'begin' ? drain(world, [subscriber]) : repairDisk(world))
+      const log = pick(topic.queues, args.queue)!
+      const queue = new MessageQueue(topic.name, 'broker', log.id)
+      const at = model.next()
+      await wait.retry('a seek', () => (args.to === 'begin' ? consumer.seekToBegin(queue) : consumer.seekToEnd(queue)))
+      await wait.until('commit', 100, async () => {
+        await readTopic(world, topic, model.subscribers)
+        if (args.to === 'end') subscriber.reset(log, log.end, at)
+        const wanted = args.to === 'end' ? [] : log.live.filter(({ message }) => subscriber.wants(message))
+        const missed = wanted.find(({ message }) => subscriber.of(message).lastHandledAt < at)
+        return missed ? `${member.name} lacks ${missed.message} after a seek` : ''
+      })
+    }
+  ),
+
+  /** At any moment, so the audit sees commits with blocked messages too. */
+  commit: step(3, fc.record({ member: INDEX }), async (world, args) => {
+    const member = pick(
+      world.members.filter(each => each.client?.commit),
+      args.member
+    )
+    if (member === undefined) return
+    const { onError } = member.options
+    await world.wait.during('a commit', member.client!.commit!().catch(onError))
+  })
+}

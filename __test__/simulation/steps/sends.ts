@@ -1,0 +1,108 @@
+import { pipeline } from 'node:stream/promises'
+import * as fc from 'fast-check'
+import { type MessageInit, type Producer, type SendResult, selectMessageQueueByHash } from '../../../ts/index.js'
+import { toInit } from '../clients/producers.js'
+import type { MessageSpec, SentMessage } from '../model/message.js'
+import { Violation } from '../oracle/violation.js'
+import type { World } from '../world.js'
+import { step } from './define.js'
+import { TOPIC, ensureTopic } from './topics.js'
+
+const rarely = fc.constantFrom(false, false, true)
+
+export const MESSAGE: fc.Arbitrary<MessageSpec> = fc.record(
+  { topic: TOPIC, fails: fc.constantFrom(0, 1, 99), blocks: rarely, filtered: rarely, large: rarely },
+  { requiredKeys: ['topic'] }
+)
+
+/** `stored` is an acknowledgement without a position. */
+type Outcome = SendResult | 'stored' | 'unknown'
+type Send = (producer: Producer, messages: MessageInit[]) => Promise<Outcome>[]
+
+const singly: Send = (producer, messages) => messages.map(message => producer.send(message))
+
+/** Each sends all its messages at once, and gives an outcome for each. */
+const SENDS = {
+  plain: singly,
+  keyed: singly,
+  autoBatch: singly,
+  selector: (producer, messages) => messages.map((message, at) => producer.send(message, selectMessageQueueByHash, at)),
+  queue: (producer, messages) => {
+    const queues = producer.fetchPublishMessageQueues(messages[0]!.topic)
+    return messages.map(async message => producer.send(message, (await queues).at(-1)!))
+  },
+  callback: (producer, messages) =>
+    messages.map(
+      message =>
+        new Promise((resolve, reject) =>
+          producer.send(message, (error, result) => (error ? reject(error) : resolve(result!)))
+        )
+    ),
+  oneway: (producer, messages) => messages.map(message => producer.sendOneway(message).then(() => 'unknown')),
+  batch: (producer, messages) => {
+    const sent = producer.send(messages)
+    return messages.map((_, at) => sent.then(result => ({ ...result, queueOffset: result.queueOffset.add(at) })))
+  },
+  sendBatch: (producer, messages) => {
+    const sent = producer.sendBatch(messages)
+    return messages.map(async (_, at) => (await sent)[at]!)
+  },
+  stream: (producer, messages) => {
+    const written = pipeline(messages, producer.asWritable())
+    return messages.map(() => written.then(() => 'stored'))
+  }
+} satisfies Record<string, Send>
+
+/** Records the outcome of a send. One that failed promises nothing. */
+export async function track({ trace }: World, message: SentMessage, sent: Promise<Outcome>): Promise<void> {
+  const outcome = await sent.catch((error: Error) => trace.count('unacknowledged', `${message.id}: ${error.message}`))
+  if (outcome === undefined || outcome === 'unknown') return
+  if (outcome !== 'stored') {
+    if (outcome.sendStatus !== 'SEND_OK') return
+    message.recallHandle = outcome.recallHandle
+    if (!message.delay && !message.transaction) {
+      message.position = { queueId: outcome.messageQueue.queueId, offset: outcome.queueOffset.toNumber() }
+    }
+  }
+  message.acknowledge()
+  trace.count('acknowledged', String(message))
+}
+
+/** Only the first message is as `spec` says, so that ordinary ones queue up behind it. */
+export async function send(
+  world: World,
+  how: keyof typeof SENDS,
+  count: number,
+  spec: MessageSpec
+): Promise<SentMessage[]> {
+  await ensureTopic(world, spec.topic)
+  const producer = await world.producers.plain(how === 'autoBatch')
+  const messages = Array.from({ length: count }, (_, at) =>
+    world.model.createMessage(at ? { topic: spec.topic } : spec)
+  )
+  if (how === 'keyed') for (const [at, message] of messages.entries()) message.key = `key-${at % 2}`
+  const sends = SENDS[how](producer, messages.map(toInit)).map((sent, at) => track(world, messages[at]!, sent))
+  await world.wait.during('a send', Promise.all(sends))
+  return messages
+}
+
+function checkKeyOrder(messages: readonly SentMessage[]): void {
+  const last = new Map<string, number>()
+  for (const message of messages) {
+    const { key, position } = message
+    if (key === undefined || position === undefined) continue
+    const lane = `${key} ${position.queueId}`
+    if (position.offset < (last.get(lane) ?? 0)) throw new Violation('order', `${message} overtook an earlier send`)
+    last.set(lane, position.offset)
+  }
+}
+
+const HOW = fc.constantFrom(...(Object.keys(SENDS) as (keyof typeof SENDS)[]), 'keyed', 'keyed')
+
+export const SEND_STEPS = {
+  send: step(
+    20,
+    fc.record({ how: HOW, count: fc.integer({ min: 1, max: 12 }), message: MESSAGE }),
+    async (world, { how, count, message }) => checkKeyOrder(await send(world, how, count, message))
+  )
+}

@@ -1,0 +1,75 @@
+import { rmSync } from 'node:fs'
+import * as fc from 'fast-check'
+import { TOPICS } from '../model/model.js'
+import { Topic } from '../model/topic.js'
+import { dueMessagesAreStored } from '../oracle/convergence.js'
+import type { World } from '../world.js'
+import { step } from './define.js'
+import { drain, repairDisk } from './recovery.js'
+
+/** Mostly the same one, so that steps meet. */
+export const TOPIC = fc.constantFrom<string>(TOPICS[0], TOPICS[0], ...TOPICS)
+const QUEUES = fc.integer({ min: 1, max: 4 })
+
+async function brokerHas({ admin, cluster }: World, name: string): Promise<boolean> {
+  for await (const { topic } of admin.topics.configs(cluster.broker.address)) if (topic === name) return true
+  return false
+}
+
+export async function createTopic(world: World, name: string, queues: number): Promise<void> {
+  await repairDisk(world)
+  await world.wait.retry(`creating topic ${name}`, async () => {
+    const { topics } = world.admin
+    if (!(await brokerHas(world, name))) await topics.create(name, { readQueueNums: queues, writeQueueNums: queues })
+    await topics.route(name)
+  })
+}
+
+export async function ensureTopic(world: World, name: string, queues = 2): Promise<Topic> {
+  const { topics } = world.model
+  if (!topics.has(name)) {
+    await createTopic(world, name, queues)
+    topics.set(name, new Topic(name, queues))
+  }
+  return topics.get(name)!
+}
+
+async function update(world: World, topic: Topic, readQueueNums: number, writeQueueNums: number): Promise<void> {
+  world.model.rebalancedAt = world.model.next()
+  await world.wait.retry('resizing', () => world.admin.topics.update(topic.name, { readQueueNums, writeQueueNums }))
+}
+
+export const TOPIC_STEPS = {
+  /** Fewer queues are first closed for writing, and with `remove` then drained and removed. */
+  resize: step(3, fc.record({ topic: TOPIC, queues: QUEUES, remove: fc.boolean() }), async (world, args) => {
+    await repairDisk(world)
+    const topic = await ensureTopic(world, args.topic)
+    topic.readQueues = Math.max(topic.readQueues, args.queues)
+    await update(world, topic, topic.readQueues, args.queues)
+    if (!args.remove || topic.readQueues === args.queues) return
+    await drain(world)
+    await update(world, topic, args.queues, args.queues)
+    world.model.queuesRemoved(topic, args.queues)
+  }),
+
+  /** Without `recreateWith` queues, the next step that needs the topic recreates it. */
+  deleteTopic: step(
+    2,
+    fc.record({ topic: TOPIC, recreateWith: QUEUES }, { requiredKeys: ['topic'] }),
+    async (world, { topic: name, recreateWith }) => {
+      await repairDisk(world)
+      const topic = await ensureTopic(world, name)
+      await dueMessagesAreStored(world)
+      world.model.rebalancedAt = world.model.next()
+      await world.wait.retry(`deleting topic ${name}`, async () => {
+        if (await brokerHas(world, name)) await world.admin.topics.delete(name)
+      })
+      world.model.topicDeleted(topic)
+      // No broker can delete the offset file of a stopped broadcasting member. That is the operator's job.
+      for (const { isRunning, options } of world.members) {
+        if (!isRunning) rmSync(options.localOffsetStoreDir, { recursive: true, force: true })
+      }
+      if (recreateWith !== undefined) await ensureTopic(world, name, recreateWith)
+    }
+  )
+}

@@ -1,0 +1,78 @@
+/** Messages that wait at the broker. */
+import * as fc from 'fast-check'
+import { decide, toInit } from '../clients/producers.js'
+import { DELIVERY_SLACK_MS } from '../model/message.js'
+import { DAY, HOUR, MINUTE, SECOND } from '../model/time.js'
+import { delayOfLevel } from '../system/settings.js'
+import { INDEX, NO_ARGS, pick, step } from './define.js'
+import { MESSAGE, track } from './sends.js'
+import { ensureTopic } from './topics.js'
+
+export const WAITING_STEPS = {
+  sendDelayed: step(
+    7,
+    fc.record({ level: fc.constantFrom(1, 3, 5, 14, 18), message: MESSAGE }),
+    async (world, { level, message: spec }) => {
+      await ensureTopic(world, spec.topic)
+      const producer = await world.producers.plain()
+      const message = world.model.createMessage(spec)
+      const ms = delayOfLevel(world.cluster.settings, level)
+      message.delay = { minMs: ms, maxMs: ms, level }
+      const sent = producer.send({ ...toInit(message), delayTimeLevel: level })
+      await world.wait.during('a send', track(world, message, sent))
+    }
+  ),
+
+  sendTimer: step(
+    9,
+    fc.record({
+      by: fc.constantFrom('delayMs', 'delayTimeSec', 'deliverAt'),
+      ms: fc.constantFrom(3 * SECOND, MINUTE, 20 * MINUTE, 5 * HOUR, 2.5 * DAY),
+      message: MESSAGE
+    }),
+    async (world, { by, ms, message: spec }) => {
+      await ensureTopic(world, spec.topic)
+      const producer = await world.producers.plain()
+      const message = world.model.createMessage(spec)
+      message.delay = { minMs: ms, maxMs: ms }
+      const value = { delayMs: ms, delayTimeSec: ms / SECOND, deliverAt: new Date(message.sentAt.wall + ms) }[by]
+      await world.wait.during('a send', track(world, message, producer.send({ ...toInit(message), [by]: value })))
+    }
+  ),
+
+  recall: step(4, fc.record({ timer: INDEX }), async ({ model, producers, wait, trace }, { timer }) => {
+    const waiting = [...model.messages.values()].filter(each => each.fate === 'required' && each.earliestIn > 0)
+    const message = pick(
+      waiting.filter(each => each.recallHandle),
+      timer
+    )
+    if (message === undefined) return
+    const producer = await producers.plain()
+    message.fate = 'optional'
+    const recall = producer.recallMessage(message.spec.topic, message.recallHandle!)
+    const [{ status }] = await wait.during('a recall', Promise.allSettled([recall]))
+    // A message that is due at that moment may still arrive.
+    if (status === 'rejected' || message.earliestIn <= DELIVERY_SLACK_MS) return
+    message.fate = 'cancelled'
+    trace.count('recalled', `${message.id}`)
+  }),
+
+  /** `undecidedFor` counts the local transaction and then the checks. */
+  transaction: step(
+    7,
+    fc.record({ commits: fc.constantFrom(true, true, false), undecidedFor: fc.nat(2), message: MESSAGE }),
+    async (world, { message: spec, ...plan }) => {
+      await ensureTopic(world, spec.topic)
+      const producer = await world.producers.transactional()
+      const message = world.model.createMessage(spec)
+      message.transaction = { ...plan, asked: 0, decided: false }
+      if (!plan.commits) message.fate = 'cancelled'
+      const sent = producer.sendMessageInTransaction(toInit(message), () => decide(message))
+      await world.wait.during('a send', track(world, message, sent))
+    }
+  ),
+
+  stopTransactionProducer: step(3, NO_ARGS, ({ wait, producers }) =>
+    wait.during('a shutdown', producers.stopTransactional())
+  )
+}

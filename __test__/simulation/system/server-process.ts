@@ -1,0 +1,75 @@
+import { execFileSync, spawn } from 'node:child_process'
+import { createInterface } from 'node:readline'
+import { repositoryRoot } from '../../interop/helpers/repository.js'
+
+export interface DiskFault {
+  readonly operation: 'open' | 'read' | 'write' | 'sync' | 'rename' | 'remove' | 'allocate'
+  readonly path: string
+  readonly errno: number
+}
+
+/** Documented in `crates/testkit/examples/sim_server/protocol.rs`. */
+type Command =
+  | { command: 'startNameServer' | 'stopBroker' | 'killBroker' | 'healDisk' }
+  | { command: 'startBroker'; settings: string; advertisedPort: number }
+  | { command: 'freezeDisk'; afterCalls: number }
+  | { command: 'powerCut'; seed: number; syncCommitLog: boolean }
+  | ({ command: 'failDisk' } & DiskFault)
+  | { command: 'advance' | 'setWallClock'; ms: number }
+
+type Response = { type: 'done'; id: number; port: number } | { type: 'failed'; id: number; text: string }
+
+export type ServerEvent =
+  { type: 'event' | 'panic'; text: string } | { type: 'dropped'; text: string; topic: string; count: number }
+
+const REQUEST_TIMEOUT_MS = 120_000
+
+let executable = process.env['SIM_SERVER']
+
+/** Selects the same packages as `npm run test:rust`, so that cargo reuses that build. */
+export function buildServer(): string {
+  if (executable !== undefined) return executable
+  const build =
+    'build --workspace --exclude rocketmq-node --example sim_server --message-format json-render-diagnostics'
+  const output = execFileSync('cargo', build.split(' '), { cwd: repositoryRoot, encoding: 'utf8', maxBuffer: 2 ** 26 })
+  return (executable = JSON.parse(/"executable":("[^"]+")/.exec(output)![1]!) as string)
+}
+
+/** The child process with the servers, their disk and their clock. */
+export class ServerProcess {
+  readonly #child = spawn(buildServer(), { stdio: ['pipe', 'pipe', 'inherit'] })
+  readonly #pending = new Map<number, (response: Response) => void>()
+  #nextId = 0
+  #ended: string | undefined
+
+  constructor(onEvent: (event: ServerEvent) => void) {
+    createInterface(this.#child.stdout).on('line', line => {
+      const output = JSON.parse(line) as Response | ServerEvent
+      if ('id' in output) this.#pending.get(output.id)?.(output)
+      else onEvent(output)
+    })
+    this.#child.on('close', (code, signal) => this.#end(`the server exited with ${code ?? signal}`))
+    for (const source of [this.#child, this.#child.stdin]) source.on('error', error => this.#end(error.message))
+  }
+
+  async request(command: Command): Promise<{ port: number }> {
+    if (this.#ended !== undefined) throw new Error(this.#ended)
+    const id = this.#nextId++
+    const timer = setTimeout(() => this.#end('the server hangs'), REQUEST_TIMEOUT_MS)
+    this.#child.stdin.write(`${JSON.stringify({ id, ...command })}\n`)
+    const response = await new Promise<Response>(resolve => this.#pending.set(id, resolve))
+    clearTimeout(timer)
+    this.#pending.delete(id)
+    if (response.type === 'failed') throw new Error(`${command.command}: ${response.text}`)
+    return response
+  }
+
+  kill(): void {
+    this.#child.kill('SIGKILL')
+  }
+
+  #end(text: string): void {
+    this.#ended = text
+    for (const [id, respond] of this.#pending) respond({ type: 'failed', id, text })
+  }
+}

@@ -1,0 +1,145 @@
+//! A simulated machine: its disk and its clock outlive the brokers that run on it.
+
+use std::error::Error;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
+use std::thread;
+use std::time::Duration;
+
+use rocketmq_broker::{Broker, BrokerConfigFile, EventSink};
+use rocketmq_env::{Fault, FaultFs, Fs, OpenMode, VirtualClock};
+use rocketmq_namesrv::{NameServer, NameServerConfig};
+use rocketmq_remoting::EventLoops;
+
+use crate::protocol::{Command, Output};
+
+pub type Result<T> = std::result::Result<T, Box<dyn Error>>;
+
+const STORE: &str = "/store";
+
+pub struct Machine {
+    disk: FaultFs,
+    clock: Arc<VirtualClock>,
+    name_server_loops: Arc<EventLoops>,
+    name_servers: Vec<NameServer>,
+    broker: Option<BrokerProcess>,
+}
+
+struct BrokerProcess {
+    broker: Broker,
+    /// Its own, so that its tasks and connections end with it.
+    loops: Arc<EventLoops>,
+    /// Threads of a killed broker run on for a moment. Their events must not count.
+    killed: Arc<AtomicBool>,
+}
+
+impl Machine {
+    pub fn new() -> Result<Self> {
+        let (disk, clock) = (FaultFs::new(), Arc::new(VirtualClock::new(0)));
+        disk.set_clock(clock.clone());
+        // The record format cannot detect every sector that is torn in the middle (docs/failures.md).
+        disk.set_whole_sectors(true);
+        let name_server_loops = EventLoops::new(1, "namesrv")?;
+        Ok(Self { disk, clock, name_server_loops, name_servers: Vec::new(), broker: None })
+    }
+
+    /// Executes a command and sends its response, unless it returns an error.
+    pub fn execute(&mut self, id: u64, command: Command) -> Result<()> {
+        let mut port = None;
+        match command {
+            Command::StartNameServer => port = Some(self.start_name_server()?),
+            Command::StartBroker { settings, advertised_port } => {
+                port = Some(self.start_broker(&settings, advertised_port)?);
+            }
+            Command::StopBroker => return self.end_broker(id, BrokerProcess::stop),
+            Command::FreezeDisk { after_calls } => self.disk.power_off_at(self.disk.calls() + after_calls),
+            Command::KillBroker => {
+                if let Some(process) = &self.broker {
+                    process.killed.store(true, Ordering::SeqCst);
+                }
+                self.disk.kill_process();
+                return self.end_broker(id, |_dropped| Ok(()));
+            }
+            Command::PowerCut { seed, sync_commit_log } => {
+                if sync_commit_log {
+                    self.sync_commit_log()?;
+                }
+                self.disk.power_cut(seed);
+            }
+            Command::FailDisk { operation, path, errno } => {
+                self.disk.inject(Fault {
+                    operation,
+                    path_contains: path,
+                    after: 0,
+                    times: u64::MAX,
+                    os_error: Some(errno),
+                });
+            }
+            Command::HealDisk => self.disk.heal(),
+            Command::Advance { ms } => self.clock.advance(Duration::from_millis(ms)),
+            Command::SetWallClock { ms } => self.clock.set_wall_ms(ms),
+        }
+        Output::Done { id, port }.send();
+        Ok(())
+    }
+
+    fn start_name_server(&mut self) -> Result<u16> {
+        let config = NameServerConfig { listen: SocketAddr::from(([127, 0, 0, 1], 0)), ..Default::default() };
+        let server = NameServer::start(config, &self.name_server_loops, self.clock.clone())?;
+        let port = server.local_addr().port();
+        self.name_servers.push(server);
+        Ok(port)
+    }
+
+    fn start_broker(&mut self, settings: &str, advertised_port: u16) -> Result<u16> {
+        let mut file = BrokerConfigFile::parse(&format!("listenPort=0\nstorePathRootDir={STORE}\n{settings}"))?;
+        let killed = Arc::new(AtomicBool::new(false));
+        let muted = Arc::clone(&killed);
+        file.config.advertised_port = Some(advertised_port);
+        file.config.events = EventSink::new(move |event| {
+            if !muted.load(Ordering::SeqCst) {
+                Output::from(event).send();
+            }
+        });
+        let loops = EventLoops::new(2, "broker")?;
+        let broker = Broker::start(file.config, &loops, self.disk.process(), self.clock.clone())?;
+        let port = broker.local_addr().port();
+        self.broker = Some(BrokerProcess { broker, loops, killed });
+        Ok(port)
+    }
+
+    /// In a thread, because the broker may wait for the clock, which the next requests advance.
+    fn end_broker(&mut self, id: u64, end: fn(BrokerProcess) -> Result<()>) -> Result<()> {
+        let process = self.broker.take().ok_or("no broker is running")?;
+        let disk = self.disk.clone();
+        thread::spawn(move || {
+            let outcome = end(process);
+            disk.kill_process();
+            outcome.map_or_else(|error| Output::failed(id, &*error), |()| Output::Done { id, port: None }).send();
+        });
+        Ok(())
+    }
+
+    fn sync_commit_log(&self) -> Result<()> {
+        let directory = Path::new(STORE).join("commitlog");
+        for entry in self.disk.read_dir(&directory)? {
+            self.disk.open(&directory.join(entry.name), OpenMode::ReadWrite)?.sync_all()?;
+        }
+        Ok(self.disk.sync_dir(&directory)?)
+    }
+}
+
+impl BrokerProcess {
+    fn stop(self) -> Result<()> {
+        let Self { broker, loops, .. } = self;
+        let (done, stopped) = mpsc::channel();
+        loops.spawn(async move {
+            // The receiver waits right below.
+            let _ = done.send(broker.shutdown().await);
+        });
+        stopped.recv()??;
+        Ok(())
+    }
+}

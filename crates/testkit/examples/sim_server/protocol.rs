@@ -1,0 +1,83 @@
+//! The control protocol. `__test__/simulation/system/server-process.ts` is the other end.
+
+use std::error::Error;
+
+use rocketmq_broker::BrokerEvent;
+use rocketmq_env::Operation;
+use serde::{Deserialize, Serialize};
+
+#[derive(Deserialize)]
+pub struct Request {
+    pub id: u64,
+    #[serde(flatten)]
+    pub command: Command,
+}
+
+#[derive(Deserialize)]
+#[serde(tag = "command", rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum Command {
+    /// Responds with the port.
+    StartNameServer,
+    /// Takes the text of a broker.conf, and responds with the port.
+    StartBroker { settings: String, advertised_port: u16 },
+    /// A clean shutdown. It may wait for the clock, so later requests can overtake it.
+    StopBroker,
+    /// The disk takes so many more modifying calls, which places the next kill in the middle of an operation.
+    FreezeDisk { after_calls: u64 },
+    /// Ends the broker as SIGKILL does.
+    KillBroker,
+    /// After a kill: loses a part of what was not synced, chosen by the seed.
+    PowerCut { seed: u64, sync_commit_log: bool },
+    /// Calls on paths that contain `path` fail until [`Command::HealDisk`].
+    FailDisk {
+        #[serde(with = "FailingOperation")]
+        operation: Operation,
+        path: String,
+        errno: i32,
+    },
+    /// Calls succeed again.
+    HealDisk,
+    /// Lets time pass.
+    Advance { ms: u64 },
+    /// Steps the wall clock, while no time passes.
+    SetWallClock { ms: i64 },
+}
+
+#[derive(Deserialize)]
+#[serde(remote = "Operation", rename_all = "camelCase")]
+enum FailingOperation {
+    Open,
+    Read,
+    Write,
+    Sync,
+    Rename,
+    Remove,
+    Allocate,
+}
+
+#[derive(Serialize)]
+#[serde(tag = "type", rename_all = "camelCase")]
+pub enum Output {
+    Done { id: u64, port: Option<u16> },
+    Failed { id: u64, text: String },
+    Event { text: String },
+    Panic { text: String },
+}
+
+impl Output {
+    pub fn failed(id: u64, error: &dyn Error) -> Self {
+        let causes: Vec<_> =
+            std::iter::successors(Some(error), |&error| error.source()).map(|e| e.to_string()).collect();
+        Self::Failed { id, text: causes.join(": ") }
+    }
+
+    pub fn send(&self) {
+        println!("{}", serde_json::json!(self));
+    }
+}
+
+impl From<BrokerEvent> for Output {
+    fn from(event: BrokerEvent) -> Self {
+        Self::Event { text: event.to_string() }
+    }
+}
