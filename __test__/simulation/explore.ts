@@ -11,11 +11,15 @@ const SHRINKING_PATIENCE_MS = 3_000
 const ruleOf = ({ error }: Outcome): string | undefined => (error instanceof Violation ? error.rule : error?.name)
 
 /** Runs a scenario, or that of a seed. If it fails, looks for `shrinkMs` for a smaller one that breaks the same rule. */
-export async function explore(source: number | Scenario, shrinkMs: number): Promise<Outcome> {
+export async function explore(
+  source: number | Scenario,
+  shrinkMs: number,
+  without: readonly string[] = []
+): Promise<Outcome> {
   let first: Outcome | undefined
   let shrunk: Outcome | undefined
   let deadline = Infinity
-  const property = fc.asyncProperty(new Scenarios(), async scenario => {
+  const property = fc.asyncProperty(new Scenarios(without), async scenario => {
     if (performance.now() >= deadline) return true
     const outcome = await run(scenario, first ? SHRINKING_PATIENCE_MS : PATIENCE_MS)
     if (first === undefined) {

@@ -27,8 +27,14 @@ interface Cursor {
  * `fc.commands` needs hundreds, which is too many at several seconds each.
  */
 export class Scenarios extends fc.Arbitrary<Scenario> {
+  /** @param without the names of steps to leave out */
+  constructor(private readonly without: readonly string[]) {
+    super()
+  }
+
   generate(random: fc.Random): fc.Value<Scenario> {
-    return new fc.Value(SCENARIO.generate(random, undefined).value, undefined)
+    const { steps, ...setup } = SCENARIO.generate(random, undefined).value
+    return new fc.Value({ ...setup, steps: steps.filter(([name]) => !this.without.includes(name)) }, undefined)
   }
 
   canShrinkWithoutContext(_value: unknown): _value is Scenario {

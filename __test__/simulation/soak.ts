@@ -2,9 +2,10 @@
 import { randomInt } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { basename } from 'node:path'
-import { Command, InvalidArgumentError } from 'commander'
+import { Command, InvalidArgumentError, Option } from 'commander'
 import { explore, report } from './explore.js'
 import type { Outcome, Scenario } from './scenario.js'
+import { STEPS } from './steps/index.js'
 import { buildServer } from './system/server-process.js'
 
 function number(text: string): number {
@@ -18,9 +19,20 @@ const options = new Command('npm run test:soak --')
   .option('--runs <n>', 'stop after so many runs (default: no limit, or 1 with --replay)', number)
   .option('--parallel <n>', 'runs at a time', number, 4)
   .option('--shrink <seconds>', 'time for shrinking each failure', number, 180)
+  .addOption(
+    new Option('--without <steps...>', 'leave these steps out, to look past a known fault').choices(Object.keys(STEPS))
+  )
   .option('--replay <file>', 'run the steps that a failure has saved')
   .parse()
-  .opts<{ minutes: number; seed?: number; runs?: number; parallel: number; shrink: number; replay?: string }>()
+  .opts<{
+    minutes: number
+    seed?: number
+    runs?: number
+    parallel: number
+    shrink: number
+    replay?: string
+    without?: string[]
+  }>()
 
 const firstSeed = options.seed ?? randomInt(1e9)
 const runs = options.runs ?? (options.replay === undefined ? Infinity : 1)
@@ -40,7 +52,7 @@ function printProgress(): void {
 
 async function runNext(index: number): Promise<[name: string, Outcome]> {
   if (options.replay === undefined)
-    return [`seed ${firstSeed + index}`, await explore(firstSeed + index, options.shrink * 1000)]
+    return [`seed ${firstSeed + index}`, await explore(firstSeed + index, options.shrink * 1000, options.without)]
   const scenario = JSON.parse(readFileSync(options.replay, 'utf8')) as Scenario
   return [`${basename(options.replay, '.json')} replay ${index}`, await explore(scenario, options.shrink * 1000)]
 }
