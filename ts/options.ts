@@ -118,7 +118,7 @@ const OTHER_WORDS: Readonly<Record<string, string>> = {
     'brokers broker bootstrapBrokers bootstrapServers metadataBrokerList endpoints endpoint nameServer nameServers nameSrv namesrvAddr',
   namesrvDomain: 'onsAddr',
   'producerGroup, consumerGroup': 'groupId group groupName producerGroup consumerGroup',
-  instanceName: 'clientId clientName',
+  'to leave it out (every client gets a unique id by itself)': 'clientId clientName',
   'topics, PushConsumer#subscribe()': 'topic topics subscription subscriptions',
   'PushConsumer#registerMessageListener()': 'messageListener eachMessage eachBatch onMessage',
   transactionListener: 'checker transactionChecker',

@@ -31,6 +31,11 @@ async function setUp(onPull: (request: NativeFrame, count: number) => Buffer | u
   scripts.set(14, (request, socket) => socket.write(reply(request, { extFields: { offset: String(FIRST_OFFSET) } })))
   scripts.set(11, (request, socket) => {
     if (!ofQueue0(request)) return
+    if (request.extFields['maxMsgBytes'] === '1') {
+      // The probe of the message before the first offset.
+      socket.write(found(request, [record(FIRST_OFFSET - 1, 'consumed')]))
+      return
+    }
     pulls.push(request)
     const answer = onPull(request, pulls.length)
     if (answer !== undefined) socket.write(answer)

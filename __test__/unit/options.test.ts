@@ -60,7 +60,7 @@ describe('an option that other clients have', () => {
     groupId: 'producerGroup',
     'group.id': 'producerGroup',
     consumerGroup: 'producerGroup',
-    clientId: 'instanceName',
+    clientId: 'to leave it out (every client gets a unique id by itself)',
     topic: 'topics',
     acks: 'the field waitStoreMsgOK of messages',
     sessionCredentials: 'credentials',
@@ -72,7 +72,7 @@ describe('an option that other clients have', () => {
   const consumer: Record<string, string> = {
     brokers: 'namesrvAddr',
     groupId: 'consumerGroup',
-    clientId: 'instanceName',
+    clientId: 'to leave it out (every client gets a unique id by itself)',
     topics: 'PushConsumer#subscribe()',
     subscriptions: 'PushConsumer#subscribe()',
     messageListener: 'PushConsumer#registerMessageListener()',

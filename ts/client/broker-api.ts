@@ -64,6 +64,9 @@ export interface EndTransactionHeader {
   readonly bname: string | undefined
 }
 
+/** Older brokers ignore `setZeroIfNotFound` (V5_0_0 of `common/MQVersion.java`). */
+const VERSION_5 = 413
+
 type ExtFields = Record<string, ExtField>
 
 /**
@@ -133,38 +136,56 @@ export class BrokerApi {
     return this.#offset(address, RequestCode.GET_MIN_OFFSET, queueFields(mq), options)
   }
 
-  /** QUERY_CONSUMER_OFFSET (14): where the group is in this queue; undefined when nothing is stored. */
+  /**
+   * QUERY_CONSUMER_OFFSET (14): the group's offset in a queue; undefined if none is stored.
+   *
+   * @param zeroIfNotFound whether the broker may return 0 for a young queue in which the group has no offset
+   */
   async queryConsumerOffset(
     address: string,
     consumerGroup: string,
     mq: MessageQueue,
-    options: WaitOptions
+    options: WaitOptions,
+    zeroIfNotFound = true
   ): Promise<Long | undefined> {
     try {
-      const fields = { consumerGroup, ...queueFields(mq) }
-      return await this.#offset(address, RequestCode.QUERY_CONSUMER_OFFSET, fields, options)
+      const code = RequestCode.QUERY_CONSUMER_OFFSET
+      const fields = { consumerGroup, ...queueFields(mq), ...(zeroIfNotFound ? {} : { setZeroIfNotFound: false }) }
+      const response = await this.invoke(address, code, fields, options)
+      const offset = offsetOf(response, address, code)
+      const isAmbiguous = !zeroIfNotFound && offset.isZero() && response.version < VERSION_5
+      return isAmbiguous && (await this.#hasNoOffset(address, consumerGroup, mq, options)) ? undefined : offset
     } catch (error) {
       if (error instanceof BrokerError && error.responseCode === ResponseCode.QUERY_NOT_FOUND) return undefined
       throw error
     }
   }
 
-  /** UPDATE_CONSUMER_OFFSET (15): the group has consumed everything below `commitOffset` in this queue. */
+  /** GET_ALL_CONSUMER_OFFSET (43). False if the broker refuses the request: starting at 0 skips nothing. */
+  async #hasNoOffset(address: string, group: string, mq: MessageQueue, options: WaitOptions): Promise<boolean> {
+    const { code, body } = await this.#remoting.invoke(address, { code: RequestCode.GET_ALL_CONSUMER_OFFSET }, options)
+    if (code !== ResponseCode.SUCCESS) return false
+    const all = parseFastJson(body, 'the consumer offsets') as {
+      offsetTable?: Record<string, Record<number, unknown>>
+    } | null
+    return all?.offsetTable?.[`${mq.topic}@${group}`]?.[mq.queueId] === undefined
+  }
+
+  /**
+   * UPDATE_CONSUMER_OFFSET (15): the group has consumed everything below `commitOffset` in this queue.
+   *
+   * @returns false if the broker ignored it because a reset is pending, which only the remark shows
+   */
   async updateConsumerOffset(
     address: string,
     consumerGroup: string,
     mq: MessageQueue,
     commitOffset: LongLike,
     options: WaitOptions
-  ): Promise<void> {
+  ): Promise<boolean> {
     const fields = { consumerGroup, ...queueFields(mq), commitOffset }
-    await this.invoke(address, RequestCode.UPDATE_CONSUMER_OFFSET, fields, options)
-  }
-
-  /** The same, oneway. */
-  updateConsumerOffsetOneway(address: string, consumerGroup: string, mq: MessageQueue, commitOffset: LongLike): void {
-    const extFields = { consumerGroup, ...queueFields(mq), commitOffset }
-    this.#remoting.invokeOneway(address, { code: RequestCode.UPDATE_CONSUMER_OFFSET, extFields })
+    const { remark } = await this.invoke(address, RequestCode.UPDATE_CONSUMER_OFFSET, fields, options)
+    return remark !== 'Offset has been previously reset'
   }
 
   /** GET_CONSUMER_LIST_BY_GROUP (38): the ids of all clients of a group. */
@@ -245,7 +266,7 @@ export class BrokerApi {
     address: string,
     group: string,
     message: MessageExt,
-    retry: { delayLevel: number; maxReconsumeTimes: number },
+    retry: { delayLevel: number; maxReconsumeTimes: number | undefined },
     options: WaitOptions
   ): Promise<void> {
     await this.invoke(
@@ -284,12 +305,7 @@ export class BrokerApi {
   }
 
   async #offset(address: string, code: number, fields: ExtFields, options: WaitOptions): Promise<Long> {
-    const { extFields } = await this.invoke(address, code, fields, options)
-    const offset = extFields['offset']
-    if (offset === undefined || !/^-?\d+$/.test(offset)) {
-      throw new ProtocolError(`${address} answered request ${code} without an offset`)
-    }
-    return Long.fromString(offset)
+    return offsetOf(await this.invoke(address, code, fields, options), address, code)
   }
 
   /** Any request. @throws BrokerError for every answer that is no success */
@@ -311,4 +327,9 @@ export class BrokerApi {
 
 function queueFields(mq: MessageQueue): { topic: string; queueId: number; bname: string } {
   return { topic: mq.topic, queueId: mq.queueId, bname: mq.brokerName }
+}
+
+function offsetOf({ extFields: { offset } }: RemotingCommand, address: string, code: number): Long {
+  if (offset !== undefined && /^-?\d+$/.test(offset)) return Long.fromString(offset)
+  throw new ProtocolError(`${address} answered request ${code} without an offset`)
 }

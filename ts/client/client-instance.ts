@@ -49,6 +49,8 @@ export interface ConsumerInner {
   updateTopicRoute(topic: string, route: TopicRouteData): void
   /** Shares out the queues again; tells whether everything settled. Never rejects. */
   doRebalance(): Promise<boolean>
+  /** The connection to a broker has closed. */
+  disconnected?(address: string): void
   /** A broker that had lost the connection knows this client again. */
   reconnected?(): void
   /** Stores the offsets of all its queues. */
@@ -448,6 +450,9 @@ export class ClientInstance {
     if (this.#state !== ServiceState.RUNNING) return
     if (this.#nameServersConnected.delete(address)) {
       this.emit({ type: 'disconnect', peer: 'nameServer', address, reason })
+    }
+    if (this.routes.addresses(false).includes(address)) {
+      for (const consumer of this.#consumers.values()) consumer.disconnected?.(address)
     }
     this.#heartbeats.closed(address, reason)
   }

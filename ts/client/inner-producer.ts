@@ -11,6 +11,14 @@ import { LOOK_AGAIN_MS, RETRY_RESPONSE_CODES, isRetryable } from './retry-rule.j
 import { ServiceState } from './service-state.js'
 import { DEFAULT_TOPIC } from '../message/topics.js'
 import { timers } from '../timers.js'
+import { compressBodyAsync } from '../message/compression.js'
+import {
+  COMPRESSION_FLAGS,
+  COMPRESSION_TYPE_FLAGS,
+  MessageSysFlag,
+  compressionTypeOf,
+  isReadable
+} from '../message/sys-flag.js'
 
 /** The group of it (`common/MixAll.java#CLIENT_INNER_PRODUCER_GROUP`). */
 export const CLIENT_INNER_PRODUCER_GROUP = 'CLIENT_INNER_PRODUCER'
@@ -19,6 +27,8 @@ export const CLIENT_INNER_PRODUCER_GROUP = 'CLIENT_INNER_PRODUCER'
 const DEFAULT_TOPIC_QUEUE_NUMS = 4
 const SEND_TIMEOUT_MS = 3_000
 const ATTEMPTS = 3
+const COMPRESS_FROM_BYTES = 4_096
+const COMPRESS_LEVEL = 5
 const STORED: ReadonlySet<number> = new Set([
   ResponseCode.SUCCESS,
   ResponseCode.FLUSH_DISK_TIMEOUT,
@@ -55,11 +65,17 @@ export class InnerProducer implements ProducerInner {
    * Sends a message, trying up to three queues (`impl/producer/DefaultMQProducerImpl.java#sendDefaultImpl`). Where nobody is there
    * it waits, as every producer does.
    *
-   * @param maxReconsumeTimes after so many deliveries the broker puts it into the dead letter queue
+   * @param maxReconsumeTimes after so many deliveries the broker puts it into the dead letter queue; undefined for the group's limit
    * @param orderingKey keeps all attempts to the queue of this key
    * @throws the failure of the last attempt; RouteError when the topic has no queue
    */
-  async send(topic: string, fields: SendFields, maxReconsumeTimes: number, orderingKey?: string): Promise<void> {
+  async send(
+    topic: string,
+    given: SendFields,
+    maxReconsumeTimes: number | undefined,
+    orderingKey?: string
+  ): Promise<void> {
+    const fields = await compressed(given)
     const deadlineMs = timers.now() + SEND_TIMEOUT_MS
     let lastBrokerName: string | undefined
     for (let attempts = 0; ;) {
@@ -104,7 +120,7 @@ export class InnerProducer implements ProducerInner {
     })
   }
 
-  async #sendTo(mq: MessageQueue, fields: SendFields, maxReconsumeTimes: number): Promise<void> {
+  async #sendTo(mq: MessageQueue, fields: SendFields, maxReconsumeTimes: number | undefined): Promise<void> {
     const address = await this.#instance.masterAddress(mq)
     const header = {
       producerGroup: CLIENT_INNER_PRODUCER_GROUP,
@@ -115,11 +131,21 @@ export class InnerProducer implements ProducerInner {
       brokerName: mq.brokerName,
       unitMode: this.#instance.config.unitMode,
       batch: false,
-      maxReconsumeTimes
+      ...(maxReconsumeTimes === undefined ? {} : { maxReconsumeTimes })
     }
     const code = RequestCode.SEND_MESSAGE_V2
     const request = { code, extFields: sendMessageV2Fields(header, fields), body: fields.body }
     const answer = await this.#instance.remoting.invoke(address, request, { timeoutMs: SEND_TIMEOUT_MS })
     if (!STORED.has(answer.code)) throw new BrokerError(answer.code, answer.remark, address, code)
   }
+}
+
+/** A received body was decompressed, and may fit the broker's `maxMessageSize` only if it is compressed again. */
+async function compressed(fields: SendFields): Promise<SendFields> {
+  if (fields.body.length < COMPRESS_FROM_BYTES || !isReadable(fields)) return fields
+  const type = compressionTypeOf(fields.sysFlag)
+  const body = await compressBodyAsync(type, Buffer.from(fields.body), COMPRESS_LEVEL)
+  if (body.length >= fields.body.length) return fields
+  const sysFlag = (fields.sysFlag & ~COMPRESSION_FLAGS) | MessageSysFlag.COMPRESSED | COMPRESSION_TYPE_FLAGS[type]
+  return { ...fields, body, sysFlag }
 }

@@ -30,6 +30,7 @@ import type { ConsumeOrderlyContext, MessageListenerOrderly, OrderlyListenerResu
 import { SUB_ALL, subscriptionTo } from './subscription/subscription.js'
 import type { ConsumeConcurrentlyContext, ListenerResult, MessageListenerConcurrently } from './listener/types.js'
 import { deadLetterTopicOf } from '../message/topics.js'
+import type { CheckedResult } from './listener/results.js'
 
 /**
  * Receives the messages of a consumer group and gives them to a listener
@@ -152,7 +153,8 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
 
   /**
    * Sets the function that gets the messages, in lists of up to `consumeMessageBatchMaxSize`. Call it before `start()`.
-   * With `{ orderly: ... }` messages keep their order.
+   * With `{ orderly: ... }` messages keep their order. A consumer has one listener for all topics: a second call
+   * replaces the first and reports a `ConfigError`.
    *
    * The listener does not get a message whose body cannot be decompressed. The consumer reports it, and it is a dead
    * letter (with `BROADCASTING` it is dropped).
@@ -168,9 +170,18 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     options: OrderlyOptions
   ): void
   registerMessageListener(listener: MessageListenerOrderly<Received<Value>>, options: OrderlyOptions): void
+  registerMessageListener<const Result>(
+    listener: ((messages: readonly Received<Value>[], context: ConsumeConcurrentlyContext) => Result) &
+      CheckedResult<Result, ListenerResult>
+  ): void
+  registerMessageListener<const Result>(
+    listener: ((messages: readonly Received<Value>[], context: ConsumeOrderlyContext) => Result) &
+      CheckedResult<Result, OrderlyListenerResult>,
+    options: OrderlyOptions
+  ): void
   registerMessageListener(listener: AnyListener, options?: OrderlyOptions): void {
     this.#lifecycle.checkFresh()
-    this.#kind = kindOf(listener, options, this.#config, this.#hooks)
+    this.#setListener(kindOf(listener, options, this.#config, this.#hooks))
   }
 
   /**
@@ -202,13 +213,22 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     ) => OrderlyListenerResult | Promise<OrderlyListenerResult>,
     options: OrderlyOptions
   ): void
+  eachMessage<const Result>(
+    listener: ((message: Received<Value>, context: ConsumeConcurrentlyContext) => Result) &
+      CheckedResult<Result, ListenerResult>
+  ): void
+  eachMessage<const Result>(
+    listener: ((message: Received<Value>, context: ConsumeOrderlyContext) => Result) &
+      CheckedResult<Result, OrderlyListenerResult>,
+    options: OrderlyOptions
+  ): void
   eachMessage(listener: AnyListener, options?: OrderlyOptions): void {
     this.#lifecycle.checkFresh()
     if (typeof listener !== 'function') throw new InvalidArgumentError('the message listener must be a function')
     const alone = ([message]: readonly MessageExt[], context: unknown): unknown =>
       // The overloads say which message and context belong to which listener.
       listener(message as never, context as never)
-    this.#kind = kindOf(alone, options, { ...this.#config, consumeMessageBatchMaxSize: 1 }, this.#hooks)
+    this.#setListener(kindOf(alone, options, { ...this.#config, consumeMessageBatchMaxSize: 1 }, this.#hooks))
   }
 
   /** Adds a hook that is called before and after the listener; see {@link ConsumeMessageHook}. */
@@ -266,10 +286,14 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
    * `awaitTerminationMillisWhenShutdown`, stores the offsets, waits up to 5 s until the brokers have them, and leaves
    * the group. If the consumer is still starting, it ends the start first. Further calls do nothing.
    *
+   * A listener may await it: it then resolves when the other calls have finished and their offsets are stored, and the
+   * shutdown completes when that listener returns.
+   *
    * @param options if the signal fires, it does not wait for the listener any longer
    */
   shutdown(options: { signal?: AbortSignal } = {}): Promise<void> {
-    return this.#lifecycle.shutdown(options.signal)
+    const shutdown = this.#lifecycle.shutdown(options.signal)
+    return this.#member?.awaitShutdown(shutdown) ?? shutdown
   }
 
   /** The same as {@link shutdown}, for `await using`. */
@@ -293,6 +317,17 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   protected running(): GroupMember {
     if (this.state !== ServiceState.RUNNING) throw this.#lifecycle.notRunning()
     return this.#member!
+  }
+
+  #setListener(kind: ConsumerKind): void {
+    if (this.#kind !== undefined) {
+      const error = new ConfigError(
+        `the consumer of group ${this.#config.consumerGroup} already has a listener; the new one replaces it and gets the ` +
+          'messages of all topics: branch on message.topic in one listener, or use one consumer group per topic'
+      )
+      this.#lifecycle.status.report(error, 'setting the message listener')
+    }
+    this.#kind = kind
   }
 
   async #open(signal: AbortSignal | undefined): Promise<void> {

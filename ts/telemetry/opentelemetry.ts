@@ -5,6 +5,7 @@ import { toError } from '../errors.js'
 import type { SendEvent } from '../producer/send/event.js'
 import { TRACE_GROUP_PREFIX } from '../trace/trace-context.js'
 import { DURATION_BUCKETS, SEND, endAttributes, metricAttributes, startAttributes } from './attributes.js'
+import { ConsumerMetrics } from './consumer-metrics.js'
 import { creationLinks } from './creation-context.js'
 import { ProcessTelemetry } from './process-telemetry.js'
 
@@ -51,14 +52,14 @@ const NAME = 'rocketmq-native'
 export function instrument({ tracerProvider, meterProvider }: InstrumentOptions = {}): Instrumentation {
   const tracer = (tracerProvider ?? trace.getTracerProvider()).getTracer(NAME)
   const meter = (meterProvider ?? metrics.getMeterProvider()).getMeter(NAME)
-  const processes = new ProcessTelemetry(tracer, meter)
+  const consumerMetrics = new ConsumerMetrics(meter)
   const ends = [
     follow('rocketmq-native:send', new SendTelemetry(tracer, meter)),
-    follow('rocketmq-native:process', processes)
+    follow('rocketmq-native:process', new ProcessTelemetry(tracer, meter))
   ]
   const disable = (): void => {
     for (const end of ends) end()
-    processes.close()
+    consumerMetrics.close()
   }
   return { disable, [Symbol.dispose]: disable }
 }

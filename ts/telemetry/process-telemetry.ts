@@ -1,10 +1,8 @@
-import { channel } from 'node:diagnostics_channel'
-import type { Counter, Histogram, Meter, ObservableGauge, ObservableResult, Span, Tracer } from '@opentelemetry/api'
+import type { Counter, Histogram, Meter, Span, Tracer } from '@opentelemetry/api'
 import { ROOT_CONTEXT, SpanKind, SpanStatusCode, context, propagation, trace } from '@opentelemetry/api'
 import type { ProcessEvent } from '../consumer/listener/process-event.js'
-import type { RunningConsumer } from '../consumer/member/running-consumers.js'
 import { toError } from '../errors.js'
-import { DURATION_BUCKETS, PROCESS, processAttributes, processSpanAttributes, queueAttributes } from './attributes.js'
+import { DURATION_BUCKETS, PROCESS, processAttributes, processSpanAttributes } from './attributes.js'
 import { PROPERTIES, creationLinks } from './creation-context.js'
 
 /** A call of a listener that has not ended. */
@@ -13,15 +11,11 @@ interface Begun {
   readonly startMs: number
 }
 
-/** What is published there is a list, which has all running consumers afterwards. */
-const consumers = channel('rocketmq-native:consumers')
-
 /** Spans and metrics of message listeners. */
 export class ProcessTelemetry {
   readonly #tracer: Tracer
   readonly #consumedMessages: Counter
   readonly #duration: Histogram
-  readonly #lag: ObservableGauge
   readonly #begun = new Map<ProcessEvent, Begun>()
   #onEmpty: (() => void) | undefined
 
@@ -36,11 +30,6 @@ export class ProcessTelemetry {
       description: 'Duration of processing operation.',
       advice: { explicitBucketBoundaries: DURATION_BUCKETS }
     })
-    this.#lag = meter.createObservableGauge('rocketmq.consumer.lag.messages', {
-      unit: '{message}',
-      description: 'Messages of a queue that are stored and not consumed by the group.'
-    })
-    this.#lag.addCallback(observeLag)
   }
 
   /** A span of its own, linked to those of the senders; what the listener does is within it. */
@@ -80,21 +69,4 @@ export class ProcessTelemetry {
     if (this.#begun.size === 0) callback()
     else this.#onEmpty = callback
   }
-
-  /** Tells no longer how far behind consumers are. */
-  close(): void {
-    this.#lag.removeCallback(observeLag)
-  }
-}
-
-async function observeLag(result: ObservableResult): Promise<void> {
-  const running: RunningConsumer[] = []
-  consumers.publish(running)
-  await Promise.all(
-    running.map(async ({ consumerGroup, health }) => {
-      for (const { messageQueue, lag } of (await health()).queues) {
-        if (lag !== undefined) result.observe(lag, queueAttributes(messageQueue.topic, consumerGroup, messageQueue))
-      }
-    })
-  )
 }

@@ -41,6 +41,7 @@ function setUp(
     body: Buffer.from(JSON.stringify({ consumerIdList: [consumer.clientId] }))
   }))
   remoting.answers.set(RequestCode.QUERY_CONSUMER_OFFSET, () => ({ code: 22, remark: 'not found' }))
+  remoting.answers.set(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, () => ({ extFields: { offset: '0' } }))
   remoting.answers.set(RequestCode.GET_MAX_OFFSET, () => ({ extFields: { offset: '100' } }))
   consumer.subscribe('T', 'TagA')
   consumer.registerMessageListener(listener ?? (() => undefined))
@@ -95,6 +96,12 @@ describe('the life of a push consumer', () => {
     assert.equal(invalid.state, 'START_FAILED')
     await assert.rejects(new PushConsumer(OPTIONS, registry).start(), /no message listener/)
     assert.equal(registry.size, 0)
+  })
+
+  it('reports a second listener', t => {
+    const { consumer, reports } = setUp(t)
+    consumer.eachMessage(() => undefined)
+    assert.match(reports.join(), /already has a listener/)
   })
 
   it('has what is subscribed while it starts', async t => {
@@ -219,23 +226,14 @@ describe('where to begin', () => {
 async function readAnew(t: TestContext, remark: string, expected: number): Promise<void> {
   const fixture = setUp(t)
   const { remoting, consumer } = fixture
-  const stored = new Map<unknown, string>()
-  remoting.answers.set(RequestCode.QUERY_CONSUMER_OFFSET, ({ extFields }) => {
-    const offset = stored.get(extFields['queueId'])
-    return offset === undefined ? { code: 22 } : { extFields: { offset } }
-  })
   remoting.answers.set(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, () => ({ extFields: { offset: '12' } }))
   await pulling(fixture, t)
-  remoting.pulls[0]!.answer({ code: 21, remark, nextBeginOffset: Long.fromNumber(40) })
+  remoting.pulls[0]!.answer(found([100]))
   await settle()
-  assert.deepEqual(
-    consumer.assignedMessageQueues.map(mq => mq.queueId),
-    [1]
-  )
+  remoting.pulls.at(-1)!.answer({ code: 21, remark, nextBeginOffset: Long.fromNumber(40) })
+  await settle()
   const [commit] = remoting.offsetUpdates
   assert.deepEqual([commit!.code, commit!.extFields['queueId'], commit!.extFields['commitOffset']], [15, 0, expected])
-  stored.set(0, String(expected))
-  await tick(t, 1000)
   assert.equal(consumer.assignedMessageQueues.length, 2)
   await tick(t, 500)
   const again = remoting.pulls.at(-1)!.extFields
@@ -509,18 +507,21 @@ describe('the group', () => {
     await consumer.shutdown()
   })
 
-  it('stores offsets after 10 s and then every 5 s', async t => {
+  it('stores offsets after 10 s and then every 5 s, if they changed or the broker may have lost them', async t => {
     const fixture = setUp(t)
     const { remoting, consumer } = fixture
     await pulling(fixture, t)
     remoting.pulls[0]!.answer(found([100]))
     await settle()
-    remoting.oneways.length = 0
+    const writes = (): number =>
+      remoting.offsetUpdates.filter(({ extFields }) => extFields['commitOffset'] === 101).length
     await tick(t, 10_000)
-    assert.ok(remoting.oneways.some(({ extFields }) => extFields['commitOffset'] === 101))
-    remoting.oneways.length = 0
+    assert.equal(writes(), 1)
     await tick(t, 5_000)
-    assert.ok(remoting.oneways.some(({ extFields }) => extFields['commitOffset'] === 101))
+    assert.equal(writes(), 1)
+    remoting.closeHandler('a:10911', 'reset')
+    await tick(t, 5_000)
+    assert.equal(writes(), 2)
     await consumer.shutdown()
   })
 })

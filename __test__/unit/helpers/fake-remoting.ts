@@ -60,6 +60,8 @@ export class FakeRemoting implements Remoting {
   onSend: (send: FakeSend) => void = () => undefined
   /** Called for each pull. */
   onPull: (pull: FakePull) => void = () => undefined
+  /** Called for each probe, which is not listed in `pulls`. The default response proves nothing. */
+  onProbe: (probe: FakePull) => void = probe => probe.answer({ code: 19 })
   requestHandler: RequestHandler = () => undefined
   closeHandler: (address: string, reason: string) => void = () => undefined
   closed = false
@@ -109,6 +111,10 @@ export class FakeRemoting implements Remoting {
         tags,
         answer: batch => resolve({ ...EMPTY_BATCH, ...batch }),
         fail: reject
+      }
+      if (extFields['maxMsgBytes'] === 1) {
+        this.onProbe(pull)
+        return
       }
       this.pulls.push(pull)
       this.onPull(pull)

@@ -97,7 +97,7 @@ const OWN_OPTIONS = {
   consumeMessageBatchMaxSize: int(1, 1, 1_024),
   /**
    * Time that a call of the listener may take, in minutes. After it the messages count as failed and come again,
-   * another call takes its place, and the consumer reports a `ConsumeTimeoutError`.
+   * another call takes its place, and the consumer reports a `ConsumeTimeoutError`. An orderly call is only reported.
    * @default 15
    */
   consumeTimeout: custom<number, number>(15, (key, given) => {
@@ -133,7 +133,8 @@ const OWN_OPTIONS = {
   /** Each pull says what the consumer subscribes to, not the heartbeats alone. @default false */
   postSubscriptionWhenPull: bool(false),
   /**
-   * How often a message that failed comes again before it goes to the dead letter queue; −1 stands for 16.
+   * How often a message that failed comes again before it goes to the dead letter queue; −1 stands for the
+   * group's `retryMaxTimes` on the broker (16 unless changed), and for no limit with an orderly listener.
    * @default -1
    */
   maxReconsumeTimes: int(-1, -1, 1_000_000),

@@ -13,16 +13,13 @@ export interface RetryOptions {
    * The wait before the next delivery, in milliseconds, or a function that returns it. `attempt` is 1 after the first
    * failure.
    *
-   * Brokers know 18 delays, from 1 s to 2 h. The message waits for the first delay that is long enough. With an orderly
+   * The message waits for the shortest of its broker's delay levels that is long enough. With an orderly
    * listener the wait is exact, from 10 ms to 30 s.
    *
    * @default 10 s, then 30 s, 1 min and so on; with an orderly listener `suspendCurrentQueueTimeMillis`
    */
   readonly backoff?: number | ((attempt: number, message: MessageExt) => number) | undefined
 }
-
-/** The delays of brokers whose `messageDelayLevel` is Apache's, in seconds (`store/config/MessageStoreConfig.java`). */
-const DELAY_LEVELS = [1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200]
 
 /** @throws ConfigError if the option is malformed */
 export function parseRetry(key: string, given: RetryOptions): RetryOptions {
@@ -51,12 +48,6 @@ export function backoffOf(backoff: NonNullable<RetryOptions['backoff']>, message
   const ms = backoff(message.reconsumeTimes + 1, message)
   if (isWait(ms)) return ms
   throw new ConfigError(`the function of the option retry.backoff must return milliseconds, not ${quoted(ms)}`)
-}
-
-/** The first delay level of brokers that is at least so long; the last when none is. */
-export function delayLevelOf(ms: number): number {
-  const index = DELAY_LEVELS.findIndex(seconds => seconds * 1_000 >= ms)
-  return index < 0 ? DELAY_LEVELS.length : index + 1
 }
 
 function isWait(ms: unknown): ms is number {

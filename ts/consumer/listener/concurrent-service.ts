@@ -15,6 +15,8 @@ import type { MessageListenerConcurrently } from './types.js'
 import { ConsumeConcurrentlyContext, acknowledgedBy, isShutdownAbort } from './types.js'
 import { InFlight } from '../queues/in-flight.js'
 import { timers } from '../../timers.js'
+import type { Frame } from '../queues/call-stack.js'
+import { CallTimeouts } from './call-timeouts.js'
 
 /** What failed and could not be given back to the broker is tried again here after this long, as in Java. */
 const SUBMIT_LATER_MS = 5_000
@@ -44,6 +46,8 @@ export interface ConsumeServiceOptions {
   readonly batchMaxSize: number
   /** How long a call may take, in milliseconds, before its messages count as failed. */
   readonly timeoutMs: number
+  /** The delay level of messages whose call timed out. @default 3 */
+  readonly timeoutDelayLevel?: number | undefined
   /** See {@link Arrivals.maxSpan}. */
   readonly maxSpan: number
   /** Asks the broker to deliver a message again later; undefined when failed messages are dropped (broadcasting). */
@@ -65,14 +69,18 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
   #waiting: Pulled[] = []
   #first = 0
   readonly #inFlight = new InFlight()
+  readonly awaitCall = this.#inFlight.awaitCall
+  readonly #timeouts: CallTimeouts<Worker>
   #stopped = false
   readonly #later = new Set<NodeJS.Timeout>()
-  #timeouts: NodeJS.Timeout | undefined
 
   constructor(options: ConsumeServiceOptions) {
     this.#options = options
     this.#workers = Array.from({ length: options.concurrency }, () => new ListenerWorker(this, options.listener))
     this.#idle = [...this.#workers]
+    this.#timeouts = new CallTimeouts(this.#workers, options.timeoutMs, (worker, heldMs) =>
+      this.#replace(worker, heldMs)
+    )
   }
 
   get concurrency(): number {
@@ -93,7 +101,6 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
       this.#fail(unreadable, processQueue, DEAD_LETTER)
     }
     if (readable.length === 0) return
-    this.#timeouts ??= this.#checkTimeoutsAfter(this.#options.timeoutMs)
     this.#waiting.push({ messages: readable, processQueue, position: 0 })
     while (this.#first < this.#waiting.length && this.#idle.length > 0) this.#idle.pop()!.run()
   }
@@ -104,8 +111,12 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
     this.#first = 0
     for (const timer of this.#later) timers.clearTimeout(timer)
     this.#later.clear()
-    timers.clearTimeout(this.#timeouts)
+    this.#timeouts.stop()
     return this.#inFlight.drain(deadlineMs, signal)
+  }
+
+  drainOthers(callers: readonly Frame[]): Promise<void> | undefined {
+    return this.#inFlight.drainOthers(callers)
   }
 
   async consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult> {
@@ -127,6 +138,7 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
       const { messages, position } = pulled
       const end = Math.min(position + this.#options.batchMaxSize, messages.length)
       worker.messages = position === 0 && end === messages.length ? messages : messages.slice(position, end)
+      this.#timeouts.watch()
       worker.source = pulled
       if (end === messages.length) this.#shift()
       else pulled.position = end
@@ -173,7 +185,9 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
       if (acknowledged > 0) this.#remove(processQueue, all ? messages : messages.slice(0, acknowledged))
       // After a time-out all have failed already; some may still have been here, if the broker refused them.
       if (!replaced) processQueue.stats.consumed += acknowledged
-      if (!replaced && !all) this.#fail(messages.slice(acknowledged), processQueue, delayLevel)
+      // The shutdown may have caused the failure, so the messages stay unfinished and use up no attempt.
+      const isInterrupted = this.#stopped && delayLevel >= 0
+      if (!replaced && !all && !isInterrupted) this.#fail(messages.slice(acknowledged), processQueue, delayLevel)
     }
     if (!replaced) this.#inFlight.ended(processQueue)
   }
@@ -183,25 +197,15 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
    * (`ConsumeMessageConcurrentlyService.java#cleanExpireMsg`). Java looks at the oldest messages of each queue only, and its
    * thread is lost until the listener returns.
    */
-  #checkTimeoutsAfter(delayMs: number): NodeJS.Timeout {
-    return timers
-      .setTimeout(() => {
-        const { timeoutMs, listener, report } = this.#options
-        const nowMs = timers.now()
-        for (const [index, worker] of this.#workers.entries()) {
-          if (worker.waitsSinceMs === 0 || nowMs - worker.waitsSinceMs < timeoutMs) continue
-          const error = new ConsumeTimeoutError(worker.messages, nowMs - worker.waitsSinceMs, timeoutMs)
-          report(error, `the message listener (${worker.source!.processQueue.userQueue.toString()})`)
-          this.#settle(worker, 0, TIMED_OUT)
-          worker.replaced = true
-          this.#workers[index] = new ListenerWorker(this, listener)
-          this.#workers[index].run()
-        }
-        // The calls that began just now count too.
-        const oldestMs = Math.min(...this.#workers.map(worker => worker.waitsSinceMs || Infinity))
-        this.#timeouts = oldestMs < Infinity ? this.#checkTimeoutsAfter(oldestMs + timeoutMs - nowMs) : undefined
-      }, delayMs)
-      .unref()
+  #replace(worker: Worker, heldMs: number): void {
+    const { timeoutMs, timeoutDelayLevel = TIMED_OUT, listener, report } = this.#options
+    const error = new ConsumeTimeoutError(worker.messages, heldMs, timeoutMs)
+    report(error, `the message listener (${worker.source!.processQueue.userQueue.toString()})`)
+    this.#settle(worker, 0, timeoutDelayLevel)
+    worker.replaced = true
+    const replacement = new ListenerWorker(this, listener)
+    this.#workers[this.#workers.indexOf(worker)] = replacement
+    replacement.run()
   }
 
   #fail(messages: readonly MessageExt[], processQueue: ProcessQueue, delayLevel: number): void {

@@ -16,14 +16,16 @@ export async function consumeDirectly(
   read: (result: unknown) => CMResult
 ): Promise<Pick<ConsumeMessageDirectlyResult, 'consumeResult' | 'remark' | 'spentTimeMills'>> {
   const startMs = timers.now()
-  let result: unknown
   try {
-    result = await listen()
+    const result = await listen()
     return { consumeResult: read(result), spentTimeMills: timers.now() - startMs }
   } catch (thrown) {
     const { name, message } = toError(thrown)
-    const consumeResult = result === null ? 'CR_RETURN_NULL' : 'CR_THROW_EXCEPTION'
-    return { consumeResult, remark: `${name}: ${message}`, spentTimeMills: timers.now() - startMs }
+    return {
+      consumeResult: 'CR_THROW_EXCEPTION',
+      remark: `${name}: ${message}`,
+      spentTimeMills: timers.now() - startMs
+    }
   }
 }
 

@@ -9,10 +9,13 @@ import { observed } from './observed.js'
 import type { PushConsumerConfig } from '../config/options.js'
 import type { MessageListenerOrderly } from './orderly-types.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
-import { backoffOf, delayLevelOf } from '../config/retry.js'
+import { backoffOf } from '../config/retry.js'
 import { sendToDeadLetters } from '../member/send-back.js'
 import { withValues } from '../member/typed-arrivals.js'
 import type { MessageListenerConcurrently } from './types.js'
+import { DelayLevels } from './delay-levels.js'
+import { queueOf } from './consume-directly.js'
+import { queueWithNamespace } from '../../client/namespace.js'
 
 const CONCURRENT_STATUSES: ListenerStatuses = { success: 'CONSUME_SUCCESS', later: 'RECONSUME_LATER', others: [] }
 const ORDERLY_STATUSES: ListenerStatuses = {
@@ -72,10 +75,6 @@ function concurrent(
   config: PushConsumerConfig,
   hooks: ConsumerHooks
 ): ConsumerKind {
-  const { backoff } = config.retry
-  // The listener's word counts, and a message that took too long has a delay of its own.
-  const levelOf = (message: MessageExt, said: number): number =>
-    said === 0 && backoff !== undefined ? delayLevelOf(backoffOf(backoff, message)) : said
   return {
     consumeType: 'CONSUME_PASSIVELY',
     orderly: false,
@@ -86,10 +85,9 @@ function concurrent(
         concurrency: config.consumeThreadMax,
         batchMaxSize: config.consumeMessageBatchMaxSize,
         timeoutMs: config.consumeTimeout * 60_000,
+        timeoutDelayLevel: config.retry.backoff === undefined ? undefined : 0,
         maxSpan: config.consumeConcurrentlyMaxSpan,
-        sendMessageBack: member.clustering
-          ? (message, delayLevel) => member.sendMessageBack(message, levelOf(message, delayLevel))
-          : undefined,
+        sendMessageBack: member.clustering ? sendingBack(member, config) : undefined,
         commit: committing(member),
         report: member.report
       })
@@ -102,7 +100,6 @@ function orderly(
   config: PushConsumerConfig,
   hooks: ConsumerHooks
 ): ConsumerKind {
-  const { backoff } = config.retry
   return {
     consumeType: 'CONSUME_PASSIVELY',
     orderly: true,
@@ -115,20 +112,37 @@ function orderly(
         maxSpan: keyOf === undefined ? Infinity : config.consumeConcurrentlyMaxSpan,
         concurrency: config.consumeThreadMax,
         batchMaxSize: config.consumeMessageBatchMaxSize,
-        suspendMs: ([message]) => {
-          try {
-            if (backoff !== undefined) return backoffOf(backoff, message!)
-          } catch (error) {
-            member.report(toError(error), 'finding when a message is to come again')
-          }
-          return config.suspendCurrentQueueTimeMillis
-        },
+        timeoutMs: config.consumeTimeout * 60_000,
+        suspendMs: ([message]) => backoffMs(member, config, message!) ?? config.suspendCurrentQueueTimeMillis,
         // As in `ConsumeMessageOrderlyService.java#getMaxReconsumeTimes`.
         maxReconsumeTimes: config.maxReconsumeTimes < 0 ? Infinity : config.maxReconsumeTimes,
         sendToDeadLetters: message => sendToDeadLetters(member, message),
         commit: committing(member),
         report: member.report
       })
+  }
+}
+
+/** A delay level that the listener chose takes precedence over `retry.backoff`. */
+function sendingBack(
+  member: GroupMember,
+  config: PushConsumerConfig
+): (message: MessageExt, delayLevel: number) => Promise<void> {
+  const levels = new DelayLevels(member.instance, member.report)
+  return async (message, delayLevel) => {
+    const ms = delayLevel === 0 ? backoffMs(member, config, message) : undefined
+    const brokerName = member.instance.routes.brokerNameOf(queueWithNamespace(config.namespace, queueOf(message)))
+    await member.sendMessageBack(message, ms === undefined ? delayLevel : await levels.levelFor(brokerName, ms))
+  }
+}
+
+/** Undefined without the option `retry.backoff`, and if its function fails. */
+function backoffMs({ report }: GroupMember, { retry }: PushConsumerConfig, message: MessageExt): number | undefined {
+  try {
+    return retry.backoff === undefined ? undefined : backoffOf(retry.backoff, message)
+  } catch (error) {
+    report(toError(error), 'computing the back-off of a message')
+    return undefined
   }
 }
 

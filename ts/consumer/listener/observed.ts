@@ -5,6 +5,8 @@ import { consumeContext } from '../member/hooks.js'
 import type { ProcessEvent } from './process-event.js'
 import { processTracing } from './process-event.js'
 import { timers } from '../../timers.js'
+import { looksLikeStatus } from './results.js'
+import { isThenable } from './worker.js'
 
 /** A listener of either kind. */
 type Listener<Context, Result> = (messages: readonly MessageExt[], context: Context) => Result
@@ -29,13 +31,13 @@ export interface ObservedConsumer {
 /** Tells hooks and the tracing channel of each call of a listener. While nobody listens a call costs two looks more. */
 export function observed<Context extends { readonly messageQueue: MessageQueue }, Result>(
   listener: Listener<Context, Result>,
-  words: ListenerStatuses,
+  statuses: ListenerStatuses,
   consumer: ObservedConsumer
 ): Listener<Context, Result | Promise<Awaited<Result>>> {
   const { hooks } = consumer
   return (messages, context) => {
     if (!hooks.anyConsume && !processTracing.active) return listener(messages, context)
-    const call = new ObservedCall(messages, context.messageQueue, words, consumer)
+    const call = new ObservedCall(messages, context.messageQueue, statuses, consumer)
     let result: Result
     try {
       result = call.make(() => listener(messages, context))
@@ -43,7 +45,7 @@ export function observed<Context extends { readonly messageQueue: MessageQueue }
       call.threw(error)
       throw error
     }
-    if (!(typeof result === 'object' && result !== null && 'then' in result)) {
+    if (!isThenable(result)) {
       call.returned(result)
       return result
     }
@@ -63,7 +65,7 @@ export function observed<Context extends { readonly messageQueue: MessageQueue }
 /** One call (`impl/consumer/ConsumeMessageConcurrentlyService.java#ConsumeRequest`, and that of the orderly service). */
 class ObservedCall {
   readonly #hooks: ConsumerHooks
-  readonly #words: ListenerStatuses
+  readonly #statuses: ListenerStatuses
   readonly #timeoutMs: number
   readonly #startMs = timers.now()
   readonly #context: ConsumeMessageContext
@@ -72,11 +74,11 @@ class ObservedCall {
   constructor(
     messages: readonly MessageExt[],
     mq: MessageQueue,
-    words: ListenerStatuses,
+    statuses: ListenerStatuses,
     { consumerGroup: group, namespace, clientId, timeoutMs, hooks }: ObservedConsumer
   ) {
     this.#hooks = hooks
-    this.#words = words
+    this.#statuses = statuses
     this.#timeoutMs = timeoutMs
     this.#context = consumeContext(messages, mq, group, namespace)
     const { consumerGroup } = this.#context
@@ -92,16 +94,16 @@ class ObservedCall {
   }
 
   returned(result: unknown): void {
-    const { success, later, others } = this.#words
+    const { success, later, others } = this.#statuses
     const known = [success, later, ...others].find(word => word === result)
-    const status = result === undefined ? success : (known ?? later)
-    const said = status === later ? 'FAILED' : 'SUCCESS'
-    this.#ended(status, result === null ? 'RETURNNULL' : this.#tookTooLong ? 'TIME_OUT' : said)
+    const status = known ?? (looksLikeStatus(result) ? later : success)
+    const returnType = status === later ? 'FAILED' : 'SUCCESS'
+    this.#ended(status, this.#tookTooLong ? 'TIME_OUT' : returnType)
   }
 
   threw(error: unknown): void {
     this.#event.error = error
-    this.#ended(this.#words.later, 'EXCEPTION')
+    this.#ended(this.#statuses.later, 'EXCEPTION')
   }
 
   get #tookTooLong(): boolean {
@@ -109,7 +111,7 @@ class ObservedCall {
   }
 
   #ended(status: string, returnType: ConsumeReturnType): void {
-    const success = status === this.#words.success || status === 'COMMIT'
+    const success = status === this.#statuses.success || status === 'COMMIT'
     Object.assign(this.#context, { success, status, returnType })
     this.#event.success = success
     this.#hooks.after(this.#context)

@@ -15,6 +15,9 @@ import type { ProcessQueue } from '../queues/process-queue.js'
 import { isShutdownAbort } from './types.js'
 import { InFlight } from '../queues/in-flight.js'
 import { timers } from '../../timers.js'
+import type { Frame } from '../queues/call-stack.js'
+import { CallTimeouts } from './call-timeouts.js'
+import { ConsumeTimeoutError } from './timeout-error.js'
 
 /** A pause before messages come again is between these (`ConsumeMessageOrderlyService.java#submitConsumeRequestLater`). */
 const SHORTEST_PAUSE_MS = 10
@@ -44,6 +47,8 @@ export interface OrderlyServiceOptions {
   readonly concurrency: number
   /** Most messages of a call. */
   readonly batchMaxSize: number
+  /** A call that takes longer than this many milliseconds is reported. It keeps its lane, or the order would break. */
+  readonly timeoutMs: number
   /** How long a queue rests before these messages, which failed, come again, in milliseconds. */
   suspendMs(messages: readonly MessageExt[]): number
   /** Deliveries after the first; after them a message is a dead letter. */
@@ -67,12 +72,18 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   /** Lanes that wait for a worker. */
   readonly #ready: Lane[] = []
   readonly #inFlight = new InFlight()
+  readonly awaitCall = this.#inFlight.awaitCall
+  readonly #timeouts: CallTimeouts<Worker>
   readonly #pauses = new Set<NodeJS.Timeout>()
   #stopped = false
 
   constructor(options: OrderlyServiceOptions) {
     this.#options = options
     this.#idle = Array.from({ length: options.concurrency }, () => new ListenerWorker(this, options.listener))
+    this.#timeouts = new CallTimeouts([...this.#idle], options.timeoutMs, ({ messages, source }, heldMs) => {
+      const error = new ConsumeTimeoutError(messages, heldMs, options.timeoutMs, true)
+      options.report(error, `the message listener (${source!.processQueue.userQueue.toString()})`)
+    })
   }
 
   get concurrency(): number {
@@ -100,8 +111,13 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
     this.#stopped = true
     this.#ready.length = 0
+    this.#timeouts.stop()
     for (const timer of this.#pauses) timers.clearTimeout(timer)
     return this.#inFlight.drain(deadlineMs, signal)
+  }
+
+  drainOthers(callers: readonly Frame[]): Promise<void> | undefined {
+    return this.#inFlight.drainOthers(callers)
   }
 
   async consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult> {
@@ -120,6 +136,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
         this.#end(lane)
         continue
       }
+      this.#timeouts.watch()
       worker.source = lane
       worker.messages = lane.take(this.#options.batchMaxSize)
       this.#inFlight.began(processQueue)
@@ -204,6 +221,8 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     const { processQueue } = lane
     const { autoCommit } = context
     if (status === ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT) {
+      // The shutdown may have caused the failure, so the messages stay unfinished and use up no attempt.
+      if (this.#stopped) return
       processQueue.stats.failed += messages.length
       void this.#retry(lane, messages, this.#pauseOf(context, messages))
     } else if (status === ConsumeOrderlyStatus.ROLLBACK && !autoCommit) {

@@ -1,6 +1,7 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { NEVER, invalid } from './types.js'
+import { looksLikeStatus } from './results.js'
 
 /** The result of an orderly listener (`client/consumer/listener/ConsumeOrderlyStatus.java`). */
 export const ConsumeOrderlyStatus = {
@@ -64,18 +65,19 @@ export type OrderlyListenerResult = ConsumeOrderlyStatus | undefined | void
 /**
  * Consumes messages in their order (`listener/MessageListenerOrderly.java`). The next call for a queue comes when this
  * one has ended. If it returns nothing, or a promise of nothing, the messages are done. If it throws or rejects, they
- * come again after a pause. Any other result, `null` too, counts as a failure, and the consumer reports it.
+ * come again after a pause. Other return values are ignored, except that a misspelt status fails and is reported.
  */
 export type MessageListenerOrderly<Message extends MessageExt = MessageExt> = (
   messages: readonly Message[],
   context: ConsumeOrderlyContext
 ) => OrderlyListenerResult | Promise<OrderlyListenerResult>
 
-/** @throws InvalidArgumentError when what a listener returned is no result */
+/** @throws InvalidArgumentError if the listener returned a misspelt status */
 export function orderlyStatusOf(result: unknown): ConsumeOrderlyStatus {
   if (result === undefined) return ConsumeOrderlyStatus.SUCCESS
   const status = STATUSES.find(each => each === result)
   if (status !== undefined) return status
+  if (!looksLikeStatus(result)) return ConsumeOrderlyStatus.SUCCESS
   throw invalid('what an orderly listener returns', `nothing or one of ${STATUSES.join(', ')}`, result)
 }
 

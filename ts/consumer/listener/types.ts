@@ -3,6 +3,7 @@ import { InvalidArgumentError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { isError } from '../../realm.js'
+import { looksLikeStatus } from './results.js'
 
 /** The result of a listener (`client/consumer/listener/ConsumeConcurrentlyStatus.java`). */
 export const ConsumeConcurrentlyStatus = {
@@ -68,7 +69,7 @@ export class ConsumeConcurrentlyContext {
 
 /**
  * Consumes messages. If it returns nothing, or a promise of nothing, the messages are done. If it throws or rejects,
- * they come again later. Any other result, `null` too, counts as a failure, and the consumer reports it. Up to
+ * they come again later. Other return values are ignored, except that a misspelt status fails and is reported. Up to
  * `consumeThreadMax` calls run at once, each with up to `consumeMessageBatchMaxSize` messages of one queue.
  */
 export type MessageListenerConcurrently<Message extends MessageExt = MessageExt> = (
@@ -82,10 +83,10 @@ export type ListenerResult = ConsumeConcurrentlyStatus | undefined | void
 /**
  * How many of its messages a call of the listener is done with, always the first ones.
  *
- * @throws InvalidArgumentError when what it returned is no result
+ * @throws InvalidArgumentError if it returned a misspelt status
  */
 export function acknowledgedBy(result: unknown, context: ConsumeConcurrentlyContext, count: number): number {
-  if (result === undefined || result === ConsumeConcurrentlyStatus.CONSUME_SUCCESS) {
+  if (result === ConsumeConcurrentlyStatus.CONSUME_SUCCESS || !looksLikeStatus(result)) {
     return Math.min(context.ackIndex + 1, count)
   }
   if (result === ConsumeConcurrentlyStatus.RECONSUME_LATER) return 0
@@ -94,7 +95,7 @@ export function acknowledgedBy(result: unknown, context: ConsumeConcurrentlyCont
 
 /** Whether a listener has given up a wait because its consumer shuts down: then there is nothing to report. */
 export function isShutdownAbort({ signal }: { readonly signal: AbortSignal }, error: unknown): boolean {
-  return signal.aborted && isError(error) && error.name === 'AbortError'
+  return signal.aborted && isError(error) && (error.name === 'AbortError' || error.cause === signal.reason)
 }
 
 /** The error for a value that a listener must not set or return. Of objects it names the kind alone: what is in them is not for logs. */

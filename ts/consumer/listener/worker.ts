@@ -3,6 +3,7 @@ import type { MessageQueue } from '../../message/message-queue.js'
 import type { ConsumeStats } from '../queues/consume-stats.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
 import { timers } from '../../timers.js'
+import type { AwaitCall } from '../queues/in-flight.js'
 
 /** Where messages of a queue wait for the listener. */
 export interface Source {
@@ -13,6 +14,7 @@ export interface Source {
 export interface ListenerCalls<From extends Source, Context> {
   /** Gives a worker its next messages, and says from where; false, and the worker is idle, when there are none. */
   next(worker: ListenerWorker<From, Context>): boolean
+  readonly awaitCall: AwaitCall
   newContext(mq: MessageQueue): Context
   /** The listener returned, or its promise was fulfilled. */
   returned(worker: ListenerWorker<From, Context>, context: Context, result: unknown): void
@@ -26,6 +28,8 @@ export class ListenerWorker<From extends Source, Context> {
   source: From | undefined
   /** When the call began whose promise is waited for, ms since 1970; 0 while there is none. */
   waitsSinceMs = 0
+  /** Whether the current call was reported as too slow. */
+  timedOut = false
   /** Whether its call took too long: another worker has its place, and it takes no further messages. */
   replaced = false
   readonly #calls: ListenerCalls<From, Context>
@@ -72,11 +76,10 @@ export class ListenerWorker<From extends Source, Context> {
         this.#calls.threw(this, context, error)
         continue
       }
-      if (isPromise(result)) {
+      if (isThenable(result)) {
         this.#context = context
         this.waitsSinceMs = this.#count === 1 ? this.#startMs : timers.now()
-        // A promise of its own stays as it is; another's `then` may answer twice, or throw.
-        void Promise.resolve(result).then(this.#onFulfilled, this.#onRejected)
+        void this.#calls.awaitCall(result, this.#onFulfilled, this.#onRejected)
         return
       }
       this.#calls.returned(this, context, result)
@@ -88,6 +91,7 @@ export class ListenerWorker<From extends Source, Context> {
 
   #called(): void {
     this.waitsSinceMs = 0
+    this.timedOut = false
     if (this.#stats === undefined) return
     this.#stats.calls += this.#count
     this.#stats.callMs += timers.now() - this.#startMs
@@ -96,6 +100,6 @@ export class ListenerWorker<From extends Source, Context> {
   }
 }
 
-function isPromise(result: unknown): result is PromiseLike<unknown> {
+export function isThenable(result: unknown): result is PromiseLike<unknown> {
   return typeof result === 'object' && result !== null && 'then' in result && typeof result.then === 'function'
 }

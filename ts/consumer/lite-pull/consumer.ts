@@ -6,7 +6,7 @@ import { ClientLifecycle } from '../../client/client-lifecycle.js'
 import type { ClientRegistry } from '../../client/client-registry.js'
 import { clientRegistry } from '../../client/client-registry.js'
 import { MessageModel } from '../../client/heartbeat.js'
-import { queueWithNamespace, queueWithoutNamespace, wrapNamespace } from '../../client/namespace.js'
+import { queueWithNamespace, queueWithoutNamespace, withoutNamespace, wrapNamespace } from '../../client/namespace.js'
 import { checkQueue, searchOffset } from '../../client/queue-queries.js'
 import { ServiceState } from '../../client/service-state.js'
 import { checkGroup, checkTopic } from '../../client/validators.js'
@@ -40,6 +40,7 @@ import { SUB_ALL, subscriptionTo } from '../subscription/subscription.js'
 import { withValues } from '../member/typed-arrivals.js'
 import type { Received } from '../config/deserializer.js'
 import { timers } from '../../timers.js'
+import { PausedQueues } from './paused-queues.js'
 
 /**
  * Gives the messages of a consumer group to a program that asks for them
@@ -62,6 +63,7 @@ export class LitePullConsumer<Value = unknown> {
   readonly #registry: ClientRegistry
   readonly #lifecycle: ClientLifecycle
   readonly #queues = new ChosenQueues()
+  readonly #paused = new PausedQueues()
   readonly #hooks = new ConsumerHooks((error, doing) => this.#lifecycle.status.report(error, doing))
   readonly #watch: TopicWatch
   /** Both exist from the start on. */
@@ -186,10 +188,13 @@ export class LitePullConsumer<Value = unknown> {
    * The group gets all messages again that were given out and not acknowledged, and `onError` hears which ones. Call
    * `commit()` after the last `poll()` to prevent that.
    *
+   * The body of a loop over `messages()` may await it; the shutdown then completes when the loop moves on.
+   *
    * @param options if the signal fires, it does not wait for loops any longer
    */
   shutdown(options: { signal?: AbortSignal } = {}): Promise<void> {
-    return this.#lifecycle.shutdown(options.signal)
+    const shutdown = this.#lifecycle.shutdown(options.signal)
+    return this.#member?.awaitShutdown(shutdown) ?? shutdown
   }
 
   /** The same as {@link shutdown}, for `await using`. */
@@ -297,22 +302,24 @@ export class LitePullConsumer<Value = unknown> {
   }
 
   /**
-   * Stops reading these queues until {@link resume}. They stay with this member. A queue that goes to another member
-   * and comes back is not paused. It ignores queues of other members.
+   * Stops reading these queues until {@link resume}. They stay with this member, and retries of their topics wait too.
+   * The pause outlasts seeks, resets and rebalances. It ignores queues of other members.
    *
    * @throws ClientStateError if the consumer does not run
    * @throws InvalidArgumentError if something in the list is not a queue
    */
   pause(queues: Iterable<MessageQueue>): void {
-    const { paused, allQueues } = this.#running().member.assignment
+    const { allQueues } = this.#running().member.assignment
     const keys = new Set(this.#keysOf(queues))
-    for (const { key } of allQueues) if (keys.has(key)) paused.add(key)
+    for (const mq of allQueues) {
+      if (keys.has(mq.key)) this.#paused.pause(mq, withoutNamespace(this.#config.namespace, mq.topic))
+    }
   }
 
   /** Reads these queues again. @throws as {@link pause} */
   resume(queues: Iterable<MessageQueue>): void {
     const { member, stream } = this.#running()
-    for (const key of this.#keysOf(queues)) member.assignment.paused.delete(key)
+    this.#paused.resume(this.#allOnWire(queues), member.assignment.allQueues)
     stream.notify()
   }
 
@@ -363,17 +370,22 @@ export class LitePullConsumer<Value = unknown> {
    *
    * @param what only these queues, or for each queue the offset of the next message. @default all queues of this member
    * @param persist whether to wait until the brokers have stored the offsets. With false that happens within
-   *   `persistConsumerOffsetInterval`. If it fails, `onError` hears of it and the consumer tries again. @default true
-   * @throws ClientStateError if the consumer does not run
-   * @throws InvalidArgumentError, RouteError
+   *   `persistConsumerOffsetInterval`. @default true
+   * @throws ClientStateError if the consumer has not started or has finished its shutdown, or a reset overrides a given offset
+   * @throws RouteError, BrokerError, ConnectionError, TimeoutError, or the error of the `offsetStore`, if an offset was not
+   *   stored. The consumer keeps trying in the background
+   * @throws InvalidArgumentError
    */
   async commit(what?: Iterable<MessageQueue> | ReadonlyMap<MessageQueue, LongLike>, persist = true): Promise<void> {
-    const { member, stream } = this.#running()
-    if (!isOffsets(what)) stream.acknowledgePolled()
+    const member = this.#member
+    // A shutdown waits for loops, which may commit their last message meanwhile.
+    if (member === undefined || member.closed) throw this.#lifecycle.notRunning()
     const wanted = isOffsets(what)
       ? [...what].map(([mq, offset]) => [this.#onWire(mq).key, toLong('the offset', offset).toNumber()] as const)
       : what && this.#keysOf(what).map(key => [key, undefined] as const)
-    await commit(member, wanted && new Map<string, number | undefined>(wanted), persist)
+    const named = wanted && new Map<string, number | undefined>(wanted)
+    if (!isOffsets(what)) this.#stream!.acknowledgePolled(({ messageQueue }) => named?.has(messageQueue.key) ?? true)
+    await commit(member, named, persist)
   }
 
   /** Asks a name server for the queues of a topic that can be read. @throws RouteError if there are none */
@@ -427,12 +439,13 @@ export class LitePullConsumer<Value = unknown> {
     await traceConsumed(this.#hooks, this.#config, member)
   }
 
-  #createStream({ offsets, assignment, report }: GroupMember): MessageStream {
+  #createStream({ offsets, retryTopic, report }: GroupMember): MessageStream {
     const { autoCommit, pullThresholdForAll, consumeMaxSpan, consumerGroup, namespace } = this.#config
     return new MessageStream({
       maxMessages: pullThresholdForAll,
       maxSpan: consumeMaxSpan,
-      paused: assignment.paused,
+      paused: this.#paused,
+      retryTopic,
       consumed: autoCommit ? ({ messageQueue }, offset) => offsets.update(messageQueue, offset, true) : undefined,
       deliveryHooks: new DeliveryHooks(this.#hooks, consumerGroup, namespace),
       report

@@ -2,7 +2,8 @@ import type { AbortListener } from '../../abort-listeners.js'
 import { checkedSignal, listenToAbort, stopListening } from '../../abort-listeners.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { bool, readOptions } from '../../options.js'
-import type { MessageStream, Taken } from './message-stream.js'
+import type { Loop, MessageStream } from './message-stream.js'
+import { callersOf } from '../queues/call-stack.js'
 
 const END: IteratorResult<MessageExt> = { done: true, value: undefined }
 
@@ -22,7 +23,7 @@ export class MessageLoop implements AsyncIterableIterator<MessageExt>, AbortList
   readonly #stream: MessageStream
   readonly #signal: AbortSignal | undefined
   readonly #autoAck: boolean
-  readonly #taken: Taken
+  readonly #loop: Loop
   #left = false
   /** Whether the shutdown has ended the loop. It waits until the program acknowledges what the loop gave. */
   #outlived = false
@@ -32,14 +33,15 @@ export class MessageLoop implements AsyncIterableIterator<MessageExt>, AbortList
     this.#signal = checkedSignal(signal)
     this.#stream = stream
     this.#autoAck = readOptions('messages()', { autoAck: bool(true) }, options).autoAck
-    this.#taken = stream.beginLoop()
+    this.#loop = stream.beginLoop()
     if (this.#signal?.aborted === true) this.#leave()
     else if (this.#signal !== undefined) listenToAbort(this.#signal, this)
   }
 
   /** The next message; ends when the signal has fired or the consumer shuts down. */
   next(): Promise<IteratorResult<MessageExt>> {
-    if (this.#autoAck) this.#stream.acknowledgeAll(this.#taken)
+    this.#loop.inBody = false
+    if (this.#autoAck) this.#stream.acknowledgeAll(this.#loop.taken)
     const result = this.#take()
     return result === undefined ? this.#wait() : Promise.resolve(result)
   }
@@ -58,6 +60,9 @@ export class MessageLoop implements AsyncIterableIterator<MessageExt>, AbortList
   }
 
   [Symbol.asyncIterator](): this {
+    const location = callersOf(this[Symbol.asyncIterator])[0]?.location
+    // A Readable iterates on behalf of the program, and has no loop body.
+    if (location?.startsWith('node:') === false) this.#loop.owner = location
     return this
   }
 
@@ -73,9 +78,11 @@ export class MessageLoop implements AsyncIterableIterator<MessageExt>, AbortList
     if (this.#left) this.#leave()
     else if (this.#stream.stopped) {
       this.#outlived = true
+      this.#stream.notify()
       this.#removeAbortListener()
     } else {
-      const [message] = this.#stream.next(this.#taken, 1)
+      const [message] = this.#stream.next(this.#loop.taken, 1)
+      this.#loop.inBody = message !== undefined
       return message === undefined ? undefined : { done: false, value: message }
     }
     return END
@@ -84,7 +91,7 @@ export class MessageLoop implements AsyncIterableIterator<MessageExt>, AbortList
   #leave(): void {
     this.#left = true
     this.#removeAbortListener()
-    this.#stream.endLoop(this.#taken)
+    this.#stream.endLoop(this.#loop)
   }
 
   #removeAbortListener(): void {

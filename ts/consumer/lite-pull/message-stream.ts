@@ -8,6 +8,8 @@ import type { Arrivals } from '../queues/arrivals.js'
 import type { DeliveryHooks } from './delivery-hooks.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
 import { timers } from '../../timers.js'
+import type { Frame } from '../queues/call-stack.js'
+import type { PausedQueues } from './paused-queues.js'
 
 /** Messages of one pull that nobody has asked for yet: those from `position` on. */
 interface Waiting {
@@ -19,14 +21,25 @@ interface Waiting {
 /** What somebody who asks for messages has and has not acknowledged, oldest first. */
 export type Taken = Map<MessageExt, ProcessQueue>
 
+/** A loop over the messages. */
+export interface Loop {
+  readonly taken: Taken
+  /** The location of the program's function with the `for await`, if there is one. */
+  owner: string | undefined
+  /** Whether the program has got a message and not asked for the next. */
+  inBody: boolean
+  awaitsShutdown: boolean
+}
+
 /** What a stream needs of its consumer. */
 export interface MessageStreamOptions {
   /** No queue is read on while more messages than this wait here. */
   readonly maxMessages: number
   /** See {@link Arrivals.maxSpan}. */
   readonly maxSpan: number
-  /** Keys of queues of which nothing is handed out; {@link MessageStream.notify} when there are fewer. */
-  readonly paused: ReadonlySet<string>
+  /** Queues of which nothing is handed out; {@link MessageStream.notify} when there are fewer. */
+  readonly paused: PausedQueues
+  readonly retryTopic: string
   /** Everything of the queue below `offset` is consumed; undefined when the program says what the group has consumed. */
   readonly consumed: ((queue: ProcessQueue, offset: number) => void) | undefined
   readonly deliveryHooks: DeliveryHooks
@@ -46,11 +59,11 @@ export class MessageStream implements Arrivals {
   /** What the last `poll()` gave. */
   readonly #polled: Taken = new Map()
   /** What loops have. */
-  readonly #loops = new Set<Taken>()
+  readonly #loops = new Set<Loop>()
   /** What loops had when they were left. It is handed out first. */
   readonly #returned: Taken = new Map()
   #stopped = false
-  /** Each ends a wait for news. */
+  /** Each ends a wait for a change. */
   readonly #waiters = new Set<() => void>()
 
   constructor(options: MessageStreamOptions) {
@@ -68,7 +81,7 @@ export class MessageStream implements Arrivals {
 
   wants(queue: ProcessQueue): boolean {
     const { maxMessages } = this.#options
-    if (this.#isPaused(queue)) return false
+    if (this.#options.paused.has(queue.messageQueue)) return false
     // Nobody takes the messages of paused queues, so they must not use up the room of the others.
     return this.#messageCount <= maxMessages || this.#messageCount - this.#pausedCount() <= maxMessages
   }
@@ -83,7 +96,9 @@ export class MessageStream implements Arrivals {
         messages.filter(message => !isReadable(message))
       )
     if (readable.length === 0) return
-    this.#waiting.push({ messages: readable, queue, position: 0 })
+    // Retries are paused by topic, so each batch has one.
+    const batches = queue.messageQueue.topic === this.#options.retryTopic ? splitByTopic(readable) : [readable]
+    for (const batch of batches) this.#waiting.push({ messages: batch, queue, position: 0 })
     this.#messageCount += readable.length
     this.notify()
   }
@@ -108,17 +123,17 @@ export class MessageStream implements Arrivals {
   }
 
   /** Somebody begins to ask for messages; what `poll()` gave last is acknowledged by that. */
-  beginLoop(): Taken {
+  beginLoop(): Loop {
     this.acknowledgePolled()
-    const taken: Taken = new Map()
-    this.#loops.add(taken)
-    return taken
+    const loop: Loop = { taken: new Map(), owner: undefined, inBody: false, awaitsShutdown: false }
+    this.#loops.add(loop)
+    return loop
   }
 
   /** Somebody asks no more: others get what is not acknowledged, unless that happens first. */
-  endLoop(taken: Taken): void {
-    if (!this.#loops.delete(taken)) return
-    for (const [message, queue] of taken) {
+  endLoop(loop: Loop): void {
+    if (!this.#loops.delete(loop)) return
+    for (const [message, queue] of loop.taken) {
       queue.ended()
       this.#returned.set(message, queue)
     }
@@ -129,14 +144,14 @@ export class MessageStream implements Arrivals {
   next(taken: Taken, max: number): MessageExt[] {
     if (this.#stopped) return []
     for (const [message, queue] of this.#returned) {
-      if (this.#isPaused(queue)) continue
+      if (this.#isHeld(message, queue)) continue
       this.#returned.delete(message)
       if (!queue.dropped) return this.#handOut([message], queue, taken)
     }
     for (let i = 0; i < this.#waiting.length;) {
       const batch = this.#waiting[i]!
       const { messages, queue, position } = batch
-      if (!queue.dropped && this.#isPaused(queue)) {
+      if (!queue.dropped && this.#isHeld(messages[0]!, queue)) {
         i++
         continue
       }
@@ -166,14 +181,14 @@ export class MessageStream implements Arrivals {
     }
   }
 
-  /** Has all those look again who wait for news. */
+  /** Has all those look again who wait for a change. */
   notify(): void {
     for (const wake of this.#waiters) wake()
   }
 
   /** This message is consumed; false when it was not handed out, or was acknowledged. */
   acknowledge(message: MessageExt): boolean {
-    for (const taken of this.#loops) if (this.#acknowledge(taken, message)) return true
+    for (const { taken } of this.#loops) if (this.#acknowledge(taken, message)) return true
     return this.#acknowledge(this.#polled, message) || this.#acknowledge(this.#returned, message)
   }
 
@@ -182,9 +197,9 @@ export class MessageStream implements Arrivals {
     for (const message of taken.keys()) this.#acknowledge(taken, message)
   }
 
-  /** What the last `poll()` gave is consumed. */
-  acknowledgePolled(): void {
-    this.acknowledgeAll(this.#polled)
+  /** Acknowledges what the last `poll()` returned, or only that of some queues. */
+  acknowledgePolled(only?: (queue: ProcessQueue) => boolean): void {
+    for (const [message, queue] of this.#polled) if (only?.(queue) ?? true) this.#acknowledge(this.#polled, message)
   }
 
   async stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
@@ -193,11 +208,7 @@ export class MessageStream implements Arrivals {
     this.notify()
     const endMs = timers.now() + deadlineMs
     try {
-      for (
-        let leftMs = deadlineMs;
-        leftMs > 0 && this.#unacknowledgedInLoops().length > 0;
-        leftMs = endMs - timers.now()
-      ) {
+      for (let leftMs = deadlineMs; leftMs > 0 && this.#busyLoops().length > 0; leftMs = endMs - timers.now()) {
         await this.changed(leftMs, signal)
       }
     } finally {
@@ -213,21 +224,48 @@ export class MessageStream implements Arrivals {
     )
   }
 
-  #isPaused(queue: ProcessQueue): boolean {
-    const { paused } = this.#options
-    return paused.size > 0 && paused.has(queue.messageQueue.key)
+  drainOthers(callers: readonly Frame[]): Promise<void> | undefined {
+    const own = this.#busyLoops().find(
+      ({ owner, awaitsShutdown }) => !awaitsShutdown && callers.some(({ location }) => location === owner)
+    )
+    return own && this.#drainExcept(own)
+  }
+
+  async #drainExcept(own: Loop): Promise<void> {
+    own.awaitsShutdown = true
+    this.notify()
+    while (this.#busyLoops().some(loop => !loop.awaitsShutdown)) await this.changed()
+  }
+
+  /** Where the program commits, a loop body may still do so after it has acknowledged its message. */
+  #busyLoops(): Loop[] {
+    const commits = this.#options.consumed === undefined
+    return [...this.#loops].filter(
+      ({ taken, inBody, owner }) => taken.size > 0 || (commits && inBody && owner !== undefined)
+    )
+  }
+
+  isPaused(queue: ProcessQueue): boolean {
+    const holds = (batch: Waiting): boolean => batch.queue === queue && this.#isHeld(batch.messages[0]!, queue)
+    return this.#options.paused.has(queue.messageQueue) || this.#waiting.some(holds)
+  }
+
+  #isHeld(message: MessageExt, { messageQueue }: ProcessQueue): boolean {
+    const { paused, retryTopic } = this.#options
+    if (paused.isEmpty) return false
+    return paused.has(messageQueue) || (messageQueue.topic === retryTopic && paused.holdsRetriesOf(message.topic))
   }
 
   #pausedCount(): number {
-    if (this.#options.paused.size === 0) return 0
     let count = 0
-    for (const { messages, queue, position } of this.#waiting)
-      if (this.#isPaused(queue)) count += messages.length - position
+    for (const { messages, queue, position } of this.#waiting) {
+      if (this.#isHeld(messages[0]!, queue)) count += messages.length - position
+    }
     return count
   }
 
   #unacknowledgedInLoops(): MessageExt[] {
-    return [...this.#loops].flatMap(taken => [...taken.keys()])
+    return [...this.#loops].flatMap(({ taken }) => [...taken.keys()])
   }
 
   #handOut(messages: MessageExt[], queue: ProcessQueue, taken: Taken): MessageExt[] {
@@ -261,4 +299,9 @@ export class MessageStream implements Arrivals {
     const text = `not acknowledged, so the group gets again: ${firstOf(messages)}; call ack() or commit() for what is done`
     this.#options.report(new ClientStateError(text), 'shutting down')
   }
+}
+
+function splitByTopic(messages: readonly MessageExt[]): MessageExt[][] {
+  const topics = new Set(messages.map(({ topic }) => topic))
+  return [...topics].map(topic => messages.filter(message => message.topic === topic))
 }

@@ -1,9 +1,8 @@
 import Long from 'long'
 import { maxOffset, minOffset } from '../../client/queue-queries.js'
-import { ClientStateError } from '../../errors.js'
+import { ClientStateError, firstOf } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { GroupMember } from '../member/group-member.js'
-import type { ProcessQueue } from '../queues/process-queue.js'
 
 /**
  * Where a member is in its queues, and where it is to go on (`impl/consumer/DefaultLitePullConsumerImpl.java`). Queues have their
@@ -27,46 +26,55 @@ export async function seek(
   const [min, max] = isOurs
     ? await Promise.all([minOffset(member.instance, mq, undefined), maxOffset(member.instance, mq, undefined)])
     : [Long.ZERO, Long.ZERO]
-  if (isOurs && member.assignment.restart(mq, choose(min, max).toNumber())) return
+  if (isOurs && member.assignment.seek(mq, choose(min, max).toNumber())) return
   throw new ClientStateError(`${mq.toString()} is not among the queues of this consumer; assignment() tells which are`)
 }
 
 /** Up to where the group has consumed a queue, −1 when nobody knows (`#committed`). @throws RouteError, BrokerError, ConnectionError, TimeoutError */
 export async function committed({ offsets }: GroupMember, mq: MessageQueue): Promise<Long> {
   const known = offsets.readFromMemory(mq)
-  return Long.fromNumber(known >= 0 ? known : await offsets.readFromStore(mq))
+  return Long.fromNumber(known >= 0 ? known : await offsets.read(mq))
 }
 
-/** The offset of each queue that was stored last at the wish of the program. */
-const stored = new WeakMap<ProcessQueue, number>()
-
 /**
- * Notes what the group has consumed (`#commit`). Queues that are not the member's any more are left out: their next owner knows better.
+ * Commits offsets (`#commit`). Queues of other members are left out, since their owner has the newer offset.
  *
- * @param wanted offsets by the keys of their queues, undefined for what is acknowledged of a queue; without it all queues are meant
- * @param persist whether to store them with the brokers at once, and to wait for that
+ * @param wanted offsets by queue key, undefined for the acknowledged offset of a queue; without it all queues are meant
+ * @param persist whether to store them now, and to reject if that fails
  */
 export async function commit(
-  { instance, assignment, offsets }: GroupMember,
+  { instance, assignment, offsets, report }: GroupMember,
   wanted: ReadonlyMap<string, number | undefined> | undefined,
   persist: boolean
 ): Promise<void> {
   // A queue that is not read yet would begin at the committed offset anyway.
-  for (const mq of assignment.pendingQueues) {
+  for (const { mq } of assignment.pending) {
     const offset = wanted?.get(mq.key) ?? -1
     if (offset < 0) continue
     await instance.masterAddress(mq) // finds the route
-    assignment.restart(mq, offset)
+    assignment.seek(mq, offset)
   }
-  const stores: Promise<void>[] = []
-  for (const { messageQueue, processQueue, consumedOffset } of assignment.readers) {
-    if (wanted?.has(messageQueue.key) === false) continue
-    const offset = wanted?.get(messageQueue.key) ?? consumedOffset
-    if (offset < 0) continue
-    offsets.update(messageQueue, offset, false)
-    if (!persist || stored.get(processQueue) === offset) continue
-    stored.set(processQueue, offset)
-    stores.push(offsets.persist(messageQueue))
+  const keys = new Set<string>()
+  for (const { messageQueue, consumedOffset } of assignment.committable) {
+    const given = wanted?.get(messageQueue.key)
+    if (wanted?.has(messageQueue.key) === false || (given ?? 0) < 0) continue
+    if (given === undefined) offsets.update(messageQueue, consumedOffset, false)
+    else offsets.overwrite(messageQueue, given)
+    keys.add(messageQueue.key)
   }
-  await Promise.all(stores)
+  const foreign = [...(wanted ?? [])].flatMap(([key, offset = -1]) => (offset < 0 || keys.has(key) ? [] : key))
+  if (foreign.length > 0) {
+    report(
+      new ClientStateError(`not assigned to this consumer, so not committed: ${firstOf(foreign)}`),
+      'committing offsets'
+    )
+  }
+  if (!persist) return
+  // A reset replaces what was acknowledged before it, so only an offset that the program named is a failure.
+  const ignored = (await offsets.commit(keys)).filter(({ key }) => wanted?.get(key) !== undefined)
+  if (ignored.length > 0) {
+    throw new ClientStateError(
+      `the offset of ${firstOf(ignored)} was not committed: an administrator has reset it, and the consumer continues from there`
+    )
+  }
 }

@@ -4,7 +4,7 @@ import { decompressBody } from '../../message/compression.js'
 import { MessageExt } from '../../message/message-ext.js'
 import { decodeRecord, encodeRecord } from '../../message/record.js'
 import { MessageSysFlag, compressionTypeOf } from '../../message/sys-flag.js'
-import type { QueueReader } from '../queues/assignment.js'
+import type { QueueReader } from '../queues/reader.js'
 import type { GroupMember } from './group-member.js'
 import type { OffsetStore } from '../offsets/store.js'
 import { messageWithoutNamespace } from '../queues/pull-task.js'
@@ -19,11 +19,7 @@ export function brokerRequests(
   const startTimestampMs = Date.now()
   return {
     resetOffset: async (topic, given) => {
-      for (const reader of assignment.readers) {
-        const { key } = reader.messageQueue
-        const wanted = given.find(({ mq }) => mq.topic === topic && mq.key === key)
-        if (wanted !== undefined) assignment.restart(wanted.mq, wanted.offset)
-      }
+      for (const { mq, offset } of given) if (mq.topic === topic) assignment.reset(mq, offset)
     },
     offsetsOf: topic => offsets.offsetsOf(topic),
     runningInfo: async () => ({
@@ -55,7 +51,7 @@ export function brokerRequests(
 async function infoOf({ messageQueue, processQueue }: QueueReader, offsets: OffsetStore): Promise<ProcessQueueInfo> {
   const known = offsets.readFromMemory(messageQueue)
   return {
-    commitOffset: known >= 0 ? known : await offsets.readFromStore(messageQueue).catch(() => -1),
+    commitOffset: known >= 0 ? known : await offsets.read(messageQueue).catch(() => -1),
     cachedMsgMinOffset: processQueue.minOffset,
     cachedMsgMaxOffset: processQueue.maxOffset,
     cachedMsgCount: processQueue.messageCount,
@@ -81,12 +77,14 @@ function inflated(bytes: Buffer): Buffer {
 }
 
 /** The options that are plain values, as texts, and what became of others, by the names that consoles know from Java's consumers. */
-function propertiesOf({ config, instance, arrivals }: GroupMember): Record<string, string> {
+function propertiesOf({ config, instance, arrivals, assignment }: GroupMember): Record<string, string> {
   const plain = Object.entries(config).filter(([, value]) => ['string', 'number', 'boolean'].includes(typeof value))
+  const pullError = [...assignment.readers, ...assignment.pending].find(({ error }) => error !== undefined)?.error
   const [clientIP, instanceName] = instance.clientId.split('@')
   return {
     ...Object.fromEntries(plain.map(([name, value]) => [name, String(value)])),
     allocateMessageQueueStrategy: String(config.allocateMessageQueueStrategy.name),
+    ...(pullError && { PROP_PULL_ERROR: pullError.message }),
     clientIP: clientIP!,
     consumeThreadMin: String(arrivals.concurrency),
     instanceName: instanceName!,

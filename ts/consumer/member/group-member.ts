@@ -1,18 +1,16 @@
-import { join } from 'node:path'
 import type { ClientInstance, ConsumerInner } from '../../client/client-instance.js'
 import type { ClientStatus } from '../../client/client-status.js'
 import type { ConsumeType, ConsumerData, SubscriptionData } from '../../client/heartbeat.js'
-import { MessageModel } from '../../client/heartbeat.js'
+import { ConsumeFromWhere, MessageModel } from '../../client/heartbeat.js'
 import { withoutNamespace } from '../../client/namespace.js'
 import { ServiceState } from '../../client/service-state.js'
 import type { ErrorReporter } from '../../diagnostics.js'
-import { TimeoutError, firstOf, toError } from '../../errors.js'
+import { ClientStateError, TimeoutError, firstOf, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { MAX_TIMER_MS } from '../../options.js'
 import type { TopicRouteData } from '../../route/topic-route-data.js'
 import type { Arrivals } from '../queues/arrivals.js'
-import type { QueueReader } from '../queues/assignment.js'
 import { Assignment } from '../queues/assignment.js'
 import { brokerRequests } from './broker-requests.js'
 import { ConsumeStats } from '../queues/consume-stats.js'
@@ -20,9 +18,8 @@ import { healthOf } from './health.js'
 import type { ConsumerHooks } from './hooks.js'
 import type { HandOver } from '../queues/hand-over.js'
 import { LockedHandOver, TimedHandOver } from '../queues/hand-over.js'
-import { LocalFileOffsetStore } from '../offsets/local-file-store.js'
+import { LocalFileOffsetStore, offsetDirectory } from '../offsets/local-file-store.js'
 import type { OffsetStore } from '../offsets/store.js'
-import { RemoteBrokerOffsetStore } from '../offsets/store.js'
 import { CustomOffsetStore } from '../offsets/custom-store.js'
 import type { MemberConfig } from '../config/options.js'
 import type { PullContext } from '../queues/pull-task.js'
@@ -36,6 +33,8 @@ import { SUB_ALL, buildSubscriptionData } from '../subscription/subscription.js'
 import { Subscriptions } from '../subscription/subscriptions.js'
 import { StartOffset } from '../offsets/start-offset.js'
 import { retryTopicOf } from '../../message/topics.js'
+import { RemoteBrokerOffsetStore } from '../offsets/broker-store.js'
+import { awaitingFrames } from '../queues/call-stack.js'
 
 /** What is special to a kind of consumer. */
 export interface ConsumerKind {
@@ -72,17 +71,20 @@ export class GroupMember {
   readonly assignment: Assignment
   readonly arrivals: Arrivals
   readonly #locks: QueueLocks | undefined
+  readonly #startOffset: StartOffset
   readonly #rebalance: Rebalance
   readonly #pullContext: PullContext
   readonly #stats = new Map<string, ConsumeStats>()
   readonly #hooks: ConsumerHooks | undefined
-  /** Ends that those find it who watch over all of the process. */
+  /** Unregisters this consumer from the process-wide registry. */
   #unregister: (() => void) | undefined
   /** Whether messages are read. */
-  #reads = false
-  /** Whether reading rests at the wish of the program. */
+  #running = false
+  /** Whether the program has suspended pulling. */
   suspended = false
-  /** Whether it has greeted all brokers there were; queues are taken from then on, and new brokers greeted by themselves. */
+  /** Whether the shutdown has reached its final write of the offsets. */
+  closed = false
+  /** Whether the first heartbeats were sent; queues are taken from then on. */
   #joined = false
 
   private constructor(
@@ -104,6 +106,7 @@ export class GroupMember {
     this.clustering = isClustering(config)
     this.offsets = offsets
     this.subscriptions = new Subscriptions(instance)
+    this.#startOffset = new StartOffset(instance, config, offsets, this.retryTopic)
     if (kind.orderly && this.clustering) {
       const lost = (lock: QueueLock): void => this.assignment.lost(lock.mq)
       this.#locks = new QueueLocks(instance, config.consumerGroup, lost, report)
@@ -113,8 +116,8 @@ export class GroupMember {
       explicitCommit: kind.explicitCommit === true,
       report,
       handOver: this.#handOver(),
-      isRunning: () => this.#reads,
-      createReader: (mq, offset) => this.#createReader(mq, offset)
+      isRunning: () => this.#running,
+      createReader: (mq, start) => new PullTask(this.#pullContext, mq, start)
     })
     this.#rebalance = new Rebalance(instance, config, this.subscriptions, this.assignment, report)
     this.arrivals = kind.createArrivals(this)
@@ -131,6 +134,11 @@ export class GroupMember {
     return new GroupMember(instance, config, status, await offsetStoreOf(instance, config, status.report), kind)
   }
 
+  /** How many messages expired before this member could pull them. */
+  get expiredMessages(): number {
+    return [...this.#stats.values()].reduce((sum, { expired }) => sum + expired, 0)
+  }
+
   /** Counts of a topic. */
   stats(topic: string): ConsumeStats {
     let stats = this.#stats.get(topic)
@@ -145,13 +153,18 @@ export class GroupMember {
       consumerData: () => this.#consumerData(),
       subscribedTopics: () => current.keys(),
       updateTopicRoute: (topic: string, route: TopicRouteData) => {
+        this.#locks?.routesChanged()
         if (!current.has(topic) || !this.#rebalance.updateTopicRoute(topic, route)) return
         // A broker may be new in it.
         if (this.#joined) void this.#sendHeartbeat()
       },
       doRebalance: () => this.rebalance(),
+      disconnected: address => {
+        this.#locks?.disconnected(address)
+        this.offsets.disconnected?.()
+      },
       reconnected: () => {
-        for (const reader of this.assignment.readers) if (reader.failed) reader.read()
+        for (const reader of this.assignment.readers) if (reader.error !== undefined) reader.read()
       },
       persistConsumerOffset: () => this.offsets.persistAll(this.assignment.offsetKeys),
       ...brokerRequests(this),
@@ -165,7 +178,7 @@ export class GroupMember {
    * @throws RouteError when no name server answers, BrokerError when a broker cannot filter as wanted
    */
   async join(subscriptions: Iterable<SubscriptionData>): Promise<void> {
-    this.#reads = true
+    this.#running = true
     this.#unregister = registerRunning({
       clientId: this.instance.clientId,
       consumerGroup: withoutNamespace(this.config.namespace, this.config.consumerGroup),
@@ -174,7 +187,7 @@ export class GroupMember {
     const retries = this.clustering ? [buildSubscriptionData(this.retryTopic, SUB_ALL, Date.now())] : []
     const wanted = [...subscriptions, ...retries]
     for (const data of wanted) this.subscriptions.current.set(data.topic, data)
-    await Promise.all(wanted.map(({ topic }) => this.instance.updateTopicRoute(topic)))
+    await Promise.all(wanted.map(({ topic }) => this.#findTopic(topic)))
     await Promise.all(wanted.map(data => this.#checkFilter(data)))
     await this.#sendHeartbeat()
     this.#joined = true
@@ -196,8 +209,7 @@ export class GroupMember {
     const isChanged = this.subscriptions.current.get(topic)?.subString !== subscription.subString
     const outdated = isChanged ? this.assignment.readers.filter(reader => reader.messageQueue.topic === topic) : []
     this.subscriptions.current.set(topic, subscription)
-    this.instance
-      .updateTopicRoute(topic)
+    this.#findTopic(topic)
       .then(() => this.#checkFilter(subscription))
       .then(() => this.#sendHeartbeat())
       // Pulls that brokers hold go by the old expression, and would skip the messages that are wanted now.
@@ -218,7 +230,7 @@ export class GroupMember {
 
   /** Takes no more messages, waits for those who have some, stores the offsets and leaves the group. */
   async leave(signal: AbortSignal | undefined): Promise<void> {
-    this.#reads = false
+    this.#running = false
     this.#unregister?.()
     const deadlineMs = Math.min(this.config.awaitTerminationMillisWhenShutdown, MAX_TIMER_MS)
     // Aborted or not, the rest of the shutdown is the same.
@@ -227,12 +239,21 @@ export class GroupMember {
       this.report(new TimeoutError(text, deadlineMs), 'shutting down')
     }
     await this.#hooks?.close(signal)
-    const stored = this.offsets.flush(this.assignment.offsetKeys)
+    this.closed = true
     this.#rebalance.close()
-    this.assignment.close()
-    await stored
+    await this.assignment.close()
     await this.#locks?.close()
     await this.instance.unregisterConsumer(this.config.consumerGroup)
+  }
+
+  /**
+   * Waits for a shutdown. A listener or loop that awaits it would wait for itself, so for such a caller this resolves once
+   * all other work is finished and its offsets are stored. The shutdown completes when the caller returns.
+   */
+  async awaitShutdown(shutdown: Promise<void>): Promise<void> {
+    const othersFinished = this.arrivals.drainOthers(await awaitingFrames(shutdown))
+    if (othersFinished === undefined) return shutdown
+    return Promise.race([shutdown, othersFinished.then(() => this.offsets.flush(this.assignment.offsetKeys))])
   }
 
   /** The end of an error text: the queues with messages that are not done. */
@@ -243,16 +264,14 @@ export class GroupMember {
     return places.length === 0 ? '' : `, so the group gets again: ${firstOf(places)}`
   }
 
-  #handOver(): HandOver {
-    const startOffset = new StartOffset(this.instance, this.config, this.offsets, this.retryTopic)
-    if (this.#locks === undefined) return new TimedHandOver(startOffset, this.offsets)
-    return new LockedHandOver(startOffset, this.#locks, this.config.consumeTimeout * 60_000)
+  async #findTopic(topic: string): Promise<void> {
+    const nowMs = Date.now()
+    this.#startOffset.subscribed(topic, await this.instance.updateTopicRoute(topic), nowMs)
   }
 
-  #createReader(mq: MessageQueue, offset: number): QueueReader {
-    const task = new PullTask(this.#pullContext, mq, offset)
-    task.processQueue.lock = this.#locks?.of(mq)
-    return task
+  #handOver(): HandOver {
+    if (this.#locks === undefined) return new TimedHandOver(this.#startOffset, this.offsets)
+    return new LockedHandOver(this.#startOffset, this.#locks, this.config.consumeTimeout * 60_000)
   }
 
   #newPullContext(): PullContext {
@@ -265,17 +284,18 @@ export class GroupMember {
       retryTopic,
       arrivals,
       thresholds: rebalance.thresholds,
-      isRunning: () => this.#reads,
+      isRunning: () => this.#running,
       isSuspended: () => this.suspended,
       pick: (messages, mq) => this.#pick(messages, mq),
       subscription: topic => subscriptions.announced(topic),
       stats: topic => this.stats(topic),
       // Pulls of a pull consumer tell none, as Java's: a broker may take it up behind the offset that a shutdown stores.
       committedOffset: mq =>
-        this.clustering && this.consumeType === 'CONSUME_PASSIVELY' ? offsets.readFromMemory(mq) : -1,
+        this.clustering && this.consumeType === 'CONSUME_PASSIVELY' ? offsets.takeForPull(mq) : -1,
       skipTo: (mq, offset) => this.assignment.skipTo(mq, offset),
       subscriptionRefused: (mq, error) => void rebalance.subscriptionRefused(mq, error),
-      offsetIllegal: (reader, offset) => this.#offsetIllegal(reader, offset)
+      reset: (mq, offset) => this.#reset(mq, offset),
+      rewind: (mq, offset) => this.assignment.rewind(mq, offset)
     }
   }
 
@@ -288,16 +308,11 @@ export class GroupMember {
     return messages.filter(message => left.has(message))
   }
 
-  /** The case OFFSET_ILLEGAL of `DefaultMQPushConsumerImpl.java#pullMessage`. */
-  #offsetIllegal(reader: QueueReader, offset: number): void {
-    // Where the program commits, the offset of the group must not move by this.
-    if (this.assignment.explicitCommit) {
-      this.assignment.restart(reader.messageQueue, offset)
-      return
-    }
-    this.offsets.updateAndFreeze(reader.messageQueue, offset)
-    this.assignment.revoke(reader)
-    this.instance.rebalanceImmediately()
+  #reset(mq: MessageQueue, offset: number): void {
+    if (this.assignment.reset(mq, offset)) return
+    // Apache's broker delivers a reset to one pull only, which may be a long poll from before the last rebalance.
+    const text = `a reset to offset ${offset} arrived after this member gave the queue up; repeat it if the new owner did not follow`
+    this.report(new ClientStateError(text), `resetting ${mq.toString()}`)
   }
 
   #consumerData(): ConsumerData {
@@ -334,8 +349,9 @@ async function offsetStoreOf(
 ): Promise<OffsetStore> {
   const { consumerGroup, localOffsetStoreDir, offsetStore, namespace } = config
   if (offsetStore !== undefined) return new CustomOffsetStore(offsetStore, namespace, report)
-  if (isClustering(config)) return new RemoteBrokerOffsetStore(instance, consumerGroup, report)
-  return LocalFileOffsetStore.load(join(localOffsetStoreDir, instance.clientId, consumerGroup), report)
+  const zeroIfNotFound = config.consumeFromWhere !== ConsumeFromWhere.CONSUME_FROM_TIMESTAMP
+  if (isClustering(config)) return new RemoteBrokerOffsetStore(instance, consumerGroup, report, zeroIfNotFound)
+  return LocalFileOffsetStore.load(offsetDirectory(localOffsetStoreDir, instance.clientId, consumerGroup), report)
 }
 
 function isClustering({ messageModel }: MemberConfig): boolean {

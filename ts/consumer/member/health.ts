@@ -5,28 +5,35 @@ import { ServiceState } from '../../client/service-state.js'
 import { AbortedError, BrokerError, toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { compareMessageQueues } from '../../message/message-queue.js'
-import type { QueueReader } from '../queues/assignment.js'
+import type { PendingQueue } from '../queues/assignment.js'
 import type { GroupMember } from './group-member.js'
+import type { QueueReader } from '../queues/reader.js'
+import { subscribeQueues } from '../../route/topic-route-data.js'
+import { timers } from '../../timers.js'
+import { abortable } from '../../client/abortable.js'
+import { pause } from '../queues/hand-over.js'
 
 /** A listener that has done nothing of a queue for so long, with messages of it here, holds the queue up. */
 const IDLE_MS = 10_000
 
 /** What `PushConsumer#health()` tells. */
 export interface ConsumerHealth {
-  /** The consumer runs, it knows a broker, and all its brokers answer. */
+  /** The consumer runs, it knows a broker, all masters accept its requests, and all its queues can be pulled. */
   readonly healthy: boolean
   readonly state: ServiceState
   /** The masters that the consumer knows. */
   readonly brokers: readonly BrokerHealth[]
   /** Subscribed topics that no known broker has. */
   readonly missingTopics: readonly string[]
-  /** The queues that this member reads, sorted. */
+  /** The queues assigned to this member, retry queues included, sorted. */
   readonly queues: readonly QueueHealth[]
   /**
    * How many stored messages of its queues the group has not consumed. Messages that the subscription leaves out count
-   * too.
+   * too. `NaN` if any part of it is unknown.
    */
   readonly lag: number
+  /** How many messages expired before this member could pull them, since its start. Absent unless it runs. */
+  readonly expiredMessages?: number
 }
 
 /** Whether a broker answers. */
@@ -35,27 +42,29 @@ export interface BrokerHealth {
   readonly address: string
   /** Whether the broker answered. */
   readonly reached: boolean
-  /** Why it did not answer, or why it refused the question. */
+  /** Why it did not answer, or why it refused the request. */
   readonly error: Error | undefined
 }
 
 /** How far the group has consumed a queue. */
 export interface QueueHealth {
   readonly messageQueue: MessageQueue
-  /** The group has consumed everything below this offset. */
+  /** The group has consumed everything below this offset; −1 if unknown. */
   readonly consumedOffset: Long
-  /** The offset that the next message will get; undefined if the broker does not answer. */
+  /** The offset that the next message will get; undefined if unknown. */
   readonly maxOffset: Long | undefined
-  /** How many messages lie between the two offsets; undefined if the broker does not answer. */
+  /** How many messages lie between the two offsets; undefined if unknown. */
   readonly lag: number | undefined
   /** How many messages this consumer has fetched and not finished. */
   readonly heldMessages: number
   /**
    * The reason why the queue makes no progress: the consumer is `suspended` or the queue is paused, the `broker` does not
-   * answer, or the `listener` has messages of the queue and has finished none for 10 s. Of a `LitePullConsumer`,
+   * serve it, or the `listener` has messages of the queue and has finished none for 10 s. Of a `LitePullConsumer`,
    * `listener` means the program that asks for messages.
    */
   readonly heldUpBy: 'suspended' | 'broker' | 'listener' | undefined
+  /** Why the queue cannot be read; present if the `broker` holds it up. */
+  readonly error?: Error
 }
 
 /**
@@ -70,24 +79,30 @@ export async function healthOf(
   signal?: AbortSignal
 ): Promise<ConsumerHealth> {
   if (member === undefined || state !== ServiceState.RUNNING) {
-    return { healthy: false, state, brokers: [], missingTopics: [], queues: [], lag: 0 }
+    return { healthy: false, state, brokers: [], missingTopics: [], queues: [], lag: NaN }
   }
   const { instance, config, subscriptions, assignment, retryTopic } = member
+  const topics = [...subscriptions.current.keys()].filter(topic => topic !== retryTopic)
+  const missing = topics.filter(topic => instance.routes.anyBrokerAddress(topic) === undefined)
+  const existing = topics.filter(topic => !missing.includes(topic))
+  const isReadable = existing.every(topic => subscribeQueues(topic, instance.routes.get(topic)!).length > 0)
+  const isAssigned = existing.every(topic => assignment.knowsShareOf(topic))
   const [brokers, queues] = await Promise.all([
     Promise.all(instance.routes.addresses(true).map(address => healthOfBroker(member, address, signal))),
-    Promise.all(assignment.readers.map(reader => healthOfQueue(member, reader, signal)))
+    Promise.all([
+      ...assignment.readers.map(reader => healthOfReader(member, reader, signal)),
+      ...assignment.pending.map(pending => healthOfPending(member, pending, signal))
+    ])
   ])
   if (signal?.aborted === true) throw new AbortedError('asking how the consumer is', signal)
-  const missing = [...subscriptions.current.keys()].filter(
-    topic => topic !== retryTopic && instance.routes.anyBrokerAddress(topic) === undefined
-  )
   return {
-    healthy: brokers.length > 0 && brokers.every(({ reached }) => reached),
+    healthy: brokers.length > 0 && isReadable && [...brokers, ...queues].every(({ error }) => error === undefined),
     state,
     brokers,
     missingTopics: missing.map(topic => withoutNamespace(config.namespace, topic)),
     queues: queues.sort((a, b) => compareMessageQueues(a.messageQueue, b.messageQueue)),
-    lag: queues.reduce((sum, { lag = 0 }) => sum + lag, 0)
+    lag: isReadable && isAssigned ? queues.reduce((sum, { lag = NaN }) => sum + lag, 0) : NaN,
+    expiredMessages: member.expiredMessages
   }
 }
 
@@ -105,23 +120,76 @@ async function healthOfBroker(
   }
 }
 
-async function healthOfQueue(
-  { instance, config, offsets, suspended, assignment }: GroupMember,
-  { messageQueue, processQueue, consumedOffset }: QueueReader,
+async function healthOfReader(
+  member: GroupMember,
+  reader: QueueReader,
   signal: AbortSignal | undefined
 ): Promise<QueueHealth> {
-  const end = await maxOffset(instance, messageQueue, signal).catch(() => undefined)
-  const committed = offsets.readFromMemory(messageQueue)
-  const consumed = committed < 0 ? consumedOffset : committed
+  const { messageQueue, processQueue } = reader
+  const end = await endOf(member, messageQueue, signal)
+  const error = reader.error ?? end.error
+  const committed = member.offsets.readFromMemory(messageQueue)
   const { messageCount, heldSinceMs, lastConsumeTimestamp } = processQueue
-  const isStuck = messageCount > 0 && Date.now() - Math.max(heldSinceMs, lastConsumeTimestamp) >= IDLE_MS
-  const rests = suspended || assignment.paused.has(messageQueue.key)
+  const isStuck = messageCount > 0 && timers.now() - Math.max(heldSinceMs, lastConsumeTimestamp) >= IDLE_MS
+  const isPaused = member.suspended || member.arrivals.isPaused?.(processQueue) === true
+  const max = end.offset ?? (error === undefined ? reader.maxOffset : undefined)
   return {
-    messageQueue: queueWithoutNamespace(config.namespace, messageQueue),
-    consumedOffset: Long.fromNumber(consumed),
-    maxOffset: end,
-    lag: end === undefined ? undefined : Math.max(0, end.toNumber() - consumed),
+    ...progressOf(member, messageQueue, committed < 0 ? reader.consumedOffset : committed, max),
     heldMessages: messageCount,
-    heldUpBy: isStuck && !rests ? 'listener' : end === undefined ? 'broker' : rests ? 'suspended' : undefined
+    heldUpBy: isPaused ? 'suspended' : isStuck ? 'listener' : undefined,
+    ...(error && { heldUpBy: 'broker', error })
+  }
+}
+
+async function healthOfPending(
+  member: GroupMember,
+  pending: PendingQueue,
+  signal: AbortSignal | undefined
+): Promise<QueueHealth> {
+  const { mq } = pending
+  const [end, stored] = await Promise.all([endOf(member, mq, signal), storedOffset(member, mq, signal)])
+  const error = pending.error ?? end.error
+  return {
+    ...progressOf(member, mq, end.offset === 0 ? 0 : stored, end.offset),
+    heldMessages: 0,
+    heldUpBy: undefined,
+    ...(error && { heldUpBy: 'broker', error })
+  }
+}
+
+/** −1 if it is unknown. An `offsetStore` has no timeout of its own, and a health check must not hang. */
+function storedOffset(
+  { offsets, config }: GroupMember,
+  mq: MessageQueue,
+  signal: AbortSignal | undefined
+): Promise<number> {
+  const read = Promise.race([offsets.read(mq), pause(config.mqClientApiTimeout).then(() => -1)])
+  return abortable('reading an offset', read, signal).catch(() => -1)
+}
+
+/** A refusal is no fault: an ACL may allow pulls only, and their responses carry the end of the queue too. */
+async function endOf(
+  { instance }: GroupMember,
+  mq: MessageQueue,
+  signal: AbortSignal | undefined
+): Promise<{ offset?: number; error?: Error }> {
+  try {
+    return { offset: (await maxOffset(instance, mq, signal)).toNumber() }
+  } catch (error) {
+    return error instanceof BrokerError ? {} : { error: toError(error) }
+  }
+}
+
+function progressOf(
+  { config }: GroupMember,
+  mq: MessageQueue,
+  consumed: number,
+  max: number | undefined
+): Pick<QueueHealth, 'messageQueue' | 'consumedOffset' | 'maxOffset' | 'lag'> {
+  return {
+    messageQueue: queueWithoutNamespace(config.namespace, mq),
+    consumedOffset: Long.fromNumber(consumed),
+    maxOffset: max === undefined ? undefined : Long.fromNumber(max),
+    lag: max === undefined || consumed < 0 ? undefined : Math.max(0, max - consumed)
   }
 }

@@ -1,27 +1,43 @@
 import type { ClientInstance } from '../../client/client-instance.js'
-import type { InnerProducer } from '../../client/inner-producer.js'
 import { wrapNamespace } from '../../client/namespace.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { BrokerError, toError } from '../../errors.js'
 import { MessageConst, checkPropertiesLength, encodeProperty } from '../../message/properties.js'
 import { createUniqueId } from '../../message/message-id.js'
 import type { MessageExt } from '../../message/message-ext.js'
-import { COMPRESSION_FLAGS, isReadable } from '../../message/sys-flag.js'
+import { COMPRESSION_FLAGS } from '../../message/sys-flag.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { isLogical } from '../../route/logical-queues.js'
 import type { MemberConfig } from '../config/options.js'
 
 /** Time allowed for giving a message back (`DefaultMQPushConsumerImpl.java#sendMessageBack`). */
 const TIMEOUT_MS = 5_000
-/** What `maxReconsumeTimes` −1 means for a concurrent listener. */
+/** The limit where the broker cannot retry, and so cannot apply that of the group. */
 const DEFAULT_MAX_RECONSUME_TIMES = 16
 /** The delay of the first delivery that was given back: level 3, then one more each time. */
 const FIRST_DELAY_LEVEL = 3
 /** The delay level of what is not to be delivered again. */
 export const DEAD_LETTER = -1
 
+/** Properties of the earlier delivery. Those of timers would delay the copy again. */
+const STALE_PROPERTIES = [
+  MessageConst.MIN_OFFSET,
+  MessageConst.MAX_OFFSET,
+  MessageConst.DELAY,
+  'TRAN_MSG',
+  'TIMER_DELIVER_MS',
+  'TIMER_DELAY_MS',
+  'TIMER_DELAY_SEC'
+]
+
+interface Retry {
+  readonly delayLevel: number
+  /** Undefined lets the broker apply the group's `retryMaxTimes`. */
+  readonly maxReconsumeTimes: number | undefined
+}
+
 /** The member that gives messages back. */
-export interface Returner {
+export interface SendBackContext {
   readonly instance: ClientInstance
   readonly config: MemberConfig
   /** The topic of messages that come again. */
@@ -38,42 +54,64 @@ export interface Returner {
  * @throws what the broker says, if it has no delayed delivery; AbortedError; the failure to send it as a new message
  */
 export async function sendMessageBack(
-  { instance, config, retryTopic, report }: Returner,
+  context: SendBackContext,
   given: MessageExt,
   delayLevel: number,
   signal?: AbortSignal
 ): Promise<void> {
-  const { consumerGroup, maxReconsumeTimes: most, namespace } = config
+  const { maxReconsumeTimes: limit, namespace } = context.config
   const message = asStored(given, namespace)
-  const maxReconsumeTimes = most < 0 ? DEFAULT_MAX_RECONSUME_TIMES : most
-  const retry = { delayLevel: message.reconsumeTimes < maxReconsumeTimes ? delayLevel : DEAD_LETTER, maxReconsumeTimes }
-  const sendAsNew = (): Promise<void> =>
-    sendBackAsNormalMessage(instance.innerProducer, retryTopic, message, maxReconsumeTimes)
+  const retry: Retry = {
+    delayLevel: limit >= 0 && message.reconsumeTimes >= limit ? DEAD_LETTER : delayLevel,
+    maxReconsumeTimes: limit < 0 ? undefined : limit
+  }
   // Brokers take nothing back from a logical queue.
-  if (isLogical(message.brokerName)) return sendAsNew()
+  if (isLogical(message.brokerName)) return sendCopy(context, message, retry)
   try {
-    const address = instance.routes.masterAddress(message.brokerName)
-    if (address === undefined) throw instance.brokerNotExist(message.brokerName)
-    await instance.brokerApi.consumerSendMessageBack(address, consumerGroup, message, retry, {
-      timeoutMs: TIMEOUT_MS,
-      signal
-    })
+    return await sendReference(context, message, retry, signal)
   } catch (error) {
-    if (signal?.aborted === true || cannotBeDelayed(error)) throw error
-    report(toError(error), `giving ${message.toString()} back; it is sent to the group as a new message instead`)
-    await sendAsNew()
+    if (signal?.aborted === true) throw error
+    if (cannotBeDelayed(error)) {
+      if (limit >= 0 || message.reconsumeTimes < DEFAULT_MAX_RECONSUME_TIMES) throw error
+      return sendReference(context, message, { ...retry, delayLevel: DEAD_LETTER }, signal)
+    }
+    context.report(
+      toError(error),
+      `giving ${message.toString()} back; it is sent to the group as a new message instead`
+    )
+    return sendCopy(context, message, retry)
   }
 }
 
 /**
- * Makes a message that was consumed in vain a dead letter of the group (`impl/consumer/ConsumeMessageOrderlyService.java#sendMessageBack`).
- *
- * @throws what {@link InnerProducer.send} throws
+ * Makes a message of an orderly listener a dead letter (`impl/consumer/ConsumeMessageOrderlyService.java#sendMessageBack`).
+ * A copy keeps the count of local retries. If it is refused, say as too large, the broker moves its own record instead.
  */
-export function sendToDeadLetters({ instance, config, retryTopic }: Returner, given: MessageExt): Promise<void> {
-  const message = asStored(given, config.namespace)
-  // The broker sees by the last argument that no further delivery is wanted.
-  return sendBackAsNormalMessage(instance.innerProducer, retryTopic, message, message.reconsumeTimes)
+export async function sendToDeadLetters(context: SendBackContext, given: MessageExt): Promise<void> {
+  const message = asStored(given, context.config.namespace)
+  const retry = { delayLevel: DEAD_LETTER, maxReconsumeTimes: 0 }
+  try {
+    await sendCopy(context, message, retry)
+  } catch (error) {
+    if (isLogical(message.brokerName)) throw error
+    context.report(toError(error), `copying ${message.toString()} to the dead letters; its broker is asked to move it`)
+    await sendReference(context, message, retry)
+  }
+}
+
+/** Names the message by its place in the commit log, so its body does not travel. */
+async function sendReference(
+  { instance, config }: SendBackContext,
+  message: MessageExt,
+  retry: Retry,
+  signal?: AbortSignal
+): Promise<void> {
+  const address = instance.routes.masterAddress(message.brokerName)
+  if (address === undefined) throw instance.brokerNotExist(message.brokerName)
+  await instance.brokerApi.consumerSendMessageBack(address, config.consumerGroup, message, retry, {
+    timeoutMs: TIMEOUT_MS,
+    signal
+  })
 }
 
 /** The message with the name that its topic has on the wire. */
@@ -92,30 +130,31 @@ function cannotBeDelayed(error: unknown): boolean {
  * first writes into the properties RECONSUME_TIME and MAX_RECONSUME_TIMES is in the header on the wire, as here
  * (`impl/producer/DefaultMQProducerImpl.java#sendKernelImpl`).
  *
- * @throws what {@link InnerProducer.send} throws
+ * @throws what `InnerProducer.send` throws
  */
-async function sendBackAsNormalMessage(
-  producer: InnerProducer,
-  retryTopic: string,
+async function sendCopy(
+  { instance, retryTopic }: SendBackContext,
   message: MessageExt,
-  maxReconsumeTimes: number
+  { delayLevel, maxReconsumeTimes }: Retry
 ): Promise<void> {
+  const isDead = delayLevel < 0
   const properties = new Map(message.properties)
-  for (const name of [MessageConst.MIN_OFFSET, MessageConst.MAX_OFFSET, 'TRAN_MSG']) properties.delete(name)
+  for (const name of STALE_PROPERTIES) properties.delete(name)
   properties.set('ORIGIN_MESSAGE_ID', properties.get('ORIGIN_MESSAGE_ID') ?? message.msgId)
   properties.set(MessageConst.RETRY_TOPIC, message.topic)
-  properties.set(MessageConst.DELAY, String(FIRST_DELAY_LEVEL + message.reconsumeTimes))
+  if (!isDead) properties.set(MessageConst.DELAY, String(delayLevel || FIRST_DELAY_LEVEL + message.reconsumeTimes))
   if (!properties.has(MessageConst.UNIQ_KEY)) properties.set(MessageConst.UNIQ_KEY, createUniqueId(Date.now()))
   let encoded = ''
   for (const [name, value] of properties) encoded += encodeProperty(name, value)
   const fields = {
-    // A body that does not inflate goes on as it is; with other flags it would pass for a readable one.
-    sysFlag: isReadable(message) ? 0 : message.sysFlag & COMPRESSION_FLAGS,
+    // Keeps the compression type, and the flag of a body that could not be decompressed.
+    sysFlag: message.sysFlag & COMPRESSION_FLAGS,
     flag: message.flag,
     bornTimestampMs: Date.now(),
     properties: checkPropertiesLength(encoded),
     body: message.body,
     reconsumeTimes: message.reconsumeTimes + 1
   }
-  await producer.send(retryTopic, fields, maxReconsumeTimes)
+  // A limit that the message has already exceeded makes it a dead letter.
+  await instance.innerProducer.send(retryTopic, fields, isDead ? message.reconsumeTimes : maxReconsumeTimes)
 }

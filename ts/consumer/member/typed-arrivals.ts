@@ -11,6 +11,7 @@ import type { ProcessQueue } from '../queues/process-queue.js'
 import { DEAD_LETTER } from './send-back.js'
 import { InFlight } from '../queues/in-flight.js'
 import { timers } from '../../timers.js'
+import type { Frame } from '../queues/call-stack.js'
 
 /** A dead letter that its broker did not take is sent again after this. */
 const RETRY_MS = 5_000
@@ -67,6 +68,14 @@ class TypedArrivals implements Arrivals {
     this.#stopped = true
     const ended = await Promise.all([this.#next.stop(deadlineMs, signal), this.#inFlight.drain(deadlineMs, signal)])
     return !ended.includes(false)
+  }
+
+  drainOthers(callers: readonly Frame[]): Promise<void> | undefined {
+    return this.#next.drainOthers(callers)
+  }
+
+  isPaused(queue: ProcessQueue): boolean {
+    return this.#next.isPaused?.(queue) ?? false
   }
 
   consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult> {

@@ -5,25 +5,23 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { ProtocolError, toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { parseOffsetTable } from '../../route/queue-table.js'
-import { OffsetTable } from './store.js'
+import { OffsetStore } from './store.js'
 
 /**
  * The offsets of a broadcasting consumer, which are its own and lie in a file, `offsets.json`, in Apache's format
  * (`client/consumer/store/LocalFileOffsetStore.java`). The file before it is kept as `.bak`. What was written survives a power
  * failure.
  */
-export class LocalFileOffsetStore extends OffsetTable {
+export class LocalFileOffsetStore extends OffsetStore {
   readonly #path: string
-  readonly #report: ErrorReporter
   /** What the file says. */
   readonly #stored = new Map<string, { mq: MessageQueue; offset: number }>()
   #written = ''
-  #writes: Promise<void> = Promise.resolve()
+  #writes: Promise<unknown> = Promise.resolve()
 
   private constructor(path: string, report: ErrorReporter) {
-    super()
+    super(report)
     this.#path = path
-    this.#report = report
   }
 
   /**
@@ -51,30 +49,21 @@ export class LocalFileOffsetStore extends OffsetTable {
     return store
   }
 
-  protected async read(mq: MessageQueue): Promise<number> {
+  async read(mq: MessageQueue): Promise<number> {
     return this.#stored.get(mq.key)?.offset ?? -1
   }
 
-  persist(mq: MessageQueue): Promise<void> {
-    return this.flush(new Set([mq.key]))
+  async commit(queueKeys: ReadonlySet<string>): Promise<MessageQueue[]> {
+    for (const { mq, offset } of this.entriesOf(queueKeys)) this.#stored.set(mq.key, { mq, offset })
+    if (this.#stored.size === 0) return []
+    const write = this.#writes.then(() => this.#write())
+    this.#writes = Promise.allSettled([write])
+    await write
+    return []
   }
 
-  persistAll(queueKeys: ReadonlySet<string>): void {
-    for (const key of queueKeys) {
-      const entry = this.table.get(key)
-      if (entry !== undefined) this.#stored.set(key, { mq: entry.mq, offset: entry.offset })
-    }
-    if (this.#stored.size === 0) return
-    this.#writes = this.#writes
-      .then(() => this.#write())
-      .catch((error: unknown) =>
-        this.#report(toError(error), `storing offsets in ${this.#path}, a place of the option localOffsetStoreDir`)
-      )
-  }
-
-  flush(queueKeys: ReadonlySet<string>): Promise<void> {
-    this.persistAll(queueKeys)
-    return this.#writes
+  protected describe(): string {
+    return `storing offsets in ${this.#path}, a place of the option localOffsetStoreDir`
   }
 
   #read(text: string): void {
@@ -98,6 +87,13 @@ export class LocalFileOffsetStore extends OffsetTable {
     if (process.platform !== 'win32') await synced(directory, 'r')
     this.#written = text
   }
+}
+
+/** The directory of a member's offsets. Windows forbids the `|` of a group name and the `:` of an IPv6 client id. */
+export function offsetDirectory(root: string, clientId: string, group: string, platform = process.platform): string {
+  const escape = (name: string): string =>
+    platform === 'win32' ? name.replaceAll(/[<>:"|?*]/g, character => `%${character.charCodeAt(0).toString(16)}`) : name
+  return join(root, escape(clientId), escape(group))
 }
 
 /** Keeps a file that is not readable under another name; tells which and why. */

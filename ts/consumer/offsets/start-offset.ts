@@ -3,6 +3,9 @@ import { ConsumeFromWhere } from '../../client/heartbeat.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { OffsetStore } from './store.js'
 import type { MemberConfig } from '../config/options.js'
+import { maxOffset, searchOffset } from '../../client/queue-queries.js'
+import type { TopicRouteData } from '../../route/topic-route-data.js'
+import { subscribeQueues } from '../../route/topic-route-data.js'
 
 /** Where CONSUME_FROM_TIMESTAMP begins when no time is given: this long before the consumer was made. */
 const DEFAULT_CONSUME_BACK_MS = 30 * 60 * 1000
@@ -14,6 +17,8 @@ export class StartOffset {
   readonly #offsets: OffsetStore
   readonly #retryTopic: string
   readonly #createdMs = Date.now()
+  /** When each topic was subscribed to, and the keys of the queues that it had then. */
+  readonly #subscribed = new Map<string, { readonly atMs: number; readonly keys: ReadonlySet<string> }>()
 
   constructor(instance: ClientInstance, config: MemberConfig, offsets: OffsetStore, retryTopic: string) {
     this.#instance = instance
@@ -22,28 +27,35 @@ export class StartOffset {
     this.#retryTopic = retryTopic
   }
 
+  /** Records which queues a topic has at the time of the subscription. */
+  subscribed(topic: string, route: TopicRouteData | undefined, atMs: number): void {
+    const queues = route === undefined ? [] : subscribeQueues(topic, route)
+    this.#subscribed.set(topic, { atMs, keys: new Set(queues.map(mq => mq.key)) })
+  }
+
   /**
    * The stored offset of the group, or where `consumeFromWhere` says.
    *
    * @throws the error of the broker or the connection
    */
-  async in(mq: MessageQueue): Promise<number> {
+  async find(mq: MessageQueue): Promise<number> {
     const stored = await this.#offsets.readFromStore(mq)
     if (stored >= 0) return stored
-    const retry = mq.topic === this.#retryTopic
     const { consumeFromWhere, consumeTimestamp } = this.#config
-    if (consumeFromWhere === ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET) return 0
-    const { brokerApi } = this.#instance
-    const options = this.#instance.waitOptions()
-    if (consumeFromWhere === ConsumeFromWhere.CONSUME_FROM_TIMESTAMP && !retry) {
-      const timestampMs = consumeTimestamp ?? this.#createdMs - DEFAULT_CONSUME_BACK_MS
-      const address = await this.#instance.masterAddress(mq)
-      return (await brokerApi.searchOffset(address, mq, timestampMs, options)).toNumber()
+    // Every message of the retry topic is unfinished work of this group.
+    if (consumeFromWhere === ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET || mq.topic === this.#retryTopic) return 0
+    const search = async (timeMs: number): Promise<number> =>
+      (await searchOffset(this.#instance, mq, Math.ceil(timeMs), undefined)).toNumber()
+    if (consumeFromWhere === ConsumeFromWhere.CONSUME_FROM_TIMESTAMP) {
+      return search(consumeTimestamp ?? this.#createdMs - DEFAULT_CONSUME_BACK_MS)
     }
-    if (consumeFromWhere === ConsumeFromWhere.CONSUME_FROM_LAST_OFFSET && retry) return 0
-    const end = (await brokerApi.maxOffset(await this.#instance.masterAddress(mq), mq, options)).toNumber()
-    // Brokers begin a new group with the first message of a young queue. That one may have come between the two questions.
-    const storedSince = end > 0 ? await this.#offsets.readFromStore(mq) : -1
-    return storedSince >= 0 ? storedSince : end
+    const end = (await maxOffset(this.#instance, mq, undefined)).toNumber()
+    if (end === 0) return 0
+    // Brokers begin a new group with the first message of a young queue. That one may have come between the two requests.
+    const storedSince = await this.#offsets.readFromStore(mq)
+    if (storedSince >= 0) return storedSince
+    // A queue that appeared after the subscription may have received messages before this member noticed it.
+    const subscribed = this.#subscribed.get(mq.topic)
+    return subscribed?.keys.has(mq.key) === false ? search(subscribed.atMs) : end
   }
 }

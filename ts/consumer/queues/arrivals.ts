@@ -1,6 +1,7 @@
 import type { ConsumeMessageDirectlyResult } from '../../client/consumer-info.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { ProcessQueue } from './process-queue.js'
+import type { Frame } from './call-stack.js'
 
 /** Where the messages of a member's queues go when they are here: to a listener, or to whoever asks for them. */
 export interface Arrivals {
@@ -19,6 +20,14 @@ export interface Arrivals {
    * @throws AbortedError when the signal fires first; nothing waits any more then
    */
   stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean>
+  /**
+   * If these frames belong to a listener call or loop of this consumer, waits until only such callers are left.
+   *
+   * @returns undefined for any other caller
+   */
+  drainOthers(callers: readonly Frame[]): Promise<void> | undefined
+  /** Whether the program has paused a queue. */
+  isPaused?(queue: ProcessQueue): boolean
   /** Consumes a message that an administrator sends it (request 309), and tells how that went. */
   consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult>
 }

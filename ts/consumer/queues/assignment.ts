@@ -6,23 +6,27 @@ import type { HandOver } from './hand-over.js'
 import { pause } from './hand-over.js'
 import type { OffsetStore } from '../offsets/store.js'
 import type { ProcessQueue } from './process-queue.js'
+import type { QueueReader, ReaderStart } from './reader.js'
 
 /** A broker that cannot tell where to begin is asked again after this. */
 const RETRY_MS = 1_000
 
-/** Reads one queue and hands its messages on. */
-export interface QueueReader {
-  readonly messageQueue: MessageQueue
-  /** What was read and is not done. */
-  readonly processQueue: ProcessQueue
-  /** Everything below this offset is done, or is not wanted. */
-  readonly consumedOffset: number
-  /** Whether it pauses because its last request has failed. */
-  readonly failed: boolean
-  /** Reads from now on, again and again. It gives up a request that is in flight. */
-  read(): void
-  /** Reads no more: the queue is not ours any more. */
-  drop(): void
+/** After a lost lock is regained, a listener call gets this long to finish; otherwise its messages are redelivered. */
+const REGAIN_DRAIN_MS = 1_000
+
+/** A queue that is assigned to this member and waits for its lock or its start offset. */
+export interface PendingQueue {
+  readonly mq: MessageQueue
+  /** Why the last attempt to find the start offset failed. */
+  error?: Error
+  /** A reset that arrived meanwhile. */
+  resetTo?: number
+}
+
+/** A reader that lost its lock, and the offsets that the store has if no other member has consumed the queue since. */
+interface Interrupted {
+  readonly reader: QueueReader
+  readonly expectedOffsets: readonly number[]
 }
 
 /** What an assignment needs of its member. */
@@ -34,28 +38,24 @@ export interface AssignmentContext {
   readonly report: ErrorReporter
   /** False once the member leaves: it lets go of queues only. */
   isRunning(): boolean
-  createReader(mq: MessageQueue, offset: number): QueueReader
+  createReader(mq: MessageQueue, start: ReaderStart): QueueReader
 }
 
 /** The queues of this member, with a reader each (`impl/consumer/RebalanceImpl.java#updateProcessQueueTableInRebalance`). */
 export class Assignment {
-  /** Keys of those that rest at the wish of the program; one that is let go is forgotten here too. */
-  readonly paused = new Set<string>()
   readonly #context: AssignmentContext
   readonly #readers = new Map<string, QueueReader>()
   /** Queues that will be ours when it is known where to begin. One that is taken out does not come any more. */
-  readonly #coming = new Map<string, { readonly mq: MessageQueue }>()
+  readonly #pending = new Map<string, PendingQueue>()
   /** Queues whose last calls are awaited, or whose offset is being stored. */
-  readonly #leaving = new Map<string, Promise<void>>()
+  readonly #leaving = new Map<string, { readonly reader: QueueReader; readonly left: Promise<void> }>()
+  /** Writes of offsets that a seek or a reset has moved. */
+  readonly #moves = new Set<Promise<void>>()
+  readonly #assignedTopics = new Set<string>()
   #closed = false
 
   constructor(context: AssignmentContext) {
     this.#context = context
-  }
-
-  /** See {@link AssignmentContext.explicitCommit}. */
-  get explicitCommit(): boolean {
-    return this.#context.explicitCommit
   }
 
   /** The readers. */
@@ -68,24 +68,34 @@ export class Assignment {
     return this.readers.map(reader => reader.messageQueue).sort(compareMessageQueues)
   }
 
-  /** The queues that will be read when it is known where to begin. */
-  get pendingQueues(): MessageQueue[] {
-    return [...this.#coming.values()].map(({ mq }) => mq)
+  get pending(): readonly Readonly<PendingQueue>[] {
+    return [...this.#pending.values()]
   }
 
   /** The queues that are ours or will be, sorted. */
   get allQueues(): MessageQueue[] {
-    return [...this.queues, ...this.pendingQueues].sort(compareMessageQueues)
+    return [...this.queues, ...this.pending.map(({ mq }) => mq)].sort(compareMessageQueues)
   }
 
   /** How many queues are ours or will be. */
   get size(): number {
-    return this.#readers.size + this.#coming.size
+    return this.#readers.size + this.#pending.size
   }
 
-  /** Keys of the queues whose offsets are ours to store. */
+  /** The readers whose offsets this member may store, including those of revoked queues that are still draining. */
+  get committable(): QueueReader[] {
+    const draining = [...this.#leaving.values()].map(({ reader }) => reader)
+    return [...draining, ...this.readers].filter(({ processQueue }) => mayCommit(processQueue))
+  }
+
+  /** The keys of their queues. */
   get offsetKeys(): ReadonlySet<string> {
-    return new Set([...this.#readers.keys(), ...this.#leaving.keys()])
+    return new Set(this.committable.map(({ messageQueue }) => messageQueue.key))
+  }
+
+  /** Whether this member's share of a topic has been computed. */
+  knowsShareOf(topic: string): boolean {
+    return this.#assignedTopics.has(topic)
   }
 
   /**
@@ -95,129 +105,199 @@ export class Assignment {
    * @returns whether they are others than before
    */
   assign(topic: string, queues: readonly MessageQueue[], others: boolean): boolean {
+    this.#assignedTopics.add(topic)
     const wanted = new Set(queues.map(mq => mq.key))
     let changed = false
     for (const [key, reader] of this.#readers) {
       if (reader.messageQueue.topic !== topic || (wanted.has(key) && !reader.processQueue.pullExpired)) continue
-      this.revoke(reader)
+      this.#revoke(reader)
       changed = true
     }
-    for (const [key, { mq }] of this.#coming) {
+    for (const [key, { mq }] of this.#pending) {
       if (mq.topic !== topic || wanted.has(key)) continue
-      this.paused.delete(key)
-      changed = this.#coming.delete(key)
+      changed = this.#pending.delete(key)
     }
     // One that shuts down lets go only.
     if (this.#closed || !this.#context.isRunning()) return changed
     for (const mq of queues) {
-      if (this.#readers.has(mq.key) || this.#coming.has(mq.key)) continue
-      void this.#take(mq, others)
+      if (this.#readers.has(mq.key) || this.#pending.has(mq.key)) continue
+      void this.#acquire(mq, others)
       changed = true
     }
     return changed
   }
 
-  /** Gives a queue up: what its listener is at may end, then its offset is stored and forgotten. */
-  revoke(reader: QueueReader): void {
-    const { key } = reader.messageQueue
-    reader.drop()
-    if (this.#readers.get(key) !== reader) return
-    this.#readers.delete(key)
-    this.paused.delete(key)
-    this.#leaving.set(
-      key,
-      this.#leave(reader).finally(() => this.#leaving.delete(key))
-    )
-  }
-
-  /**
-   * Goes on from another offset in a queue that is ours, or will be; false for others. What is held of it counts no more, and the
-   * offset is stored (`impl/factory/MQClientInstance.java#resetOffset`). Java waits ten seconds for its listeners and then for the next
-   * rebalancing; here what they still do with a dropped queue changes nothing, so reading goes on at once.
-   */
-  restart(mq: MessageQueue, offset: number): boolean {
-    const reader = this.#readers.get(mq.key)
-    if (reader !== undefined) forget(reader)
-    else if (!this.#coming.delete(mq.key)) return false
-    this.#begin(mq, offset)
-    void this.#context.offsets.persist(mq)
+  /** Continues from another offset at the program's request; false if the queue is not assigned to this member. */
+  seek(mq: MessageQueue, offset: number): boolean {
+    if (!this.#readers.has(mq.key) && !this.#pending.delete(mq.key)) return false
+    this.#restart(mq, offset, !this.#context.explicitCommit)
     return true
   }
 
-  /** Nothing of a queue that is ours lies between what is consumed and this offset. */
-  skipTo(mq: MessageQueue, offset: number): void {
-    if (!this.explicitCommit) this.#context.offsets.update(mq, offset, true)
+  /**
+   * Applies an administrator's reset (`impl/factory/MQClientInstance.java#resetOffset`). The offset is stored even where the
+   * program commits, because an earlier commit may still be in flight.
+   *
+   * @returns false if this member has nothing to do with the queue
+   */
+  reset(mq: MessageQueue, offset: number): boolean {
+    const pending = this.#pending.get(mq.key)
+    if (this.#readers.has(mq.key)) this.#restart(mq, offset, true)
+    else if (pending !== undefined) pending.resetTo = offset
+    else if (this.offsetKeys.has(mq.key)) this.#context.offsets.updateAndFreeze(mq, offset)
+    else return false
+    return true
   }
 
-  /** A queue may be another member's by now: nothing of it is stored, and it is taken anew. What was consumed here is not asked for again. */
+  /** Reads a recreated or truncated queue again from `offset`. The group's offset only moves back. */
+  rewind(mq: MessageQueue, offset: number): void {
+    this.#restart(mq, offset, this.#context.offsets.readFromMemory(mq) >= offset)
+  }
+
+  /** There is nothing to consume between the group's offset and this one. */
+  skipTo(mq: MessageQueue, offset: number): void {
+    if (!this.#context.explicitCommit) this.#context.offsets.update(mq, offset, true)
+  }
+
+  /** The lock on a queue is lost: nothing more is consumed or stored until it is acquired again. */
   lost(mq: MessageQueue): void {
     const reader = this.#readers.get(mq.key)
     if (reader === undefined) return
     const { offsets } = this.#context
-    const consumed = offsets.readFromMemory(mq)
-    forget(reader)
+    const expectedOffsets = offsets.expectedInStore(mq)
+    reader.drop()
     this.#readers.delete(mq.key)
     offsets.remove(mq)
-    void this.#take(mq, true, consumed)
+    void this.#acquire(mq, true, { reader, expectedOffsets })
   }
 
-  /** Ends all readers; offsets must have been stored before. */
-  close(): void {
+  /** Stores the offsets and stops all readers. */
+  async close(): Promise<void> {
     this.#closed = true
-    this.#coming.clear()
-    for (const reader of this.#readers.values()) forget(reader)
+    this.#pending.clear()
+    const leaving = [...this.#leaving.values()].filter(({ reader }) => reader.processQueue.offsetReleased)
+    await Promise.all([this.#context.offsets.flush(this.offsetKeys), ...leaving.map(({ left }) => left)])
+    // A reset may have crossed that write.
+    await Promise.all(this.#moves)
+    for (const reader of this.committable) abandon(reader)
     this.#readers.clear()
   }
 
-  /** @param consumed up to where its messages were consumed here and nowhere stored */
-  async #take(mq: MessageQueue, others: boolean, consumed = -1): Promise<void> {
-    const { handOver, report } = this.#context
-    const coming = { mq }
-    this.#coming.set(mq.key, coming)
-    const isWanted = (): boolean => this.#coming.get(mq.key) === coming
-    await this.#leaving.get(mq.key)
-    while (isWanted()) {
-      try {
-        const offset = await handOver.take(mq, others, isWanted)
-        if (!isWanted()) break
-        this.#coming.delete(mq.key)
-        this.#begin(mq, Math.max(offset, consumed))
-        return
-      } catch (error) {
-        if (!isWanted()) break
-        report(toError(error), `finding where to begin in ${mq.toString()}`)
-        await pause(RETRY_MS)
-      }
-    }
-    if (!this.#coming.has(mq.key) && !this.#readers.has(mq.key)) await handOver.release(mq)
+  /** Gives a queue up: listener calls may finish, then its offset is stored. */
+  #revoke(reader: QueueReader): void {
+    reader.drop()
+    this.#readers.delete(reader.messageQueue.key)
+    this.#startLeaving(reader)
   }
 
-  #begin(mq: MessageQueue, offset: number): void {
-    if (this.#closed) return
-    if (!this.explicitCommit) {
-      // Known from the start, so that the next owner goes on from here when nothing is consumed until then.
-      this.#context.offsets.remove(mq)
-      this.#context.offsets.update(mq, offset, false)
-    }
-    const reader = this.#context.createReader(mq, offset)
-    this.#readers.set(mq.key, reader)
-    reader.read()
+  #startLeaving(reader: QueueReader): void {
+    const { key } = reader.messageQueue
+    const left = this.#leave(reader).finally(() => {
+      if (this.#leaving.get(key)?.reader === reader) this.#leaving.delete(key)
+    })
+    this.#leaving.set(key, { reader, left })
   }
 
   async #leave({ messageQueue, processQueue }: QueueReader): Promise<void> {
     const { offsets, handOver } = this.#context
     await processQueue.drain(handOver.drainTimeoutMs)
+    const isOurs = mayCommit(processQueue)
     processQueue.offsetReleased = true
-    // One that has shut down meanwhile has stored all its offsets.
+    // The shutdown stores all offsets itself.
     if (this.#closed) return
-    await offsets.persist(messageQueue)
-    offsets.remove(messageQueue)
-    await handOver.release(messageQueue)
+    if (isOurs) await offsets.persist(messageQueue)
+    if (!this.#readers.has(messageQueue.key)) await this.#release(messageQueue)
+  }
+
+  #release(mq: MessageQueue): Promise<void> {
+    this.#context.offsets.remove(mq)
+    return this.#context.handOver.release(mq)
+  }
+
+  async #acquire(mq: MessageQueue, others: boolean, interrupted?: Interrupted): Promise<void> {
+    const { handOver, report } = this.#context
+    const pending: PendingQueue = { mq }
+    this.#pending.set(mq.key, pending)
+    const isWanted = (): boolean => this.#pending.get(mq.key) === pending && !this.#closed
+    await this.#leaving.get(mq.key)?.left
+    while (isWanted()) {
+      try {
+        const offset = await handOver.take(mq, others, isWanted)
+        await interrupted?.reader.processQueue.drain(REGAIN_DRAIN_MS)
+        const lostLock = handOver.lockOf !== undefined && handOver.lockOf(mq)?.holds !== true
+        if (!isWanted() || lostLock) continue
+        this.#acquired(pending, offset, interrupted)
+        return
+      } catch (error) {
+        if (!isWanted()) break
+        pending.error = toError(error)
+        report(pending.error, `finding where to begin in ${mq.toString()}`)
+        await pause(RETRY_MS)
+      }
+    }
+    if (interrupted !== undefined) abandon(interrupted.reader)
+    if (this.#closed || this.#pending.has(mq.key) || this.#readers.has(mq.key) || this.#leaving.has(mq.key)) return
+    if (interrupted === undefined) await this.#release(mq)
+    else this.#startLeaving(interrupted.reader)
+  }
+
+  #acquired({ mq, resetTo }: PendingQueue, stored: number, interrupted: Interrupted | undefined): void {
+    const { offsets, handOver, explicitCommit } = this.#context
+    const previous = interrupted?.reader
+    this.#pending.delete(mq.key)
+    if (resetTo !== undefined) {
+      this.#restart(mq, resetTo, true, previous)
+      return
+    }
+    // After another member has replayed older messages, skipping to our unstored progress would break the order.
+    const isUntouched =
+      interrupted?.expectedOffsets.includes(stored) === true && handOver.lockOf?.(mq)?.contested === false
+    const offset = isUntouched ? interrupted.reader.consumedOffset : stored
+    const isNewGroup = offsets.readFromMemory(mq) < 0
+    // Recorded now, so that the next owner continues here if nothing is consumed until then.
+    if (!explicitCommit) offsets.update(mq, offset, false)
+    this.#startReader(mq, { offset, isNewGroup, continuity: previous?.continuity }, previous)
+  }
+
+  /** Discards what was fetched and reads from `offset`. Unlike Java, it does not wait for the next rebalance. */
+  #restart(
+    mq: MessageQueue,
+    offset: number,
+    store: boolean,
+    previous = this.#readers.get(mq.key) ?? this.#leaving.get(mq.key)?.reader
+  ): void {
+    if (store) {
+      const { offsets } = this.#context
+      offsets.remove(mq)
+      offsets.update(mq, offset, false)
+      const write = offsets.persist(mq).finally(() => this.#moves.delete(write))
+      this.#moves.add(write)
+    }
+    this.#startReader(mq, { offset }, previous)
+  }
+
+  #startReader(mq: MessageQueue, start: ReaderStart, previous: QueueReader | undefined): void {
+    const { handOver, createReader } = this.#context
+    const reader = createReader(mq, start)
+    const { processQueue } = reader
+    processQueue.lock = handOver.lockOf?.(mq)
+    if (previous !== undefined) {
+      abandon(previous)
+      // The queue must not pass to another member while a listener call of the previous reader runs.
+      processQueue.began()
+      void previous.processQueue.drain(handOver.drainTimeoutMs).then(() => processQueue.ended())
+    }
+    this.#readers.set(mq.key, reader)
+    reader.read()
   }
 }
 
-/** Nothing that is still done with the queue counts. */
-function forget(reader: QueueReader): void {
+function mayCommit({ offsetReleased, lock }: ProcessQueue): boolean {
+  return !offsetReleased && lock?.holds !== false
+}
+
+/** Stops a reader. Listener calls that are still running no longer move the offset. */
+function abandon(reader: QueueReader): void {
   reader.drop()
   reader.processQueue.offsetReleased = true
 }

@@ -1,4 +1,5 @@
 import type { ConsumeStatus } from '../../client/consumer-info.js'
+import { timers } from '../../timers.js'
 
 /** Of how long rates are, and how often what was counted is noted for them (`common/stats/StatsItem.java#init`). */
 const MINUTE = { keepMs: 60_000, everyMs: 10_000 } as const
@@ -16,33 +17,35 @@ class Counts {
   /** Messages the listener was content with, and others. */
   consumed = 0
   failed = 0
+  /** Messages that the broker deleted before they were pulled. */
+  expired = 0
 }
 
-interface Noted {
+interface Sample {
   readonly atMs: number
   readonly counts: Readonly<Counts>
 }
 
 /** Counts of a topic, and what they were some time ago, which together are rates (`client/stat/ConsumerStatsManager.java`). */
 export class ConsumeStats extends Counts {
-  readonly #minute: Noted[]
-  readonly #hour: Noted[]
+  readonly #minute: Sample[]
+  readonly #hour: Sample[]
 
   constructor() {
     super()
-    const start = { atMs: Date.now(), counts: new Counts() }
+    const start = { atMs: timers.now(), counts: new Counts() }
     this.#minute = [start]
     this.#hour = [start]
   }
 
   /** To be called now and then: notes the counts if it is time. */
   sample(nowMs: number): void {
-    this.#note(this.#minute, MINUTE, nowMs)
-    this.#note(this.#hour, HOUR, nowMs)
+    this.#record(this.#minute, MINUTE, nowMs)
+    this.#record(this.#hour, HOUR, nowMs)
   }
 
   /** Rates of the last minute, and how many messages failed in the last hour (`#consumeStatus`). */
-  status(nowMs = Date.now()): ConsumeStatus {
+  status(nowMs = timers.now()): ConsumeStatus {
     this.sample(nowMs)
     const [minute, hour] = [this.#minute[0]!, this.#hour[0]!]
     const seconds = Math.max(nowMs - minute.atMs, MINUTE.everyMs) / 1_000
@@ -59,9 +62,9 @@ export class ConsumeStats extends Counts {
     }
   }
 
-  #note(noted: Noted[], { keepMs, everyMs }: typeof MINUTE | typeof HOUR, nowMs: number): void {
-    if (nowMs - noted.at(-1)!.atMs < everyMs) return
-    noted.push({ atMs: nowMs, counts: Object.assign(new Counts(), this) })
-    while (noted.length > 1 && nowMs - noted[1]!.atMs >= keepMs) noted.shift()
+  #record(samples: Sample[], { keepMs, everyMs }: typeof MINUTE | typeof HOUR, nowMs: number): void {
+    if (nowMs - samples.at(-1)!.atMs < everyMs) return
+    samples.push({ atMs: nowMs, counts: Object.assign(new Counts(), this) })
+    while (samples.length > 1 && nowMs - samples[1]!.atMs >= keepMs) samples.shift()
   }
 }

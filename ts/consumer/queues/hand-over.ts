@@ -1,6 +1,6 @@
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { OffsetStore } from '../offsets/store.js'
-import type { QueueLocks } from './queue-locks.js'
+import type { QueueLock, QueueLocks } from './queue-locks.js'
 import type { StartOffset } from '../offsets/start-offset.js'
 import { timers } from '../../timers.js'
 
@@ -21,6 +21,8 @@ export interface HandOver {
    * @returns the offset to begin with
    */
   take(mq: MessageQueue, others: boolean, isWanted: () => boolean): Promise<number>
+  /** The lock on a queue; absent where queues are consumed without locks. */
+  lockOf?(mq: MessageQueue): QueueLock | undefined
   /** Lets others have the queue; its offset must have been stored before. */
   release(mq: MessageQueue): Promise<void>
 }
@@ -42,7 +44,7 @@ export class TimedHandOver implements HandOver {
 
   async take(mq: MessageQueue, others: boolean, isWanted: () => boolean): Promise<number> {
     // Also when others store an offset later: the end of a queue is where it is now, and not after the wait.
-    const offset = await this.#startOffset.in(mq)
+    const offset = await this.#startOffset.find(mq)
     if (!others) return offset
     await pause(HAND_OVER_MS)
     const stored = isWanted() ? await this.#offsets.readFromStore(mq) : -1
@@ -69,10 +71,14 @@ export class LockedHandOver implements HandOver {
 
   async take(mq: MessageQueue, _others: boolean, isWanted: () => boolean): Promise<number> {
     for (let pauseMs = FIRST_PAUSE_MS; isWanted(); pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
-      if (await this.#locks.lock(mq)) break
+      if (await this.#locks.lock(mq)) return this.#startOffset.find(mq)
       await pause(pauseMs)
     }
-    return this.#startOffset.in(mq)
+    return -1
+  }
+
+  lockOf(mq: MessageQueue): QueueLock | undefined {
+    return this.#locks.of(mq)
   }
 
   release(mq: MessageQueue): Promise<void> {

@@ -2,16 +2,41 @@ import { setMaxListeners } from 'node:events'
 import { abortable } from '../../client/abortable.js'
 import type { ProcessQueue } from './process-queue.js'
 import { timers } from '../../timers.js'
+import type { Frame } from './call-stack.js'
+
+/** Waits for the promise of a listener call. */
+export type AwaitCall = (
+  call: PromiseLike<unknown>,
+  fulfilled: (result: unknown) => void,
+  rejected: (error: unknown) => void
+) => Promise<void>
+
+let instances = 0
 
 /** Counts what is in flight with messages, calls of a listener and messages on their way back, so that one can wait for its end. */
 export class InFlight {
   #count = 0
+  /** Listener calls that await the shutdown. */
+  #awaitingShutdown: (() => void)[] = []
   #onDrained: (() => void) | undefined
   readonly #ending = new AbortController()
   /** Fires when its end is waited for. */
   readonly signal: AbortSignal = this.#ending.signal
 
+  /** Its unique name marks the listener calls of this consumer in async stack traces. */
+  readonly awaitCall: AwaitCall = async (call, fulfilled, rejected) => {
+    let result: unknown
+    try {
+      result = await call
+    } catch (error) {
+      rejected(error)
+      return
+    }
+    fulfilled(result)
+  }
+
   constructor() {
+    Object.defineProperty(this.awaitCall, 'name', { value: `rocketmqListener${++instances}` })
     // All calls of the listener share the signal, and Node.js warns of a leak when more than ten wait on it.
     setMaxListeners(0, this.signal)
   }
@@ -25,6 +50,20 @@ export class InFlight {
     queue.ended()
     this.#count--
     if (this.#count === 0) this.#onDrained?.()
+    if (this.#awaitingShutdown.length > 0) this.#releaseCallers()
+  }
+
+  /** See `Arrivals.drainOthers`. */
+  drainOthers(callers: readonly Frame[]): Promise<void> | undefined {
+    if (!callers.some(({ name }) => name === this.awaitCall.name)) return undefined
+    return new Promise(resolve => {
+      this.#awaitingShutdown.push(resolve)
+      this.#releaseCallers()
+    })
+  }
+
+  #releaseCallers(): void {
+    if (this.#count <= this.#awaitingShutdown.length) for (const release of this.#awaitingShutdown.splice(0)) release()
   }
 
   /**

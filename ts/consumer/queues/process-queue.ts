@@ -28,9 +28,9 @@ export class ProcessQueue {
   /** An orderly member's right to consume it; without one nothing of it is given to the listener. */
   lock: QueueLock | undefined
   /** When it was last pulled, ms since 1970. */
-  lastPullTimestamp = Date.now()
+  lastPullTimestamp = timers.now()
   /** When messages of it were last done, ms since 1970. */
-  lastConsumeTimestamp = Date.now()
+  lastConsumeTimestamp = timers.now()
   /** Since when there have been messages that are not done, ms since 1970; of no meaning while there are none. */
   heldSinceMs = 0
   #offsets = new Float64Array(INITIAL_SLOTS)
@@ -45,7 +45,7 @@ export class ProcessQueue {
   #lastOffset = -1
   /** Calls of the listener and messages on their way back to the broker. */
   #inFlight = 0
-  #onDrained: (() => void) | undefined
+  #onDrained: (() => void)[] = []
 
   constructor(messageQueue: MessageQueue, stats: ConsumeStats, userQueue = messageQueue) {
     this.messageQueue = messageQueue
@@ -80,7 +80,7 @@ export class ProcessQueue {
 
   /** Whether its pull loop has stopped moving. */
   get pullExpired(): boolean {
-    return Date.now() - this.lastPullTimestamp > PULL_MAX_IDLE_MS
+    return timers.now() - this.lastPullTimestamp > PULL_MAX_IDLE_MS
   }
 
   /**
@@ -90,7 +90,7 @@ export class ProcessQueue {
    */
   put(messages: readonly MessageExt[]): number {
     let taken = 0
-    if (this.#messageCount === 0) this.heldSinceMs = Date.now()
+    if (this.#messageCount === 0) this.heldSinceMs = timers.now()
     for (const message of messages) {
       const offset = message.queueOffsetNumber
       if (offset <= this.#lastOffset) continue
@@ -115,7 +115,7 @@ export class ProcessQueue {
    * @returns the offset up to which everything is done, to be committed; −1 when nothing was held, or the offset was given up
    */
   remove(messages: readonly MessageExt[]): number {
-    this.lastConsumeTimestamp = Date.now()
+    this.lastConsumeTimestamp = timers.now()
     if (this.#messageCount === 0) return -1
     for (const message of messages) {
       const index = this.#find(message.queueOffsetNumber)
@@ -141,7 +141,8 @@ export class ProcessQueue {
   /** What had begun has ended. */
   ended(): void {
     this.#inFlight--
-    if (this.#inFlight === 0) this.#onDrained?.()
+    if (this.#inFlight > 0 || this.#onDrained.length === 0) return
+    for (const drained of this.#onDrained.splice(0)) drained()
   }
 
   /** Waits until all that had begun has ended, at most `timeoutMs`. */
@@ -149,10 +150,10 @@ export class ProcessQueue {
     if (this.#inFlight === 0) return
     await new Promise<void>(resolve => {
       const timer = timers.setTimeout(resolve, timeoutMs).unref()
-      this.#onDrained = () => {
+      this.#onDrained.push(() => {
         timers.clearTimeout(timer)
         resolve()
-      }
+      })
     })
   }
 

@@ -2,24 +2,26 @@ import type Long from 'long'
 import type { ClientInstance } from '../../client/client-instance.js'
 import type { SubscriptionData } from '../../client/heartbeat.js'
 import { queueWithoutNamespace, withoutNamespace } from '../../client/namespace.js'
-import { searchOffset } from '../../client/queue-queries.js'
 import type { ErrorReporter } from '../../diagnostics.js'
-import { BrokerError, ProtocolError, toError } from '../../errors.js'
+import { BrokerError, ProtocolError, StoreError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { viewRecords } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
-import type { ExtField, PulledBatch } from '../../remoting/types.js'
+import type { PulledBatch } from '../../remoting/types.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
 import type { ConsumeStats } from './consume-stats.js'
 import type { Arrivals } from './arrivals.js'
-import type { QueueReader } from './assignment.js'
 import type { MemberConfig } from '../config/options.js'
 import { ProcessQueue } from './process-queue.js'
 import { timers } from '../../timers.js'
+import type { FoundBroker } from '../../client/route-table.js'
+import { Continuity } from './continuity.js'
+import { MessagesExpiredError } from './expired-error.js'
+import { probeFields, pullFields } from './pull-request.js'
+import type { QueueReader, ReaderStart } from './reader.js'
 
-/** How long a broker may hold a pull that finds nothing, and how long the answer may take in all, when options do not say so. */
-const BROKER_SUSPEND_MAX_TIME_MS = 15_000
+/** The default timeout of a pull. */
 const CONSUMER_TIMEOUT_WHEN_SUSPEND_MS = 30_000
 /** When to look again whether a queue that holds too much may be pulled. */
 const FLOW_CONTROL_MS = 50
@@ -28,8 +30,20 @@ const SUSPENDED_MS = 200
 /** When to pull again after the broker asked for less. */
 const BROKER_FLOW_CONTROL_MS = 20
 
-/** Bits of a pull's system flag (`common/sysflag/PullSysFlag.java`). */
-const PullSysFlag = { COMMIT_OFFSET: 0x1, SUSPEND: 0x2, SUBSCRIPTION: 0x4 } as const
+/** After this long without a pull the queue may have been replaced unnoticed. */
+const GAP_MS = 100
+/** How often a queue that is full or paused is probed. A large message stretches the interval, to limit the traffic. */
+const PROBE_MS = 1_000
+const LONGEST_PROBE_MS = 10_000
+const PROBE_BYTES_PER_MS = 64
+
+/** The response codes of a pull that the broker has served. */
+const SERVED = new Set<number>([
+  ResponseCode.SUCCESS,
+  ResponseCode.PULL_NOT_FOUND,
+  ResponseCode.PULL_RETRY_IMMEDIATELY,
+  ResponseCode.PULL_OFFSET_MOVED
+])
 
 /** What the pull loops of a consumer share. */
 export interface PullContext {
@@ -58,35 +72,41 @@ export interface PullContext {
   skipTo(mq: MessageQueue, offset: number): void
   /** The broker does not know what is subscribed. */
   subscriptionRefused(mq: MessageQueue, error: Error): void
-  /** The broker does not have the offset that was asked for; `offset` is where to go on. */
-  offsetIllegal(task: PullTask, offset: number): void
+  /** An administrator has reset the group's offset. */
+  reset(mq: MessageQueue, offset: number): void
+  /** From `offset` on the queue has other messages than those that were read. */
+  rewind(mq: MessageQueue, offset: number): void
 }
 
 /**
- * Pulls one queue, again and again, as long as the queue is ours (`impl/consumer/DefaultMQPushConsumerImpl.java#pullMessage`).
- * Only the answer to the last pull counts.
+ * The pull loop of one queue (`impl/consumer/DefaultMQPushConsumerImpl.java#pullMessage`). Brokers deliver an offset reset
+ * only in response to a pull, so a queue that is full or paused is still probed.
  */
 export class PullTask implements QueueReader {
-  /** What was pulled and is not consumed. */
   readonly processQueue: ProcessQueue
-  failed = false
+  readonly continuity: Continuity
+  maxOffset: number | undefined
+  error: Error | undefined
   readonly #context: PullContext
   readonly #mq: MessageQueue
   #nextOffset: number
-  /** When the newest message was stored that is known to be below `nextOffset`, ms since 1970. */
-  #newestMs = Date.now()
-  /** Whether the broker has not had the topic for a while. */
-  #topicWent = false
-  /** The broker, master or slave, that the last answer suggested. */
+  #isNewGroup: boolean
+  /** Whether the master must pass a continuity check before the next pull. */
+  #needsCheck = true
+  #lastResponseMs = timers.now()
+  #probeIntervalMs = PROBE_MS
+  /** The broker, master or slave, that the last response suggested. */
   #brokerId: number = MASTER_ID
   #timer: NodeJS.Timeout | undefined
-  /** Counts the calls of {@link read}. */
+  /** Counts the calls of {@link read}; only the response to the latest request is used. */
   #round = 0
 
-  constructor(context: PullContext, mq: MessageQueue, nextOffset: number) {
+  constructor(context: PullContext, mq: MessageQueue, start: ReaderStart) {
     this.#context = context
     this.#mq = mq
-    this.#nextOffset = nextOffset
+    this.#nextOffset = start.offset
+    this.#isNewGroup = start.isNewGroup === true
+    this.continuity = start.continuity ?? new Continuity()
     const userQueue = queueWithoutNamespace(context.config.namespace, mq)
     this.processQueue = new ProcessQueue(mq, context.stats(mq.topic), userQueue)
   }
@@ -113,67 +133,65 @@ export class PullTask implements QueueReader {
 
   /** Pulls now, unless too much of the queue is held here already, and goes on. */
   read(): void {
-    if (this.#over()) return
+    if (this.#isStopped()) return
     timers.clearTimeout(this.#timer)
-    this.failed = false
-    const round = ++this.#round
-    const nowMs = Date.now()
+    this.#round++
+    const nowMs = timers.now()
     this.processQueue.lastPullTimestamp = nowMs
     this.processQueue.stats.sample(nowMs)
-    if (this.#context.isSuspended()) {
-      this.#pullLater(SUSPENDED_MS)
+    const idleMs = nowMs - this.#lastResponseMs
+    const blocked = this.#isBlocked()
+    if (blocked || idleMs >= GAP_MS) this.#needsCheck = true
+    if (blocked && idleMs < this.#probeIntervalMs) {
+      this.#pullLater(this.#context.isSuspended() ? SUSPENDED_MS : FLOW_CONTROL_MS)
       return
     }
-    if (this.#holdsTooMuch()) {
-      this.#pullLater(FLOW_CONTROL_MS)
-      return
-    }
-    const { instance, config } = this.#context
+    const { routes } = this.#context.instance
     const subscription = this.#context.subscription(this.#mq.topic)
-    const broker = instance.routes.findBroker(instance.routes.brokerNameOf(this.#mq), this.#brokerId)
-    if (subscription === undefined || broker === undefined) {
-      this.#withoutBroker(broker === undefined)
-      return
-    }
-    const options = { timeoutMs: config.consumerTimeoutMillisWhenSuspend ?? CONSUMER_TIMEOUT_WHEN_SUSPEND_MS }
-    const tags = subscription.tagsSet.length === 0 ? undefined : subscription.tagsSet
-    // A broker tells of a reset once, maybe to a pull that was given up.
-    const counts = (remark?: string): boolean => (round === this.#round || remark === 'OFFSET_RESET') && !this.#over()
-    instance.remoting.pull(broker.address, this.#fields(config, subscription, broker.slave), tags, options).then(
-      batch => counts(batch.remark) && this.#pulled(batch),
-      (error: unknown) => counts() && this.#failed(toError(error))
-    )
+    const wantsProbe = blocked || (this.#needsCheck && this.#nextOffset > 0)
+    const broker = routes.findBroker(routes.brokerNameOf(this.#mq), wantsProbe ? MASTER_ID : this.#brokerId)
+    if (subscription === undefined) this.#pullLater(this.#context.config.pullTimeDelayMillsWhenException)
+    else if (broker === undefined || (blocked && broker.slave)) this.#masterMissing()
+    else this.#request(broker, subscription, wantsProbe && !broker.slave)
   }
 
-  #fields(config: MemberConfig, subscription: SubscriptionData, slave: boolean): Record<string, ExtField> {
-    const committed = this.#context.committedOffset(this.#mq)
-    const post = config.postSubscriptionWhenPull
-    const commit = committed > 0 && !slave
-    return {
-      consumerGroup: config.consumerGroup,
-      topic: this.#mq.topic,
-      queueId: this.#mq.queueId,
-      queueOffset: this.#nextOffset,
-      maxMsgNums: config.pullBatchSize,
-      sysFlag: PullSysFlag.SUSPEND | (commit ? PullSysFlag.COMMIT_OFFSET : 0) | (post ? PullSysFlag.SUBSCRIPTION : 0),
-      commitOffset: Math.max(0, committed),
-      suspendTimeoutMillis: config.brokerSuspendMaxTimeMillis ?? BROKER_SUSPEND_MAX_TIME_MS,
-      subscription: post ? subscription.subString : undefined,
-      subVersion: subscription.subVersion,
-      maxMsgBytes: config.pullBatchSizeInBytes,
-      expressionType: subscription.expressionType,
-      bname: this.#mq.brokerName
+  #request({ address, slave }: FoundBroker, subscription: SubscriptionData, isProbe: boolean): void {
+    const { instance, config } = this.#context
+    const mq = this.#mq
+    const round = this.#round
+    const fields = isProbe
+      ? probeFields(config, mq, subscription, this.continuity.probeOffset(this.#nextOffset))
+      : pullFields(config, mq, subscription, {
+          offset: this.#nextOffset,
+          commitOffset: slave ? -1 : this.#context.committedOffset(mq),
+          // The health check needs an immediate response at the start and after a failure.
+          longPoll: this.error === undefined && (slave || this.maxOffset !== undefined)
+        })
+    const tags = isProbe || subscription.tagsSet.length === 0 ? undefined : subscription.tagsSet
+    const timeoutMs = config.consumerTimeoutMillisWhenSuspend ?? CONSUMER_TIMEOUT_WHEN_SUSPEND_MS
+    const onResponse = (batch: PulledBatch): void => {
+      // A broker delivers a reset once, maybe to an abandoned pull or during the shutdown.
+      if (batch.remark === 'OFFSET_RESET') this.#context.reset(mq, resetOffsetOf(batch))
+      else if (this.#isCurrent(round)) this.#responded(batch, slave, isProbe)
     }
+    instance.remoting
+      .pull(address, fields, tags, { timeoutMs })
+      .then(onResponse, (error: unknown) => this.#isCurrent(round) && this.#failed(toError(error)))
   }
 
-  #over(): boolean {
+  #isCurrent(round: number): boolean {
+    return round === this.#round && !this.#isStopped()
+  }
+
+  #isStopped(): boolean {
     return this.processQueue.dropped || !this.#context.isRunning()
   }
 
-  #holdsTooMuch(): boolean {
+  #isBlocked(): boolean {
     const { thresholds, arrivals } = this.#context
     const { messageCount, messageBytes, maxSpan } = this.processQueue
     return (
+      this.#context.isSuspended() ||
       messageCount > thresholds.messages ||
       messageBytes > thresholds.bytes ||
       maxSpan > arrivals.maxSpan ||
@@ -181,74 +199,117 @@ export class PullTask implements QueueReader {
     )
   }
 
-  #withoutBroker(unknown: boolean): void {
-    const { instance, report, config } = this.#context
-    if (unknown) {
-      report(instance.brokerNotExist(instance.routes.brokerNameOf(this.#mq)), `pulling ${this.#mq.toString()}`)
-      instance
-        .updateTopicRoute(this.#mq.topic)
-        .catch((error: unknown) => report(toError(error), 'refreshing topic routes'))
+  #masterMissing(): void {
+    const { instance, report } = this.#context
+    this.#failed(instance.brokerNotExist(instance.routes.brokerNameOf(this.#mq)))
+    instance
+      .updateTopicRoute(this.#mq.topic)
+      .catch((error: unknown) => report(toError(error), 'refreshing topic routes'))
+  }
+
+  #responded(batch: PulledBatch, slave: boolean, isProbe: boolean): void {
+    if (slave && !isUsableFromSlave(batch, this.#nextOffset)) {
+      this.#returnToMaster()
+      return
     }
-    this.#pullLater(config.pullTimeDelayMillsWhenException)
+    if (
+      !SERVED.has(batch.code) ||
+      isStuck(batch, isProbe ? this.continuity.probeOffset(this.#nextOffset) : this.#nextOffset)
+    ) {
+      if (batch.code === ResponseCode.TOPIC_NOT_EXIST && this.#nextOffset > 0) this.continuity.topicWasMissing = true
+      this.#failed(new BrokerError(batch.code, batch.remark, this.#mq.brokerName, RequestCode.PULL_MESSAGE))
+      return
+    }
+    this.#lastResponseMs = timers.now()
+    if (!slave) {
+      this.#needsCheck = false
+      this.maxOffset = batch.maxOffset.toNumber()
+    }
+    if (isProbe) this.#probed(batch)
+    else this.#pulled(batch)
+  }
+
+  #returnToMaster(): void {
+    const { routes } = this.#context.instance
+    this.#brokerId = MASTER_ID
+    if (routes.masterAddress(routes.brokerNameOf(this.#mq)) === undefined) this.#masterMissing()
+    else this.read()
+  }
+
+  #probed(batch: PulledBatch): void {
+    const [found] = this.#view(batch)
+    if (!this.continuity.check(this.#nextOffset, batch, found)) {
+      void this.#rewind(batch, found)
+      return
+    }
+    if (this.#isBlocked()) this.error = undefined
+    this.#probeIntervalMs = Math.min(PROBE_MS + batch.messages.length / PROBE_BYTES_PER_MS, LONGEST_PROBE_MS)
+    this.read()
   }
 
   /** `PullAPIWrapper.java#processPullResult` and the callback of `DefaultMQPushConsumerImpl.java#pullMessage`. */
   #pulled(batch: PulledBatch): void {
-    const isBack = this.#topicWent && batch.code !== ResponseCode.TOPIC_NOT_EXIST && batch.remark !== 'OFFSET_RESET'
-    if (isBack || batch.remark === 'OFFSET_OVERFLOW_BADLY') {
-      void this.#beginAnew()
+    const next = batch.nextBeginOffset.toNumber()
+    const moved = batch.code === ResponseCode.PULL_OFFSET_MOVED
+    this.error = undefined
+    if (moved && next < this.#nextOffset) {
+      void this.#rewind(batch)
       return
     }
-    switch (batch.code) {
-      case ResponseCode.SUCCESS:
-        // The broker may have held the pull since before the consumer was suspended.
-        if (this.#context.isSuspended()) this.read()
-        else this.#found(batch)
-        break
-      case ResponseCode.PULL_NOT_FOUND:
-      case ResponseCode.PULL_RETRY_IMMEDIATELY:
-        this.#suggested(batch)
-        if (this.processQueue.messageCount === 0) this.#context.skipTo(this.#mq, this.#nextOffset)
-        this.read()
-        break
-      case ResponseCode.PULL_OFFSET_MOVED:
-        this.#suggested(batch)
-        this.drop()
-        this.#context.offsetIllegal(this, this.#nextOffset)
-        break
-      default:
-        this.#failed(new BrokerError(batch.code, batch.remark, this.#mq.brokerName, RequestCode.PULL_MESSAGE))
+    // The broker may have held the pull since before the consumer was suspended.
+    if (batch.code === ResponseCode.SUCCESS && this.#context.isSuspended()) {
+      this.read()
+      return
     }
-  }
-
-  /**
-   * The queue is not the one that was read: its topic was deleted and made again, or the broker has lost its end. Goes on with what is newer than
-   * what was read. Java goes on at the end, and misses what came before it looked.
-   */
-  async #beginAnew(): Promise<void> {
-    try {
-      const offset = await searchOffset(this.#context.instance, this.#mq, this.#newestMs, undefined)
-      if (this.#over()) return
-      this.drop()
-      this.#context.offsetIllegal(this, offset.toNumber())
-    } catch (error) {
-      if (!this.#over()) this.#failed(toError(error))
-    }
-  }
-
-  #suggested(batch: PulledBatch): void {
+    if (moved || batch.remark === 'MESSAGE_WAS_REMOVING') this.#expired(next)
+    this.#isNewGroup = false
     this.#brokerId = batch.suggestWhichBrokerId
-    this.#nextOffset = batch.nextBeginOffset.toNumber()
+    this.#nextOffset = next
+    if (batch.code === ResponseCode.SUCCESS) this.#found(batch)
+    else {
+      this.#skipIfIdle()
+      this.read()
+    }
+  }
+
+  /** Moves the group's offset over filtered and expired messages, but never past an unfinished one. */
+  #skipIfIdle(): void {
+    if (this.processQueue.messageCount === 0) this.#context.skipTo(this.#mq, this.#nextOffset)
+  }
+
+  #expired(oldestOffset: number): void {
+    if (this.#isNewGroup || oldestOffset <= this.#nextOffset) return
+    const error = new MessagesExpiredError(this.processQueue.userQueue, this.#nextOffset, oldestOffset)
+    this.processQueue.stats.expired += error.count
+    this.#context.report(error, `pulling ${this.#mq.toString()}`)
+  }
+
+  /** The queue is not the one that was read. Java continues at its end, and misses the messages that arrived meanwhile. */
+  async #rewind(batch: PulledBatch, found?: MessageExt): Promise<void> {
+    const round = this.#round
+    this.#needsCheck = true
+    try {
+      const unread = await this.continuity.firstUnread(this.#context.instance, this.#mq, batch, found)
+      if (!this.#isCurrent(round)) return
+      const offset = Math.min(unread, this.consumedOffset)
+      const error = new StoreError(
+        `the queue no longer has the messages before offset ${this.#nextOffset}: its topic was recreated, or the ` +
+          `broker lost the end of its log; consuming continues at offset ${offset}`
+      )
+      this.#context.rewind(this.#mq, offset)
+      this.#context.report(error, `pulling ${this.#mq.toString()}`)
+    } catch (error) {
+      if (this.#isCurrent(round)) this.#failed(toError(error))
+    }
   }
 
   #found(batch: PulledBatch): void {
-    this.#suggested(batch)
     const pulled = this.#view(batch)
-    this.#newestMs = pulled.at(-1)?.storeTimestamp ?? this.#newestMs
+    if (pulled.length > 0) this.continuity.record(pulled.at(-1)!)
     const messages = this.#context.pick(pulled, this.processQueue.userQueue) ?? pulled
     const { stats, lastPullTimestamp } = this.processQueue
     stats.pulls++
-    stats.pullMs += Date.now() - lastPullTimestamp
+    stats.pullMs += timers.now() - lastPullTimestamp
     stats.pulledMessages += messages.length
     if (batch.unreadable !== undefined) {
       const error = new ProtocolError(
@@ -263,6 +324,7 @@ export class PullTask implements QueueReader {
       )
       this.#context.report(error, 'pulling')
     }
+    this.#skipIfIdle()
     // The next pull travels while the listener works.
     if (messages.length > 0 && this.#context.config.pullInterval > 0) this.#pullLater(this.#context.config.pullInterval)
     else this.read()
@@ -288,12 +350,13 @@ export class PullTask implements QueueReader {
   #failed(error: Error): void {
     const { report, config, retryTopic } = this.#context
     const code = error instanceof BrokerError ? error.responseCode : undefined
-    this.failed = true
-    if (code === ResponseCode.TOPIC_NOT_EXIST) this.#topicWent = true
     if (code === ResponseCode.FLOW_CONTROL) {
       this.#pullLater(BROKER_FLOW_CONTROL_MS)
       return
     }
+    this.error = error
+    this.#needsCheck = true
+    this.#brokerId = MASTER_ID
     if (this.#mq.topic !== retryTopic) {
       const isUnknown = code === ResponseCode.SUBSCRIPTION_NOT_EXIST || code === ResponseCode.SUBSCRIPTION_NOT_LATEST
       if (isUnknown) this.#context.subscriptionRefused(this.#mq, error)
@@ -306,6 +369,22 @@ export class PullTask implements QueueReader {
 /** `impl/consumer/DefaultMQPushConsumerImpl.java#resetRetryAndNamespace` */
 export function messageWithoutNamespace(message: MessageExt, namespace: string | undefined): MessageExt {
   return message.withTopic(withoutNamespace(namespace, message.topic))
+}
+
+/** A slave lags behind its master, so a topic or an offset that it does not have proves nothing. */
+function isUsableFromSlave({ code, remark, nextBeginOffset }: PulledBatch, offset: number): boolean {
+  if (code === ResponseCode.PULL_NOT_FOUND) return nextBeginOffset.eq(offset)
+  return code === ResponseCode.SUCCESS || (remark === 'NO_MATCHED_MESSAGE' && nextBeginOffset.gt(offset))
+}
+
+/** A slave that acts as the master rejects an offset without naming another (`DefaultMessageStore.java#nextOffsetCorrection`). */
+function isStuck({ code, nextBeginOffset }: PulledBatch, offset: number): boolean {
+  return code === ResponseCode.PULL_OFFSET_MOVED && nextBeginOffset.eq(offset)
+}
+
+/** Brokers accept a reset to one past the end, which would look like a truncated queue. */
+function resetOffsetOf({ nextBeginOffset, maxOffset }: PulledBatch): number {
+  return (nextBeginOffset.eq(maxOffset.add(1)) ? maxOffset : nextBeginOffset).toNumber()
 }
 
 function toNumber(value: Long): number {

@@ -13,27 +13,36 @@ const VALID_MS = 30_000
 /** Time allowed for a request (`impl/consumer/RebalanceImpl.java#lock`). */
 const TIMEOUT_MS = 1_000
 
-/** The right to consume a queue alone. */
+/** The exclusive right to consume a queue. */
 export class QueueLock {
   readonly mq: MessageQueue
-  /** When the broker was asked that last confirmed it, ms since 1970. */
+  /** The broker that granted it. */
+  readonly address: string
+  /** Whether another member was seen to hold the queue before this one got it. */
+  readonly contested: boolean
+  /** When the request was sent that last confirmed it; 0 once it is lost. */
   confirmedMs: number
 
-  constructor(mq: MessageQueue, confirmedMs: number) {
+  constructor(mq: MessageQueue, address: string, contested: boolean, confirmedMs: number) {
     this.mq = mq
+    this.address = address
+    this.contested = contested
     this.confirmedMs = confirmedMs
   }
 
-  /** Whether nobody else can have the queue. */
+  /** Whether no other member can have the queue. */
   get holds(): boolean {
     return timers.now() - this.confirmedMs < VALID_MS
   }
 }
 
-/** Queues that are to be locked, and whether each is ours then, by its key. */
-interface Asked {
+/** By queue key: the address of the broker that granted the lock, or false if it refused. Absent without a response. */
+type Grants = ReadonlyMap<string, string | false>
+
+/** Queues that are locked with one request per broker. */
+interface Batch {
   readonly mqs: MessageQueue[]
-  readonly answer: Promise<ReadonlyMap<string, boolean>>
+  readonly response: Promise<Grants>
 }
 
 /** The locks that brokers give an orderly member on its queues (`impl/consumer/RebalanceImpl.java#lockAll`). */
@@ -43,8 +52,11 @@ export class QueueLocks {
   readonly #report: ErrorReporter
   readonly #onLost: (lock: QueueLock) => void
   readonly #held = new Map<string, QueueLock>()
+  readonly #refused = new Set<string>()
+  /** Unlock requests in flight. A lock request that overtook one would be undone by it. */
+  readonly #unlocking = new Map<string, Promise<void>>()
   /** Queues that are asked for together at the end of this turn of the event loop. */
-  #asked: Asked | undefined
+  #batch: Batch | undefined
   #timer: NodeJS.Timeout | undefined
 
   /** @param onLost called when a lock is another member's by now, or may be */
@@ -57,12 +69,15 @@ export class QueueLocks {
 
   /** Locks a queue, until {@link unlock}; false when another member has it, or its broker does not answer. */
   async lock(mq: MessageQueue): Promise<boolean> {
-    const askedMs = timers.now()
-    this.#asked ??= this.#startBatch()
-    const { mqs, answer } = this.#asked
+    await this.#unlocking.get(mq.key)
+    const sentMs = timers.now()
+    this.#batch ??= this.#startBatch()
+    const { mqs, response } = this.#batch
     mqs.push(mq)
-    if ((await answer).get(mq.key) !== true) return false
-    this.#held.set(mq.key, new QueueLock(mq, askedMs))
+    const address = (await response).get(mq.key)
+    if (address === false) this.#refused.add(mq.key)
+    if (typeof address !== 'string') return false
+    this.#held.set(mq.key, new QueueLock(mq, address, this.#refused.delete(mq.key), sentMs))
     if (this.#timer === undefined) this.#renewAfter(RENEW_MS)
     return true
   }
@@ -74,7 +89,31 @@ export class QueueLocks {
 
   /** Lets others have a queue; settles when they can. */
   async unlock(mq: MessageQueue): Promise<void> {
-    if (this.#held.delete(mq.key)) await this.#unlock([mq])
+    if (!this.#held.delete(mq.key)) return
+    const request = this.#unlock([mq]).finally(() => this.#unlocking.delete(mq.key))
+    this.#unlocking.set(mq.key, request)
+    await request
+  }
+
+  /** A broker whose connection closed may have restarted and forgotten its locks. */
+  disconnected(address: string): void {
+    for (const lock of this.#held.values()) if (lock.address === address) this.#lose(lock)
+  }
+
+  /** A new master does not know the locks of the old one. */
+  routesChanged(): void {
+    const { routes } = this.#instance
+    for (const lock of this.#held.values()) {
+      const master = routes.masterAddress(routes.brokerNameOf(lock.mq))
+      if (master !== undefined && master !== lock.address) this.#lose(lock)
+    }
+  }
+
+  /** The lock stays in the table, because the broker may still have it and then needs the unlock request. */
+  #lose(lock: QueueLock): void {
+    if (lock.confirmedMs === 0) return
+    lock.confirmedMs = 0
+    this.#onLost(lock)
   }
 
   /** Lets others have all queues. */
@@ -85,13 +124,13 @@ export class QueueLocks {
     await this.#unlock(mqs)
   }
 
-  #startBatch(): Asked {
+  #startBatch(): Batch {
     const mqs: MessageQueue[] = []
-    const answer = new Promise<void>(resolve => void timers.setImmediate(resolve)).then(() => {
-      this.#asked = undefined
-      return this.#ask(mqs)
+    const response = new Promise<void>(resolve => void timers.setImmediate(resolve)).then(() => {
+      this.#batch = undefined
+      return this.#request(mqs)
     })
-    return { mqs, answer }
+    return { mqs, response }
   }
 
   #renewAfter(ms: number): void {
@@ -99,31 +138,29 @@ export class QueueLocks {
   }
 
   async #renew(): Promise<void> {
-    const askedMs = timers.now()
-    const locks = [...this.#held.values()]
-    const answers = await this.#ask(locks.map(lock => lock.mq))
+    const sentMs = timers.now()
+    const locks = [...this.#held.values()].filter(lock => lock.confirmedMs > 0)
+    const grants = await this.#request(locks.map(lock => lock.mq))
     for (const lock of locks) {
       const { key } = lock.mq
       if (this.#held.get(key) !== lock) continue
+      if (grants.get(key) === false) this.#refused.add(key)
       // One that was not trusted for a while is lost, whatever the broker says: its consumer has stopped.
-      if (answers.get(key) === false || !lock.holds) {
-        this.#held.delete(key)
-        this.#onLost(lock)
-      } else if (answers.get(key) === true) lock.confirmedMs = askedMs
+      if (grants.get(key) === false || !lock.holds) this.#lose(lock)
+      else if (grants.get(key) === lock.address) lock.confirmedMs = sentMs
     }
     this.#timer = undefined
-    if (this.#held.size > 0) this.#renewAfter(answers.size === locks.length ? RENEW_MS : RETRY_MS)
+    if (this.#held.size > 0) this.#renewAfter(grants.size === locks.length ? RENEW_MS : RETRY_MS)
   }
 
-  /** Whether each queue is ours, by its key; nothing of those whose broker does not answer. */
-  async #ask(mqs: readonly MessageQueue[]): Promise<ReadonlyMap<string, boolean>> {
-    const answers = new Map<string, boolean>()
+  async #request(mqs: readonly MessageQueue[]): Promise<Grants> {
+    const grants = new Map<string, string | false>()
     await this.#eachBroker(mqs, 'locking', async (address, asked) => {
       const { brokerApi } = this.#instance
       const locked = await brokerApi.lockBatchMQ(address, this.#lockSet(asked), { timeoutMs: TIMEOUT_MS })
-      for (const { key } of asked) answers.set(key, locked.has(key))
+      for (const { key } of asked) grants.set(key, locked.has(key) && address)
     })
-    return answers
+    return grants
   }
 
   #unlock(mqs: readonly MessageQueue[]): Promise<void> {

@@ -138,11 +138,7 @@ describe('the listener', () => {
   for (const [what, value] of [
     ["'RECONSUME_LATTER'", 'RECONSUME_LATTER'],
     ["'consume_success'", 'consume_success'],
-    ['null', null],
-    ['true', true],
-    ['1', Promise.resolve(1)],
-    ['[object Array]', [undefined]],
-    ["''", Promise.resolve('')]
+    ["'retry'", Promise.resolve('retry')]
   ] as const) {
     it(`that returns ${what} has failed, and is told what it returned`, async () => {
       const back: number[] = []
@@ -160,6 +156,14 @@ describe('the listener', () => {
       assert.ok(errors[0]!.includes(`must be nothing, CONSUME_SUCCESS or RECONSUME_LATER, not ${what};`), errors[0])
     })
   }
+
+  it('that returns a value that is not meant as a status has succeeded', async () => {
+    const values = [null, false, 1, '', 'OK', 'committed', 'order-17', [undefined], Promise.resolve({ rowCount: 1 })]
+    const { submit, queue } = setUp({ listener: ([message]) => values[message!.queueOffsetNumber] as never })
+    submit([...values.keys()])
+    await settle()
+    assert.deepEqual([queue.stats.consumed, queue.stats.failed], [values.length, 0])
+  })
 
   for (const [field, value] of [
     ['ackIndex', NaN],

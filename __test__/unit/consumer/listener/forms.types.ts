@@ -27,9 +27,10 @@ export function listenerForms(consumer: PushConsumer, handle: (message: MessageE
   consumer.registerMessageListener(() => 'SUCCESS')
   // @ts-expect-error the same behind a promise: an async listener must not hide it
   consumer.registerMessageListener(async () => 'SUCCESS')
-  // @ts-expect-error null is no result either: Java takes it for RECONSUME_LATER
   consumer.registerMessageListener(() => null)
-  // @ts-expect-error a number is no status; what a listener counts is not for the consumer
+  consumer.eachMessage(async message => ({ id: message.msgId }))
+  consumer.eachMessage(async message => message.msgId)
+  consumer.eachMessage((message): Promise<unknown> => Promise.resolve(message), { orderly: true })
   consumer.registerMessageListener(messages => messages.length)
 }
 

@@ -47,6 +47,7 @@ class Fixture {
       keyOf: undefined,
       maxSpan: Infinity,
       concurrency: 20,
+      timeoutMs: 900_000,
       batchMaxSize: 1,
       suspendMs: () => 1_000,
       maxReconsumeTimes: Infinity,
@@ -104,7 +105,7 @@ describe('an orderly listener', () => {
   for (const [what, fail] of [
     ['returns SUSPEND_CURRENT_QUEUE_A_MOMENT', () => 'SUSPEND_CURRENT_QUEUE_A_MOMENT'],
     ['throws', () => assert.fail('no')],
-    ['returns what is no result', () => null]
+    ['returns a misspelt status', () => 'SUSPEND']
   ] as [string, () => OrderlyListenerResult][]) {
     it(`that ${what} gets the same messages again after the pause, and nothing behind them before`, async t => {
       const times: number[] = []
@@ -201,7 +202,7 @@ describe('an orderly listener', () => {
   it('gets nothing of a queue whose lock may be lost', async t => {
     const fixture = new Fixture(t)
     const queue = fixture.queue()
-    queue.lock = { mq: queue.messageQueue, confirmedMs: Date.now(), holds: false }
+    queue.lock = { mq: queue.messageQueue, confirmedMs: Date.now(), holds: false, address: 'a:1', contested: false }
     fixture.take(queue, [0])
     assert.deepEqual(fixture.offsets, [])
   })

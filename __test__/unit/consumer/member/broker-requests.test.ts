@@ -194,7 +194,7 @@ describe('a consumer that is asked by a broker', () => {
     assert.equal(typo['consumeResult'], 'CR_THROW_EXCEPTION')
     assert.match(String(typo['remark']), /not 'RECONSUME_LATTER'/)
     outcome = () => null as unknown as undefined // what a program in JavaScript may return
-    assert.equal((await consume())['consumeResult'], 'CR_RETURN_NULL')
+    assert.equal((await consume())['consumeResult'], 'CR_SUCCESS')
     const unknown = await ask(RequestCode.CONSUME_MESSAGE_DIRECTLY, { consumerGroup: 'other', brokerName: 'a' }, record)
     assert.equal(unknown!.code, 1)
     await consumer.shutdown()

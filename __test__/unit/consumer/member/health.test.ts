@@ -7,8 +7,44 @@ import { RequestCode } from '../../../../ts/remoting/request-code.js'
 import { FakeRemoting, registryOf, settle } from '../../helpers/fake-remoting.js'
 import { recordsAt } from '../../helpers/records.js'
 import { mockTimers } from '../../helpers/mock-timers.js'
+import { ScriptedQueue, emptyPull, hang } from '../../helpers/scripted-queue.js'
 
 describe('the health of a consumer', () => {
+  it('is bad while pulls are refused, and good as soon as they work again', async t => {
+    await using queue = await new ScriptedQueue(t).start()
+    await queue.respond({ code: 16, remark: 'no permission' })
+    await queue.pass(1_000)
+    const { healthy, queues } = await queue.consumer.health()
+    assert.deepEqual([healthy, queues[0]!.heldUpBy], [false, 'broker'])
+    assert.match(String(queues[0]!.error), /no permission/)
+    assert.equal(Number(queue.lastPull.extFields['sysFlag']) & 2, 0, 'the retry is not a long poll')
+    await queue.respond(emptyPull(19, 'OFFSET_OVERFLOW_ONE', 10))
+    assert.equal((await queue.consumer.health()).healthy, true)
+  })
+
+  it('is bad, with an unknown lag, if the broker refuses the group', async t => {
+    await using queue = new ScriptedQueue(t)
+    queue.remoting.answers.set(RequestCode.GET_CONSUMER_LIST_BY_GROUP, () => ({ code: 16 }))
+    await queue.start()
+    const { healthy, lag } = await queue.consumer.health()
+    assert.deepEqual([healthy, lag], [false, NaN])
+  })
+
+  it('takes the lag from pulls if the broker allows nothing else', async t => {
+    await using queue = await new ScriptedQueue(t).start(hang)
+    queue.remoting.answers.set(RequestCode.GET_MAX_OFFSET, () => ({ code: 16 }))
+    await queue.deliver([10], { maxOffset: Long.fromNumber(17) })
+    const { healthy, lag } = await queue.consumer.health()
+    assert.deepEqual([healthy, lag], [true, 7])
+  })
+
+  it('includes the lag of a queue that waits for its lock', async t => {
+    await using queue = new ScriptedQueue(t)
+    queue.grantsLock = false
+    await queue.start(undefined, true)
+    assert.equal((await queue.consumer.health()).lag, 40)
+  })
+
   it('names the listener that has done nothing for ten seconds, and a broker that does not answer', async t => {
     mockTimers(t)
     const remoting = new FakeRemoting()

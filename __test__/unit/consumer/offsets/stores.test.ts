@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { describe, it } from 'node:test'
 import { CLIENT_OPTIONS } from '../../../../ts/client/client-config.js'
-import { LocalFileOffsetStore } from '../../../../ts/consumer/offsets/local-file-store.js'
-import { RemoteBrokerOffsetStore } from '../../../../ts/consumer/offsets/store.js'
+import { LocalFileOffsetStore, offsetDirectory } from '../../../../ts/consumer/offsets/local-file-store.js'
+import { RemoteBrokerOffsetStore } from '../../../../ts/consumer/offsets/broker-store.js'
 import type { StoredOffset } from '../../../../ts/consumer/config/offset-storage.js'
 import { CustomOffsetStore } from '../../../../ts/consumer/offsets/custom-store.js'
 import { MessageQueue } from '../../../../ts/message/message-queue.js'
@@ -82,20 +82,20 @@ describe('offsets on the broker', () => {
     assert.equal(store.readFromMemory(OTHER), -1)
   })
 
-  it('are stored oneway; those of queues that are not ours any more are forgotten', async () => {
+  it('are stored periodically, only those of the named queues', async () => {
     const { store, remoting, reports } = remote()
     store.update(MQ, 5, true)
-    store.persist(MQ)
+    await store.persist(MQ)
     assert.deepEqual(reports, [`storing the offset of ${MQ.toString()}`])
     remoting.answers.set(RequestCode.QUERY_CONSUMER_OFFSET, () => ({ code: 22 }))
     await store.readFromStore(OTHER)
     store.update(OTHER, 6, true)
     store.persistAll(new Set([MQ.key]))
+    await settle()
     assert.deepEqual(
-      remoting.oneways.map(({ code, extFields }) => [code, extFields]),
+      remoting.offsetUpdates.map(({ code, extFields }) => [code, extFields]),
       [[15, { consumerGroup: 'cg', topic: 'T', queueId: 1, bname: 'a', commitOffset: 5 }]]
     )
-    assert.equal(store.readFromMemory(OTHER), -1)
   })
 
   it('are stored with an answer at the end, and a broker that refuses is reported', async () => {
@@ -150,6 +150,11 @@ describe('offsets on the broker', () => {
 })
 
 describe('offsets in a file', () => {
+  it('have a legal path on Windows, and an unescaped one elsewhere', () => {
+    assert.equal(offsetDirectory('r', '::1@me', 'a|b', 'win32'), join('r', '%3a%3a1@me', 'a%7cb'))
+    assert.equal(offsetDirectory('r', '::1@me', 'a|b', 'linux'), join('r', '::1@me', 'a|b'))
+  })
+
   it('survive, with the file before as a backup', async t => {
     const directory = temporaryDirectory(t)
     const first = await load(directory)

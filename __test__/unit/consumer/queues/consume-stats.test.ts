@@ -2,9 +2,10 @@ import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { describe, it } from 'node:test'
 import { ConsumeStats } from '../../../../ts/consumer/queues/consume-stats.js'
+import { mockTimers } from '../../helpers/mock-timers.js'
 
 function mockDate(t: TestContext): void {
-  t.mock.timers.enable({ apis: ['Date'], now: 1_000_000 })
+  mockTimers(t)
 }
 
 describe('what is counted of a topic', () => {

@@ -8,6 +8,7 @@ import { FakeRemoting, registryOf, settle } from '../../helpers/fake-remoting.js
 import { recordsAt } from '../../helpers/records.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
 import { mockTimers } from '../../helpers/mock-timers.js'
+import { MASTER, SLAVE, ScriptedQueue } from '../../helpers/scripted-queue.js'
 
 type Queue = { topic: string; brokerName: string; queueId: number }
 
@@ -148,5 +149,55 @@ describe('an orderly member', () => {
     assert.match(text, /"PROP_CONSUMEORDERLY":"true"/)
     assert.match(text, /"locked":true/)
     await consumer.shutdown()
+  })
+})
+
+const slow = (): Promise<void> => new Promise(resolve => setTimeout(resolve, 100))
+
+describe('an orderly member whose broker may have restarted', () => {
+  it('stops at once, and stores nothing without the lock', async t => {
+    await using queue = await new ScriptedQueue(t).start(slow, true)
+    await queue.deliver([10, 11, 12])
+    queue.grantsLock = false
+    queue.remoting.closeHandler(MASTER, 'reset')
+    await queue.pass(100)
+    await queue.pass(10_000)
+    assert.deepEqual([queue.received, queue.stored], [[10], 10])
+  })
+
+  for (const [what, stored, contested, expected] of [
+    ['from its own progress if nobody else had the queue', 10, false, 13],
+    ['from the offset that another member stored', 11, false, 11],
+    ['from the stored offset if another member held the lock', 10, true, 10]
+  ] as const) {
+    it(`continues ${what}`, async t => {
+      await using queue = await new ScriptedQueue(t).start(undefined, true)
+      await queue.deliver([10, 11, 12])
+      Object.assign(queue, { stored, grantsLock: !contested })
+      queue.remoting.pulls.length = 0
+      queue.remoting.closeHandler(MASTER, 'reset')
+      await queue.pass(0)
+      queue.grantsLock = true
+      await queue.pass(500)
+      assert.equal(queue.pulledOffset, expected)
+    })
+  }
+
+  it('does not start on a lock that was lost while it read the offset', async t => {
+    await using queue = new ScriptedQueue(t)
+    queue.remoting.answers.set(RequestCode.QUERY_CONSUMER_OFFSET, () => {
+      queue.grantsLock = false
+      queue.remoting.closeHandler(MASTER, 'reset')
+      return { extFields: { offset: '10' } }
+    })
+    await queue.start(undefined, true)
+    assert.deepEqual([queue.grantsLock, queue.remoting.pulls], [false, []])
+  })
+
+  it('does not trust its lock at a new master', async t => {
+    await using queue = await new ScriptedQueue(t).start(undefined, true)
+    Object.assign(queue, { brokerAddrs: { 0: SLAVE }, grantsLock: false })
+    await queue.pass(10)
+    assert.deepEqual(queue.consumer.assignedMessageQueues, [])
   })
 })

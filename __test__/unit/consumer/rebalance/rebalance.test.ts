@@ -44,6 +44,7 @@ class Member {
       this.stored.set(extFields['queueId'], Number(extFields['commitOffset']))
       return {}
     })
+    remoting.answers.set(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, () => ({ extFields: { offset: '0' } }))
     remoting.answers.set(RequestCode.GET_MAX_OFFSET, () => ({ extFields: { offset: String(this.maxOffset) } }))
     this.consumer.subscribe('T')
     this.consumer.registerMessageListener(listener ?? (() => undefined))

@@ -1,0 +1,89 @@
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { ConnectionError, MessagesExpiredError } from '../../../../ts/index.js'
+import { RequestCode } from '../../../../ts/remoting/request-code.js'
+import { MASTER, SLAVE, ScriptedQueue, emptyPull, hang } from '../../helpers/scripted-queue.js'
+
+describe('a slave that lags behind', () => {
+  for (const [code, remark, next] of [
+    [21, 'OFFSET_OVERFLOW_BADLY', 5],
+    [21, 'NO_MESSAGE_IN_QUEUE', 0],
+    [21, 'OFFSET_TOO_SMALL', 40],
+    [20, 'OFFSET_OVERFLOW_BADLY', 12],
+    [17, 'no such topic', 0]
+  ] as const) {
+    it(`moves no offset with ${code} ${remark}`, async t => {
+      await using queue = await new ScriptedQueue(t).start(hang)
+      await queue.deliver([10, 11], { suggestWhichBrokerId: 1 })
+      assert.equal(queue.lastPull.address, SLAVE)
+      await queue.respond(emptyPull(code, remark, next))
+      await queue.pass(10_000)
+      assert.deepEqual([queue.lastPull.address, queue.pulledOffset, queue.stored], [MASTER, 12, 10])
+    })
+  }
+
+  it('is left for the master when it fails', async t => {
+    await using queue = await new ScriptedQueue(t).start()
+    await queue.deliver([10], { suggestWhichBrokerId: 1 })
+    queue.lastPull.fail(new ConnectionError('reset', SLAVE))
+    await queue.pass(0)
+    await queue.pass(1_000)
+    assert.deepEqual([queue.lastPull.address, queue.pulledOffset], [MASTER, 11])
+  })
+})
+
+describe('expired messages', () => {
+  it('are reported and counted, and the offset stays at an unfinished message before them', async t => {
+    await using queue = await new ScriptedQueue(t).start(hang)
+    await queue.deliver([10])
+    await queue.respond(emptyPull(21, 'OFFSET_TOO_SMALL', 30))
+    await queue.pass(10_000)
+    assert.ok(queue.errors[0] instanceof MessagesExpiredError)
+    assert.deepEqual([(await queue.consumer.health()).expiredMessages, queue.pulledOffset, queue.stored], [19, 30, 10])
+  })
+
+  for (const [stored, reports] of [
+    [undefined, 0],
+    [0, 1]
+  ] as const) {
+    it(`cause ${reports} reports for a group whose offset is ${stored}`, async t => {
+      await using queue = new ScriptedQueue(t, { consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' })
+      queue.stored = stored
+      await queue.start()
+      await queue.respond(emptyPull(21, 'OFFSET_TOO_SMALL', 30))
+      assert.deepEqual([queue.errors.length, queue.pulledOffset], [reports, 30])
+    })
+  }
+})
+
+describe('a queue that the master has truncated', () => {
+  it('is read again from its oldest unfinished message', async t => {
+    await using queue = await new ScriptedQueue(t).start(hang)
+    queue.remoting.answers.set(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, () => ({ extFields: { offset: '12' } }))
+    await queue.deliver([10, 11, 12, 13])
+    await queue.respond(emptyPull(21, 'OFFSET_OVERFLOW_BADLY', 12))
+    assert.deepEqual([queue.pulledOffset, queue.stored], [10, 10])
+    assert.match(queue.errors.join(), /lost the end of its log/)
+  })
+})
+
+describe('a reset', () => {
+  it('reaches a queue that is too full to be pulled', async t => {
+    await using queue = await new ScriptedQueue(t, { pullThresholdForQueue: 1 }).start(hang)
+    await queue.deliver([10, 11])
+    const responses = [emptyPull(21, 'OFFSET_RESET', 40)]
+    queue.remoting.onProbe = probe => probe.answer(responses.pop() ?? { code: 19 })
+    await queue.pass(1_000)
+    assert.deepEqual([queue.pulledOffset, queue.stored], [40, 40])
+  })
+
+  it('that arrives during the shutdown is not overwritten', async t => {
+    const queue = await new ScriptedQueue(t).start(() => new Promise(resolve => setTimeout(resolve, 100)))
+    await queue.deliver([10])
+    const shutdown = queue.consumer.shutdown()
+    await queue.respond(emptyPull(21, 'OFFSET_RESET', 3))
+    await queue.pass(100)
+    await shutdown
+    assert.equal(queue.stored, 3)
+  })
+})

@@ -1,0 +1,109 @@
+import type { ClientInstance } from '../../client/client-instance.js'
+import type { ErrorReporter } from '../../diagnostics.js'
+import { TimeoutError, firstOf } from '../../errors.js'
+import type { MessageQueue } from '../../message/message-queue.js'
+import { MASTER_ID } from '../../route/topic-route-data.js'
+import type { OffsetEntry } from './store.js'
+import { OffsetStore } from './store.js'
+
+/** The timeout of a request, as in Java. */
+const REQUEST = { timeoutMs: 5_000 }
+
+/** The offsets of a group, stored on the brokers (`client/consumer/store/RemoteBrokerOffsetStore.java`). */
+export class RemoteBrokerOffsetStore extends OffsetStore {
+  readonly #instance: ClientInstance
+  readonly #group: string
+  readonly #zeroIfNotFound: boolean
+  /** The first write for each topic and broker. */
+  readonly #firstWrites = new Map<string, Promise<unknown>>()
+  /** The last write in flight of each queue. Apache's broker may reorder concurrent requests, so the next one waits. */
+  readonly #writes = new Map<string, Promise<unknown>>()
+  /** Queues whose offset the master may lack, although it is unchanged. */
+  readonly #unconfirmed = new Set<string>()
+
+  /** @param zeroIfNotFound whether a broker may start a new group at offset 0 of a young queue */
+  constructor(instance: ClientInstance, group: string, report: ErrorReporter, zeroIfNotFound = true) {
+    super(report)
+    this.#instance = instance
+    this.#group = group
+    this.#zeroIfNotFound = zeroIfNotFound
+  }
+
+  async read(mq: MessageQueue): Promise<number> {
+    const { routes, brokerApi } = this.#instance
+    const address =
+      routes.findBroker(routes.brokerNameOf(mq), MASTER_ID)?.address ?? (await this.#instance.masterAddress(mq))
+    const found = await brokerApi.queryConsumerOffset(address, this.#group, mq, REQUEST, this.#zeroIfNotFound)
+    return found?.toNumber() ?? -1
+  }
+
+  override async readFromStore(mq: MessageQueue): Promise<number> {
+    const offset = await super.readFromStore(mq)
+    // Brokers return 0 for a new group without storing it.
+    if (offset === 0) this.#unconfirmed.add(mq.key)
+    return offset
+  }
+
+  async commit(queueKeys: ReadonlySet<string>): Promise<MessageQueue[]> {
+    const queues = this.entriesOf(queueKeys).filter(entry => this.#needsWrite(entry) || this.#writes.has(entry.mq.key))
+    const writes = queues.map(async ({ mq }) => ((await this.#enqueue(mq)) ? [] : [mq]))
+    // One broker's failure must not cut off the writes to the others at shutdown.
+    await Promise.allSettled(writes)
+    return (await Promise.all(writes)).flat()
+  }
+
+  override persistAll(queueKeys: ReadonlySet<string>): void {
+    super.persistAll(new Set([...queueKeys].filter(key => !this.#writes.has(key))))
+  }
+
+  /** A broker that crashed has lost its latest offsets, so all are written again. */
+  override disconnected(): void {
+    for (const key of this.table.keys()) this.#unconfirmed.add(key)
+  }
+
+  protected describe(queueKeys: ReadonlySet<string>): string {
+    const failed = this.entriesOf(queueKeys).filter(entry => this.#needsWrite(entry))
+    return `storing the offset of ${firstOf(failed.map(({ mq }) => mq)) || `group ${this.#group}`}`
+  }
+
+  #needsWrite({ mq, offset, stored }: OffsetEntry): boolean {
+    return offset !== stored || this.#unconfirmed.has(mq.key)
+  }
+
+  /**
+   * The first offset of a topic on a broker is sent alone: Apache's broker loses offsets when the very first ones of a group
+   * and topic arrive at once (`broker/offset/ConsumerOffsetManager.java#commitOffset` creates a map for each and keeps the last).
+   */
+  async #enqueue(mq: MessageQueue): Promise<boolean> {
+    const place = `${mq.topic}@${this.#instance.routes.brokerNameOf(mq)}`
+    const write = this.#writeAfter(this.#writes.get(mq.key) ?? this.#firstWrites.get(place), mq)
+    this.#writes.set(mq.key, write)
+    if (!this.#firstWrites.has(place)) this.#firstWrites.set(place, Promise.allSettled([write]))
+    try {
+      return await write
+    } finally {
+      if (this.#writes.get(mq.key) === write) this.#writes.delete(mq.key)
+    }
+  }
+
+  /** @returns false if the broker ignored the offset because a reset is pending */
+  async #writeAfter(previous: Promise<unknown> | undefined, mq: MessageQueue): Promise<boolean> {
+    await previous?.catch((error: unknown) => {
+      // Its own caller gets the error. Timeouts are shared, or they would add up while a broker hangs.
+      if (error instanceof TimeoutError) throw error
+    })
+    const entry = this.table.get(mq.key)
+    if (entry === undefined || !this.#needsWrite(entry)) return true
+    const { offset } = entry
+    const { routes, brokerApi } = this.#instance
+    const broker = routes.findBroker(routes.brokerNameOf(mq), MASTER_ID)
+    if (broker === undefined) throw this.#instance.brokerNotExist(mq.brokerName)
+    this.#unconfirmed.add(mq.key)
+    if (!(await brokerApi.updateConsumerOffset(broker.address, this.#group, mq, offset, REQUEST))) return false
+    // A slave's copy serves the next owner during the outage, but the master overwrites it when it returns.
+    if (broker.slave) throw this.#instance.brokerNotExist(mq.brokerName)
+    this.#unconfirmed.delete(mq.key)
+    entry.stored = offset
+    return true
+  }
+}

@@ -1,0 +1,61 @@
+import type { SubscriptionData } from '../../client/heartbeat.js'
+import type { MessageQueue } from '../../message/message-queue.js'
+import type { ExtField } from '../../remoting/types.js'
+import type { MemberConfig } from '../config/options.js'
+import { SUB_ALL } from '../subscription/subscription.js'
+
+/** How long a broker may hold a pull that finds nothing, by default. */
+const BROKER_SUSPEND_MAX_TIME_MS = 15_000
+
+/** Bits of a pull's system flag (`common/sysflag/PullSysFlag.java`). */
+const PullSysFlag = { COMMIT_OFFSET: 0x1, SUSPEND: 0x2, SUBSCRIPTION: 0x4 } as const
+
+interface Pull {
+  readonly offset: number
+  /** The group's offset, to be stored on the way; −1 for none. */
+  readonly commitOffset: number
+  readonly longPoll: boolean
+}
+
+/** The header of a pull (`remoting/protocol/header/PullMessageRequestHeader.java`). */
+export function pullFields(
+  config: MemberConfig,
+  mq: MessageQueue,
+  subscription: SubscriptionData,
+  { offset, commitOffset, longPoll }: Pull
+): Record<string, ExtField> {
+  const post = config.postSubscriptionWhenPull
+  return {
+    consumerGroup: config.consumerGroup,
+    topic: mq.topic,
+    queueId: mq.queueId,
+    queueOffset: offset,
+    maxMsgNums: config.pullBatchSize,
+    sysFlag:
+      (longPoll ? PullSysFlag.SUSPEND : 0) |
+      (commitOffset > 0 ? PullSysFlag.COMMIT_OFFSET : 0) |
+      (post ? PullSysFlag.SUBSCRIPTION : 0),
+    commitOffset: Math.max(0, commitOffset),
+    suspendTimeoutMillis: config.brokerSuspendMaxTimeMillis ?? BROKER_SUSPEND_MAX_TIME_MS,
+    subscription: post ? subscription.subString : undefined,
+    subVersion: subscription.subVersion,
+    maxMsgBytes: config.pullBatchSizeInBytes,
+    expressionType: subscription.expressionType,
+    bname: mq.brokerName
+  }
+}
+
+/** The header of a probe: an unfiltered pull of one message that commits nothing and returns at once. */
+export function probeFields(
+  config: MemberConfig,
+  mq: MessageQueue,
+  subscription: SubscriptionData,
+  offset: number
+): Record<string, ExtField> {
+  return pullFields(
+    { ...config, pullBatchSize: 1, pullBatchSizeInBytes: 1, postSubscriptionWhenPull: true },
+    mq,
+    { ...subscription, subString: SUB_ALL, expressionType: 'TAG' },
+    { offset: Math.max(0, offset), commitOffset: -1, longPoll: false }
+  )
+}

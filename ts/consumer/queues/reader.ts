@@ -1,0 +1,30 @@
+import type { MessageQueue } from '../../message/message-queue.js'
+import type { Continuity } from './continuity.js'
+import type { ProcessQueue } from './process-queue.js'
+
+/** Reads one queue and passes its messages on. */
+export interface QueueReader {
+  readonly messageQueue: MessageQueue
+  /** The messages that were read and are unfinished. */
+  readonly processQueue: ProcessQueue
+  readonly continuity: Continuity
+  /** Everything below this offset is finished or filtered out. */
+  readonly consumedOffset: number
+  /** The end of the queue in the master's last response. */
+  readonly maxOffset: number | undefined
+  /** Why the last request failed; undefined while reading works. */
+  readonly error: Error | undefined
+  /** Starts or restarts the read loop. A request in flight is abandoned. */
+  read(): void
+  /** Stops reading for good. */
+  drop(): void
+}
+
+/** Where a reader starts. */
+export interface ReaderStart {
+  readonly offset: number
+  /** The group has no stored offset, so messages that have already expired are no loss to it. */
+  readonly isNewGroup?: boolean
+  /** That of the previous reader, if this one continues its work. */
+  readonly continuity?: Continuity | undefined
+}
