@@ -308,7 +308,7 @@ export class BrokerApi {
     return offsetOf(await this.invoke(address, code, fields, options), address, code)
   }
 
-  /** Any request. @throws BrokerError for every answer that is no success */
+  /** Any request. @throws BrokerError for every response that is no success */
   async invoke(
     address: string,
     code: number,

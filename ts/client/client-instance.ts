@@ -35,7 +35,7 @@ export interface ProducerInner {
   isPublishTopicNeedUpdate(topic: string): boolean
   /** The route of a topic is known, or has changed. */
   updateTopicRoute(topic: string, route: TopicRouteData): void
-  /** Hears what happens to the instance. */
+  /** Receives the events of the instance. */
   readonly status?: ClientStatus | undefined
 }
 
@@ -47,7 +47,7 @@ export interface ConsumerInner {
   subscribedTopics(): Iterable<string>
   /** The route of a topic is known, or has changed. */
   updateTopicRoute(topic: string, route: TopicRouteData): void
-  /** Shares out the queues again; tells whether everything settled. Never rejects. */
+  /** Rebalances; returns whether everything settled. Never rejects. */
   doRebalance(): Promise<boolean>
   /** The connection to a broker has closed. */
   disconnected?(address: string): void
@@ -63,7 +63,7 @@ export interface ConsumerInner {
   runningInfo(): Promise<ConsumerRunningInfo>
   /** Has its listener consume this stored message now (request 309). */
   consumeMessageDirectly(record: Buffer, brokerName: string): Promise<ConsumeMessageDirectlyResult>
-  /** Hears what happens to the instance. */
+  /** Receives the events of the instance. */
   readonly status?: ClientStatus | undefined
 }
 
@@ -113,15 +113,15 @@ export class ClientInstance {
   readonly transactionChecks = new Map<string, TransactionCheckHandler>()
   /** Requests that wait for a reply, by correlation id. */
   readonly awaitedReplies = new Map<string, ReplyWaiter>()
-  /** Told of failures in the background; tells all members. */
+  /** Notified of failures in the background; tells all members. */
   readonly report: ErrorReporter = (error, doing) => this.emit({ type: 'fault', error, doing })
   readonly #producers = new Map<string, ProducerInner>()
   readonly #consumers = new Map<string, ConsumerInner>()
-  /** Admin clients, by what is told of each. They are in no group, and brokers do not hear of them. */
+  /** Admin clients, by what is notified of each. They are in no group, and brokers do not hear of them. */
   readonly #admins = new Set<ClientStatus>()
   readonly #rebalanceService = new RebalanceService(() => this.#doRebalance())
   readonly #heartbeats: HeartbeatService
-  /** Told when no member is there to be told. */
+  /** Notified when no member is there to be told. */
   readonly #ownStatus: ClientStatus
   readonly #onEnd: () => void
   readonly #tasks = new ScheduledTasks()
@@ -283,7 +283,7 @@ export class ClientInstance {
     return this.#heartbeats.toAll()
   }
 
-  /** Shares out the queues soon. */
+  /** Schedules a rebalance. */
   rebalanceImmediately(): void {
     this.#rebalanceService.wakeup()
   }
@@ -369,7 +369,7 @@ export class ClientInstance {
       void this.#heartbeats.toAll()
     })
     this.#tasks.every(FIRST_OFFSETS_MS, persistConsumerOffsetInterval, () => this.#persistAllConsumerOffsets())
-    // A name of our own making is nobody else's. Consumers see duplicateIds whenever they share out queues.
+    // A name of our own making is nobody else's. Consumers detect duplicate ids at each rebalance.
     if (this.config.instanceName !== 'DEFAULT') {
       const consequence = 'replies and checks of transactions for one of them reach the other'
       const duplicateIds = new DuplicateIdDetector(this.clientId, consequence, this.report)
@@ -382,7 +382,7 @@ export class ClientInstance {
   }
 
   async #checkDuplicateIds(duplicateIds: DuplicateIdDetector): Promise<void> {
-    // All clients are in the inner producer's group, which makes that list long: it is asked for at the beginning only. A twin
+    // All clients are in the inner producer's group, which makes that list long: it is asked for at the beginning only. A duplicate
     // that comes later looks there itself.
     const isNew = this.#duplicateIdChecks++ < FULL_DUPLICATE_ID_CHECKS
     const own = [...this.#producers.keys()].find(name => name !== CLIENT_INNER_PRODUCER_GROUP)

@@ -6,7 +6,7 @@ import type { StatusOptions } from './client-status.js'
 import { ClientStatus } from './client-status.js'
 import { ServiceState, notRunning, notStartable } from './service-state.js'
 
-/** What a kind of client does at the steps of its life; each is called once at most, in this order. */
+/** What a kind of client does at each step of its lifecycle; each is called once at most, in this order. */
 export interface LifecycleSteps {
   /** Enters its client instance ({@link ClientLifecycle.enter}). Leaves nothing behind when it fails. */
   open(signal: AbortSignal | undefined): Promise<void>
@@ -16,7 +16,7 @@ export interface LifecycleSteps {
   close(signal: AbortSignal | undefined): Promise<void>
 }
 
-/** The life of a producer or consumer: it is started once, and shut down once, whoever asks for it and when. */
+/** The lifecycle of a producer or consumer: it is started once, and shut down once, whoever asks for it and when. */
 export class ClientLifecycle {
   /** What happens to the client; its readers' loops end with it, and after a start that failed. */
   readonly status: ClientStatus

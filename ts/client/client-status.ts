@@ -22,7 +22,7 @@ type Change = Exclude<ClientEvent, { type: 'fault' }>
 
 /**
  * What happens to one producer or consumer, for whoever wants to know: `status()` gives all events to any number of
- * readers; the option `logger` is told of all of them; the option `onError` of the faults. With neither, faults are
+ * readers; the option `logger` is notified of all of them; the option `onError` of the faults. With neither, faults are
  * warnings of the process. Costs nothing while nothing happens.
  *
  * What fails because a broker or a name server is gone would fill every log: loggers and warnings tell once that it is gone, and once
@@ -38,10 +38,10 @@ export class ClientStatus {
     this.#options = options
   }
 
-  /** Tells of a failure in the background. */
+  /** Reports a failure in the background. */
   readonly report: ErrorReporter = (error, doing) => this.emit({ type: 'fault', error, doing })
 
-  /** Tells of an event. What `logger` or `onError` throws is the user's uncaught exception, and stops nothing here. */
+  /** Reports an event. What `logger` or `onError` throws is the user's uncaught exception, and stops nothing here. */
   emit(event: ClientEvent): void {
     if (event.type === 'fault') {
       this.#fault(event)

@@ -76,7 +76,7 @@ export interface ConsumeMessageDirectlyResult {
 }
 
 /**
- * The body of the answer to 307 (`impl/factory/MQClientInstance.java#consumerRunningInfo`).
+ * The body of the response to 307 (`impl/factory/MQClientInstance.java#consumerRunningInfo`).
  *
  * @param jstack what stands in for Java's stacks of threads, if that was asked for
  */

@@ -8,10 +8,10 @@ import type { WaitOptions } from './name-server-api.js'
 import type { RouteTable } from './route-table.js'
 import { timers } from '../timers.js'
 
-/** A broker whose connection broke is greeted again after this long, and so on until it answers. */
+/** A broker whose connection broke gets another heartbeat after this long, and so on until it answers. */
 const RECONNECT_INTERVAL_MS = 1_000
 /**
- * A broker that ends an idle connection is still there, so the first greeting comes after this. The pause doubles while
+ * A broker that ends an idle connection is still there, so the first heartbeat comes after this. The pause doubles while
  * connections keep ending.
  */
 const FIRST_RECONNECT_MS = 5
@@ -29,7 +29,7 @@ export interface HeartbeatContext {
   /** Groups of consumers. */
   consumers(): readonly ConsumerData[]
   waitOptions(): WaitOptions
-  /** False before the start and after the end: nobody is greeted then except by {@link HeartbeatService.toAll}. */
+  /** False before the start and after the end: no heartbeat is sent then except by {@link HeartbeatService.toAll}. */
   isRunning(): boolean
   emit(event: ClientEvent): void
   /** A broker that had lost us knows us again. */
@@ -41,14 +41,14 @@ export interface HeartbeatContext {
 /**
  * Keeps brokers aware of who is here: all of them in rounds, a new one as soon as a route names it, one whose connection
  * broke until it answers again (`impl/factory/MQClientInstance.java#sendHeartbeatToAllBrokerWithLock`,
- * `#sendHeartbeatToBroker`). Java greets when a channel becomes active (`ChannelEventListener#onChannelActive`); here it is
+ * `#sendHeartbeatToBroker`). Java sends one when a channel becomes active (`ChannelEventListener#onChannelActive`); here it is
  * the heartbeat that makes the connection.
  */
 export class HeartbeatService {
   readonly #context: HeartbeatContext
   /** Brokers that have answered on the connection there is. */
   readonly #connected = new Set<string>()
-  /** Those whose connection broke and how often they were greeted in vain. */
+  /** Those whose connection broke and how many heartbeats failed since. */
   readonly #lost = new Map<string, number>()
   readonly #reconnectTimers = new Set<NodeJS.Timeout>()
   /** What a broker knows of us, by address, where it understands the second version. */
@@ -99,7 +99,7 @@ export class HeartbeatService {
     this.#reconnectLater(address, 0)
   }
 
-  /** Greets nobody any more. */
+  /** Stops reconnecting. */
   stop(): void {
     for (const timer of this.#reconnectTimers) timers.clearTimeout(timer)
     this.#reconnectTimers.clear()

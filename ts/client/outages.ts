@@ -69,7 +69,7 @@ export class Outages {
     if (failure instanceof RouteError) return failure.outage ? begin(this.#unrouted, failure.message, false) : undefined
     const address = addressOf(failure)
     if (address === undefined) return undefined
-    // One answer that is late is no outage yet.
+    // One late response is no outage yet.
     const isGone = failure instanceof ConnectionError || (failure as TimeoutError).outage
     const isOurs = failure !== error || doing.endsWith(address)
     return this.#outages.get(address) ?? (isGone && isOurs ? begin(this.#outages, address, false) : undefined)

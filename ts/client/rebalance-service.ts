@@ -28,7 +28,7 @@ export class RebalanceService {
   #restMs = SHORTEST_REST_MS
   #waitMs = LONGEST_WAIT_MS
 
-  /** @param round does one round, tells whether everything settled, and never rejects */
+  /** @param round does one round, returns whether everything settled, and never rejects */
   constructor(round: () => Promise<boolean>) {
     this.#round = round
   }

@@ -19,7 +19,7 @@ export class RouteTable {
     return this.#routes.get(topic)
   }
 
-  /** Remembers a route; tells whether it differs from the one known before. */
+  /** Remembers a route; returns whether it differs from the one known before. */
   put(topic: string, route: TopicRouteData): boolean {
     if (!topicRouteChanged(this.#routes.get(topic), route)) return false
     for (const broker of route.brokerDatas) this.#brokerAddrs.set(broker.brokerName, broker.brokerAddrs)

@@ -1,6 +1,6 @@
 import { timers } from '../timers.js'
 
-/** Things done again and again. They do not keep the process alive by themselves. */
+/** Periodic background tasks. They do not keep the process alive by themselves. */
 export class ScheduledTasks {
   readonly #timers = new Set<NodeJS.Timeout>()
 
@@ -16,7 +16,7 @@ export class ScheduledTasks {
     this.#timers.add(first)
   }
 
-  /** Nothing is done any more. */
+  /** Cancels all tasks. */
   stop(): void {
     for (const timer of this.#timers) timers.clearInterval(timer)
     this.#timers.clear()

@@ -27,7 +27,7 @@ export interface QueryMessageOptions {
   readonly signal?: AbortSignal
 }
 
-/** Questions about queues and stored messages (`client/MQAdmin.java`). */
+/** Queries about queues and stored messages (`client/MQAdmin.java`). */
 export abstract class ConsumerQueries {
   /** @throws ClientStateError if the consumer does not run */
   protected abstract running(): GroupMember
@@ -44,13 +44,13 @@ export abstract class ConsumerQueries {
     return queues.map(mq => queueWithoutNamespace(config.namespace, mq))
   }
 
-  /** Tells the first offset of a queue that was stored at or after a time. @throws as {@link maxOffset} */
+  /** Returns the first offset of a queue that was stored at or after a time. @throws as {@link maxOffset} */
   async searchOffset(mq: MessageQueue, time: Date | number, options: { signal?: AbortSignal } = {}): Promise<Long> {
     return searchOffset(this.running().instance, this.#onWire(mq), time, options.signal)
   }
 
   /**
-   * Tells the offset that the next message of a queue will get.
+   * Returns the offset that the next message of a queue will get.
    *
    * @throws RouteError if no broker has the queue
    * @throws BrokerError, ConnectionError, TimeoutError, AbortedError, ClientStateError
@@ -59,7 +59,7 @@ export abstract class ConsumerQueries {
     return maxOffset(this.running().instance, this.#onWire(mq), options.signal)
   }
 
-  /** Tells the offset of the oldest message that a queue still has. @throws as {@link maxOffset} */
+  /** Returns the offset of the oldest message that a queue still has. @throws as {@link maxOffset} */
   async minOffset(mq: MessageQueue, options: { signal?: AbortSignal } = {}): Promise<Long> {
     return minOffset(this.running().instance, this.#onWire(mq), options.signal)
   }

@@ -8,7 +8,7 @@ import { RETRY_PREFIX } from '../../message/topics.js'
  * Gives this member the queues that you name, whoever else is in the group
  * (`rebalance/AllocateMessageQueueByConfig.java`).
  *
- * Messages that come again are in a topic of the group. If you name no queue of it, the members share its queues
+ * Messages that are redelivered are in a topic of the group. If you name no queue of it, the members share its queues
  * evenly. In Java nobody gets these messages then.
  *
  * @param messageQueueList queues of all topics together

@@ -3,7 +3,7 @@ import type { AllocateMessageQueueStrategy } from './strategy.js'
 /**
  * Shares the queues of the brokers in certain machine rooms evenly
  * (`rebalance/AllocateMessageQueueByMachineRoom.java`). Such a broker has the name `room@broker`. Nobody reads the
- * queues of other brokers, not even for messages that come again.
+ * queues of other brokers, not even for messages that are redelivered.
  *
  * @param consumeridcs the machine rooms
  */

@@ -2,7 +2,7 @@ import { ConfigError, quoted } from '../../errors.js'
 import { MAX_TIMER_MS } from '../../options.js'
 import type { MessageExt } from '../../message/message-ext.js'
 
-/** How often and when a message comes again after the listener failed. */
+/** How often and when a message is redelivered after the listener failed. */
 export interface RetryOptions {
   /**
    * How many deliveries a message gets in all, the first one included. After them it is a dead letter. @default as
@@ -42,7 +42,7 @@ export function parseRetry(key: string, given: RetryOptions): RetryOptions {
   return Object.freeze({ attempts, backoff })
 }
 
-/** The wait before a message comes again, in milliseconds. @throws ConfigError when the function gives none */
+/** The wait before a message is redelivered, in milliseconds. @throws ConfigError when the function gives none */
 export function backoffOf(backoff: NonNullable<RetryOptions['backoff']>, message: MessageExt): number {
   if (typeof backoff === 'number') return backoff
   const ms = backoff(message.reconsumeTimes + 1, message)

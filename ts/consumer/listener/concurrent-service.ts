@@ -18,7 +18,7 @@ import { timers } from '../../timers.js'
 import type { Frame } from '../queues/call-stack.js'
 import { CallTimeouts } from './call-timeouts.js'
 
-/** What failed and could not be given back to the broker is tried again here after this long, as in Java. */
+/** What failed and could not be sent back to the broker is tried again here after this long, as in Java. */
 const SUBMIT_LATER_MS = 5_000
 
 /** The delay level of what the listener did not end with (`impl/consumer/ProcessQueue.java#cleanExpiredMsg`). */

@@ -33,7 +33,7 @@ type KeyOf = (message: MessageExt) => string | undefined
 export interface OrderlyOptions {
   /**
    * - `true`: the messages of a queue. The next call for the queue comes when the last one has ended. A message that
-   *   failed comes again before all others.
+   *   failed is redelivered before all others.
    * - `'orderingKey'`: the messages with the same `orderingKey`. Other keys of the queue go on meanwhile, and messages
    *   without a key wait for nobody.
    * - a function: the same, with the key that it returns; undefined means no key.

@@ -56,13 +56,13 @@ export class Lane {
     return done
   }
 
-  /** These, of those taken last, come again; others that were taken with them are gone. */
+  /** These, of those taken last, are redelivered; others that were taken with them are gone. */
   again(messages: readonly MessageExt[], taken: number): void {
     this.#next -= taken
     this.#messages.splice(this.#next, taken, ...messages)
   }
 
-  /** Everything that was taken and not committed comes again. */
+  /** Everything that was taken and not committed is redelivered. */
   rollback(): void {
     this.#next = this.#first
   }

@@ -28,7 +28,7 @@ export interface ObservedConsumer {
   readonly hooks: ConsumerHooks
 }
 
-/** Tells hooks and the tracing channel of each call of a listener. While nobody listens a call costs two looks more. */
+/** Tells hooks and the tracing channel of each call of a listener. While nobody listens the overhead is negligible. */
 export function observed<Context extends { readonly messageQueue: MessageQueue }, Result>(
   listener: Listener<Context, Result>,
   statuses: ListenerStatuses,
@@ -82,7 +82,7 @@ class ObservedCall {
     this.#timeoutMs = timeoutMs
     this.#context = consumeContext(messages, mq, group, namespace)
     const { consumerGroup } = this.#context
-    // Messages that come again have the topic they were sent to, their queue that of the group.
+    // Messages that are redelivered have the topic they were sent to, their queue that of the group.
     const { topic } = messages[0]!
     this.#event = { clientId, consumerGroup, topic, messageQueue: mq, messages, within: undefined, success: false }
   }

@@ -19,7 +19,7 @@ import type { Frame } from '../queues/call-stack.js'
 import { CallTimeouts } from './call-timeouts.js'
 import { ConsumeTimeoutError } from './timeout-error.js'
 
-/** A pause before messages come again is between these (`ConsumeMessageOrderlyService.java#submitConsumeRequestLater`). */
+/** A pause before messages are redelivered is between these (`ConsumeMessageOrderlyService.java#submitConsumeRequestLater`). */
 const SHORTEST_PAUSE_MS = 10
 const LONGEST_PAUSE_MS = 30_000
 
@@ -49,7 +49,7 @@ export interface OrderlyServiceOptions {
   readonly batchMaxSize: number
   /** A call that takes longer than this many milliseconds is reported. It keeps its lane, or the order would break. */
   readonly timeoutMs: number
-  /** How long a queue rests before these messages, which failed, come again, in milliseconds. */
+  /** How long a queue rests before these messages, which failed, are redelivered, in milliseconds. */
   suspendMs(messages: readonly MessageExt[]): number
   /** Deliveries after the first; after them a message is a dead letter. */
   readonly maxReconsumeTimes: number
@@ -60,7 +60,7 @@ export interface OrderlyServiceOptions {
 }
 
 /**
- * Gives the messages of each queue, or of each key in it, to the listener in their order, one call after another; what fails comes again
+ * Gives the messages of each queue, or of each key in it, to the listener in their order, one call after another; what fails is redelivered
  * here, and nothing behind it before (`impl/consumer/ConsumeMessageOrderlyService.java`, which knows queues only). The offset of a queue never
  * passes a message that is not done.
  */
@@ -235,7 +235,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     }
   }
 
-  /** What failed comes again after a pause; what failed too often becomes a dead letter (`#checkReconsumeTimes`). */
+  /** What failed is redelivered after a pause; what failed too often becomes a dead letter (`#checkReconsumeTimes`). */
   async #retry(lane: Lane, messages: readonly MessageExt[], pauseMs: number): Promise<void> {
     const { processQueue } = lane
     const [again, dead]: [MessageExt[], MessageExt[]] = [[], []]

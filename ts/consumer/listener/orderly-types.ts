@@ -7,12 +7,12 @@ import { looksLikeStatus } from './results.js'
 export const ConsumeOrderlyStatus = {
   /** The messages are done. */
   SUCCESS: 'SUCCESS',
-  /** The messages come again after a pause, and those behind them wait. */
+  /** The messages are redelivered after a pause, and those behind them wait. */
   SUSPEND_CURRENT_QUEUE_A_MOMENT: 'SUSPEND_CURRENT_QUEUE_A_MOMENT',
   /** Without `autoCommit`: these messages are done, and so are all before them. */
   COMMIT: 'COMMIT',
   /**
-   * Without `autoCommit`: these messages come again after a pause, and so do all before them that are not committed.
+   * Without `autoCommit`: these messages are redelivered after a pause, and so do all before them that are not committed.
    */
   ROLLBACK: 'ROLLBACK'
 } as const
@@ -30,7 +30,7 @@ export class ConsumeOrderlyContext {
   readonly signal: AbortSignal
   /**
    * Whether messages are done when the listener returns. With false they are done when a later call returns COMMIT, and
-   * come again when one returns ROLLBACK.
+   * are redelivered when one returns ROLLBACK.
    *
    * @default true
    */
@@ -43,7 +43,7 @@ export class ConsumeOrderlyContext {
   }
 
   /**
-   * How long to wait before failed messages come again, in milliseconds, from 10 to 30000. With −1 the option of the
+   * How long to wait before failed messages are redelivered, in milliseconds, from 10 to 30000. With −1 the option of the
    * same name decides.
    *
    * @default -1
@@ -65,7 +65,7 @@ export type OrderlyListenerResult = ConsumeOrderlyStatus | undefined | void
 /**
  * Consumes messages in their order (`listener/MessageListenerOrderly.java`). The next call for a queue comes when this
  * one has ended. If it returns nothing, or a promise of nothing, the messages are done. If it throws or rejects, they
- * come again after a pause. Other return values are ignored, except that a misspelt status fails and is reported.
+ * are redelivered after a pause. Other return values are ignored, except that a misspelt status fails and is reported.
  */
 export type MessageListenerOrderly<Message extends MessageExt = MessageExt> = (
   messages: readonly Message[],

@@ -9,7 +9,7 @@ import { looksLikeStatus } from './results.js'
 export const ConsumeConcurrentlyStatus = {
   /** The messages are done. */
   CONSUME_SUCCESS: 'CONSUME_SUCCESS',
-  /** The messages come again later. */
+  /** The messages are redelivered later. */
   RECONSUME_LATER: 'RECONSUME_LATER'
 } as const
 /** One of {@link ConsumeConcurrentlyStatus}. */
@@ -36,7 +36,7 @@ export class ConsumeConcurrentlyContext {
   }
 
   /**
-   * When failed messages come again: 0 as the broker decides, above 0 after that delay level, −1 never: they become
+   * When failed messages are redelivered: 0 as the broker decides, above 0 after that delay level, −1 never: they become
    * dead letters.
    *
    * @default 0
@@ -69,7 +69,7 @@ export class ConsumeConcurrentlyContext {
 
 /**
  * Consumes messages. If it returns nothing, or a promise of nothing, the messages are done. If it throws or rejects,
- * they come again later. Other return values are ignored, except that a misspelt status fails and is reported. Up to
+ * they are redelivered later. Other return values are ignored, except that a misspelt status fails and is reported. Up to
  * `consumeThreadMax` calls run at once, each with up to `consumeMessageBatchMaxSize` messages of one queue.
  */
 export type MessageListenerConcurrently<Message extends MessageExt = MessageExt> = (

@@ -23,7 +23,7 @@ export class ChosenQueues {
     return this.#mode === 'assign'
   }
 
-  /** The queues, as far as that is known, sorted; without those through which messages come again. */
+  /** The queues, as far as that is known, sorted; without those through which messages are redelivered. */
   get all(): readonly MessageQueue[] {
     const member = this.#member
     return member?.assignment.allQueues.filter(mq => mq.topic !== member.retryTopic) ?? this.#assigned
@@ -63,7 +63,7 @@ export class ChosenQueues {
     await member.join(this.#subscriptions.values())
   }
 
-  /** Takes the queues that are this member's at the moment; tells whether everything settled. */
+  /** Takes the queues that are this member's at the moment; returns whether everything settled. */
   async rebalance(): Promise<boolean> {
     if (!this.areAssigned) return this.#member?.rebalance() ?? true
     this.#readAssigned()

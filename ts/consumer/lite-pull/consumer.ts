@@ -349,13 +349,13 @@ export class LitePullConsumer<Value = unknown> {
     await seek(this.#running().member, this.#onWire(mq), (_min, max) => max)
   }
 
-  /** Tells the first offset of a queue that was stored at or after a time. @throws as {@link committed} */
+  /** Returns the first offset of a queue that was stored at or after a time. @throws as {@link committed} */
   async offsetForTimestamp(mq: MessageQueue, time: Date | number): Promise<Long> {
     return searchOffset(this.#running().member.instance, this.#onWire(mq), time, undefined)
   }
 
   /**
-   * Tells how far the group has consumed a queue: the offset of the next message, or −1 if it has consumed none.
+   * Returns how far the group has consumed a queue: the offset of the next message, or −1 if it has consumed none.
    *
    * @throws ClientStateError if the consumer does not run
    * @throws RouteError, BrokerError, ConnectionError, TimeoutError
@@ -430,7 +430,7 @@ export class LitePullConsumer<Value = unknown> {
     const doRebalance = (): Promise<boolean> => this.#queues.rebalance()
     const registered = instance.registerConsumer(consumerGroup, { ...inner, doRebalance })
     await this.#lifecycle.enter(instance, { consumerGroup }, registered, signal)
-    // The instance begins with that after ten seconds, and what a killed member had not stored comes again.
+    // The instance begins with that after ten seconds, and what a killed member had not stored is redelivered.
     if (autoCommit) {
       const everyMs = Math.min(autoCommitIntervalMillis, persistConsumerOffsetInterval)
       this.#commits = timers.setInterval(() => inner.persistConsumerOffset(), everyMs).unref()

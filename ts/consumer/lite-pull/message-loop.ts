@@ -46,7 +46,7 @@ export class MessageLoop implements AsyncIterableIterator<MessageExt>, AbortList
     return result === undefined ? this.#wait() : Promise.resolve(result)
   }
 
-  /** The loop is left: what was not acknowledged comes again, to the next who asks for messages. */
+  /** The loop is left: what was not acknowledged is redelivered, to the next who asks for messages. */
   return(): Promise<IteratorResult<MessageExt>> {
     // A Readable calls this after the end too, while its reader still works on the last message.
     if (!this.#outlived) this.#leave()

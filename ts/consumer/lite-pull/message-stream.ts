@@ -89,7 +89,7 @@ export class MessageStream implements Arrivals {
   take(messages: readonly MessageExt[], queue: ProcessQueue): void {
     if (this.#stopped || queue.dropped) return
     const readable = messages.every(isReadable) ? messages : messages.filter(isReadable)
-    // They were reported. Java leaves them out too, with all that came behind them in the same answer.
+    // They were reported. Java leaves them out too, with all that came behind them in the same response.
     if (readable.length < messages.length)
       this.#remove(
         queue,
@@ -181,7 +181,7 @@ export class MessageStream implements Arrivals {
     }
   }
 
-  /** Has all those look again who wait for a change. */
+  /** Wakes all callers of {@link changed}. */
   notify(): void {
     for (const wake of this.#waiters) wake()
   }

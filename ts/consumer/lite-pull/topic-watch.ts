@@ -4,7 +4,7 @@ import { toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { timers } from '../../timers.js'
 
-/** Told when a topic has other queues than before, with all that it has (`client/consumer/TopicMessageQueueChangeListener.java`). */
+/** Notified when a topic has other queues than before, with all that it has (`client/consumer/TopicMessageQueueChangeListener.java`). */
 export type TopicMessageQueueChangeListener = (topic: string, queues: MessageQueue[]) => void
 
 /** Looks now and then which queues topics have (`impl/consumer/DefaultLitePullConsumerImpl.java#fetchTopicMessageQueuesAndCompare`). */
@@ -23,7 +23,7 @@ export class TopicWatch {
     this.#report = report
   }
 
-  /** Sets who is told of a topic, in the place of another one. */
+  /** Sets who is notified of a topic, in the place of another one. */
   async register(topic: string, listener: TopicMessageQueueChangeListener): Promise<void> {
     this.#listeners.set(topic, listener)
     if (this.#timer !== undefined) await this.#check(topic)
@@ -37,7 +37,7 @@ export class TopicWatch {
     await this.#checkAll()
   }
 
-  /** Looks no more. */
+  /** Stops checking. */
   end(): void {
     this.#ended = true
     timers.clearInterval(this.#timer)

@@ -42,7 +42,7 @@ export interface ConsumerKind {
   readonly consumeType: ConsumeType
   /** Whether it consumes each queue in its order: then it reads, under locks of the brokers, what no other member reads. */
   readonly orderly: boolean
-  /** Told of its messages. */
+  /** Notified of its messages. */
   readonly hooks?: ConsumerHooks
   /** Whether only the program says what the group has consumed: no offset moves by itself. @default false */
   readonly explicitCommit?: boolean
@@ -61,7 +61,7 @@ export class GroupMember {
   readonly report: ErrorReporter
   readonly consumeType: ConsumeType
   readonly orderly: boolean
-  /** The topic of messages that come again. */
+  /** The retry topic of the group. */
   readonly retryTopic: string
   /** Whether the group shares the messages; else each member gets all of them. */
   readonly clustering: boolean
@@ -124,7 +124,7 @@ export class GroupMember {
     this.#pullContext = this.#newPullContext()
   }
 
-  /** Makes a member that nobody has heard of; reads the offsets of a broadcasting one. */
+  /** Creates a member that has not joined yet; reads the offsets of a broadcasting one. */
   static async create(
     instance: ClientInstance,
     config: MemberConfig,
@@ -173,7 +173,7 @@ export class GroupMember {
   }
 
   /**
-   * Finds the topics, greets the brokers, and asks for a share of the queues.
+   * Finds the topics, sends heartbeats, and asks for a share of the queues.
    *
    * @throws RouteError when no name server answers, BrokerError when a broker cannot filter as wanted
    */
@@ -191,19 +191,19 @@ export class GroupMember {
     await Promise.all(wanted.map(data => this.#checkFilter(data)))
     await this.#sendHeartbeat()
     this.#joined = true
-    // Looks for topics that do not exist yet, when there was no broker to greet.
+    // Looks for topics that do not exist yet, when there was no broker for a heartbeat.
     this.instance.rebalanceImmediately()
   }
 
   /**
-   * Takes its share of the queues, and tells whether everything settled. It does so also while it leaves: others may get
+   * Takes its share of the queues, and returns whether everything settled. It does so also while it leaves: others may get
    * its queues before its listener has ended.
    */
   async rebalance(): Promise<boolean> {
     return this.#joined ? this.#rebalance.doRebalance() : true
   }
 
-  /** Wants a topic, or wants it differently. */
+  /** Adds or changes a subscription. */
   subscribe(subscription: SubscriptionData): void {
     const { topic } = subscription
     const isChanged = this.subscriptions.current.get(topic)?.subString !== subscription.subString
@@ -217,7 +217,7 @@ export class GroupMember {
       .catch((error: unknown) => this.report(toError(error), `subscribing to ${topic}`))
   }
 
-  /** Does not want a topic any more. */
+  /** Removes a subscription. */
   unsubscribe(topic: string): void {
     this.subscriptions.current.delete(topic)
     void this.#sendHeartbeat()

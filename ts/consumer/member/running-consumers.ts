@@ -1,7 +1,7 @@
 import { channel } from 'node:diagnostics_channel'
 import type { ConsumerHealth } from './health.js'
 
-/** A consumer that runs, for those who watch over all of a process. */
+/** A consumer that runs, as process-wide instrumentation sees it. */
 export interface RunningConsumer {
   readonly clientId: string
   readonly consumerGroup: string
@@ -13,7 +13,7 @@ export interface RunningConsumer {
  */
 const consumers = channel('rocketmq-native:consumers')
 
-/** Has a consumer found until the function that is returned is called. */
+/** Registers a consumer; the returned function unregisters it. */
 export function registerRunning(consumer: RunningConsumer): () => void {
   const answer = (list: unknown): void => void (list as RunningConsumer[]).push(consumer)
   consumers.subscribe(answer)

@@ -10,11 +10,11 @@ import { ResponseCode } from '../../remoting/request-code.js'
 import { isLogical } from '../../route/logical-queues.js'
 import type { MemberConfig } from '../config/options.js'
 
-/** Time allowed for giving a message back (`DefaultMQPushConsumerImpl.java#sendMessageBack`). */
+/** Time allowed for sending a message back (`DefaultMQPushConsumerImpl.java#sendMessageBack`). */
 const TIMEOUT_MS = 5_000
 /** The limit where the broker cannot retry, and so cannot apply that of the group. */
 const DEFAULT_MAX_RECONSUME_TIMES = 16
-/** The delay of the first delivery that was given back: level 3, then one more each time. */
+/** The delay of the first delivery that was sent back: level 3, then one more each time. */
 const FIRST_DELAY_LEVEL = 3
 /** The delay level of what is not to be delivered again. */
 export const DEAD_LETTER = -1
@@ -36,11 +36,11 @@ interface Retry {
   readonly maxReconsumeTimes: number | undefined
 }
 
-/** The member that gives messages back. */
+/** The member that sends messages back. */
 export interface SendBackContext {
   readonly instance: ClientInstance
   readonly config: MemberConfig
-  /** The topic of messages that come again. */
+  /** The retry topic of the group. */
   readonly retryTopic: string
   readonly report: ErrorReporter
 }

@@ -36,7 +36,7 @@ export interface AssignmentContext {
   /** Whether only the program says what the group has consumed. */
   readonly explicitCommit: boolean
   readonly report: ErrorReporter
-  /** False once the member leaves: it lets go of queues only. */
+  /** False once the member leaves: it only releases queues. */
   isRunning(): boolean
   createReader(mq: MessageQueue, start: ReaderStart): QueueReader
 }
@@ -102,7 +102,7 @@ export class Assignment {
    * These are our queues of a topic now, and no others.
    *
    * @param others whether there are members that may have them still
-   * @returns whether they are others than before
+   * @returns whether they changed
    */
   assign(topic: string, queues: readonly MessageQueue[], others: boolean): boolean {
     this.#assignedTopics.add(topic)
@@ -117,7 +117,7 @@ export class Assignment {
       if (mq.topic !== topic || wanted.has(key)) continue
       changed = this.#pending.delete(key)
     }
-    // One that shuts down lets go only.
+    // A member that shuts down only releases queues.
     if (this.#closed || !this.#context.isRunning()) return changed
     for (const mq of queues) {
       if (this.#readers.has(mq.key) || this.#pending.has(mq.key)) continue

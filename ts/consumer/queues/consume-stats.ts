@@ -14,7 +14,7 @@ class Counts {
   /** Calls of the listener, and how long they took in all. */
   calls = 0
   callMs = 0
-  /** Messages the listener was content with, and others. */
+  /** Messages that succeeded, and that failed. */
   consumed = 0
   failed = 0
   /** Messages that the broker deleted before they were pulled. */

@@ -12,7 +12,7 @@ const LONGEST_PAUSE_MS = 500
 
 /** How a queue comes from one member of a group to the next. */
 export interface HandOver {
-  /** How long calls of the listener may go on with a queue that is let go; what they do later comes again. */
+  /** How long calls of the listener may go on with a queue that is revoked; what they do later is redelivered. */
   readonly drainTimeoutMs: number
   /**
    * Waits until nobody else has the queue, or it is not wanted any more.
@@ -29,7 +29,7 @@ export interface HandOver {
 
 /**
  * By time. Java's members read the offset of a queue at once, and then wait for the former owner, which stores its offset before its
- * listener has ended (`impl/consumer/RebalanceImpl.java#updateProcessQueueTableInRebalance`): what is consumed meanwhile comes twice.
+ * listener has ended (`impl/consumer/RebalanceImpl.java#updateProcessQueueTableInRebalance`): what is consumed meanwhile is duplicated.
  * Here both come first.
  */
 export class TimedHandOver implements HandOver {

@@ -133,7 +133,7 @@ export class ProcessQueue {
     return this.#head === this.#tail ? this.#lastOffset + 1 : this.#offset(this.#head)
   }
 
-  /** A call of the listener begins, or messages are given back to the broker. */
+  /** A call of the listener begins, or messages are sent back to the broker. */
   began(): void {
     this.#inFlight++
   }

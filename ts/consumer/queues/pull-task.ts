@@ -50,7 +50,7 @@ export interface PullContext {
   readonly instance: ClientInstance
   readonly config: MemberConfig
   readonly report: ErrorReporter
-  /** The topic of messages that come again. */
+  /** The retry topic of the group. */
   readonly retryTopic: string
   /** Limits of one queue, messages and bytes; they change with the number of queues. */
   readonly thresholds: { messages: number; bytes: number }

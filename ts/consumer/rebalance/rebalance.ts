@@ -75,7 +75,7 @@ export class Rebalance {
     this.#report(error, `pulling ${mq.toString()}`)
   }
 
-  /** Notes the queues of a topic; tells whether they are others than before. */
+  /** Notes the queues of a topic; returns whether they changed. */
   updateTopicRoute(topic: string, route: TopicRouteData): boolean {
     const queues = subscribeQueues(topic, route).sort(compareMessageQueues)
     const before = this.#queues.get(topic)
@@ -83,7 +83,7 @@ export class Rebalance {
     return before === undefined || keysOf(before).join() !== keysOf(queues).join()
   }
 
-  /** Shares out the queues of all topics; tells whether everything settled. */
+  /** Shares out the queues of all topics; returns whether everything settled. */
   async doRebalance(): Promise<boolean> {
     this.#search.begin()
     const { current } = this.#subscriptions
@@ -105,7 +105,7 @@ export class Rebalance {
     return !settled.includes(false)
   }
 
-  /** Nothing is looked for any more. */
+  /** Stops the background checks. */
   close(): void {
     this.#search.stop()
     this.#subscriptionWatch.stop()

@@ -7,7 +7,7 @@ import { ConfigError, firstOf } from '../../errors.js'
 import { RETRY_PREFIX } from '../../message/topics.js'
 import { timers } from '../../timers.js'
 
-/** When to look again after members have come or gone: all have greeted the broker again by then, and another may have been last. */
+/** When to look again after members have come or gone: all have sent another heartbeat by then, and another may have been last. */
 const LOOK_AGAIN_MS = 500
 /** For so long after that, a round looks too: a broker wakes all members when a heartbeat brings other topics than the one before. */
 const LOOK_MS = 60_000
@@ -64,13 +64,13 @@ export class SubscriptionWatch {
       .unref()
   }
 
-  /** A broker does not know what we subscribe to. Tells whether that is because of another member, which is reported then. */
+  /** A broker does not know what we subscribe to. Returns whether that is because of another member, which is reported then. */
   async explains(address: string): Promise<boolean> {
     if (this.#others.length > 0) await this.#ask(address)
     return this.#reported !== ''
   }
 
-  /** Looks no more. */
+  /** Stops checking. */
   stop(): void {
     timers.clearTimeout(this.#timer)
   }

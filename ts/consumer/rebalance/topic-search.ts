@@ -36,7 +36,7 @@ export class TopicSearch {
     this.#wait()
   }
 
-  /** Looks no more. */
+  /** Stops checking. */
   stop(): void {
     this.#stopped = true
     timers.clearTimeout(this.#timer)
