@@ -1,52 +1,94 @@
-/** What lists have and errors have not. */
-const OF_LISTS = 'at|entries|every|filter|find|findIndex|findLast|flatMap|forEach|length|map|reduce|slice|some|toSorted'
-
-/** Texts of functions that were judged. */
-const judged = new Map<string, boolean>()
-const MAX_JUDGED = 256
-
-/** As a rule one callback is for all sends, or a new function with the same text for each. */
-let lastCallback: unknown
-let lastText: string | undefined
-
 /**
- * Whether a function that comes alone behind a message is a selector, whose argument was left out, and no callback. A callback
- * gets an error or nothing first: a function that takes a third parameter, or the first one for a list, is none. Of any other it is
- * not known, and it is called back.
+ * Tells `send(message, selector)` from `send(message, callback)`. Both forms are public, and the function must not be
+ * called to find out, so its source decides. In doubt it is a callback.
+ *
+ * @packageDocumentation
  */
+
+/** Comments, strings and template literals. */
+const NOT_CODE = /\/\/.*|\/\*[^]*?\*\/|(['"])(?:\\.|(?!\1)[^\\\n])*\1|`(?:\\[^]|[^\\`])*`/g
+const PARAMETERS = /^(?:(?:function\b\s*)?#?[\w$]*\s*\(\s*)?(\[|[\w$]+)(?:\s*,\s*([\w$]+))?/
+const ERROR_NAME = /^_*(?:err|fail|exc|reason|problem)|Err(?:or)?$/
+const RESULT_NAME = /^_*(?:res|result|sendResult|response|reply)$/
+const LIST_MEMBERS =
+  'at|entries|every|filter|find|findIndex|findLast|flatMap|forEach|length|map|reduce|slice|some|toSorted'
+const ERROR_MEMBERS = 'attempts|cause|code|message|name|responseCode|retryable|stack'
+const RESULT_MEMBERS = 'messageQueue|msgId|offsetMsgId|queueOffset|sendStatus'
+
+/** Verdicts by source text. */
+const verdicts = new Map<string, boolean>()
+const MAX_VERDICTS = 256
+
+/** Usually one callback serves all sends, or each send has a new closure with the same source. */
+let lastCallback: unknown
+let lastSource: string | undefined
+let hasWarned = false
+
+/** Whether the only function after a message is a selector. The first one emits a deprecation warning. */
 export function isLoneSelector(given: (...args: never[]) => unknown): boolean {
   if (given === lastCallback) return false
-  if (given.length > 2) return true
-  const text = Function.prototype.toString.call(given)
-  if (text !== lastText) {
-    if (judgedSelector(text)) return true
-    lastText = text
+  const source = Function.prototype.toString.call(given)
+  // All bound functions have the same source, and differ in their length alone.
+  const isSelector =
+    given.length > 2 ? cachedVerdict(source, true) : source !== lastSource && cachedVerdict(source, false)
+  if (isSelector) {
+    warnOnce()
+    return true
   }
+  lastSource = source
   lastCallback = given
   return false
 }
 
-function judgedSelector(text: string): boolean {
-  let isSelector = judged.get(text)
+function warnOnce(): void {
+  if (hasWarned) return
+  hasWarned = true
+  process.emitWarning(
+    'A queue selector without its argument may be taken for a callback. Write send(message, selector, undefined).',
+    { type: 'DeprecationWarning', code: 'RMQ_LONE_SELECTOR' }
+  )
+}
+
+function cachedVerdict(source: string, hasThirdParameter: boolean): boolean {
+  if (source.endsWith('{ [native code] }')) return hasThirdParameter
+  let isSelector = verdicts.get(source)
   if (isSelector === undefined) {
-    isSelector = takesList(text)
-    if (judged.size === MAX_JUDGED) judged.clear()
-    judged.set(text, isSelector)
+    isSelector = picksQueue(
+      source.replace(NOT_CODE, text => (text.startsWith('/') ? ' ' : "''")),
+      hasThirdParameter
+    )
+    if (verdicts.size === MAX_VERDICTS) verdicts.clear()
+    verdicts.set(source, isSelector)
   }
   return isSelector
 }
 
-function takesList(text: string): boolean {
-  // One that cannot be called at all is no callback; the error names it.
-  if (/^class\b/.test(text)) return true
-  const [head = '', first] = /^(?:(?:function\b\s*)?[\w$]*\s*\(\s*)?(\[|[\w$]+)/.exec(text) ?? []
+function picksQueue(code: string, hasThirdParameter: boolean): boolean {
+  // A class cannot be called back; as a selector it rejects the send instead of ending the process.
+  if (/^class\b/.test(code)) return true
+  if (/^async\b/.test(code)) return false
+  const [head = '', first, second = ''] = PARAMETERS.exec(code) ?? []
   if (first === undefined || first === '[') return first === '['
-  // Further in, functions may have a parameter of the same name.
-  const [body = ''] = text
-    .slice(head.length)
-    .replace(/^[^]*?(?:=>|\{)/, '')
-    .split(/=>|\bfunction\b/, 1)
-  const name = `(?<![\\w$.])${first.replaceAll('$', '\\$')}`
-  if (new RegExp(`${name}\\s*=(?!=)`).test(body)) return false
-  return new RegExp(`${name}(?:\\[(?!['"\`])|\\.(?:${OF_LISTS})\\b)|\\bof\\s+${name}\\b`).test(body)
+  if (ERROR_NAME.test(first) || RESULT_NAME.test(second)) return false
+  const whole = code.slice(head.length).replace(/^[^]*?(?:=>\s*|\)\s*(?=\{))/, '')
+  if (whole.startsWith('{') && !/\breturn\b\s*[^\s;}]/.test(whole)) return false
+  // Nested functions may have parameters of the same names.
+  const [body = ''] = whole.split(/=>|\bfunction\b/, 1)
+  const has = (...patterns: string[]): boolean => new RegExp(patterns.join('|')).test(body)
+  const name = variable(first)
+  if (has(`${name}\\??\\.(?:${ERROR_MEMBERS})\\b`, `\\bthrow\\s+${name}`, `${name}\\s+instanceof\\b`)) return false
+  if (second !== '' && has(`${variable(second)}\\??\\.(?:${RESULT_MEMBERS})\\b`)) return false
+  // After a successful send the first argument is undefined, so a callback has to test it before it reads it.
+  if (has(`(?:!|\\bif\\s*\\(|\\btypeof|[!=]=)\\s*${name}(?!\\s*[.[])`, `${name}\\s*(?:\\?|&&|\\|\\||[!=]=)`)) {
+    const returnsElement = has(`(?:^|\\breturn|[?:]|&&)\\s*${name}(?:\\[|\\.(?:at|find)\\()`)
+    return returnsElement && has(`${name}(?:\\[\\d|\\??\\.(?:${LIST_MEMBERS})\\b)`)
+  }
+  if (hasThirdParameter) return true
+  if (has(`${name}\\s*=(?!=)`)) return false
+  return has(`${name}(?:\\[(?!')|\\s*\\.(?:${LIST_MEMBERS})\\b)`, `\\bof\\s+${name}\\s*\\)`)
+}
+
+/** A pattern for the uses of a variable. */
+function variable(name: string): string {
+  return `(?<![\\w$.])${name.replaceAll('$', '\\$')}(?![\\w$])`
 }

@@ -50,6 +50,7 @@ import type { QueueSelector, SendCallback, SendOptions, SendResult } from './typ
 import type { WritableOptions } from './writable.js'
 import { WaitingSends } from './send/waiting.js'
 import { MessageWritable } from './writable.js'
+import { BrokerVersions } from './send/broker-versions.js'
 
 const NO_ARGUMENTS: SendArguments = {}
 
@@ -165,8 +166,8 @@ export class Producer<Body = MessageBody> {
    * queue. With a callback as the last argument it returns nothing, and tries again only if the connection failed, as
    * Java's asynchronous sends do. While no broker is there, a send waits for one as long as it has time.
    *
-   * You may leave out the argument of a selector. A single function behind the message is a callback, unless it reads
-   * the queues that it gets. For a selector that only passes them on, give `undefined` as its argument.
+   * A single function after the message is a callback, unless its source clearly picks a queue. That form of a selector
+   * is deprecated: pass its argument, `undefined` if it needs none.
    *
    * First attempts leave for a queue in the order of the calls, whether you await them or not. Retries come later, and
    * a broker with several threads for sends, as Apache's has by default, may store messages that travel together in
@@ -175,6 +176,7 @@ export class Producer<Body = MessageBody> {
    * @throws InvalidArgumentError if the message is not valid
    * @throws RouteError if the topic cannot be found
    * @throws SendError if all attempts failed
+   * @throws NotSupportedError if the message has a timer and the broker is older than 5.0
    * @throws BusyError if the limits are reached (see `backPressureForAsyncSendNum`)
    * @throws TimeoutError, AbortedError, ClientStateError
    */
@@ -202,6 +204,7 @@ export class Producer<Body = MessageBody> {
     mq: MessageQueue,
     limits?: SendOptions | number
   ): Promise<SendResult>
+  /** @deprecated A lone function may be taken for a callback. Write `send(message, selector, undefined)`. */
   send(message: Sendable<Body>, selector: QueueSelector<undefined>): Promise<SendResult>
   send<A>(
     message: Sendable<Body>,
@@ -315,6 +318,7 @@ export class Producer<Body = MessageBody> {
     limits?: SendOptions | number
   ): Promise<MessageExt>
   request(message: Sendable<Body>, callback: RequestCallback): void
+  /** @deprecated A lone function may be taken for a callback. Write `request(message, selector, undefined)`. */
   request(message: Sendable<Body>, selector: QueueSelector<undefined>): Promise<MessageExt>
   request(message: Sendable<Body>, selector: QueueSelector<undefined>, callback: RequestCallback): void
   request(message: Sendable<Body>, limits: SendOptions | number, callback: RequestCallback): void
@@ -436,6 +440,7 @@ export class Producer<Body = MessageBody> {
       config: this.#config,
       table,
       faults: startFaultStrategy(this.#config, instance, table),
+      versions: new BrokerVersions(instance, producerGroup),
       order: new SendOrder(),
       waiting: new WaitingSends(),
       hooks: this.#hooks,

@@ -10,6 +10,7 @@ import { ServiceState } from '../client/service-state.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
 import { TopicPublishInfo } from '../route/topic-publish-info.js'
 import type { ProducerConfig } from './options.js'
+import { timers } from '../timers.js'
 
 const REFRESH_INTERVAL_MS = 1_000
 
@@ -124,7 +125,7 @@ export class PublishTable implements ProducerInner {
    * waits for the next regular look, up to `pollNameServerInterval`.
    */
   refresh(topic: string): void {
-    const nowMs = Date.now()
+    const nowMs = timers.now()
     if (nowMs - this.#refreshedMs < REFRESH_INTERVAL_MS) return
     this.#refreshedMs = nowMs
     const instance = this.#instance

@@ -19,7 +19,11 @@ export class PendingPromise<T> implements PendingCall, AbortListener {
   readonly #what: string
   readonly #signal: AbortSignal | undefined
 
-  constructor(what: string, signal: AbortSignal | undefined) {
+  constructor(
+    readonly requestCode: number,
+    what: string,
+    signal: AbortSignal | undefined
+  ) {
     this.#what = what
     this.#signal = signal
     if (signal !== undefined) listenToAbort(signal, this)

@@ -1,4 +1,43 @@
 import { quoted } from '../errors.js'
+import { RequestCode } from './request-code.js'
+
+/** The action that a request needs on its topic or group (`@RocketMQAction` of Apache's request headers). Reads need `Get`. */
+const ACTIONS: Readonly<Record<string, readonly number[]>> = {
+  Pub: [
+    RequestCode.SEND_MESSAGE,
+    RequestCode.SEND_MESSAGE_V2,
+    RequestCode.SEND_BATCH_MESSAGE,
+    RequestCode.SEND_REPLY_MESSAGE_V2,
+    RequestCode.END_TRANSACTION,
+    RequestCode.RECALL_MESSAGE
+  ],
+  Sub: [
+    RequestCode.PULL_MESSAGE,
+    RequestCode.QUERY_CONSUMER_OFFSET,
+    RequestCode.UPDATE_CONSUMER_OFFSET,
+    RequestCode.HEART_BEAT,
+    RequestCode.UNREGISTER_CLIENT,
+    RequestCode.CONSUMER_SEND_MSG_BACK,
+    RequestCode.GET_CONSUMER_LIST_BY_GROUP,
+    RequestCode.LOCK_BATCH_MQ,
+    RequestCode.UNLOCK_BATCH_MQ,
+    RequestCode.CHECK_CLIENT_CONFIG,
+    RequestCode.CONSUME_MESSAGE_DIRECTLY
+  ],
+  Create: [
+    RequestCode.UPDATE_AND_CREATE_TOPIC,
+    RequestCode.UPDATE_AND_CREATE_STATIC_TOPIC,
+    RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP
+  ],
+  Update: [
+    RequestCode.INVOKE_BROKER_TO_RESET_OFFSET,
+    RequestCode.CLONE_GROUP_OFFSET,
+    RequestCode.RESUME_CHECK_HALF_MESSAGE,
+    RequestCode.UPDATE_AND_GET_GROUP_FORBIDDEN,
+    RequestCode.SET_MESSAGE_REQUEST_MODE
+  ],
+  Delete: [RequestCode.DELETE_TOPIC_IN_BROKER, RequestCode.DELETE_SUBSCRIPTIONGROUP]
+}
 
 /**
  * What to do about an answer with code NO_PERMISSION (16), judged by the words of Apache's broker: those of ACL 2.0
@@ -6,9 +45,14 @@ import { quoted } from '../errors.js'
  * ACL 1.0 (`acl/plain/PlainPermissionManager.java`).
  *
  * @param accessKey whom the request was signed for; undefined when it was not signed
+ * @param requestCode of the refused request
  * @returns undefined when the refusal has nothing to do with credentials
  */
-export function permissionAdvice(remark: string, accessKey: string | undefined): string | undefined {
+export function permissionAdvice(
+  remark: string,
+  accessKey: string | undefined,
+  requestCode: number
+): string | undefined {
   if (/username cannot be null|no accesskey is configured/i.test(remark)) {
     return 'the broker takes signed requests only: give the option credentials'
   }
@@ -16,16 +60,21 @@ export function permissionAdvice(remark: string, accessKey: string | undefined):
   const signedAs = `signed with access key ${quoted(accessKey)}`
   if (/signature/i.test(remark)) return `${signedAs}: see that credentials.secretKey is the key of this user`
   if (/^User:.* is not found\.|^User:.* not found\.|no acl config for/i.test(remark)) {
-    return `${signedAs}, which the broker does not know: mqadmin createUser makes users`
+    return `${signedAs}, which the broker does not know: rocketmq-native users create or mqadmin createUser makes users`
   }
   if (/^User:.* is disabled\./.test(remark)) return `${signedAs}: mqadmin updateUser -s enable lets the user in again`
   const denied = /has no permission to access (Topic|Group|Cluster)?(\S*) from/.exec(remark)
   if (denied !== null) {
     const [, kind, name] = denied
-    const actions =
-      kind === 'Topic' ? ' with action Pub to send or Sub to consume' : kind === 'Group' ? ' with action Sub' : ''
-    return `${signedAs}: mqadmin createAcl or updateAcl grants it${actions} on ${kind ?? ''}${name}`
+    const action = kind === 'Topic' || kind === 'Group' ? `action ${actionOf(requestCode, kind)}` : 'access'
+    return `${signedAs}: grant it ${action} on ${kind ?? ''}${name}, with rocketmq-native acl grant or mqadmin createAcl`
   }
   if (/no default permission|no permission/i.test(remark)) return signedAs
   return undefined
+}
+
+function actionOf(requestCode: number, kind: 'Topic' | 'Group'): string {
+  const action = Object.entries(ACTIONS).find(([, codes]) => codes.includes(requestCode))?.[0] ?? 'Get'
+  // A send to a retry topic counts as consuming in its group.
+  return action === 'Pub' && kind === 'Group' ? 'Sub' : action
 }

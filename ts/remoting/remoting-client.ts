@@ -35,6 +35,7 @@ import type {
   SendTemplate,
   SendTemplateFields
 } from './types.js'
+import { timers } from '../timers.js'
 
 /** Answers a request that came from a broker; `undefined` says that the code is not known here. */
 export type RequestHandler = (
@@ -196,15 +197,20 @@ export class RemotingClient {
   }
 
   #invoke(address: string, request: RemotingRequest, options: InvokeOptions): Promise<RemotingCommand> {
-    return this.#call<RemotingCommand>(address, `request ${request.code} to ${address}`, options, (writer, token) =>
-      writer.invoke(
-        token,
-        options.timeoutMs,
-        request.code,
-        this.#withCommon(request.extFields),
-        request.body,
-        request.remark
-      )
+    return this.#call<RemotingCommand>(
+      address,
+      request.code,
+      `request ${request.code} to ${address}`,
+      options,
+      (writer, token) =>
+        writer.invoke(
+          token,
+          options.timeoutMs,
+          request.code,
+          this.#withCommon(request.extFields),
+          request.body,
+          request.remark
+        )
     )
   }
 
@@ -246,6 +252,7 @@ export class RemotingClient {
       const answer = await onceMore(address, options.timeoutMs, timeoutMs =>
         this.#call<PulledBatch | RemotingCommand>(
           address,
+          RequestCode.PULL_MESSAGE,
           `pull from ${address}`,
           { ...options, timeoutMs },
           (writer, token) => writer.pull(token, timeoutMs, this.#withCommon(extFields) ?? extFields, tags)
@@ -282,7 +289,7 @@ export class RemotingClient {
     for (const channel of this.#byIndex) this.#submit(channel)
     this.#native.close()
     this.#drain()
-    clearInterval(this.#keepAlive)
+    timers.clearInterval(this.#keepAlive)
     this.#keepAlive = undefined
     this.#channels.clear()
   }
@@ -294,6 +301,7 @@ export class RemotingClient {
 
   #call<T>(
     address: string,
+    code: number,
     what: string,
     options: InvokeOptions,
     write: (writer: SubmissionWriter, token: number) => void
@@ -306,7 +314,7 @@ export class RemotingClient {
     } catch (error) {
       return Promise.reject(toError(error))
     }
-    const pending = new PendingPromise<T>(what, signal)
+    const pending = new PendingPromise<T>(code, what, signal)
     write(channel.writer, this.#register(pending))
     this.#submitSoon(channel)
     return pending.promise
@@ -331,13 +339,13 @@ export class RemotingClient {
     this.#calls[token] = pending
     this.#pendingCount++
     // Sockets of the addon do not hold the process; who waits for an answer does.
-    this.#keepAlive ??= setInterval(() => this.#releaseProcess(), KEEP_ALIVE_MS)
+    this.#keepAlive ??= timers.setInterval(() => this.#releaseProcess(), KEEP_ALIVE_MS)
     return token
   }
 
   #releaseProcess(): void {
     if (this.#pendingCount > 0) return
-    clearInterval(this.#keepAlive)
+    timers.clearInterval(this.#keepAlive)
     this.#keepAlive = undefined
   }
 
@@ -385,9 +393,10 @@ export class RemotingClient {
   }
 
   /** A refusal for want of permission, its remark followed by what to do about it. */
-  #advised(response: RemotingCommand): RemotingCommand {
+  #advised(response: RemotingCommand, pending: SendWaiter): RemotingCommand {
+    const code = pending instanceof PendingPromise ? pending.requestCode : RequestCode.SEND_MESSAGE_V2
     const remark = response.remark ?? ''
-    const advice = permissionAdvice(remark, this.#credentials?.accessKey)
+    const advice = permissionAdvice(remark, this.#credentials?.accessKey, code)
     return advice === undefined ? response : { ...response, remark: `${remark} (${advice})` }
   }
 
@@ -411,7 +420,7 @@ export class RemotingClient {
       if (this.#turnBytes >= into.length && !this.#closed) {
         this.#turnBytes = 0
         // The addon wakes nobody until it has been asked in vain.
-        setImmediate(() => this.#drain())
+        timers.setImmediate(() => this.#drain())
         return
       }
     }
@@ -421,10 +430,10 @@ export class RemotingClient {
     return {
       sent: (token, code, queueId, low, high, offsetMsgId, traceOn, regionId) =>
         this.#take(token)?.onSent(code, queueId, low, high, offsetMsgId, traceOn, regionId),
-      responded: (token, response) =>
-        this.#take(token)?.onResponse(
-          response.code === ResponseCode.NO_PERMISSION ? this.#advised(response) : response
-        ),
+      responded: (token, response) => {
+        const pending = this.#take(token)
+        pending?.onResponse(response.code === ResponseCode.NO_PERMISSION ? this.#advised(response, pending) : response)
+      },
       pulled: (token, batch) => {
         const pending = this.#take(token)
         if (pending && 'onPulled' in pending) pending.onPulled(batch)
@@ -468,9 +477,9 @@ async function onceMore<T extends { readonly code: number }>(
   timeoutMs: number,
   ask: (timeoutMs: number) => Promise<T>
 ): Promise<T> {
-  const startMs = Date.now()
+  const startMs = timers.now()
   const answer = await ask(timeoutMs)
-  const leftMs = startMs + timeoutMs - Date.now()
+  const leftMs = startMs + timeoutMs - timers.now()
   if (answer.code !== ResponseCode.GO_AWAY || leftMs <= 0) return answer
   const second = await ask(leftMs)
   if (second.code !== ResponseCode.GO_AWAY) return second

@@ -1,3 +1,5 @@
+import { timers } from '../timers.js'
+
 /** The period of the detector, and how long it waits before the first round (`LatencyFaultToleranceImpl.java#startDetector`). */
 const DETECTOR_PERIOD_MS = 3_000
 
@@ -43,13 +45,13 @@ export class LatencyFaultTolerance {
       this.#items.set(brokerName, item)
     }
     item.reachable = reachable
-    if (notAvailableMs > 0) item.startTimestamp = Math.max(item.startTimestamp, Date.now() + notAvailableMs)
+    if (notAvailableMs > 0) item.startTimestamp = Math.max(item.startTimestamp, timers.now() + notAvailableMs)
   }
 
   /** Whether a broker is isolated no longer, or never was. */
   isAvailable(brokerName: string): boolean {
     const item = this.#items.get(brokerName)
-    return item === undefined || Date.now() >= item.startTimestamp
+    return item === undefined || timers.now() >= item.startTimestamp
   }
 
   /** Whether the last that was heard of a broker is that it answers. */
@@ -59,12 +61,12 @@ export class LatencyFaultTolerance {
 
   /** Looks every 3 s at brokers that cannot be reached, until {@link shutdown}. */
   startDetector(): void {
-    this.#timer ??= setInterval(() => void this.detectByOneRound(), DETECTOR_PERIOD_MS).unref()
+    this.#timer ??= timers.setInterval(() => void this.detectByOneRound(), DETECTOR_PERIOD_MS).unref()
   }
 
   /** Ends the detector. */
   shutdown(): void {
-    clearInterval(this.#timer)
+    timers.clearInterval(this.#timer)
     this.#timer = undefined
   }
 
@@ -73,7 +75,7 @@ export class LatencyFaultTolerance {
    * known to be reachable and does nothing with the answer; here they are not asked.
    */
   async detectByOneRound(): Promise<void> {
-    const nowMs = Date.now()
+    const nowMs = timers.now()
     const looks: Promise<void>[] = []
     for (const [brokerName, item] of this.#items) {
       if (nowMs < item.checkStamp) continue

@@ -9,6 +9,7 @@ import { Producer } from '../../../ts/producer/producer.js'
 import type { SendResult } from '../../../ts/producer/types.js'
 import type { FakeSend } from '../helpers/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import { mockTimers } from '../helpers/mock-timers.js'
 
 const OPTIONS: ProducerOptions = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg', autoBatch: true }
 
@@ -207,7 +208,7 @@ describe('automatic batching', () => {
   })
 
   it('makes messages wait while four batches of their kind are under way, and lets them go with the next answer', async t => {
-    t.mock.timers.enable({ apis: ['setTimeout'] })
+    mockTimers(t)
     const { remoting, producer } = await started()
     hold(remoting)
     const all: Promise<SendResult>[] = []
@@ -227,7 +228,7 @@ describe('automatic batching', () => {
   })
 
   it('makes messages wait no longer than batchMaxDelayMs', async t => {
-    t.mock.timers.enable({ apis: ['setTimeout'] })
+    mockTimers(t)
     const { remoting, producer } = await started({ batchMaxDelayMs: 25 })
     hold(remoting)
     const all: Promise<SendResult>[] = []

@@ -6,6 +6,7 @@ import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import type { FakeSend } from '../helpers/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import { mockTimers } from '../helpers/mock-timers.js'
 
 const MIB = 1024 * 1024
 const OPTIONS: ProducerOptions = {
@@ -113,7 +114,7 @@ describe('back-pressure', () => {
   })
 
   it('ends the wait of a send when its time is over, and says so', async t => {
-    t.mock.timers.enable({ apis: ['setTimeout'] })
+    mockTimers(t)
     const { remoting, producer, sends } = await busy()
     const late = assert.rejects(producer.send({ topic: 'T', body: 'late' }, 50), /waited 50 ms for its turn/)
     t.mock.timers.tick(50)
@@ -125,7 +126,7 @@ describe('back-pressure', () => {
   })
 
   it('gives a send that waited the time it has left', async t => {
-    t.mock.timers.enable({ apis: ['Date', 'setTimeout'] })
+    mockTimers(t)
     const { remoting, producer, sends } = await busy()
     sends.push(producer.send({ topic: 'T', body: 'late' }, 1000))
     t.mock.timers.tick(400)

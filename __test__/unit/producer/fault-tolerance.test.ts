@@ -7,6 +7,7 @@ import { MQFaultStrategy } from '../../../ts/route/fault-strategy.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import type { FakeSend } from '../helpers/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import { mockTimers } from '../helpers/mock-timers.js'
 
 const MESSAGE = { topic: 'T', body: 'b' }
 const BASE = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg' }
@@ -56,7 +57,7 @@ describe('a producer with sendLatencyFaultEnable', () => {
     ['refuses', refused]
   ] as const) {
     it(`leaves a broker alone for 10 s that ${what}`, async t => {
-      t.mock.timers.enable({ apis: ['Date'], now: 1_000_000 })
+      mockTimers(t)
       const { remoting, producer, brokers } = await setUp(outcome)
       while (!remoting.sends.some(send => send.template.brokerName === 'a')) await producer.send(MESSAGE)
       assert.deepEqual(await brokers(), new Set(['b']))
@@ -67,7 +68,7 @@ describe('a producer with sendLatencyFaultEnable', () => {
   }
 
   it('leaves a slow broker alone by latencyMax and notAvailableDuration', async t => {
-    t.mock.timers.enable({ apis: ['Date'], now: 1_000_000 })
+    mockTimers(t)
     const { producer, brokers } = await setUp(
       failing('a', send => {
         t.mock.timers.tick(30)
@@ -91,7 +92,7 @@ describe('a producer with sendLatencyFaultEnable', () => {
   })
 
   it('watches a broker that cannot be reached by GET_MAX_OFFSET when startDetectorEnable is on', async t => {
-    t.mock.timers.enable({ apis: ['setInterval'], now: 1_000_000 })
+    mockTimers(t)
     const { remoting, producer, brokers } = await setUp(unreachable, { startDetectorEnable: true })
     while (!remoting.sends.some(send => send.template.brokerName === 'a')) await brokers()
     remoting.answers.set(RequestCode.GET_MAX_OFFSET, () => ({ extFields: { offset: '0' } }))

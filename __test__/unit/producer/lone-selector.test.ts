@@ -33,6 +33,16 @@ function compiled(...texts: string[]): ((...args: never[]) => unknown)[] {
 }
 
 describe('a selector without its argument', () => {
+  it('is deprecated, with one warning', async t => {
+    const warn = t.mock.method(process, 'emitWarning', () => undefined)
+    const { producer, send } = await started()
+    await send(MESSAGE, third, undefined)
+    assert.equal(warn.mock.callCount(), 0)
+    await Promise.all([send(MESSAGE, third), send(MESSAGE, third)])
+    assert.equal(warn.mock.callCount(), 1)
+    await producer.shutdown()
+  })
+
   it('chooses the queue in every form of a send', async () => {
     const { producer, remoting, send } = await started()
     const told = new Promise(resolve => send(MESSAGE, third, (_error: unknown, result: unknown) => resolve(result)))
@@ -97,6 +107,9 @@ describe('a function alone behind a message', () => {
       'function (queues) { return queues.find(queue => queue.queueId === 1) }',
       'function pick($q) { let last; for (const queue of $q) last = queue; return last }',
       '([first]) => first',
+      '(q, { keys }) => q[keys.length % q.length]',
+      'q => { if (!q || q.length === 0) throw new Error("no q.message"); return q[0] }',
+      'q => { /* a function => a queue */ return q.at(-1) }',
       '(queues, message, arg) => pick(queues, message, arg)'
     )
     for (const selector of [...selectors, selectMessageQueueByRandom, selectMessageQueueByMachineRoom(['a'])]) {
@@ -107,6 +120,15 @@ describe('a function alone behind a message', () => {
   it('is a callback else, whatever it does with an error or a result', () => {
     const callbacks = compiled(
       '() => [].length',
+      '(e, r) => { for (const each of e?.attempts ?? []) log(each) }',
+      '(e, r) => log("e[0] and e.length", `e.map`, r)',
+      '(e, r) => e ? fail(e[field]) : done(r)',
+      '(e, r) => e ? e[field] : done(r)',
+      '(e, r) => r ? done(r.msgId) : fail(e[field])',
+      'e => done(e && e.length)',
+      'async (e, r, more) => done(e, r)',
+      '(e, r, more) => { done(e, r) }',
+      '(err, r, more) => done(err, r)',
       'error => error === undefined ? done() : fail(error)',
       '(error, result) => { if (error) throw error; console.log(result.msgId.length, [1][0]) }',
       'error => console.log(error.message, error["code"])',

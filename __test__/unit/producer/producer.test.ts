@@ -20,6 +20,7 @@ import type { SendCallback, SendResult } from '../../../ts/producer/types.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import type { FakeSend } from '../helpers/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import { mockTimers } from '../helpers/mock-timers.js'
 
 const OFFSET_ID = '0A00000100002A9F0000000000000001'
 const OPTIONS: ProducerOptions = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg' }
@@ -213,7 +214,7 @@ describe('the forms of send', () => {
   })
 
   it('a message: next queue in turn, header template, properties and result', async t => {
-    t.mock.timers.enable({ apis: ['Date'], now: 1_000_000 })
+    mockTimers(t)
     const remoting = routed()
     await using producer = await started(remoting)
     const message = new Message({ topic: 'T', body: 'hello', tags: 'TagA', keys: 'k', flag: 5 })
@@ -415,7 +416,7 @@ describe('the route of a topic', () => {
     const remoting = routed()
     t.mock.method(remoting, 'invoke', () => new Promise(() => undefined))
     await using producer = await started(remoting)
-    t.mock.timers.enable({ apis: ['setTimeout', 'Date'], now: 5_000 })
+    mockTimers(t, 5_000)
     const sends = [
       producer.send({ topic: 'T', body: 'b' }),
       producer.send({ topic: 'T', body: 'b' }, queues => queues[0]!, 0)
@@ -431,7 +432,7 @@ describe('the route of a topic', () => {
     const remoting = routed()
     t.mock.method(remoting, 'invoke', () => new Promise(() => undefined))
     await using producer = await started(remoting, { namesrvAddr: '127.0.0.1:9876;127.0.0.2:9876' })
-    t.mock.timers.enable({ apis: ['setTimeout', 'Date'], now: 5_000 })
+    mockTimers(t, 5_000)
     const message = { topic: 'T', body: 'b' }
     const waiting = [producer.send(message, 200), producer.send(message, new MessageQueue('T', 'a', 0), 200)]
     t.mock.timers.tick(200)

@@ -13,6 +13,7 @@ import { createReplyMessage, getReplyToClient } from '../../../ts/producer/reque
 import type { FakeSend } from '../helpers/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { mockTimers } from '../helpers/mock-timers.js'
 
 const MESSAGE = { topic: 'T', body: 'ping' }
 const OFFSET_ID = '0A00000100002A9F0000000000000001'
@@ -122,7 +123,7 @@ describe('a request', () => {
 
   it('fails with 10006 when no reply comes in time, and what comes later is dropped', async t => {
     const { remoting, producer, awaited } = await setUp()
-    t.mock.timers.enable({ apis: ['setTimeout'] })
+    mockTimers(t)
     const requesting = producer.request(MESSAGE, 700)
     const failed = assert.rejects(requesting, (error: Error) => {
       assert.match(error.message, /was sent, but got no reply within 700 ms: nobody consumes it/)
@@ -157,7 +158,7 @@ describe('a request', () => {
     it(`that was not acknowledged in time does not blame the consumer: no answer to ${what}`, async t => {
       const { remoting, producer } = await setUp()
       stuck(remoting)
-      t.mock.timers.enable({ apis: ['setTimeout'] })
+      mockTimers(t)
       const failed = assert.rejects(producer.request(MESSAGE, 700), (error: Error) => {
         assert.ok(error instanceof TimeoutError && error.clientErrorCode === 10002)
         assert.match(error.message, said)

@@ -15,6 +15,7 @@ import { Producer } from '../../../ts/producer/producer.js'
 import type { SendResult } from '../../../ts/producer/types.js'
 import type { FakeSend } from '../helpers/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import { mockTimers } from '../helpers/mock-timers.js'
 
 const OFFSET_ID = '0A00000100002A9F0000000000000001'
 const MESSAGE = { topic: 'T', body: 'b' }
@@ -150,7 +151,7 @@ describe('a send that returns a promise', () => {
   }
 
   it('counts its time down over the attempts', async t => {
-    t.mock.timers.enable({ apis: ['Date'], now: 1_000_000 })
+    mockTimers(t)
     const { remoting, producer } = await setUp(
       send => {
         t.mock.timers.tick(400)

@@ -10,6 +10,7 @@ import { selectMessageQueueByHash } from '../../../ts/producer/queue-selector.js
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
 import { until } from '../../interop/helpers/until.js'
+import { mockTimers } from '../helpers/mock-timers.js'
 
 const binding = createRequire(__filename)('#binding') as { compressAsync(): Promise<Buffer> }
 const LARGE = Buffer.alloc(100_000, 'large message ')
@@ -95,7 +96,7 @@ describe('a large message', () => {
 
   it('ends in time, like what waits behind it, though compression takes longer', async t => {
     const { remoting, producer } = await setUp()
-    t.mock.timers.enable({ apis: ['setTimeout', 'Date'], now: Date.now() })
+    mockTimers(t, Date.now())
     const sends = ['large', 'small'].map((_, i) =>
       producer.send({ topic: 'T', body: i === 0 ? LARGE : 'small' }, Q0, { timeoutMs: 5 })
     )
@@ -132,7 +133,7 @@ describe('a oneway message', () => {
     const producer = new Producer({ namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg' }, registryOf(remoting))
     await producer.start()
     t.mock.method(remoting, 'invoke', () => new Promise(() => undefined))
-    t.mock.timers.enable({ apis: ['setTimeout', 'Date'] })
+    mockTimers(t)
     const sending = producer.sendOneway({ topic: 'T', body: 'b' })
     await settle()
     t.mock.timers.tick(3_000)

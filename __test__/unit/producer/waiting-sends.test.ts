@@ -11,6 +11,7 @@ import type { SendResult } from '../../../ts/producer/types.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import type { FakeSend } from '../helpers/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import { mockTimers } from '../helpers/mock-timers.js'
 
 const MESSAGE = { topic: 'T', body: 'b' }
 
@@ -93,7 +94,7 @@ describe('a send that finds no broker', () => {
   it('tries by itself once a send before it has failed, for those that wait may have too little time left', async t => {
     const outage = new Outage('a')
     const producer = await outage.start()
-    t.mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'Date'], now: Date.now() })
+    mockTimers(t, Date.now())
     const send = (timeoutMs: number) => producer.send({ topic: 'One', orderingKey: 'k', body: 'b' }, timeoutMs)
     const [failed, waits] = [assert.rejects(send(10), SendError), send(20)]
     await settle()
@@ -122,7 +123,7 @@ describe('a send that finds no broker', () => {
   it('goes to another one at once', async t => {
     const outage = new Outage('a')
     const producer = await outage.start()
-    t.mock.timers.enable({ apis: ['setTimeout', 'setInterval'] })
+    mockTimers(t)
     const results = await Promise.all(Array.from({ length: 4 }, () => producer.send(MESSAGE)))
     assert.deepEqual(new Set(results.map(result => result.messageQueue.brokerName)), new Set(['b']))
     await producer.shutdown()
@@ -183,7 +184,7 @@ describe('a send that finds no broker', () => {
   it('costs the same alone and with a thousand others, which go with the first that gets through', async t => {
     const outage = new Outage('a')
     const producer = await outage.start({ sendMsgTimeout: 60_000 })
-    t.mock.timers.enable({ apis: ['setInterval'] })
+    mockTimers(t)
     const sending = Promise.all(Array.from({ length: 1_000 }, () => producer.send({ topic: 'One', body: 'b' })))
     await settle()
     outage.remoting.sends.length = 0
@@ -268,7 +269,7 @@ describe('a send that finds no route', () => {
     outage.remoting.answers.set(RequestCode.GET_BROKER_CLUSTER_INFO, () => ({
       body: Buffer.from('{"brokerAddrTable":{"a":{}}}')
     }))
-    t.mock.timers.enable({ apis: ['setTimeout', 'setInterval'] })
+    mockTimers(t)
     await assert.rejects(producer.send({ topic: 'Unknown', body: 'b' }), /does not exist/)
     await producer.shutdown()
   })

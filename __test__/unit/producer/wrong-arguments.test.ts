@@ -11,6 +11,7 @@ import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { FakeRemoting, registryOf } from '../helpers/fake-remoting.js'
 import { recordsAt } from '../helpers/records.js'
+import { mockTimers } from '../helpers/mock-timers.js'
 
 const OPTIONS: ProducerOptions = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg' }
 const MESSAGE = { topic: 'T', body: 'b' }
@@ -237,7 +238,7 @@ describe('a start that fails', () => {
   })
 
   it('because a function that names the name servers does not answer ends, and a shutdown need not wait for it', async t => {
-    t.mock.timers.enable({ apis: ['setTimeout'] })
+    mockTimers(t)
     const producer = new Producer(
       { ...OPTIONS, namesrvAddr: () => new Promise<never>(() => undefined) },
       registryOf(routed())

@@ -6,6 +6,7 @@ import { MQFaultStrategy } from '../../../ts/route/fault-strategy.js'
 import { TopicPublishInfo } from '../../../ts/route/topic-publish-info.js'
 import { parseTopicRouteData } from '../../../ts/route/topic-route-data.js'
 import { routeBody, settle } from '../helpers/fake-remoting.js'
+import { mockTimers } from '../helpers/mock-timers.js'
 
 const APACHE: FaultStrategyOptions = {
   latencyMax: [50, 100, 550, 1800, 3000, 5000, 15000],
@@ -16,7 +17,7 @@ const APACHE: FaultStrategyOptions = {
 }
 
 function setUp(t: TestContext, options: Partial<FaultStrategyOptions> = {}) {
-  t.mock.timers.enable({ apis: ['Date', 'setInterval'], now: 1_000_000 })
+  mockTimers(t)
   const asked: [string, number][] = []
   const up = new Set<string>()
   const gone = new Set<string>()

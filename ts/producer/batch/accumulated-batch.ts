@@ -31,10 +31,12 @@ export class AccumulatedBatch {
   /**
    * @param startMs when its first message was sent
    * @param encoder where its messages are
+   * @param orderingKey of its first message
    */
   constructor(
     readonly startMs: number,
-    readonly encoder: BatchEncoder
+    readonly encoder: BatchEncoder,
+    readonly orderingKey: string | undefined
   ) {}
 
   /** How many messages the batch has. */

@@ -17,6 +17,7 @@ import type { SendContent } from '../send/content.js'
 import { encodedBatchContent } from '../send/content.js'
 import type { SendResult } from '../types.js'
 import { RETRY_PREFIX } from '../../message/topics.js'
+import { timers } from '../../timers.js'
 
 /** Sends a batch; to a queue in turn when none is given. Returns a promise when there is no callback. */
 export type SendBatch = (
@@ -33,8 +34,8 @@ const MAX_IDLE_LANES = 1_024
 const SPARE_ENCODERS = 8
 /** The properties of a batch have the keys of all its messages; with this and its tags they stay what can be sent. */
 const MAX_KEYS_BYTES = MAX_PROPERTIES_BYTES / 2
-/** Longer tags would leave too little room for the keys. */
-const MAX_TAGS_LENGTH = 1_024
+/** Longer tags or ordering keys would leave too little room for the keys. */
+const MAX_LABEL_LENGTH = 1_024
 
 /**
  * Messages of one kind, which may travel together: those with equal topic, chosen queue, tags and waitStoreMsgOK, sent for
@@ -113,7 +114,8 @@ export class Accumulator {
       this.#batchedBytes < this.#config.totalBatchMaxBytes &&
       !message.delayed &&
       message.priority < 0 &&
-      (message.tags === undefined || message.tags.length < MAX_TAGS_LENGTH) &&
+      (message.tags === undefined || message.tags.length < MAX_LABEL_LENGTH) &&
+      (message.orderingKey?.length ?? 0) < MAX_LABEL_LENGTH &&
       !message.topic.startsWith(RETRY_PREFIX) &&
       message.getProperty(MessageConst.PRODUCER_GROUP) === undefined &&
       message.getProperty(MessageConst.MESSAGE_TYPE) === undefined
@@ -162,12 +164,15 @@ export class Accumulator {
     const count = nextUniqueCount()
     const lane = this.#lane(message, mq, callback !== undefined)
     const bytes = batchBytesAtMost(message, properties)
-    const { keys } = message
+    const { keys, orderingKey } = message
+    // Apache's proxy takes the whole batch for FIFO or for normal messages.
+    if (lane.open !== undefined && (lane.open.orderingKey === undefined) !== (orderingKey === undefined))
+      this.#launch(lane)
     if (lane.open !== undefined && lane.open.encoder.used + bytes > this.#maxBytes) this.#launch(lane)
     if (keys !== undefined && lane.open !== undefined && lane.open.keysBytesAtMost(keys) > MAX_KEYS_BYTES) {
       this.#launch(lane)
     }
-    const batch = (lane.open ??= this.#newBatch(nowMs))
+    const batch = (lane.open ??= this.#newBatch(nowMs, orderingKey))
     batch.encoder.append(message, idHead, count, properties)
     if (keys !== undefined) batch.addKeys(keys)
     const promise = batch.add(idHead, count, callback)
@@ -209,14 +214,14 @@ export class Accumulator {
     this.#laneOfQueue.set(queue, lane)
   }
 
-  #newBatch(nowMs: number): AccumulatedBatch {
-    return new AccumulatedBatch(nowMs, this.#encoders.pop() ?? new BatchEncoder(this.#maxBytes))
+  #newBatch(nowMs: number, orderingKey: string | undefined): AccumulatedBatch {
+    return new AccumulatedBatch(nowMs, this.#encoders.pop() ?? new BatchEncoder(this.#maxBytes), orderingKey)
   }
 
   /** Looks at the lane again when everything that is about to run has run. */
   #schedule(lane: Lane): void {
     lane.scheduled = true
-    if (this.#scheduled.push(lane) === 1) queueMicrotask(() => this.#launchScheduled())
+    if (this.#scheduled.push(lane) === 1) void Promise.resolve().then(() => this.#launchScheduled())
   }
 
   #launchScheduled(): void {
@@ -226,12 +231,12 @@ export class Accumulator {
       lane.scheduled = false
       if (lane.open === undefined) continue
       if (lane.underWay < MAX_UNDER_WAY) this.#launch(lane)
-      else lane.holdTimer ??= setTimeout(() => this.#launch(lane), this.#config.batchMaxDelayMs)
+      else lane.holdTimer ??= timers.setTimeout(() => this.#launch(lane), this.#config.batchMaxDelayMs)
     }
   }
 
   #launch(lane: Lane): void {
-    clearTimeout(lane.holdTimer)
+    timers.clearTimeout(lane.holdTimer)
     lane.holdTimer = undefined
     const batch = lane.open!
     lane.open = undefined
@@ -285,11 +290,14 @@ export class Accumulator {
   }
 
   /** `ProduceAccumulator.java#MessageAccumulation.batch`. */
-  #contentOf({ topic, tags, waitStoreMsgOK }: Lane, { encoder, startMs, keys }: AccumulatedBatch): SendContent {
+  #contentOf(
+    { topic, tags, waitStoreMsgOK }: Lane,
+    { encoder, startMs, keys, orderingKey }: AccumulatedBatch
+  ): SendContent {
     const body = encoder.copy()
     encoder.reset()
     if (this.#encoders.length < SPARE_ENCODERS) this.#encoders.push(encoder)
-    const outer = new Message({ topic, body, tags, waitStoreMsgOK })
+    const outer = new Message({ topic, body, tags, waitStoreMsgOK, orderingKey })
     if (keys !== undefined) outer.setKeys([...keys])
     return encodedBatchContent(outer, '', this.#config, startMs)
   }

@@ -13,6 +13,7 @@ import { greetBrokersOf } from '../send/greet-brokers.js'
 import type { Sender } from '../send/pending-send.js'
 import type { SendArguments } from '../send/arguments.js'
 import type { SendCallback } from '../types.js'
+import { timers } from '../../timers.js'
 
 /** Told the end of a request: an error, or the reply (`client/producer/RequestCallback.java`). */
 export type RequestCallback = ResultCallback<MessageExt>
@@ -123,7 +124,7 @@ class PendingRequest implements ReplyWaiter, AbortListener {
 
   waitWith(callback: ResultListener<MessageExt>): void {
     this.#callback = callback
-    this.#timer = setTimeout(() => this.fail(this.#timeoutError()), this.#timeoutMs)
+    this.#timer = timers.setTimeout(() => this.fail(this.#timeoutError()), this.#timeoutMs)
     if (this.#signal !== undefined) listenToAbort(this.#signal, this)
   }
 
@@ -147,7 +148,7 @@ class PendingRequest implements ReplyWaiter, AbortListener {
   #end(error: RocketMQError | undefined, reply: MessageExt | undefined): void {
     if (this.ended) return
     this.ended = true
-    clearTimeout(this.#timer)
+    timers.clearTimeout(this.#timer)
     if (this.#signal !== undefined) stopListening(this.#signal, this)
     this.#onEnd(this)
     this.#callback!.tell(error, reply)

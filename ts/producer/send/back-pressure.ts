@@ -2,6 +2,7 @@ import { BusyError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { ProducerConfig } from '../options.js'
 import type { ChooseQueue, PendingSend } from './pending-send.js'
+import { timers } from '../../timers.js'
 
 /** How a send begins when its turn has come. */
 interface Waiting {
@@ -50,7 +51,7 @@ export class BackPressure {
   /** A send has ended, wherever it was. */
   ended(send: PendingSend): void {
     if (send.admittedBytes < 0) {
-      clearTimeout(this.#waiting.get(send)?.timer)
+      timers.clearTimeout(this.#waiting.get(send)?.timer)
       this.#waiting.delete(send)
       return
     }
@@ -78,7 +79,7 @@ export class BackPressure {
   ): void {
     if (this.#waits) {
       const fail = (): void => send.fail(this.#busy(`waited ${timeoutMs} ms for its turn`))
-      this.#waiting.set(send, { mq, choose, timer: setTimeout(fail, timeoutMs) })
+      this.#waiting.set(send, { mq, choose, timer: timers.setTimeout(fail, timeoutMs) })
     } else {
       // Never during the call: a callback is called later, always.
       process.nextTick(() => send.fail(this.#busy('was refused')))
@@ -90,7 +91,7 @@ export class BackPressure {
     this.#admitting = true
     for (const [send, { mq, choose, timer }] of this.#waiting) {
       if (this.#atLimit) break
-      clearTimeout(timer)
+      timers.clearTimeout(timer)
       this.#waiting.delete(send)
       this.#admit(send)
       send.startLate(mq, choose)

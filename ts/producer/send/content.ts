@@ -46,6 +46,8 @@ export interface SendContent {
   /** The unique id of the request: for one message its `msgId`, for a batch one of its own. */
   readonly uniqueId: string
   readonly batch: boolean
+  /** Whether it is delayed by a duration or until a time, not by a delay level. */
+  readonly timer: boolean
   /** Whether it answers a request; such a message goes to the client that waits for it. */
   readonly reply: boolean
   /** Whether the body is still to be compressed, as `sysFlag` says it is. */
@@ -111,7 +113,20 @@ export function messageContent(
   if (message.getProperty(MessageConst.TRANSACTION_PREPARED) === 'true') sysFlag |= MessageSysFlag.TRANSACTION_PREPARED
   const reply = message.getProperty(MessageConst.MESSAGE_TYPE) === REPLY_MESSAGE_FLAG
   const properties = new SentProperties(message, idHead, count)
-  const content = { topic, sysFlag, flag, properties, body, msgId, uniqueId: msgId, batch: false, reply, compress }
+  const timer = message.delayed && message.delayTimeLevel === 0
+  const content = {
+    topic,
+    sysFlag,
+    flag,
+    properties,
+    body,
+    msgId,
+    uniqueId: msgId,
+    batch: false,
+    timer,
+    reply,
+    compress
+  }
   return inNamespace(content, config)
 }
 
@@ -140,23 +155,39 @@ export function batchContent<Body>(
   nowMs: number
 ): SendContent {
   const messages = checkedMessages(given, config)
-  const { topic, waitStoreMsgOK } = messages[0]!
+  const { topic, waitStoreMsgOK, orderingKey } = messages[0]!
   const { body, uniqueIds } = encodeBatch(messages, nowMs, config.maxMessageSize)
-  return encodedBatchContent(new Message({ topic, body, waitStoreMsgOK }), uniqueIds, config, nowMs)
+  return encodedBatchContent(new Message({ topic, body, waitStoreMsgOK, orderingKey }), uniqueIds, config, nowMs)
 }
 
 /**
  * What is sent for messages that are encoded.
  *
- * @param outer the batch as one message: its body are the encoded ones
+ * @param outer the batch as one message: its body is the encoded messages. It has the ordering key of the first one,
+ *   because Apache's proxy checks a FIFO topic against the header alone
  * @param msgId what `SendResult.msgId` will say
  */
 export function encodedBatchContent(outer: Message, msgId: string, config: ProducerConfig, nowMs: number): SendContent {
   const { topic, body } = outer
   const uniqueId = createUniqueId(nowMs)
   const properties = outer.encodeProperties(uniqueId)
-  const flags = { batch: true, reply: false, compress: false }
+  const flags = { batch: true, timer: false, reply: false, compress: false }
   return inNamespace({ topic, sysFlag: 0, flag: 0, properties, body, msgId, uniqueId, ...flags }, config)
+}
+
+const PER_MESSAGE_PROPERTIES: ReadonlySet<string> = new Set([
+  MessageConst.UNIQ_KEY,
+  MessageConst.KEYS,
+  MessageConst.SHARDING_KEY
+])
+
+/**
+ * The header properties of a batch for a 4.x broker. It appends them to those of each message, where they would replace
+ * the message's own id and keys (`store/CommitLog.java#encode` of 4.9).
+ */
+export function batchPropertiesFor4x(encoded: string): string {
+  const properties = encoded.split('\u0002')
+  return properties.filter(each => !PER_MESSAGE_PROPERTIES.has(each.split('\u0001', 1)[0]!)).join('\u0002')
 }
 
 /** `DefaultMQProducerImpl.java#sendKernelImpl`: the property INSTANCE_ID tells the namespace. */

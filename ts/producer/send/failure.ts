@@ -35,6 +35,7 @@ export function sendError(
   const isOutage = attempts.every(({ error }) => error.outage)
   const done = isOutage ? 'tried' : 'sent'
   const last = attempts.at(-1)!.error
+  if (last instanceof NotSupportedError) return last
   const error = new SendError(
     `${done} ${attempts.length} times, still failed, cost ${costMs} ms, topic ${topic}, brokers ${brokers}: ${last.message}${isOutage ? doctorLooks(topic) : ''}`,
     topic,
@@ -64,4 +65,11 @@ export function unsentError(
   return routes.masterAddress(mq.brokerName) === undefined
     ? new TimeoutError(`${text}, whose address is not known: ${awaited}`, timeoutMs, { cause })
     : new TimeoutError(text, timeoutMs)
+}
+
+/** The error for a timer message whose broker is older than 5.0. */
+export function noTimersError(brokerName: string, topic: string): NotSupportedError {
+  return new NotSupportedError(
+    `broker ${brokerName} is older than 5.0 and has no timers, so it would deliver this message to topic ${topic} at once: use delayTimeLevel, or upgrade the broker`
+  )
 }

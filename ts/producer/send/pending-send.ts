@@ -1,10 +1,11 @@
 import Long from 'long'
-import type { NotSupportedError, RocketMQError, SendAttempt, SendError } from '../../errors.js'
+import type { RocketMQError, SendAttempt, SendError } from '../../errors.js'
 import {
   AbortedError,
   BrokerError,
   ClientStateError,
   ConnectionError,
+  NotSupportedError,
   ProtocolError,
   asRocketMQError
 } from '../../errors.js'
@@ -20,6 +21,7 @@ import type { SendWaiter, RemotingCommand, SendFields } from '../../remoting/typ
 import type { MQFaultStrategy } from '../../route/fault-strategy.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import type { ResultListener } from '../callback.js'
+import type { BrokerVersions, VersionLookup } from './broker-versions.js'
 import { nextQueue } from './choose-queue.js'
 import { noteFailure } from './fault-tolerance.js'
 import type { ProducerConfig } from '../options.js'
@@ -27,12 +29,14 @@ import type { HookOwner, ProducerHooks } from '../hooks.js'
 import type { PublishTable } from '../publish-table.js'
 import { DEFAULT_REGION, readSendResult } from './answer.js'
 import type { SendContent } from './content.js'
-import { addAttempt, sendError, unsentError } from './failure.js'
+import { batchPropertiesFor4x } from './content.js'
+import { addAttempt, noTimersError, sendError, unsentError } from './failure.js'
 import type { HeldSend, SendOrder } from './order.js'
 import type { SendObserver } from './observer.js'
 import type { SendResult } from '../types.js'
 import { SendStatus, sendStatusOf } from '../types.js'
 import type { WaitingSend, WaitingSends } from './waiting.js'
+import { timers } from '../../timers.js'
 
 let nextSerial = 0
 
@@ -43,7 +47,8 @@ export interface Sender {
   readonly table: PublishTable
   /** Only when `sendLatencyFaultEnable` is on. */
   readonly faults: MQFaultStrategy | undefined
-  /** Sends that wait for a large message that is being compressed. */
+  readonly versions: BrokerVersions
+  /** Sends that wait for a compression or a version lookup, and those behind them. */
   readonly order: SendOrder
   /** Sends that wait for a broker or a route to come back. */
   readonly waiting: WaitingSends
@@ -86,6 +91,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   readonly #msgId: string
   readonly #uniqueId: string
   readonly #batch: boolean
+  readonly #timer: boolean
   readonly #reply: boolean
   readonly #oneway: boolean
   readonly #timeoutMs: number
@@ -96,12 +102,16 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   #reject: ((error: RocketMQError) => void) | undefined
   #settled = false
   #compressing = false
+  /** Of the broker of this attempt; for batches and timers only. */
+  #version: VersionLookup | undefined
   #late = false
   #askedToGo = false
   /** Queues to choose from again; undefined when the caller chose the queue. */
   #info: TopicPublishInfo | undefined
   #choose: ChooseQueue | undefined
   #mq: MessageQueue | undefined
+  /** By the monotonic clock, as all durations here. */
+  readonly #startMs: number
   #attemptStartMs: number
   #attempts: SendAttempt[] | undefined
   /** Stored, but less safe than wanted: given back when no further attempt does better. */
@@ -128,13 +138,16 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     this.#msgId = content.msgId
     this.#uniqueId = content.uniqueId
     this.#batch = content.batch
+    this.#timer = content.timer
     this.#reply = content.reply
     this.#oneway = oneway
     this.#timeoutMs = timeoutMs
     this.#signal = signal
     this.#callback = callback
     this.#observer = observer
-    this.#attemptStartMs = nowMs
+    // The time that a batch spent accumulating counts.
+    this.#startMs = timers.now() - (content.batch ? Math.max(0, Date.now() - nowMs) : 0)
+    this.#attemptStartMs = this.#startMs
     if (signal !== undefined) listenToAbort(signal, this)
   }
 
@@ -165,9 +178,9 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     if (this.#mq !== undefined) this.#context.order.release(this.#mq)
   }
 
-  /** Whether the body is as it will be sent (or will not be sent at all). */
+  /** Whether it waits neither for its body to be compressed nor for the broker's version. */
   get ready(): boolean {
-    return !this.#compressing
+    return !this.#compressing && this.#version?.pending !== true
   }
 
   get lastError(): RocketMQError | undefined {
@@ -254,14 +267,14 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     }
     if (this.#settled) return
     this.#askedToGo = true
-    const leftMs = this.#leftMs(Date.now())
-    if (leftMs <= 0) this.#noTimeLeft(Date.now())
+    const leftMs = this.#leftMs(timers.now())
+    if (leftMs <= 0) this.#noTimeLeft(timers.now())
     else this.#hand(mq, address, this.#limitToRequest(leftMs))
   }
 
   onFailed(error: RocketMQError): void {
     if (this.#settled) return
-    const nowMs = Date.now()
+    const nowMs = timers.now()
     const { faults, table } = this.#context
     if (faults !== undefined) {
       noteFailure(faults, this.#brokerName, nowMs - this.#attemptStartMs, error, this.#callback !== undefined)
@@ -274,17 +287,17 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   #lookupFailed(error: RocketMQError): void {
     if (this.#settled) return
     this.#noteEnd()
-    this.#attemptFailed(error, Date.now())
+    this.#attemptFailed(error, timers.now())
   }
 
   #attemptFailed(error: RocketMQError, nowMs: number): void {
     const { queueId } = this.#mq!
     const brokerName = this.#brokerName
     if (this.#observer !== undefined) this.#observer.attemptEnded(error, undefined)
-    clearTimeout(this.#routeTimer)
+    timers.clearTimeout(this.#routeTimer)
     this.#attempts ??= []
     const attempt = { brokerName, queueId, durationMs: nowMs - this.#attemptStartMs, error }
-    addAttempt(this.#attempts, attempt, nowMs - this.bornTimestampMs)
+    addAttempt(this.#attempts, attempt, nowMs - this.#startMs)
     if (this.#mayRetry(error, nowMs)) this.#retry(nowMs, error.outage)
     else this.#giveUp()
   }
@@ -293,7 +306,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   #giveUp(): void {
     const error = this.lastError
     if (this.#notStoreOk !== undefined) this.#succeed(this.#notStoreOk)
-    else this.fail(error instanceof ClientStateError ? error : this.#sendError(Date.now()))
+    else this.fail(error instanceof ClientStateError ? error : this.#sendError(timers.now()))
   }
 
   /** Ends the send with an error. */
@@ -329,7 +342,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   #attempt(mq: MessageQueue): void {
     this.#mq = mq
     const { order } = this.#context
-    if (this.#compressing || (!order.empty && order.holds(mq))) {
+    if (this.#batch || this.#timer) this.#lookUpVersion(mq)
+    if (!this.ready || (!order.empty && order.holds(mq))) {
       this.#limitWait()
       order.hold(mq, this)
     } else {
@@ -337,14 +351,29 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     }
   }
 
+  #lookUpVersion(mq: MessageQueue): void {
+    const { versions, table, order } = this.#context
+    this.#version = versions.of(table.wireQueue(mq), this.#limitToRequest(Math.ceil(this.#timeoutMs / 2)))
+    if (this.#version.pending) void this.#version.done.then(() => order.release(mq))
+  }
+
+  /** Fails the attempt unless the broker is known to have timers: a 4.x broker would deliver the message at once. */
+  #refuseTimer(): boolean {
+    const { error, isBefore5 } = this.#version!
+    if (error !== undefined) this.onFailed(error)
+    else if (isBefore5) this.#attemptFailed(noTimersError(this.#brokerName, this.#topic), timers.now())
+    return error !== undefined || isBefore5
+  }
+
   #startAttempt(mq: MessageQueue): void {
     const { instance, table, waiting } = this.#context
     if (waiting.any && this.#joinsThoseWaiting()) return
+    if (this.#timer && this.#refuseTimer()) return
     const address = instance.routes.masterAddress(table.brokerNameOf(mq))
     if (address === undefined) {
       this.#limitWait()
       instance.masterAddress(table.wireQueue(mq)).then(
-        found => this.#send(mq, found, Date.now()),
+        found => this.#send(mq, found, timers.now()),
         (error: unknown) => this.#lookupFailed(asRocketMQError(error))
       )
       return
@@ -352,7 +381,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     if (this.#attempts === undefined && this.#routeTimer === undefined && !this.#late) {
       this.#hand(mq, address, this.#firstTimeoutMs())
     } else {
-      this.#send(mq, address, Date.now())
+      this.#send(mq, address, timers.now())
     }
   }
 
@@ -360,14 +389,14 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   #joinsThoseWaiting(): boolean {
     if (this.#info !== undefined || this.#attempts !== undefined || this.#oneway) return false
     const outage = this.#context.waiting.outageOf(brokerKey(this.#brokerName))
-    if (outage !== undefined) this.#attemptFailed(outage, Date.now())
+    if (outage !== undefined) this.#attemptFailed(outage, timers.now())
     return outage !== undefined
   }
 
   /** Any attempt but the first of a send that had to wait for nothing. */
   #send(mq: MessageQueue, address: string, nowMs: number): void {
     if (this.#settled) return
-    clearTimeout(this.#routeTimer)
+    timers.clearTimeout(this.#routeTimer)
     const leftMs = this.#leftMs(nowMs)
     if (leftMs <= 0) {
       this.#noTimeLeft(nowMs)
@@ -383,8 +412,12 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
       const to = instance.sendAddress(address)
       if (this.#observer !== undefined) this.properties = this.#observer.attempt(mq, to, this.body.length)
       const template = table.template(mq, this.#batch, this.#reply)
-      if (this.#oneway) instance.remoting.sendOneway(to, template, this)
-      else instance.remoting.send(to, template, this, timeoutMs, this)
+      const fields: SendFields =
+        this.#version?.isBefore5 === true
+          ? { ...this, properties: batchPropertiesFor4x(String(this.properties)) }
+          : this
+      if (this.#oneway) instance.remoting.sendOneway(to, template, fields)
+      else instance.remoting.send(to, template, fields, timeoutMs, this)
     } catch (error) {
       if (this.#notStoreOk === undefined) this.fail(asRocketMQError(error))
       else this.#succeed(this.#notStoreOk)
@@ -402,7 +435,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   #noteEnd(): void {
     const { faults } = this.#context
     if (faults === undefined || this.#mq === undefined) return
-    faults.updateFaultItem(this.#brokerName, Date.now() - this.#attemptStartMs, false, true)
+    faults.updateFaultItem(this.#brokerName, timers.now() - this.#attemptStartMs, false, true)
   }
 
   /** @param outage whether the last attempt reached nobody, so that the next is of use elsewhere, or later, only */
@@ -422,7 +455,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
       const what = this.#info === undefined ? brokerKey(brokerName) : this.#topic
       this.#waitFor(
         what,
-        () => this.#retry(Date.now(), false),
+        () => this.#retry(timers.now(), false),
         () => this.#giveUp()
       )
     } else {
@@ -431,8 +464,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   }
 
   #waitFor(what: string, tryAgain: () => void, giveUp: () => void): void {
-    clearTimeout(this.#routeTimer)
-    this.#routeTimer = setTimeout(giveUp, Math.max(0, this.#leftMs(Date.now())))
+    timers.clearTimeout(this.#routeTimer)
+    this.#routeTimer = timers.setTimeout(giveUp, Math.max(0, this.#leftMs(timers.now())))
     this.#context.waiting.add(what, this, tryAgain, giveUp)
   }
 
@@ -440,7 +473,9 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     if (this.#leftMs(nowMs) <= 0) return false
     if (error.outage) return !this.#oneway
     const { retryResponseCodes } = this.#context.config
-    return this.#counted <= this.#retryTimes() && isRetryable(error, retryResponseCodes, this.#callback !== undefined)
+    if (this.#counted > this.#retryTimes()) return false
+    // During a rolling upgrade another broker of the topic may have timers.
+    return error instanceof NotSupportedError || isRetryable(error, retryResponseCodes, this.#callback !== undefined)
   }
 
   /** The attempts that may have reached somebody. */
@@ -456,7 +491,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   }
 
   #leftMs(nowMs: number): number {
-    return this.bornTimestampMs + this.#timeoutMs - nowMs
+    return this.#startMs + this.#timeoutMs - nowMs
   }
 
   #firstTimeoutMs(): number {
@@ -477,7 +512,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   }
 
   #sendError(nowMs: number): SendError | NotSupportedError {
-    return sendError(this.#topic, this.#attempts!, nowMs - this.bornTimestampMs)
+    return sendError(this.#topic, this.#attempts!, nowMs - this.#startMs)
   }
 
   #awaitRoute(): void {
@@ -502,7 +537,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   }
 
   #routeFound(info: TopicPublishInfo): void {
-    clearTimeout(this.#routeTimer)
+    timers.clearTimeout(this.#routeTimer)
     const { waiting } = this.#context
     const start = (): void => this.#startAmong(info)
     // It takes its place among those that wait for the route.
@@ -513,9 +548,9 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
 
   /** Lookups of routes and compression take their own time; the send ends in time even so. */
   #limitWait(): void {
-    clearTimeout(this.#routeTimer)
-    const nowMs = Date.now()
-    this.#routeTimer = setTimeout(() => this.#noTimeLeft(Date.now()), Math.max(0, this.#leftMs(nowMs)))
+    timers.clearTimeout(this.#routeTimer)
+    const nowMs = timers.now()
+    this.#routeTimer = timers.setTimeout(() => this.#noTimeLeft(timers.now()), Math.max(0, this.#leftMs(nowMs)))
   }
 
   #stored(result: SendResult): void {
@@ -525,7 +560,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
       this.#notStoreOk = result
       if (this.#observer !== undefined) this.#observer.attemptEnded(undefined, result)
       const error = new ProtocolError(`broker ${result.messageQueue.brokerName} stored it with ${result.sendStatus}`)
-      this.#attemptFailed(error, Date.now())
+      this.#attemptFailed(error, timers.now())
       return
     }
     this.#succeed(result)
@@ -546,7 +581,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     this.#settled = true
     if (this.#observer !== undefined) this.#observer.ended(error, result)
     if (this.#signal !== undefined) stopListening(this.#signal, this)
-    if (this.#routeTimer !== undefined) clearTimeout(this.#routeTimer)
+    if (this.#routeTimer !== undefined) timers.clearTimeout(this.#routeTimer)
     const { waiting } = this.#context
     if (waiting.any) this.#leave(waiting, result)
     this.#context.sendEnded(this)

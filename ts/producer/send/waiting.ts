@@ -1,5 +1,6 @@
 import { LOOK_AGAIN_MS } from '../../client/retry-rule.js'
 import type { RocketMQError } from '../../errors.js'
+import { timers } from '../../timers.js'
 
 /** A send that may have to wait. */
 export interface WaitingSend {
@@ -48,7 +49,7 @@ export class WaitingSends {
     let waiters = this.#waiters.get(what)
     if (waiters === undefined) this.#waiters.set(what, (waiters = new Map()))
     waiters.set(send, { send, tryAgain, giveUp, looking: false })
-    this.#timer ??= setInterval(() => this.#look(), LOOK_AGAIN_MS)
+    this.#timer ??= timers.setInterval(() => this.#look(), LOOK_AGAIN_MS)
   }
 
   /**
@@ -101,7 +102,7 @@ export class WaitingSends {
 
   #stopWhenEmpty(): void {
     if (this.#waiters.size > 0) return
-    clearInterval(this.#timer)
+    timers.clearInterval(this.#timer)
     this.#timer = undefined
   }
 }
