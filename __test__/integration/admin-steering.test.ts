@@ -192,9 +192,9 @@ describe('steering a cluster', () => {
     await using member = await TestConsumer.start(server, options)
     using _ = { [Symbol.dispose]: open }
     await until('it has queues', () => member.consumer.assignedMessageQueues.length > 0)
-    await admin.offsets.reset('Hanging', 'Hanging', 'begin')
-    const spans = await admin.groups.timeSpans('Hanging', 'Hanging')
-    t.mock.method(admin.groups, 'timeSpans', async () => spans.map(each => ({ ...each, delayTime: 120_000 })))
+    const lag = await admin.groups.lag('Hanging')
+    const queues = lag.queues.map(each => ({ ...each, oldestAgeMs: each.oldestAgeMs! + 120_000 }))
+    t.mock.method(admin.groups, 'lag', async () => ({ ...lag, queues }))
     assert.match(await verdict('Hanging'), /stands at a message older than 1 min/)
     await admin.groups.readable('Hanging', 'Hanging', false, { brokers: ['new'] })
     assert.match(await verdict('Hanging'), /fault group Hanging may not read topic Hanging/)

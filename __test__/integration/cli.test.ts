@@ -120,7 +120,8 @@ describe('rocketmq-native', () => {
       [/--name-server <list>' argument '.*host:port/, [...send, '-n', `http://alice:${secret}@localhost:9876`]],
       [/from env 'NAMESRV_ADDR' is invalid/, send, { NAMESRV_ADDR: `http://alice:${secret}@localhost:9876` }],
       [/--count <n>' argument 'wJalrXUtnFEM…' is invalid/, [...send, '--count', secret]],
-      [/unknown option '--secret-key'/, [...send, `--secret-key=${secret}`]],
+      [/unknown option '--password'/, [...send, `--password=${secret}`]],
+      [/credentials need both/, [...send, `--secret-key=${secret}`]],
       [/unknown command 'wJalrXUtnFEM…'/, [secret]],
       [/cannot read the configuration: ENOENT.* \(21 characters\)/, ['broker', '-c', secret]]
     ]

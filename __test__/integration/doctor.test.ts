@@ -79,3 +79,28 @@ describe('rocketmq-native doctor', () => {
     assert.match(doctor.stdout, /"group G cannot be examined: /)
   })
 })
+
+it('doctor reports dropped messages, stalled tasks and open access of a broker', async () => {
+  let table: object = {
+    droppedMessages: '3',
+    lastDropReason: 'topic T was deleted',
+    stalledServices: 'timers: disk full',
+    bindAddress: '0.0.0.0',
+    authenticationEnabled: 'false'
+  }
+  await using broker = await FakeServer.start(
+    (request, socket) => void socket.write(reply(request, { body: Buffer.from(JSON.stringify({ table })) }))
+  )
+  await using nameServer = await FakeServer.start(
+    (request, socket) => void socket.write(knows(['b', broker.address])(request))
+  )
+  await using troubled = cli('doctor', '-n', nameServer.address)
+  assert.equal(await troubled.exited(), 1)
+  assert.match(troubled.stdout, /^FAULT .* stalled background tasks: timers: disk full$/m)
+  assert.match(troubled.stdout, /^warning .* dropped 3 .*: topic T was deleted$/m)
+  assert.match(troubled.stdout, /^warning .* reachable from the network .* without authentication/m)
+
+  table = { ...table, droppedMessages: '0', stalledServices: '', authenticationEnabled: 'true', tlsMode: 'enforcing' }
+  await using healthy = cli('doctor', '-n', nameServer.address)
+  await healthy.untilPrinted(/^0 faults, 0 warnings$/m)
+})

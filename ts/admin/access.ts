@@ -1,4 +1,4 @@
-import { InvalidArgumentError } from '../errors.js'
+import { InvalidArgumentError, toError } from '../errors.js'
 import { parseFastJson } from '../route/fast-json.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { Answer } from './answer.js'
@@ -41,8 +41,8 @@ export interface AccessRules {
 }
 
 /**
- * Users and policies of brokers with ACL 2.0; `admin.access`. Each broker has its own: what changes them is for all masters of a cluster, or
- * for the brokers that are chosen; what reads them asks the first of these.
+ * Users and policies of brokers with ACL 2.0; `admin.access`. They are not replicated, so a change goes to every master and slave of
+ * the cluster, or of the chosen brokers. If it fails on some, the error names them. Reads go to the first master.
  */
 export class AccessAdmin {
   readonly #requests: AdminRequests
@@ -59,17 +59,17 @@ export class AccessAdmin {
   ): Promise<void> {
     if (!settings.password) throw new InvalidArgumentError('a user needs a password')
     const body = { userType: 'Normal', ...settings, username }
-    await this.#tell(RequestCode.AUTH_CREATE_USER, { fields: { username }, body }, where)
+    await this.#change(RequestCode.AUTH_CREATE_USER, { fields: { username }, body }, where)
   }
 
   /** Changes what `settings` names of a user. */
   async updateUser(username: string, settings: UserSettings, where: BrokerChoice = {}): Promise<void> {
-    await this.#tell(RequestCode.AUTH_UPDATE_USER, { fields: { username }, body: { ...settings, username } }, where)
+    await this.#change(RequestCode.AUTH_UPDATE_USER, { fields: { username }, body: { ...settings, username } }, where)
   }
 
   /** Deletes a user, and the policies for it. */
   async deleteUser(username: string, where: BrokerChoice = {}): Promise<void> {
-    await this.#tell(RequestCode.AUTH_DELETE_USER, { fields: { username } }, where)
+    await this.#change(RequestCode.AUTH_DELETE_USER, { fields: { username } }, where)
   }
 
   /** All users. @param where with `filter` those whose names contain it */
@@ -86,13 +86,24 @@ export class AccessAdmin {
   async allow(subject: string, policies: readonly Policy[], where: BrokerChoice = {}): Promise<void> {
     const entries = policies.map(policy => ({ sourceIps: [], ...policy }))
     const question = { fields: { subject }, body: { subject, policies: [{ policyType: 'Custom', entries }] } }
-    const isKnown = (await this.rules({ ...where, subject })).some(rules => rules.subject === subject)
-    await this.#tell(isKnown ? RequestCode.AUTH_UPDATE_ACL : RequestCode.AUTH_CREATE_ACL, question, where)
+    // It merges into the policies that the subject has (`AuthorizationMetadataManagerImpl.java#createAcl`).
+    await this.#change(RequestCode.AUTH_CREATE_ACL, question, where)
   }
 
   /** Takes policies of a subject away. @param where with `resource` only those for it. @default all */
   async revoke(subject: string, where: BrokerChoice & { readonly resource?: string } = {}): Promise<void> {
-    await this.#tell(RequestCode.AUTH_DELETE_ACL, { fields: { subject, resource: where.resource } }, where)
+    const { resource } = where
+    // A request removes a resource from one type of policy, and accounts imported from ACL 1.0 also have `Default` ones.
+    const all =
+      resource === undefined ? [] : await this.#list(RequestCode.AUTH_LIST_ACL, { subjectFilter: subject }, where)
+    const types = all
+      .filter(rules => rules.text('subject') === subject)
+      .flatMap(rules => rules.objects('policies'))
+      .filter(policy => policy.objects('entries').some(entry => entry.text('resource') === resource))
+      .map(policy => policy.text('policyType'))
+    for (const policyType of types.length === 0 ? [undefined] : types) {
+      await this.#change(RequestCode.AUTH_DELETE_ACL, { fields: { subject, resource, policyType } }, where)
+    }
   }
 
   /** The policies of all subjects. @param where with `subject` or `resource` those alone whose names contain it */
@@ -114,9 +125,18 @@ export class AccessAdmin {
     }))
   }
 
-  async #tell(code: number, question: Question, where: BrokerChoice): Promise<void> {
-    const brokers = await this.#requests.chosen(where)
-    await Promise.all(brokers.map(({ address }) => this.#requests.ask(address, code, question, where)))
+  async #change(code: number, question: Question, where: BrokerChoice): Promise<void> {
+    const addresses = [...new Set((await this.#requests.chosenWithSlaves(where)).map(({ address }) => address))]
+    const results = await Promise.allSettled(
+      addresses.map(address => this.#requests.ask(address, code, question, where))
+    )
+    const failure = results.find(result => result.status === 'rejected')
+    if (failure === undefined) return
+    const error = toError(failure.reason)
+    const failed = addresses.filter((_address, at) => results[at]!.status === 'rejected')
+    if (failed.length < addresses.length)
+      error.message += `; the change is made on all brokers but ${failed.join(', ')}`
+    throw error
   }
 
   async #list(code: number, fields: Question['fields'], where: BrokerChoice & AdminCallOptions): Promise<Answer[]> {

@@ -83,8 +83,8 @@ export class Admin {
     this.groups = new GroupAdmin(requests, this.topics)
     this.brokers = new BrokerAdmin(requests)
     this.offsets = new OffsetAdmin(requests, this.topics, this.groups, this.brokers)
-    this.messages = new MessageAdmin(requests, this.topics, this.groups)
     this.clients = new ClientAdmin(requests)
+    this.messages = new MessageAdmin(requests, this.topics, this.groups, this.offsets, this.clients)
     this.access = new AccessAdmin(requests)
   }
 

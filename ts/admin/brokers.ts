@@ -5,8 +5,8 @@ import { RequestCode } from '../remoting/request-code.js'
 import type { RemotingCommand } from '../remoting/types.js'
 import type { BrokerData } from '../route/topic-route-data.js'
 import { Answer } from './answer.js'
-import type { GroupLag } from './groups.js'
-import { lagOf } from './groups.js'
+import type { GroupLag } from './lag.js'
+import { inspectBacklog, parseLag } from './lag.js'
 import { changeSettings, parseProperties } from './properties.js'
 import type { AdminCallOptions, AdminRequests, BrokerChoice } from './requests.js'
 
@@ -122,10 +122,16 @@ export class BrokerAdmin {
     options: AdminCallOptions & { readonly orderly?: boolean } = {}
   ): Promise<GroupAtBroker[]> {
     const fields = { isOrder: options.orderly ?? false }
-    const { body } = await this.#ask(broker, RequestCode.GET_BROKER_CONSUME_STATS, options, fields)
-    return Answer.parse('the consume stats of the broker', body)
-      .objects('consumeStatsList')
-      .flatMap(groups => Object.keys(groups.members).map(group => ({ group, lag: lagOf(groups.objects(group)) })))
+    const { address } = await this.#requests.broker(broker, options)
+    const { body } = await this.#ask(address, RequestCode.GET_BROKER_CONSUME_STATS, options, fields)
+    const lags: GroupAtBroker[] = []
+    for (const groups of Answer.parse('the consume stats of the broker', body).objects('consumeStatsList')) {
+      for (const group of Object.keys(groups.members)) {
+        const stats = parseLag(groups.objects(group))
+        lags.push({ group, lag: await inspectBacklog(this.#requests, address, group, stats, options) })
+      }
+    }
+    return lags
   }
 
   /** How many messages wait for their time, by topic. @throws BrokerError when the broker has no timers (`timerWheelEnable=false`) */

@@ -1,4 +1,8 @@
-import type { Answer } from './answer.js'
+import { compareText } from '../message/message-queue.js'
+import { RequestCode, ResponseCode } from '../remoting/request-code.js'
+import { Answer } from './answer.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
+import { isAnswer } from './requests.js'
 
 /** A client in a group (`remoting/protocol/body/Connection.java`). */
 export interface ClientConnection {
@@ -33,6 +37,43 @@ export interface GroupMembers {
   readonly consumeFromWhere: string
   /** As the last heartbeat of any member said. */
   readonly subscriptions: readonly GroupSubscription[]
+}
+
+/** The members that are connected to any of these brokers; undefined when there are none. */
+export async function readMembers(
+  requests: AdminRequests,
+  brokers: readonly BrokerAt[],
+  group: string,
+  options: AdminCallOptions
+): Promise<GroupMembers | undefined> {
+  const fields = { consumerGroup: group }
+  const answers = await Promise.all(
+    brokers.map(async ({ address }) => {
+      try {
+        const { body } = await requests.ask(address, RequestCode.GET_CONSUMER_CONNECTION_LIST, { fields }, options)
+        return [Answer.parse('the consumer connections', body)]
+      } catch (error) {
+        if (isAnswer(error, ResponseCode.CONSUMER_NOT_ONLINE)) return []
+        throw error
+      }
+    })
+  )
+  const online = answers.flat()
+  const connections = new Map(
+    online.flatMap(answer => connectionsOf(answer)).map(connection => [connection.clientId, connection])
+  )
+  const subscriptions = new Map(
+    online.flatMap(answer => answer.entries('subscriptionTable')).map(([topic, data]) => [topic, subscriptionOf(data)])
+  )
+  if (connections.size === 0) return undefined
+  const [first] = online
+  return {
+    connections: [...connections.values()].sort((a, b) => compareText(a.clientId, b.clientId)),
+    consumeType: first!.text('consumeType'),
+    messageModel: first!.text('messageModel'),
+    consumeFromWhere: first!.text('consumeFromWhere'),
+    subscriptions: [...subscriptions.values()].sort((a, b) => compareText(a.topic, b.topic))
+  }
 }
 
 /** The clients in an answer about connections, as it lists them. */

@@ -1,58 +1,18 @@
-import Long from 'long'
 import { InvalidArgumentError, RouteError } from '../errors.js'
-import type { MessageQueue } from '../message/message-queue.js'
 import { compareMessageQueues, compareText } from '../message/message-queue.js'
-import { RequestCode, ResponseCode } from '../remoting/request-code.js'
+import { RequestCode } from '../remoting/request-code.js'
 import { Answer } from './answer.js'
 import type { GroupMembers, GroupSubscription } from './group-members.js'
-import { connectionsOf, subscriptionOf } from './group-members.js'
+import { readMembers, subscriptionOf } from './group-members.js'
 import type { GroupConfig, GroupSettings } from './group-settings.js'
 import { GROUP_DEFAULTS, checkedGroup, givenGroupSettings, groupConfig, isGroupOfUser } from './group-settings.js'
+import type { GroupLag, QueueTimeSpan } from './lag.js'
+import { readConsumedTopics, readLag, readTimeSpans } from './lag.js'
 import { readPages } from './pages.js'
-import type { AdminCallOptions, AdminRequests, BrokerChoice } from './requests.js'
-import { isAnswer, isChosen } from './requests.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice } from './requests.js'
+import { isChosen, orIfUnsupported } from './requests.js'
 import type { TopicAdmin } from './topics.js'
 import { deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
-
-/** How far a group is in a queue (`remoting/protocol/admin/OffsetWrapper.java`). */
-export interface QueueLag {
-  readonly queue: MessageQueue
-  /** The next message of the queue. */
-  readonly brokerOffset: Long
-  /** The next message of the group: all before it are consumed. */
-  readonly consumerOffset: Long
-  /** The next message to be handed out. */
-  readonly pullOffset: Long
-  /** Messages that are not consumed. */
-  readonly lag: Long
-  /** Those of them that members have got already. */
-  readonly inflight: Long
-  /** When the last consumed message was stored, in milliseconds since 1970; 0 when that is not known. */
-  readonly lastTimestamp: number
-}
-
-/** How far a group is (`remoting/protocol/admin/ConsumeStats.java`). */
-export interface GroupLag {
-  /** Sorted; those of its retry topic too. */
-  readonly queues: readonly QueueLag[]
-  /** Messages that are not consumed, in all queues. */
-  readonly lag: Long
-  /** Those of them that members have got already. */
-  readonly inflight: Long
-  /** Messages handed out in a second, over the last minute. */
-  readonly consumeTps: number
-}
-
-/** How old the messages of a queue are (`remoting/protocol/body/QueueTimeSpan.java`); times in milliseconds since 1970. */
-export interface QueueTimeSpan {
-  readonly queue: MessageQueue
-  readonly minTimeStamp: number
-  readonly maxTimeStamp: number
-  /** When the last consumed message was stored. */
-  readonly consumeTimeStamp: number
-  /** How long the next message has waited, in milliseconds. */
-  readonly delayTime: number
-}
 
 const GROUP_PAGE = { from: 'groupSeq', most: 'maxGroupNum', total: 'totalGroupNum' }
 
@@ -72,9 +32,10 @@ export class GroupAdmin {
    * The names of all groups that brokers have settings of, sorted; of all clusters, if none is chosen.
    *
    * @param options with `all` those too that brokers have for themselves
+   * @throws RouteError when only slaves are up
    */
   async list(options: BrokerChoice & { readonly all?: boolean } = {}): Promise<string[]> {
-    const brokers = await this.#requests.chosenOrAll(options)
+    const brokers = await this.#requests.chosenForListing(options)
     const names = new Set<string>()
     await Promise.all(
       brokers.map(async ({ address }) => {
@@ -108,6 +69,7 @@ export class GroupAdmin {
     if (taken !== undefined) {
       throw new InvalidArgumentError(`broker ${taken.brokerName} has a group ${group} already; update() changes it`)
     }
+    this.#checkSupported(brokers, settings)
     await Promise.all(brokers.map(({ address }) => this.#put(address, wanted, where)))
   }
 
@@ -125,10 +87,12 @@ export class GroupAdmin {
     if (missing.length === brokers.length || (isChosen(where) && missing.length > 0)) {
       throw new RouteError(`broker ${missing.map(({ brokerName }) => brokerName).join(', ')} has no group ${group}`)
     }
+    this.#checkSupported(brokers, changes)
     await Promise.all(
       brokers.map(async ({ address }, at) => {
         const config = present[at]
-        if (config !== undefined) await this.#put(address, { ...config.members, ...changes }, where)
+        // In a request, `attributes` lists changes (`+name`, `-name`); none keeps what the group has.
+        if (config !== undefined) await this.#put(address, { ...config.members, ...changes, attributes: {} }, where)
       })
     )
   }
@@ -167,41 +131,8 @@ export class GroupAdmin {
 
   /** The members that are connected; undefined when there are none. */
   async members(group: string, options: AdminCallOptions = {}): Promise<GroupMembers | undefined> {
-    const fields = { consumerGroup: checkedGroup(group) }
-    const answers = await Promise.all(
-      (await this.#requests.brokersOfGroup(group, options)).map(async ({ address }) => {
-        try {
-          const { body } = await this.#requests.ask(
-            address,
-            RequestCode.GET_CONSUMER_CONNECTION_LIST,
-            { fields },
-            options
-          )
-          return [Answer.parse('the consumer connections', body)]
-        } catch (error) {
-          if (isAnswer(error, ResponseCode.CONSUMER_NOT_ONLINE)) return []
-          throw error
-        }
-      })
-    )
-    const online = answers.flat()
-    const connections = new Map(
-      online.flatMap(answer => connectionsOf(answer)).map(connection => [connection.clientId, connection])
-    )
-    const subscriptions = new Map(
-      online
-        .flatMap(answer => answer.entries('subscriptionTable'))
-        .map(([topic, data]) => [topic, subscriptionOf(data)])
-    )
-    if (connections.size === 0) return undefined
-    const [first] = online
-    return {
-      connections: [...connections.values()].sort((a, b) => compareText(a.clientId, b.clientId)),
-      consumeType: first!.text('consumeType'),
-      messageModel: first!.text('messageModel'),
-      consumeFromWhere: first!.text('consumeFromWhere'),
-      subscriptions: [...subscriptions.values()].sort((a, b) => compareText(a.topic, b.topic))
-    }
+    const brokers = await this.#requests.brokersOfGroup(checkedGroup(group), options)
+    return readMembers(this.#requests, brokers, group, options)
   }
 
   /**
@@ -209,23 +140,17 @@ export class GroupAdmin {
    *
    * @param options with `topic` only of this one, also when the group has consumed nothing of it, or is yet to start. With `cluster` or `brokers`
    *   only at these
-   * @throws RouteError when nobody knows the topic, or without a topic the group
+   * @throws RouteError when nobody knows the topic, or without a topic the group, or when a master is down
    */
   async lag(group: string, options: BrokerChoice & { readonly topic?: string } = {}): Promise<GroupLag> {
     const { topic } = options
-    const fields = { consumerGroup: checkedGroup(group), topic }
+    checkedGroup(group)
     const brokers = isChosen(options)
       ? this.#requests.chosen(options)
       : topic === undefined
-        ? this.#requests.brokersOfGroup(group, options)
-        : this.#requests.brokersOf(topic, options)
-    const answers = await Promise.all(
-      (await brokers).map(async ({ address }) => {
-        const { body } = await this.#requests.ask(address, RequestCode.GET_CONSUME_STATS, { fields }, options)
-        return Answer.parse('the consume stats', body)
-      })
-    )
-    const lag = lagOf(answers)
+        ? this.#requests.mastersOfGroup(group, options)
+        : this.#requests.mastersOf(topic, options)
+    const lag = await readLag(this.#requests, await brokers, group, options)
     if (lag.queues.length === 0 && !(await this.#isKnown(group, options))) {
       throw new RouteError(`no broker knows a group ${group}`)
     }
@@ -234,12 +159,9 @@ export class GroupAdmin {
 
   /** The topics that a group has consumed of, sorted. */
   async topics(group: string, options: AdminCallOptions = {}): Promise<string[]> {
-    const fields = { group: checkedGroup(group) }
+    const brokers = await this.#requests.mastersOfGroup(checkedGroup(group), options)
     const topics = await Promise.all(
-      (await this.#requests.brokersOfGroup(group, options)).map(async ({ address }) => {
-        const { body } = await this.#requests.ask(address, RequestCode.QUERY_TOPICS_BY_CONSUMER, { fields }, options)
-        return Answer.parse('the topic list', body).texts('topicList')
-      })
+      brokers.map(({ address }) => readConsumedTopics(this.#requests, address, group, options))
     )
     return [...new Set(topics.flat())].sort(compareText)
   }
@@ -251,39 +173,34 @@ export class GroupAdmin {
     options: AdminCallOptions = {}
   ): Promise<GroupSubscription | undefined> {
     const fields = { group: checkedGroup(group), topic }
-    for (const { address } of await this.#requests.brokersOf(topic, options)) {
-      const { body } = await this.#requests.ask(
-        address,
-        RequestCode.QUERY_SUBSCRIPTION_BY_CONSUMER,
-        { fields },
-        options
-      )
-      const data = Answer.parse('the subscription', body).object('subscriptionData')
-      if (data.text('topic') !== '') return subscriptionOf(data)
+    const brokers = await this.#requests.brokersOf(topic, options)
+    const query = async (): Promise<GroupSubscription | undefined> => {
+      for (const { address } of brokers) {
+        const { body } = await this.#requests.ask(
+          address,
+          RequestCode.QUERY_SUBSCRIPTION_BY_CONSUMER,
+          { fields },
+          options
+        )
+        const data = Answer.parse('the subscription', body).object('subscriptionData')
+        if (data.text('topic') !== '') return subscriptionOf(data)
+      }
+      return undefined
     }
-    return undefined
+    return orIfUnsupported(query(), async () => {
+      const members = await readMembers(this.#requests, brokers, group, options)
+      return members?.subscriptions.find(each => each.topic === topic)
+    })
   }
 
   /** How old the messages of each queue are, and how long the group lets them wait. */
   async timeSpans(group: string, topic: string, options: AdminCallOptions = {}): Promise<QueueTimeSpan[]> {
-    const fields = { group: checkedGroup(group), topic }
+    checkedGroup(group)
+    const brokers = await this.#requests.mastersOf(topic, options)
     const spans = await Promise.all(
-      (await this.#requests.brokersOf(topic, options)).map(async ({ address }) => {
-        const { body } = await this.#requests.ask(address, RequestCode.QUERY_CONSUME_TIME_SPAN, { fields }, options)
-        return Answer.parse('the time spans', body).objects('consumeTimeSpanSet')
-      })
+      brokers.map(({ address }) => readTimeSpans(this.#requests, address, group, topic, options))
     )
-    return spans
-      .flat()
-      .map(span => ({
-        queue: span.queue('messageQueue'),
-        minTimeStamp: span.number('minTimeStamp'),
-        maxTimeStamp: span.number('maxTimeStamp'),
-        consumeTimeStamp: span.number('consumeTimeStamp'),
-        // Of a group that has consumed nothing, brokers say that it waits since 1970.
-        delayTime: Math.min(span.number('delayTime'), Math.max(0, Date.now() - span.number('minTimeStamp')))
-      }))
-      .sort((a, b) => compareMessageQueues(a.queue, b.queue))
+    return spans.flat().sort((a, b) => compareMessageQueues(a.queue, b.queue))
   }
 
   /**
@@ -327,10 +244,17 @@ export class GroupAdmin {
     )
   }
 
+  #checkSupported(brokers: readonly BrokerAt[], settings: GroupSettings): void {
+    for (const name of ['consumeMessageOrderly', 'consumeTimeoutMinute'] as const) {
+      if ((settings[name] ?? GROUP_DEFAULTS[name]) !== GROUP_DEFAULTS[name])
+        this.#requests.require5x(brokers, `group setting ${name}`)
+    }
+  }
+
   async #isKnown(group: string, options: AdminCallOptions): Promise<boolean> {
     if (this.#seen.has(group)) return true
-    for (const { brokerName } of await this.#requests.allBrokers(options)) {
-      if ((await this.#find(group, brokerName, options)) !== undefined) return true
+    for (const { address } of await this.#requests.chosenForListing({ signal: options.signal })) {
+      if ((await this.#find(group, address, options)) !== undefined) return true
     }
     return false
   }
@@ -356,37 +280,5 @@ export class GroupAdmin {
 
   async #put(address: string, body: object, options: AdminCallOptions): Promise<void> {
     await this.#requests.ask(address, RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, { body }, options)
-  }
-}
-
-/** Those of `ConsumeStats.java`, over several brokers. */
-export function lagOf(answers: readonly Answer[]): GroupLag {
-  const queues = answers
-    .flatMap(answer => answer.queues('offsetTable').map(([queue, value]) => queueLag(queue, value)))
-    .sort((a, b) => compareMessageQueues(a.queue, b.queue))
-  return {
-    queues,
-    lag: queues.reduce((sum, { lag }) => sum.add(lag), Long.ZERO),
-    inflight: queues.reduce((sum, { inflight }) => sum.add(inflight), Long.ZERO),
-    consumeTps: answers.reduce((sum, answer) => sum + answer.number('consumeTps'), 0)
-  }
-}
-
-function queueLag(queue: MessageQueue, value: unknown): QueueLag {
-  const answer = new Answer('the consume stats', value)
-  const brokerOffset = answer.long('brokerOffset')
-  // Apache's brokers say -1 for a queue of a static topic that the group has not read.
-  const consumerOffset = Long.fromNumber(Math.max(0, answer.number('consumerOffset')))
-  const pulled = answer.long('pullOffset')
-  // Not all brokers tell how far members have read, and not with every request.
-  const pullOffset = pulled.gt(consumerOffset) ? pulled : consumerOffset
-  return {
-    queue,
-    brokerOffset,
-    consumerOffset,
-    pullOffset,
-    lag: brokerOffset.sub(consumerOffset),
-    inflight: pullOffset.sub(consumerOffset),
-    lastTimestamp: answer.number('lastTimestamp')
   }
 }

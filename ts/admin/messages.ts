@@ -3,51 +3,28 @@ import { checkedSignal } from '../abort-listeners.js'
 import { abortable } from '../client/abortable.js'
 import type { CMResult, ConsumeMessageDirectlyResult } from '../client/consumer-info.js'
 import { CM_RESULTS } from '../client/consumer-info.js'
-import { checkQueue, maxOffset, minOffset, searchOffset, toTimestamp } from '../client/queue-queries.js'
+import { checkQueue, toTimestamp } from '../client/queue-queries.js'
 import { findMessage, findMessagesByKey } from '../client/stored-messages.js'
 import { checkSendTopic, checkTopic } from '../client/validators.js'
-import { AbortedError, InvalidArgumentError, quoted, toError } from '../errors.js'
-import { createUniqueId } from '../message/message-id.js'
+import { InvalidArgumentError, quoted, toError } from '../errors.js'
 import { MessageExt } from '../message/message-ext.js'
 import { MessageQueue } from '../message/message-queue.js'
-import { Message } from '../message/message.js'
-import { MessageConst, RESERVED_PROPERTIES, encodeProperty } from '../message/properties.js'
 import type { LongLike } from '../message/record.js'
 import { toLong } from '../message/record.js'
+import { deadLetterTopicOf } from '../message/topics.js'
 import { RequestCode } from '../remoting/request-code.js'
 import { subscribeQueues } from '../route/topic-route-data.js'
 import { Answer } from './answer.js'
-import type { GroupMembers } from './group-members.js'
+import type { ClientAdmin } from './clients.js'
 import type { GroupAdmin } from './groups.js'
-import { TOOLS_GROUP, readQueue } from './read-queue.js'
+import type { OffsetAdmin } from './offsets.js'
+import { TOOLS_GROUP, queueOf, readQueue } from './read-queue.js'
+import { GroupRedelivery, requireOrigin, sendCopy } from './redelivery.js'
 import { lockForReplay } from './replay-lock.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
 import type { TopicAdmin } from './topics.js'
-import { deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
-
-/** What became of a message in a group (`tools/admin/api/TrackType.java`). */
-export type TrackType =
-  /** Consumed, or before the place where the group began. */
-  | 'CONSUMED'
-  /** Passed over, as the group wants other tags. */
-  | 'CONSUMED_BUT_FILTERED'
-  /** The group has not come to it. */
-  | 'NOT_CONSUME_YET'
-  /** No member of the group is connected. */
-  | 'NOT_ONLINE'
-  /** Every member has all messages, and only they know. */
-  | 'CONSUME_BROADCASTING'
-  /** Members pull by themselves; brokers may not know how far they are. */
-  | 'PULL'
-  | 'UNKNOWN'
-
-/** A group of the topic of a message (`tools/admin/api/MessageTrack.java`). */
-export interface MessageTrack {
-  readonly group: string
-  readonly trackType: TrackType
-  /** Why it is not known. */
-  readonly exceptionDesc?: string
-}
+import type { MessageTrack } from './track.js'
+import { trackMessage } from './track.js'
 
 /** Which messages are read. */
 export interface ReadOptions extends AdminCallOptions {
@@ -59,7 +36,11 @@ export interface ReadOptions extends AdminCallOptions {
 
 /** Where a dead letter goes. */
 export interface ReplayOptions extends AdminCallOptions {
-  /** Only the group gets it that gave it up, not the others that read the topic. @default false */
+  /**
+   * Redelivers only to the group that failed, through its retry topic. A running orderly group gets the message after the first
+   * delay level, with its attempts still counted.
+   * @default false
+   */
   readonly onlyGroup?: boolean
 }
 
@@ -70,11 +51,21 @@ export class MessageAdmin {
   readonly #requests: AdminRequests
   readonly #topics: TopicAdmin
   readonly #groups: GroupAdmin
+  readonly #offsets: OffsetAdmin
+  readonly #clients: ClientAdmin
 
-  constructor(requests: AdminRequests, topics: TopicAdmin, groups: GroupAdmin) {
+  constructor(
+    requests: AdminRequests,
+    topics: TopicAdmin,
+    groups: GroupAdmin,
+    offsets: OffsetAdmin,
+    clients: ClientAdmin
+  ) {
     this.#requests = requests
     this.#topics = topics
     this.#groups = groups
+    this.#offsets = offsets
+    this.#clients = clients
   }
 
   /** A message by its `msgId` (for three days) or `offsetMsgId`; undefined when there is none. */
@@ -100,15 +91,13 @@ export class MessageAdmin {
    */
   async *read(from: string | MessageQueue, options: ReadOptions = {}): AsyncGenerator<MessageExt, void, void> {
     const queues = typeof from === 'string' ? await this.#queues(from, options) : [checkQueue(from)]
-    const { instance } = this.#requests
-    const signal = checkedSignal(options.signal)
     const end = options.end === undefined ? undefined : toTimestamp(options.end)
     for (const queue of queues) {
       const [first, last] = await Promise.all([
         options.begin === undefined
-          ? minOffset(instance, queue, signal)
-          : searchOffset(instance, queue, options.begin, signal),
-        maxOffset(instance, queue, signal)
+          ? this.#offsets.min(queue, options)
+          : this.#offsets.search(queue, options.begin, options),
+        this.#offsets.max(queue, options)
       ])
       for await (const message of readQueue(this.#requests, queue, first, last, options)) {
         if (end !== undefined && message.storeTimestamp >= end) break
@@ -133,7 +122,7 @@ export class MessageAdmin {
     return Promise.all(
       groups.map(async group => {
         try {
-          return { group, trackType: await this.#trackIn(group, message, options) }
+          return { group, ...(await trackMessage(this.#requests, this.#groups, group, message, options)) }
         } catch (error) {
           return { group, trackType: 'UNKNOWN', exceptionDesc: toError(error).message }
         }
@@ -153,7 +142,7 @@ export class MessageAdmin {
     options: AdminCallOptions = {}
   ): Promise<ConsumeMessageDirectlyResult> {
     const { topic, offsetMsgId } = checkMessage(message)
-    const address = await this.#requests.instance.masterAddress(queueOf(message))
+    const address = await this.#requests.masterAddress(queueOf(message), options)
     const extFields = { consumerGroup: group, clientId, msgId: offsetMsgId, topic }
     const limits = { ...this.#requests.limits(options), timeoutMs: CONSUME_DIRECTLY_MS }
     const { brokerApi } = this.#requests.instance
@@ -179,7 +168,7 @@ export class MessageAdmin {
   async resend(message: MessageExt, options: AdminCallOptions & { readonly topic?: string } = {}): Promise<string> {
     const { topic = checkMessage(message).topic } = options
     checkSendTopic(topic)
-    return this.#send(message, topic, '', options)
+    return (await sendCopy(this.#requests, checkMessage(message), topic, '', options)).msgId
   }
 
   /**
@@ -206,12 +195,12 @@ export class MessageAdmin {
 
   /** Sends one dead letter of a group back to the topic that it came from. @returns the `msgId` of the copy */
   async replayOne(message: MessageExt, group: string, options: ReplayOptions = {}): Promise<string> {
-    const topic = originOf(message)
-    if (topic === undefined) {
-      throw new InvalidArgumentError(`message ${message.msgId} does not tell its topic; resend() takes one`)
-    }
-    if (options.onlyGroup !== true) return this.#send(message, topic, '', options)
-    return this.#send(message, retryTopicOf(group), encodeProperty(MessageConst.RETRY_TOPIC, topic), options)
+    const topic = requireOrigin(checkMessage(message))
+    if (options.onlyGroup !== true) return (await sendCopy(this.#requests, message, topic, '', options)).msgId
+    const redelivery = await GroupRedelivery.open(this.#requests, this.#clients, group, options)
+    const { msgId, diverted } = await redelivery.send(message, options)
+    if (diverted !== undefined) await redelivery.send(diverted, options)
+    return msgId
   }
 
   /**
@@ -220,27 +209,38 @@ export class MessageAdmin {
    *
    * @param options with `all` those too that were sent back before; `onSent` is told of each
    * @returns how many were sent
-   * @throws InvalidArgumentError while another replay works on the group
+   * @throws InvalidArgumentError while another replay works on the group, and with `onlyGroup` when the connected members do not
+   *   read their retry topic (pull consumers, broadcasting groups)
    */
   async replay(
     group: string,
     options: ReplayOptions & { readonly all?: boolean; readonly onSent?: (message: MessageExt) => void } = {}
   ): Promise<number> {
     const { brokerApi } = this.#requests.instance
-    const { signal, ...unstoppable } = options
+    const queues = await this.#deadLetterQueues(group, options)
+    const redelivery =
+      options.onlyGroup === true && queues.length > 0
+        ? await GroupRedelivery.open(this.#requests, this.#clients, group, options)
+        : undefined
+    const passes: { queue: MessageQueue; end?: Long }[] = queues.map(queue => ({ queue }))
     let sent = 0
-    for (const queue of await this.#deadLetterQueues(group, options)) {
-      const address = await this.#requests.instance.masterAddress(queue)
+    for (const { queue, end } of passes) {
+      const address = await this.#requests.masterAddress(queue, options)
       await using lock = await lockForReplay(this.#requests, address, queue)
-      const [from, to] = await this.#deadLetterRange(queue, options)
-      for await (const message of readQueue(this.#requests, queue, from, to, options)) {
-        await abortable('sending dead letters back', lock.hold(), signal)
-        // A copy that is under way arrives anyway. The broker has to hear of that, or the next call sends it again.
-        await this.replayOne(message, group, unstoppable)
+      const [from, to] = await this.#deadLetterRange(queue, end === undefined ? options : { ...options, all: false })
+      for await (const message of readQueue(this.#requests, queue, from, end ?? to, options)) {
+        await abortable('sending dead letters back', lock.hold(), options.signal)
+        // No signal from here on: a copy in flight arrives anyway, and unless that is recorded the next call sends it again.
+        const diverted = (await redelivery?.send(message, {}))?.diverted
+        if (redelivery === undefined) await this.replayOne(message, group)
         const next = message.queueOffset.add(1)
         await brokerApi.updateConsumerOffset(address, TOOLS_GROUP, queue, next, this.#requests.limits({}))
-        options.onSent?.(message)
-        sent++
+        if (diverted === undefined) {
+          options.onSent?.(message)
+          sent++
+        } else {
+          passes.push({ queue: queueOf(diverted), end: diverted.queueOffset.add(1) })
+        }
       }
     }
     return sent
@@ -254,7 +254,7 @@ export class MessageAdmin {
   async resumeCheck(topic: string, id: string, options: AdminCallOptions = {}): Promise<void> {
     const message = await this.find(topic, id, options)
     if (message === undefined) throw new InvalidArgumentError(`topic ${topic} has no message ${quoted(id)}`)
-    const address = await this.#requests.instance.masterAddress(queueOf(message))
+    const address = await this.#requests.masterAddress(queueOf(message), options)
     const fields = { topic, msgId: message.offsetMsgId }
     await this.#requests.ask(address, RequestCode.RESUME_CHECK_HALF_MESSAGE, { fields }, options)
   }
@@ -278,66 +278,16 @@ export class MessageAdmin {
     options: AdminCallOptions & { readonly all?: boolean }
   ): Promise<[from: Long, to: Long]> {
     const { instance } = this.#requests
-    const address = await instance.masterAddress(queue)
+    const address = await this.#requests.masterAddress(queue, options)
     const limits = this.#requests.limits(options)
     const [min, max, replayed = Long.ZERO] = await Promise.all([
-      minOffset(instance, queue, limits.signal),
-      maxOffset(instance, queue, limits.signal),
+      instance.brokerApi.minOffset(address, queue, limits),
+      instance.brokerApi.maxOffset(address, queue, limits),
       options.all === true ? undefined : instance.brokerApi.queryConsumerOffset(address, TOOLS_GROUP, queue, limits)
     ])
-    return [replayed.gt(min) ? replayed : min, max]
+    // An offset beyond the end is left over from a dead-letter topic that was deleted.
+    return [replayed.gt(min) && replayed.lte(max) ? replayed : min, max]
   }
-
-  async #trackIn(group: string, message: MessageExt, options: AdminCallOptions): Promise<TrackType> {
-    const members = await this.#groups.members(group, options)
-    if (members === undefined) return 'NOT_ONLINE'
-    if (members.consumeType === 'CONSUME_ACTIVELY') return 'PULL'
-    if (members.consumeType !== 'CONSUME_PASSIVELY') return 'UNKNOWN'
-    if (members.messageModel === 'BROADCASTING') return 'CONSUME_BROADCASTING'
-    const { queues } = await this.#groups.lag(group, { ...options, topic: message.topic })
-    const { key } = queueOf(message)
-    const isConsumed = queues.some(each => each.queue.key === key && each.consumerOffset.gt(message.queueOffset))
-    if (!isConsumed) return 'NOT_CONSUME_YET'
-    return wants(members, message) ? 'CONSUMED' : 'CONSUMED_BUT_FILTERED'
-  }
-
-  /** @param more properties, encoded, that programs may not set */
-  async #send(message: MessageExt, topic: string, more: string, { signal }: AdminCallOptions): Promise<string> {
-    const { body, tags, keys, flag, properties } = checkMessage(message)
-    const own = [...properties].filter(([name]) => !RESERVED_PROPERTIES.has(name) && name !== MessageConst.SHARDING_KEY)
-    const orderingKey = message.getProperty(MessageConst.SHARDING_KEY)
-    const copy = new Message({ topic, body, tags, keys, flag, orderingKey, properties: Object.fromEntries(own) })
-    const id = createUniqueId(Date.now())
-    const fields = {
-      sysFlag: 0,
-      flag,
-      bornTimestampMs: Date.now(),
-      properties: copy.encodeProperties(id) + more,
-      body: copy.body,
-      reconsumeTimes: 0
-    }
-    if (checkedSignal(signal)?.aborted === true) throw new AbortedError('sending the copy', signal!)
-    const sent = this.#requests.instance.innerProducer.send(topic, fields, MAX_RECONSUME_TIMES, orderingKey)
-    await abortable('sending the copy', sent, signal)
-    return id
-  }
-}
-
-/** What brokers have by default. */
-const MAX_RECONSUME_TIMES = 16
-
-/** The topic that a dead letter came from. */
-export function originOf(message: MessageExt): string | undefined {
-  return message.getProperty(MessageConst.RETRY_TOPIC) ?? message.getProperty('DLQ_ORIGIN_TOPIC')
-}
-
-function wants({ subscriptions }: GroupMembers, { topic, tags = '' }: MessageExt): boolean {
-  const tagsSet = subscriptions.find(each => each.topic === topic)?.tagsSet ?? []
-  return tagsSet.length === 0 || tagsSet.includes('*') || tagsSet.includes(tags)
-}
-
-function queueOf({ topic, brokerName, queueId }: MessageExt): MessageQueue {
-  return new MessageQueue(topic, brokerName, queueId)
 }
 
 function checkMessage(given: MessageExt): MessageExt {

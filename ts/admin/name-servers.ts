@@ -1,4 +1,4 @@
-import { toError } from '../errors.js'
+import { NotSupportedError, toError } from '../errors.js'
 import { ResponseCode, RequestCode } from '../remoting/request-code.js'
 import type { BrokerData } from '../route/topic-route-data.js'
 import { parseClusterInfo } from '../route/topic-route-data.js'
@@ -6,6 +6,9 @@ import { Answer } from './answer.js'
 import { changeSettings, parseProperties } from './properties.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
 import { isAnswer } from './requests.js'
+
+/** The address is a proxy's: it serves routes, but knows no cluster. */
+export class ProxyAddressError extends NotSupportedError {}
 
 /** Name servers; `admin.nameServers`. What is changed is changed at each of them, as they do not tell each other. */
 export class NameServerAdmin {
@@ -22,10 +25,9 @@ export class NameServerAdmin {
 
   /** What each of them knows of brokers, by address; an error for one that does not answer. */
   async brokers(options: AdminCallOptions = {}): Promise<ReadonlyMap<string, readonly BrokerData[] | Error>> {
-    const code = RequestCode.GET_BROKER_CLUSTER_INFO
     const views = this.addresses.map(async address => {
       try {
-        return [address, parseClusterInfo((await this.#requests.ask(address, code, {}, options)).body)] as const
+        return [address, await this.#brokersAt(address, options)] as const
       } catch (error) {
         return [address, toError(error)] as const
       }
@@ -80,5 +82,22 @@ export class NameServerAdmin {
   /** Deletes a value of the key-value configuration. */
   async deleteValue(namespace: string, key: string, options: AdminCallOptions = {}): Promise<void> {
     await this.#requests.tellNameServers(RequestCode.DELETE_KV_CONFIG, { fields: { namespace, key } }, options)
+  }
+
+  async #brokersAt(address: string, options: AdminCallOptions): Promise<BrokerData[]> {
+    try {
+      return parseClusterInfo(
+        (await this.#requests.ask(address, RequestCode.GET_BROKER_CLUSTER_INFO, {}, options)).body
+      )
+    } catch (error) {
+      const { nameServerApi } = this.#requests.instance
+      if (
+        error instanceof NotSupportedError &&
+        (await nameServerApi.servesRoutes(address, this.#requests.limits(options)))
+      ) {
+        throw new ProxyAddressError(`${address} is a proxy, which does not list brokers`, { cause: error })
+      }
+      throw error
+    }
   }
 }

@@ -1,7 +1,7 @@
 import type Long from 'long'
-import { checkQueue, maxOffset, minOffset, searchOffset, toTimestamp } from '../client/queue-queries.js'
+import { checkQueue, toTimestamp } from '../client/queue-queries.js'
 import { checkTopic } from '../client/validators.js'
-import { InvalidArgumentError, NotSupportedError, RouteError } from '../errors.js'
+import { InvalidArgumentError, NotSupportedError, RouteError, toError } from '../errors.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { compareMessageQueues, compareText } from '../message/message-queue.js'
 import type { LongLike } from '../message/record.js'
@@ -9,7 +9,10 @@ import { toLong } from '../message/record.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { Answer } from './answer.js'
 import type { BrokerAdmin } from './brokers.js'
+import type { GroupMembers } from './group-members.js'
+import { readMembers } from './group-members.js'
 import type { GroupAdmin } from './groups.js'
+import { readConsumedTopics } from './lag.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
 import { isAnswer } from './requests.js'
 import type { TopicAdmin } from './topics.js'
@@ -44,24 +47,28 @@ export class OffsetAdmin {
   }
 
   /** The offset that the next message of a queue will get. */
-  max(queue: MessageQueue, { signal }: AdminCallOptions = {}): Promise<Long> {
-    return maxOffset(this.#requests.instance, checkQueue(queue), signal)
+  async max(queue: MessageQueue, options: AdminCallOptions = {}): Promise<Long> {
+    const address = await this.#requests.masterAddress(checkQueue(queue), options)
+    return this.#requests.instance.brokerApi.maxOffset(address, queue, this.#requests.limits(options))
   }
 
   /** The offset of the oldest message that is stored. */
-  min(queue: MessageQueue, { signal }: AdminCallOptions = {}): Promise<Long> {
-    return minOffset(this.#requests.instance, checkQueue(queue), signal)
+  async min(queue: MessageQueue, options: AdminCallOptions = {}): Promise<Long> {
+    const address = await this.#requests.masterAddress(checkQueue(queue), options)
+    return this.#requests.instance.brokerApi.minOffset(address, queue, this.#requests.limits(options))
   }
 
   /** The offset of the first message stored at or after a time. */
-  search(queue: MessageQueue, time: Date | number, { signal }: AdminCallOptions = {}): Promise<Long> {
-    return searchOffset(this.#requests.instance, checkQueue(queue), time, signal)
+  async search(queue: MessageQueue, time: Date | number, options: AdminCallOptions = {}): Promise<Long> {
+    const timestamp = toTimestamp(time)
+    const address = await this.#requests.masterAddress(checkQueue(queue), options)
+    return this.#requests.instance.brokerApi.searchOffset(address, queue, timestamp, this.#requests.limits(options))
   }
 
   /** When the oldest message of a queue was stored, in milliseconds since 1970; −1 when there is none. */
   async earliestStoreTime(queue: MessageQueue, options: AdminCallOptions = {}): Promise<number> {
     const { topic, brokerName, queueId } = checkQueue(queue)
-    const address = await this.#requests.instance.masterAddress(queue)
+    const address = await this.#requests.masterAddress(queue, options)
     const fields = { topic, queueId, bname: brokerName }
     const { extFields } = await this.#requests.ask(address, RequestCode.GET_EARLIEST_MSG_STORETIME, { fields }, options)
     return Number(extFields['timestamp'])
@@ -69,11 +76,12 @@ export class OffsetAdmin {
 
   /**
    * Has a group go on from another place in all queues of a topic. Messages behind that place come again, and those before it are left out.
-   * Running members hear of it with the answer to their next pull, which Apache's brokers hold back for up to 15 seconds.
+   * Apache's 5.x brokers pass it to running members in the response to their next pull, which can take 15 seconds.
    *
    * @param to the first message stored at or after a time, `begin` for the oldest one, `end` for those alone that are yet to come
    * @returns the next message of each queue
-   * @throws RouteError when nobody knows the topic, BrokerError (26) when a broker does not know the group
+   * @throws RouteError when nobody knows the topic or a master is down, BrokerError (26) when a broker does not know the group
+   * @throws NotSupportedError when the group broadcasts and a broker would reset only one member: nothing is changed then
    */
   async reset(
     group: string,
@@ -84,11 +92,14 @@ export class OffsetAdmin {
     checkTopic(topic)
     const timestamp = to === 'begin' ? 0 : to === 'end' ? END : toTimestamp(to)
     if (timestamp < 0 && to !== 'end') throw new InvalidArgumentError('the time must not be before 1970')
-    const positions = await Promise.all(
-      (await this.#requests.brokersOf(topic, options)).map(broker =>
-        this.#reset(broker, group, topic, timestamp, options)
-      )
-    )
+    const brokers = await this.#requests.mastersOf(topic, options)
+    const members = await readMembers(this.#requests, brokers, group, options).catch((error: unknown) => {
+      // The right to reset a group does not include the right to list its members.
+      if (isAnswer(error, ResponseCode.NO_PERMISSION)) return undefined
+      throw error
+    })
+    await this.#checkReachesAll(group, members, brokers, options)
+    const positions = await Promise.all(brokers.map(broker => this.#reset(broker, group, topic, timestamp, options)))
     return positions.flat().sort((a, b) => compareMessageQueues(a.queue, b.queue))
   }
 
@@ -104,7 +115,7 @@ export class OffsetAdmin {
     if (wanted.lt(min) || wanted.gt(max)) {
       throw new InvalidArgumentError(`${queue.toString()} goes from offset ${min} to ${max}, not to ${wanted}`)
     }
-    const address = await this.#requests.instance.masterAddress(queue)
+    const address = await this.#requests.masterAddress(queue, options)
     await this.#checkMovable(group, [{ brokerName: queue.brokerName, address }], options)
     await this.#store(address, group, queue, wanted, options)
     await this.#move(address, group, queue, wanted, options)
@@ -123,13 +134,11 @@ export class OffsetAdmin {
     topic: string,
     options: AdminCallOptions & { readonly offline?: boolean } = {}
   ): Promise<void> {
-    const brokers = await this.#requests.brokersOf(topic, options)
+    const brokers = await this.#requests.mastersOf(topic, options)
     const consumed = await Promise.all(
-      brokers.map(async ({ address }) => {
-        const code = RequestCode.QUERY_TOPICS_BY_CONSUMER
-        const { body } = await this.#requests.ask(address, code, { fields: { group: from } }, options)
-        return Answer.parse('the topic list', body).texts('topicList').includes(topic)
-      })
+      brokers.map(async ({ address }) =>
+        (await readConsumedTopics(this.#requests, address, from, options)).includes(topic)
+      )
     )
     // Brokers call it a success to copy nothing.
     if (!consumed.includes(true)) throw new RouteError(`group ${from} has consumed nothing of topic ${topic}`)
@@ -184,11 +193,33 @@ export class OffsetAdmin {
    * (`broker/processor/AdminBrokerProcessor.java#resetOffset`).
    */
   async #checkMovable(group: string, brokers: readonly BrokerAt[], options: AdminCallOptions): Promise<void> {
-    if ((await this.#groups.members(group, options)) === undefined) return
+    const members = await this.#groups.members(group, options)
+    if (members === undefined) return
+    await this.#checkReachesAll(group, members, brokers, options)
     for (const { brokerName, address } of brokers) {
       if (await this.#resetsItself(address, options)) continue
       throw new NotSupportedError(
         `without useServerSideResetOffset, broker ${brokerName} cannot move running members to an offset: stop group ${group} first, or move it to a time`
+      )
+    }
+  }
+
+  /**
+   * With `useServerSideResetOffset`, Apache's broker hands a reset to the first pull of each queue and forgets it
+   * (`broker/offset/ConsumerOffsetManager.java#queryThenEraseResetOffset`). Ours notifies every member.
+   */
+  async #checkReachesAll(
+    group: string,
+    members: GroupMembers | undefined,
+    brokers: readonly BrokerAt[],
+    options: AdminCallOptions
+  ): Promise<void> {
+    if (members?.messageModel !== 'BROADCASTING' || members.connections.length < 2) return
+    for (const { brokerName, address } of brokers) {
+      const isOurs = 'droppedMessages' in (await this.#brokers.runtime(address, options))
+      if (isOurs || !(await this.#resetsItself(address, options))) continue
+      throw new NotSupportedError(
+        `group ${group} broadcasts, and broker ${brokerName} would reset only one of its ${members.connections.length} members: set useServerSideResetOffset=false there and reset to a time`
       )
     }
   }
@@ -224,14 +255,28 @@ export class OffsetAdmin {
     options: AdminCallOptions
   ): Promise<QueuePosition[]> {
     const fields = { topic, group, timestamp, isForce: true, offset: -1, queueId: -1 }
-    try {
-      const code = RequestCode.INVOKE_BROKER_TO_RESET_OFFSET
-      const { body } = await this.#requests.ask(broker.address, code, { fields }, options)
+    const request = async (): Promise<QueuePosition[]> => {
+      const { body } = await this.#requests.ask(
+        broker.address,
+        RequestCode.INVOKE_BROKER_TO_RESET_OFFSET,
+        { fields },
+        options
+      )
       return Answer.parse('the new offsets', body).queues('offsetTable').map(positionOf)
-    } catch (error) {
-      if (!isAnswer(error, ResponseCode.CONSUMER_NOT_ONLINE)) throw error
-      return this.#resetOffline(broker, group, topic, timestamp, options)
     }
+    try {
+      return await request()
+    } catch (error) {
+      if (isAnswer(error, ResponseCode.CONSUMER_NOT_ONLINE))
+        return this.#resetOffline(broker, group, topic, timestamp, options)
+      // A broker that leaves resets to the members refuses while a queue has no stored offset, as those of new and of
+      // broadcasting groups do (`broker/client/net/Broker2Client.java#resetOffset`).
+      const lacksOffset =
+        isAnswer(error, ResponseCode.SYSTEM_ERROR) && toError(error).message.includes(`<${group}> not exist`)
+      if (!lacksOffset || (await this.#groups.config(group, broker.address, options)) === undefined) throw error
+    }
+    const stored = await this.#resetOffline(broker, group, topic, timestamp, options)
+    return (await readMembers(this.#requests, [broker], group, options)) === undefined ? stored : request()
   }
 
   /** For brokers that tell the members alone, when there are none (`tools/admin/DefaultMQAdminExtImpl.java#resetOffsetByTimestampOld`). */

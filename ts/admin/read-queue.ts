@@ -2,7 +2,7 @@ import Long from 'long'
 import { BrokerError } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { viewRecords } from '../message/message-ext.js'
-import type { MessageQueue } from '../message/message-queue.js'
+import { MessageQueue } from '../message/message-queue.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
 
@@ -21,7 +21,7 @@ export async function* readQueue(
   options: AdminCallOptions
 ): AsyncGenerator<MessageExt, void, void> {
   const { topic, brokerName, queueId } = queue
-  const address = await requests.instance.masterAddress(queue)
+  const address = await requests.masterAddress(queue, options)
   for (let next = from; next.lt(to);) {
     const fields = {
       consumerGroup: TOOLS_GROUP,
@@ -64,4 +64,9 @@ export async function* readQueue(
     if (nextBeginOffset.lte(next)) return
     next = nextBeginOffset
   }
+}
+
+/** The queue in which a message is stored. */
+export function queueOf({ topic, brokerName, queueId }: MessageExt): MessageQueue {
+  return new MessageQueue(topic, brokerName, queueId)
 }

@@ -5,8 +5,11 @@ import { BrokerError, ClientErrorCode, InvalidArgumentError, NotSupportedError, 
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { ExtField, RemotingCommand } from '../remoting/types.js'
 import type { BrokerData, TopicRouteData } from '../route/topic-route-data.js'
-import { MASTER_ID, parseClusterInfo } from '../route/topic-route-data.js'
+import { MASTER_ID, PermName, parseClusterInfo } from '../route/topic-route-data.js'
 import { retryTopicOf } from '../message/topics.js'
+import type { MessageQueue } from '../message/message-queue.js'
+import { isBefore5 } from '../remoting/version.js'
+import { isLogical, realBroker } from '../route/logical-queues.js'
 
 /** What all calls of an admin client take. */
 export interface AdminCallOptions {
@@ -43,6 +46,8 @@ const ADDRESS = /^[^\s;,/@]+:\d{1,5}$/
 export class AdminRequests {
   readonly #running: () => ClientInstance
   readonly #timeoutMs: number
+  /** The version in the last response of each server, by address. */
+  readonly #versions = new Map<string, number>()
 
   /** @param running throws while the client does not run */
   constructor(running: () => ClientInstance, timeoutMs: number) {
@@ -73,7 +78,21 @@ export class AdminRequests {
     options: AdminCallOptions
   ): Promise<RemotingCommand> {
     const bytes = body === undefined ? undefined : Buffer.from(typeof body === 'string' ? body : JSON.stringify(body))
-    return supported(address, this.instance.brokerApi.invoke(address, code, { ...fields }, this.limits(options), bytes))
+    const request = this.instance.brokerApi.invoke(address, code, { ...fields }, this.limits(options), bytes)
+    const response = await supported(address, request)
+    this.#versions.set(address, response.version)
+    return response
+  }
+
+  /**
+   * Refuses settings that a 4.x broker would accept and ignore. Call it after a request to each of the brokers.
+   *
+   * @throws NotSupportedError
+   */
+  require5x(brokers: readonly BrokerAt[], feature: string): void {
+    const old = brokers.find(({ address }) => isBefore5(this.#versions.get(address) ?? 0))
+    if (old !== undefined)
+      throw new NotSupportedError(`broker ${old.brokerName} is older than 5.0 and has no ${feature}`)
   }
 
   /** Asks the name servers for what each of them knows. @throws as {@link ask}, and RouteError when none answers */
@@ -103,17 +122,32 @@ export class AdminRequests {
   /**
    * Those that are chosen; of a cluster the masters.
    *
-   * @throws RouteError for a cluster or broker that there is not, InvalidArgumentError when it is not clear which cluster is meant
+   * @throws RouteError for a cluster or broker that does not exist or lacks a master, InvalidArgumentError when it is not clear which cluster is meant
    */
   async chosen(choice: BrokerChoice): Promise<BrokerAt[]> {
     if (choice.brokers !== undefined) return Promise.all(choice.brokers.map(broker => this.broker(broker, choice)))
+    return (await this.#cluster(choice)).map(requireMaster)
+  }
+
+  /** The chosen brokers with their slaves, masters first. An address means that one process. @throws as {@link chosen} */
+  async chosenWithSlaves(choice: BrokerChoice): Promise<BrokerAt[]> {
+    const masters = await this.chosen(choice)
+    const names = masters
+      .filter(({ brokerName, address }) => brokerName !== address)
+      .map(({ brokerName }) => brokerName)
+    if (names.length === 0) return masters
+    const brokers = (await this.allBrokers(choice)).filter(({ brokerName }) => names.includes(brokerName))
+    return [...masters, ...brokers.flatMap(slavesOf)]
+  }
+
+  async #cluster(choice: BrokerChoice): Promise<BrokerData[]> {
     const brokers = await this.allBrokers(choice)
     const clusters = [...new Set(brokers.map(({ cluster }) => cluster))]
     const { cluster = clusters[0] } = choice
     if (choice.cluster === undefined && clusters.length > 1) {
       throw new InvalidArgumentError(`there are several clusters (${clusters.join(', ')}); name one of them`)
     }
-    const found = brokers.filter(each => each.cluster === cluster).flatMap(masterOf)
+    const found = brokers.filter(each => each.cluster === cluster)
     if (found.length > 0) return found
     const known = clusters.length === 0 ? 'no broker is registered' : `there are ${clusters.join(', ')}`
     throw new RouteError(
@@ -124,7 +158,19 @@ export class AdminRequests {
   /** Those that are chosen, or the masters of all clusters. @throws as {@link chosen} */
   async chosenOrAll(choice: BrokerChoice): Promise<BrokerAt[]> {
     if (isChosen(choice)) return this.chosen(choice)
-    return (await this.allBrokers(choice)).flatMap(masterOf)
+    return (await this.allBrokers(choice)).map(requireMaster)
+  }
+
+  /**
+   * As {@link chosenOrAll}, for lists of names: a slave adds what it knows while its master is down. Its copy can be a minute
+   * old, or still empty, so at least one master has to be up.
+   */
+  async chosenForListing(choice: BrokerChoice): Promise<BrokerAt[]> {
+    if (choice.brokers !== undefined) return this.chosen(choice)
+    const brokers = await (choice.cluster === undefined ? this.allBrokers(choice) : this.#cluster(choice))
+    return brokers.some(({ brokerAddrs }) => brokerAddrs.has(MASTER_ID))
+      ? brokers.flatMap(anyOf)
+      : brokers.map(requireMaster)
   }
 
   /**
@@ -137,8 +183,8 @@ export class AdminRequests {
       throw new InvalidArgumentError(`a broker must be its name or address, not ${quoted(given)}`)
     if (ADDRESS.test(given)) return { brokerName: given, address: given }
     const brokers = await this.allBrokers(options)
-    const found = brokers.filter(each => each.brokerName === given).flatMap(masterOf)[0]
-    if (found !== undefined) return found
+    const found = brokers.find(each => each.brokerName === given)
+    if (found !== undefined) return requireMaster(found)
     throw new RouteError(
       `no master of a broker ${quoted(given)} is registered; there are ${brokers.map(each => each.brokerName).join(', ') || 'none'}`,
       { clientErrorCode: ClientErrorCode.BROKER_NOT_EXIST_EXCEPTION }
@@ -154,15 +200,62 @@ export class AdminRequests {
     })
   }
 
-  /** One address of each broker that has the topic, the master's if it has one. @throws as {@link route} */
+  /** One address of each broker of a topic, a slave's while the master is down: for requests about connected clients. */
   async brokersOf(topic: string, options: AdminCallOptions): Promise<BrokerAt[]> {
     return (await this.route(topic, options)).brokerDatas.flatMap(anyOf)
   }
 
-  /** The brokers on which a group has been: those that have its retry topic; all where there is none. */
+  /** The masters of a topic: for changes and offsets. @throws RouteError when the topic is unknown, or a master is down */
+  async mastersOf(topic: string, options: AdminCallOptions): Promise<BrokerAt[]> {
+    return (await this.#brokersIn(await this.route(topic, options), options)).map(requireMaster)
+  }
+
+  /** The address of a queue's master. It is not cached: after a failover the old address is a slave's. @throws RouteError */
+  async masterAddress(queue: MessageQueue, options: AdminCallOptions): Promise<string> {
+    const route = await this.route(queue.topic, options)
+    const name = isLogical(queue.brokerName) ? realBroker(route.logicalQueues, queue) : queue.brokerName
+    const broker = (await this.#brokersIn(route, options)).find(({ brokerName }) => brokerName === name)
+    if (broker === undefined) throw this.instance.brokerNotExist(name)
+    return requireMaster(broker).address
+  }
+
+  /** As {@link brokersOf}, for the brokers that a group has used. */
   async brokersOfGroup(group: string, options: AdminCallOptions): Promise<BrokerAt[]> {
+    return (await this.#usedBy(group, options)).flatMap(anyOf)
+  }
+
+  /** As {@link mastersOf}, for the brokers that a group has used. */
+  async mastersOfGroup(group: string, options: AdminCallOptions): Promise<BrokerAt[]> {
+    return (await this.#usedBy(group, options)).map(requireMaster)
+  }
+
+  /** The brokers with the group's retry topic; all if it has none. */
+  async #usedBy(group: string, options: AdminCallOptions): Promise<readonly BrokerData[]> {
     const route = await this.instance.nameServerApi.getTopicRoute(retryTopicOf(group), this.limits(options))
-    return (route?.brokerDatas ?? (await this.allBrokers(options))).flatMap(anyOf)
+    return route === undefined ? this.allBrokers(options) : this.#brokersIn(route, options)
+  }
+
+  /**
+   * With `enableSlaveActingMaster` a route lists a slave as the master of read-only queues. The cluster information has the
+   * real ids (`namesrv/routeinfo/RouteInfoManager.java#pickupTopicRouteData`).
+   */
+  async #brokersIn(
+    { brokerDatas, queueDatas }: TopicRouteData,
+    options: AdminCallOptions
+  ): Promise<readonly BrokerData[]> {
+    if (queueDatas.every(({ perm }) => (perm & PermName.WRITE) !== 0)) return brokerDatas
+    const registered = await orIfUnsupported(this.allBrokers(options), async () => [])
+    return brokerDatas.map(data => registered.find(({ brokerName }) => brokerName === data.brokerName) ?? data)
+  }
+}
+
+/** The result of a request, or that of `fallback` if the server does not know the request. */
+export async function orIfUnsupported<T>(request: Promise<T>, fallback: () => Promise<T>): Promise<T> {
+  try {
+    return await request
+  } catch (error) {
+    if (error instanceof NotSupportedError) return fallback()
+    throw error
   }
 }
 
@@ -183,17 +276,26 @@ async function supported(who: string, answer: Promise<RemotingCommand>): Promise
     if (!isAnswer(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) throw error
     const { requestCode } = error as BrokerError
     const name = Object.entries(RequestCode).find(([, code]) => code === requestCode)?.[0]
-    throw new NotSupportedError(`${who} does not know the request ${requestCode} (${name})`, { cause: error })
+    throw new NotSupportedError(
+      `${who} does not know the request ${requestCode} (${name}): it is too old for it, or it is a proxy, which forwards no administration`,
+      { cause: error }
+    )
   }
 }
 
-function masterOf({ brokerName, brokerAddrs }: BrokerData): BrokerAt[] {
+function requireMaster({ brokerName, brokerAddrs }: BrokerData): BrokerAt {
   const address = brokerAddrs.get(MASTER_ID)
-  return address === undefined ? [] : [{ brokerName, address }]
+  if (address !== undefined) return { brokerName, address }
+  throw new RouteError(
+    `broker ${brokerName} has no master, and its slave may be out of date: start the master, or choose other brokers`,
+    { clientErrorCode: ClientErrorCode.BROKER_NOT_EXIST_EXCEPTION }
+  )
+}
+
+function slavesOf({ brokerName, brokerAddrs }: BrokerData): BrokerAt[] {
+  return [...brokerAddrs].filter(([id]) => id !== MASTER_ID).map(([, address]) => ({ brokerName, address }))
 }
 
 function anyOf(data: BrokerData): BrokerAt[] {
-  const [master] = masterOf(data)
-  if (master !== undefined) return [master]
-  return [...data.brokerAddrs.values()].slice(0, 1).map(address => ({ brokerName: data.brokerName, address }))
+  return data.brokerAddrs.has(MASTER_ID) ? [requireMaster(data)] : slavesOf(data).slice(0, 1)
 }

@@ -1,7 +1,7 @@
 import type Long from 'long'
 import { checkQueue } from '../client/queue-queries.js'
 import { checkNotSystemTopic, checkTopic, isSystemTopic } from '../client/validators.js'
-import { InvalidArgumentError, NotSupportedError } from '../errors.js'
+import { BrokerError, InvalidArgumentError, NotSupportedError } from '../errors.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { compareMessageQueues, compareText } from '../message/message-queue.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
@@ -11,7 +11,7 @@ import { Answer } from './answer.js'
 import type { NameServerAdmin } from './name-servers.js'
 import { readPages } from './pages.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice } from './requests.js'
-import { isAnswer, isChosen } from './requests.js'
+import { isAnswer, isChosen, orIfUnsupported } from './requests.js'
 import { putStaticTopic } from './static-topic.js'
 import type { TopicConfig, TopicSettings, WantedConfig } from './topic-settings.js'
 import { checkTopicSettings, givenTopicSettings, topicConfig } from './topic-settings.js'
@@ -90,7 +90,7 @@ export class TopicAdmin {
   /** How full its queues are. A static topic is told as the queues that its brokers have. @throws RouteError when nobody knows it */
   async stats(topic: string, options: AdminCallOptions = {}): Promise<TopicStats> {
     checkTopic(topic)
-    const brokers = await this.#requests.brokersOf(topic, options)
+    const brokers = await this.#requests.mastersOf(topic, options)
     const answers = await Promise.all(
       brokers.map(async ({ address }) => {
         const { body } = await this.#requests.ask(
@@ -163,7 +163,7 @@ export class TopicAdmin {
    */
   async update(topic: string, settings: TopicSettings, where: BrokerChoice = {}): Promise<void> {
     checkTopic(topic)
-    const brokers = isChosen(where) ? await this.#requests.chosen(where) : await this.#requests.brokersOf(topic, where)
+    const brokers = isChosen(where) ? await this.#requests.chosen(where) : await this.#requests.mastersOf(topic, where)
     const present = await Promise.all(brokers.map(({ address }) => this.#config(topic, address, where)))
     const configs = present.map(config => ({ ...config, attributes: {}, ...givenTopicSettings(settings) }))
     for (const config of configs) checkTopicSettings(config)
@@ -219,7 +219,7 @@ export class TopicAdmin {
   async groups(topic: string, options: AdminCallOptions = {}): Promise<string[]> {
     checkTopic(topic)
     const groups = await Promise.all(
-      (await this.#requests.brokersOf(topic, options)).map(async ({ address }) => {
+      (await this.#requests.mastersOf(topic, options)).map(async ({ address }) => {
         const code = RequestCode.QUERY_TOPIC_CONSUME_BY_WHO
         const { body } = await this.#requests.ask(address, code, { fields: { topic } }, options)
         return Answer.parse('the group list', body).texts('groupList')
@@ -234,7 +234,7 @@ export class TopicAdmin {
     options: AdminCallOptions & { readonly from?: Long | number; readonly count?: number } = {}
   ): Promise<QueueEntry[]> {
     const { topic, queueId } = checkQueue(queue)
-    const address = await this.#requests.instance.masterAddress(queue)
+    const address = await this.#requests.masterAddress(queue, options)
     const fields = { topic, queueId, index: options.from ?? 0, count: options.count ?? 10 }
     const { body } = await this.#requests.ask(address, RequestCode.QUERY_CONSUME_QUEUE, { fields }, options)
     if (body.length === 0) return []
@@ -249,8 +249,20 @@ export class TopicAdmin {
   }
 
   async #config(topic: string, address: string, options: AdminCallOptions): Promise<TopicConfig> {
-    const { body } = await this.#requests.ask(address, RequestCode.GET_TOPIC_CONFIG, { fields: { topic } }, options)
-    return topicConfig(Answer.parse('the topic configuration', body))
+    const request = this.#requests.ask(address, RequestCode.GET_TOPIC_CONFIG, { fields: { topic } }, options)
+    return orIfUnsupported(
+      request.then(({ body }) => topicConfig(Answer.parse('the topic configuration', body))),
+      // 4.x only returns all topics at once.
+      async () => {
+        for await (const config of this.configs(address, options)) if (config.topic === topic) return config
+        throw new BrokerError(
+          ResponseCode.TOPIC_NOT_EXIST,
+          `no topic ${topic}`,
+          address,
+          RequestCode.GET_ALL_TOPIC_CONFIG
+        )
+      }
+    )
   }
 
   /** Not all brokers take queues away for equal numbers, as clients ask so for at least as many, and none says so. */
@@ -279,6 +291,9 @@ export class TopicAdmin {
 
   /** `tools/command/topic/UpdateTopicSubCommand.java` */
   async #put(brokers: readonly BrokerAt[], configs: readonly WantedConfig[], options: AdminCallOptions): Promise<void> {
+    if (configs.some(({ attributes = {} }) => Object.keys(attributes).length > 0)) {
+      this.#requests.require5x(brokers, 'topic attributes, such as message.type')
+    }
     await Promise.all(
       brokers.map(({ address }, at) => {
         const { attributes = {}, ...config } = configs[at]!

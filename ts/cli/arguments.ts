@@ -1,8 +1,7 @@
-import { InvalidArgumentError, Option } from 'commander'
+import { InvalidArgumentError } from 'commander'
 import { parseNameServerList } from '../client/name-server-source.js'
-import type { SessionCredentialsInit } from '../remoting/session-credentials.js'
 
-/** Parsers of option values, and the options that several commands have. */
+/** Parsers of option values. */
 
 /** A whole number between two others. */
 export function whole(min: number, max: number): (text: string) => number {
@@ -34,20 +33,6 @@ export function addresses(text: string): readonly string[] {
   } catch {
     throw new InvalidArgumentError('It must be host:port, several separated by ";".')
   }
-}
-
-/** Where clients find their brokers; without the option the environment decides, as with every client of RocketMQ. */
-export function nameServerOption(): Option {
-  return new Option('-n, --name-server <list>', 'name servers: host:port, several separated by ";"')
-    .env('NAMESRV_ADDR')
-    .default(['127.0.0.1:9876'], '127.0.0.1:9876')
-    .argParser(addresses)
-}
-
-/** Whom clients sign for, where brokers have ACL: all users of a machine can see the options of a command. */
-export function credentials(env: NodeJS.ProcessEnv): SessionCredentialsInit | undefined {
-  const { ROCKETMQ_ACCESS_KEY: accessKey, ROCKETMQ_SECRET_KEY: secretKey } = env
-  return accessKey && secretKey ? { accessKey, secretKey } : undefined
 }
 
 const SPANS_MS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const

@@ -1,8 +1,12 @@
+import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
-import { Command, InvalidArgumentError } from 'commander'
-import type { Console } from '../console/console.js'
-import { credentials, nameServerOption, port } from './arguments.js'
-import { goOnWithoutReader, print, stopSignal, untilStopped } from './terminal.js'
+import { type Command, InvalidArgumentError } from 'commander'
+import type { Console, ConsoleOptions } from '../console/console.js'
+import { port } from './arguments.js'
+import type { Connection, ConnectionFlags } from './connection.js'
+import { clientCommand, connectionOf } from './connection.js'
+import { isLoopback } from './loopback.js'
+import { goOnWithoutReader, print, printError, stopSignal, untilStopped } from './terminal.js'
 import { VERSION } from './version.js'
 
 /** Options of the console; `broker` has them too. */
@@ -10,21 +14,22 @@ export interface ConsoleCommandOptions {
   readonly consolePort?: number
   readonly consoleHost?: string
   readonly consoleWrite?: boolean
+  readonly consoleLogin?: string
+  readonly consoleCert?: string
+  readonly consoleKey?: string
 }
 
 const DEFAULT_PORT = 9877
 
 const NOTES = `
-The page has no login: all who reach its port can read all messages, and with
---console-write send dead letters back. Brokers that ask who you are get the
-access key and the secret key in ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY.`
+Without --console-login, anyone who reaches the port can read all messages, and
+with --console-write replay dead letters.`
 
 /** `rocketmq-native console` */
 export function consoleCommand(): Command {
-  const command = new Command('console')
+  const command = clientCommand('console')
     .summary('serve a page that shows a cluster')
     .description('Serves a page that shows topics, groups, messages and brokers of a cluster.')
-    .addOption(nameServerOption())
   return addConsoleOptions(command, `port of the page, 0 for any free one (default: ${DEFAULT_PORT})`)
     .addHelpText('after', NOTES)
     .action(run)
@@ -36,28 +41,69 @@ export function addConsoleOptions(command: Command, portText: string): Command {
     .option('--console-port <port>', portText, port)
     .option('--console-host <ip>', 'IP address to serve the page on (default: 127.0.0.1)', ipAddress)
     .option('--console-write', 'let the page send dead letters back')
+    .option('--console-login <user>', 'require this user, and the password in ROCKETMQ_CONSOLE_PASSWORD')
+    .option('--console-cert <file>', 'serve the page over HTTPS with this certificate')
+    .option('--console-key <file>', 'its private key')
 }
 
-/** Starts a console for these name servers. */
+/**
+ * Starts a console for these name servers, and warns if it is unprotected on the network.
+ *
+ * @param connection how it connects to the cluster; by default as the environment says
+ */
 export async function startConsole(
   nameServers: readonly string[],
-  { consolePort = DEFAULT_PORT, consoleHost = '127.0.0.1', consoleWrite = false }: ConsoleCommandOptions
+  options: ConsoleCommandOptions,
+  connection: Connection = connectionOf({})
 ): Promise<Console> {
+  const { consolePort = DEFAULT_PORT, consoleHost: host = '127.0.0.1', consoleWrite: write = false } = options
+  const [login, https] = [loginOf(options), await httpsOf(options)]
   const { Admin } = await import('../admin/admin.js')
   const { Console } = await import('../console/console.js')
-  // The page tells what fails.
-  const admin = new Admin({
-    namesrvAddr: nameServers,
-    credentials: credentials(process.env),
-    onError: () => undefined
-  })
-  return Console.start(admin, { host: consoleHost, port: consolePort, write: consoleWrite })
+  // The page shows what fails.
+  const admin = new Admin({ namesrvAddr: nameServers, ...connection, onError: () => undefined })
+  const page = await Console.start(admin, { host, port: consolePort, write, login, https })
+  if (isLoopback(host)) return page
+  const reachable = 'warning: the console is reachable from the network'
+  if (login === undefined)
+    printError(`${reachable} without a login, so anyone can read all messages; use --console-login`)
+  else if (https === undefined)
+    printError(`${reachable} over HTTP, so its password travels in plain text; use --console-cert`)
+  return page
 }
 
-async function run(options: ConsoleCommandOptions & { readonly nameServer: readonly string[] }): Promise<void> {
+function loginOf({ consoleLogin: username }: ConsoleCommandOptions): ConsoleOptions['login'] {
+  const password = process.env['ROCKETMQ_CONSOLE_PASSWORD']
+  if (username === undefined && !password) return undefined
+  if (!username || !password)
+    throw new Error('a console login needs both --console-login and ROCKETMQ_CONSOLE_PASSWORD')
+  return { username, password }
+}
+
+async function httpsOf({ consoleCert, consoleKey }: ConsoleCommandOptions): Promise<ConsoleOptions['https']> {
+  if (consoleCert === undefined && consoleKey === undefined) return undefined
+  if (consoleCert === undefined || consoleKey === undefined)
+    throw new Error('--console-cert and --console-key go together')
+  // Errors name the files, so the key itself must not get that far.
+  if (`${consoleCert}${consoleKey}`.includes('-----BEGIN'))
+    throw new Error('--console-cert and --console-key take file names')
+  const { createSecureContext } = await import('node:tls')
+  try {
+    const pair = { cert: readFileSync(consoleCert), key: readFileSync(consoleKey) }
+    createSecureContext(pair)
+    return pair
+  } catch (error) {
+    throw new Error(
+      `the console cannot use certificate ${consoleCert} with key ${consoleKey}: ${(error as Error).message}`,
+      { cause: error }
+    )
+  }
+}
+
+async function run(options: ConsoleCommandOptions & ConnectionFlags): Promise<void> {
   const stop = stopSignal()
   goOnWithoutReader()
-  const page = await startConsole(options.nameServer, options)
+  const page = await startConsole(options.nameServer, options, connectionOf(options))
   print(`rocketmq-native ${VERSION}`)
   print()
   print(`  name server   ${options.nameServer.join(';')}`)

@@ -1,10 +1,11 @@
-import { Command } from 'commander'
+import type { Command } from 'commander'
 import type { MessageExt } from '../message/message-ext.js'
-import { credentials, nameServerOption, whole } from './arguments.js'
+import { whole } from './arguments.js'
+import type { ConnectionFlags } from './connection.js'
+import { clientCommand, connectionOf } from './connection.js'
 import { counted, leaveWithReader, print, printError, stopSignal, untilStopped, warn } from './terminal.js'
 
-interface Options {
-  readonly nameServer: readonly string[]
+interface Options extends ConnectionFlags {
   readonly topic: string
   readonly group: string
   readonly tags: string
@@ -20,10 +21,9 @@ ended, and several at once share the messages.`
 
 /** `rocketmq-native consume` */
 export function consumeCommand(): Command {
-  return new Command('consume')
+  return clientCommand('consume')
     .summary('print messages as they arrive')
     .description('Joins a consumer group and prints messages as they arrive.')
-    .addOption(nameServerOption())
     .requiredOption('-t, --topic <topic>', 'topic to read')
     .option('-g, --group <group>', 'consumer group', 'rocketmq-native-cli')
     .option('--tags <expression>', 'only these tags: "A || B", or "*" for all', '*')
@@ -41,7 +41,7 @@ async function run(options: Options): Promise<void> {
   await using consumer = new PushConsumer({
     namesrvAddr: options.nameServer,
     consumerGroup: options.group,
-    credentials: credentials(process.env),
+    ...connectionOf(options),
     consumeFromWhere: options.fromFirst ? 'CONSUME_FROM_FIRST_OFFSET' : 'CONSUME_FROM_LAST_OFFSET',
     onError: warn
   })

@@ -30,17 +30,14 @@ export function doctorCommand(): Command {
 
 /** People call the doctor when servers fail, so a failure must not end the report. */
 function unexamined(what: string): (error: Error) => Finding[] {
-  return error => [fault(`${what} cannot be examined: ${error.message}`, 'mend that, and run doctor again')]
+  return error => [fault(`${what} cannot be examined: ${error.message}`, 'fix that, and run doctor again')]
 }
 
 async function run(options: Options): Promise<void> {
   const { topic, group, seconds, json } = options
   await withAdmin(options, async admin => {
-    const [{ examineBrokers, examineNameServers }, { examineTopic }, { examineGroup }] = await Promise.all([
-      import('./doctor/servers.js'),
-      import('./doctor/topic.js'),
-      import('./doctor/group.js')
-    ])
+    const [{ examineBrokers, examineNameServers }, { examineTopic }, { examineGroup, examineGroupAtProxy }] =
+      await Promise.all([import('./doctor/servers.js'), import('./doctor/topic.js'), import('./doctor/group.js')])
     const all: Finding[] = []
     const tell = (findings: readonly Finding[]): void => {
       all.push(...findings)
@@ -50,15 +47,17 @@ async function run(options: Options): Promise<void> {
         if (advice !== undefined) print(`        -> ${advice}`)
       }
     }
-    const { findings, brokers } = await examineNameServers(admin)
+    const { findings, brokers, isProxy } = await examineNameServers(admin)
     tell(findings)
     tell(await examineBrokers(admin, brokers))
-    if (brokers.length > 0 && topic !== undefined) {
+    if ((brokers.length > 0 || isProxy) && topic !== undefined) {
       tell(await examineTopic(admin, topic).catch(unexamined(`topic ${topic}`)))
     }
     if (brokers.length > 0 && group !== undefined) {
       if (process.stderr.isTTY) printError(`        watching group ${group} for ${seconds} s`)
       tell(await examineGroup(admin, group, topic, seconds * 1_000).catch(unexamined(`group ${group}`)))
+    } else if (isProxy && group !== undefined) {
+      tell(await examineGroupAtProxy(admin, group).catch(unexamined(`group ${group}`)))
     }
     const count = (level: Finding['level']): number => all.filter(each => each.level === level).length
     if (json) print(JSON.stringify(all))

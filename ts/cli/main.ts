@@ -1,5 +1,6 @@
 #!/usr/bin/env node
 import { Command, CommanderError } from 'commander'
+import { aclCommand } from './admin/acl.js'
 import { clusterCommand } from './admin/cluster.js'
 import { configCommand } from './admin/config.js'
 import { deadLettersCommand } from './admin/dead-letters.js'
@@ -8,6 +9,7 @@ import { lagCommand } from './admin/lag.js'
 import { messagesCommand } from './admin/messages.js'
 import { offsetsCommand } from './admin/offsets.js'
 import { topicsCommand } from './admin/topics.js'
+import { usersCommand } from './admin/users.js'
 import { brokerCommand } from './broker.js'
 import { consumeCommand } from './consume.js'
 import { consoleCommand } from './console.js'
@@ -50,6 +52,8 @@ const administration = [
   messagesCommand(),
   deadLettersCommand(),
   configCommand(),
+  usersCommand(),
+  aclCommand(),
   doctorCommand(),
   consoleCommand()
 ]

@@ -1,13 +1,14 @@
-import { Command } from 'commander'
+import type { Command } from 'commander'
 import { isUtf8 } from 'node:buffer'
 import type { Producer } from '../producer/producer.js'
-import { credentials, encoding, nameServerOption, whole } from './arguments.js'
+import { encoding, whole } from './arguments.js'
+import type { ConnectionFlags } from './connection.js'
+import { clientCommand, connectionOf } from './connection.js'
 import { inUtf8 } from './encoding.js'
 import { linesOf } from './lines.js'
 import { leaveWithReader, print, printError, warn } from './terminal.js'
 
-interface Options {
-  readonly nameServer: readonly string[]
+interface Options extends ConnectionFlags {
   readonly topic: string
   readonly group: string
   readonly tags?: string
@@ -23,11 +24,10 @@ message one line is printed: status, message id, broker, queue id and queue offs
 
 /** `rocketmq-native send` */
 export function sendCommand(): Command {
-  return new Command('send')
+  return clientCommand('send')
     .summary('send messages')
     .description('Sends messages, one after the other, and prints what became of each.')
     .argument('[body]', 'what to send; lines of standard input if left out')
-    .addOption(nameServerOption())
     .requiredOption('-t, --topic <topic>', 'topic to send to; brokers create it as a rule')
     .option('-g, --group <group>', 'producer group', 'rocketmq-native-cli')
     .option('--tags <tag>', 'tag to be filtered by')
@@ -52,7 +52,7 @@ async function run(body: string | undefined, options: Options): Promise<void> {
   await using producer = new Producer({
     namesrvAddr: options.nameServer,
     producerGroup: options.group,
-    credentials: credentials(process.env),
+    ...connectionOf(options),
     onError: warn
   })
   await producer.start()

@@ -67,6 +67,7 @@ export class InnerProducer implements ProducerInner {
    *
    * @param maxReconsumeTimes after so many deliveries the broker puts it into the dead letter queue; undefined for the group's limit
    * @param orderingKey keeps all attempts to the queue of this key
+   * @returns the `offsetMsgId` of the stored message
    * @throws the failure of the last attempt; RouteError when the topic has no queue
    */
   async send(
@@ -74,7 +75,7 @@ export class InnerProducer implements ProducerInner {
     given: SendFields,
     maxReconsumeTimes: number | undefined,
     orderingKey?: string
-  ): Promise<void> {
+  ): Promise<string> {
     const fields = await compressed(given)
     const deadlineMs = timers.now() + SEND_TIMEOUT_MS
     let lastBrokerName: string | undefined
@@ -86,8 +87,7 @@ export class InnerProducer implements ProducerInner {
             ? info.selectOneMessageQueue(lastBrokerName)
             : queueOfOrderingKey(info.messageQueues, orderingKey)
         lastBrokerName = mq.brokerName
-        await this.#sendTo(mq, fields, maxReconsumeTimes)
-        return
+        return await this.#sendTo(mq, fields, maxReconsumeTimes)
       } catch (thrown) {
         const error = asRocketMQError(thrown)
         this.#topics.delete(topic)
@@ -120,7 +120,7 @@ export class InnerProducer implements ProducerInner {
     })
   }
 
-  async #sendTo(mq: MessageQueue, fields: SendFields, maxReconsumeTimes: number | undefined): Promise<void> {
+  async #sendTo(mq: MessageQueue, fields: SendFields, maxReconsumeTimes: number | undefined): Promise<string> {
     const address = await this.#instance.masterAddress(mq)
     const header = {
       producerGroup: CLIENT_INNER_PRODUCER_GROUP,
@@ -137,6 +137,7 @@ export class InnerProducer implements ProducerInner {
     const request = { code, extFields: sendMessageV2Fields(header, fields), body: fields.body }
     const answer = await this.#instance.remoting.invoke(address, request, { timeoutMs: SEND_TIMEOUT_MS })
     if (!STORED.has(answer.code)) throw new BrokerError(answer.code, answer.remark, address, code)
+    return answer.extFields['msgId'] ?? ''
   }
 }
 

@@ -9,6 +9,7 @@ import {
   doctorLooks,
   toError
 } from '../errors.js'
+import { DEFAULT_TOPIC } from '../message/topics.js'
 import type { RemotingCommand } from '../remoting/types.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { parseFastJson } from '../route/fast-json.js'
@@ -107,6 +108,12 @@ export class NameServerApi {
     return response
   }
 
+  /** Whether a server handles route requests. Name servers and proxies do, brokers do not. */
+  async servesRoutes(address: string, options: WaitOptions): Promise<boolean> {
+    const request = { code: RequestCode.GET_ROUTEINFO_BY_TOPIC, extFields: { topic: DEFAULT_TOPIC } }
+    return (await this.#remoting.invoke(address, request, options)).code !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED
+  }
+
   /** Asks one server after the other; when none answers, those the source knows by then and was not asked. */
   async #invoke(code: number, extFields: Record<string, string>, options: WaitOptions): Promise<Answered> {
     const failures = new Map<string, Error>()
@@ -136,7 +143,11 @@ export class NameServerApi {
       const timeoutMs = Math.max(Math.ceil((deadlineMs - Date.now()) / tries), 1)
       try {
         const response = await this.#remoting.invoke(address, { code, extFields }, { ...options, timeoutMs })
-        if (response.code !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED) {
+        const isBroker =
+          response.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED &&
+          (code === RequestCode.GET_ROUTEINFO_BY_TOPIC ||
+            !(await this.servesRoutes(address, { ...options, timeoutMs })))
+        if (!isBroker) {
           this.#onAnswer(address)
           this.#outage = undefined
           return { address, response }

@@ -119,7 +119,7 @@ async function brokersOf(
 }
 
 /** The messages of an answer, one record behind the other. */
-function messagesIn(records: Buffer, brokerName: string): MessageExt[] {
+export function messagesIn(records: Buffer, brokerName: string): MessageExt[] {
   const messages: MessageExt[] = []
   for (let at = 0; at < records.length; at += records.readInt32BE(at)) {
     messages.push(viewRecord(records.subarray(at, at + records.readInt32BE(at)), { brokerName }))

@@ -1,4 +1,5 @@
 import type { Admin } from '../admin/admin.js'
+import { brokerProblems } from '../admin/broker-problems.js'
 import type { AdminCallOptions } from '../admin/requests.js'
 import { orFailed } from './pages.js'
 import type { BrokerRow, BrokerRuntime } from './types.js'
@@ -28,7 +29,8 @@ async function runtimeOf(admin: Admin, address: string, options: AdminCallOption
     putTps: rate(facts['putTps']),
     getTps: rate(facts['getTransferredTps'] ?? facts['getTransferedTps']),
     putToday: number('msgPutTotalTodayNow') - number('msgPutTotalTodayMorning'),
-    diskRatio: Math.max(number('commitLogDiskRatio'), number('consumeQueueDiskRatio')),
+    problems: Object.values(brokerProblems(facts)),
+    diskRatio: Math.max(0, number('commitLogDiskRatio'), number('consumeQueueDiskRatio')) || null,
     diskCapacity: facts['commitLogDirCapacity'] ?? '',
     earliestTimestamp: Math.max(0, number('earliestMessageTimeStamp'))
   }

@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { createServer } from 'node:http'
+import { createServer as createHttpsServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { dirname, join } from 'node:path'
 import type { Admin } from '../admin/admin.js'
@@ -11,6 +12,7 @@ import type { Api } from './api.js'
 import { apiOf } from './api.js'
 import { COMMON_HEADERS, contentSecurityPolicy, refusal, writeRefusal } from './guards.js'
 import { LagWatch } from './lag-watch.js'
+import { Login } from './login.js'
 import { Query } from './query.js'
 
 /** How a console is made. */
@@ -21,6 +23,10 @@ export interface ConsoleOptions {
   readonly port: number
   /** Whether the page may change something. */
   readonly write: boolean
+  /** Required of every request, by HTTP Basic authentication. @default none */
+  readonly login?: { readonly username: string; readonly password: string } | undefined
+  /** Certificate and private key in PEM. @default plain HTTP */
+  readonly https?: { readonly cert: Buffer; readonly key: Buffer } | undefined
 }
 
 /** A page that shows a cluster, and the server that it comes from. */
@@ -30,20 +36,26 @@ export class Console {
   readonly #watch: LagWatch
   readonly #api: Api
   readonly #host: string
+  readonly #scheme: 'http' | 'https'
+  readonly #login: Login | undefined
   readonly #page: string
   /** Only the page has it; undefined when nothing may be changed. */
   readonly #token: string | undefined
 
-  private constructor(admin: Admin, { host, write }: ConsoleOptions) {
+  private constructor(admin: Admin, { host, write, login, https }: ConsoleOptions) {
     this.#admin = admin
     this.#watch = new LagWatch(admin)
     this.#api = apiOf(admin, this.#watch)
     this.#host = host
+    this.#scheme = https === undefined ? 'http' : 'https'
+    this.#login = login && new Login(login.username, login.password)
     this.#token = write ? randomBytes(32).toString('hex') : undefined
     const root = dirname(require.resolve('rocketmq-native/package.json'))
     this.#page = readFileSync(join(root, 'dist/console/page.html'), 'utf8')
     // The place of a page of a topic with very many queues is long.
-    this.#server = createServer({ maxHeaderSize: 64 * 1024 }, (request, response) => {
+    const limits = { maxHeaderSize: 64 * 1024 }
+    this.#server = https === undefined ? createServer(limits) : createHttpsServer({ ...limits, ...https })
+    this.#server.on('request', (request, response) => {
       this.#answer(request, response).catch((error: unknown) => fail(response, toError(error)))
     })
   }
@@ -69,7 +81,7 @@ export class Console {
   /** Where a browser finds the page. */
   get url(): string {
     const { address, family, port } = this.#server.address() as AddressInfo
-    return `http://${family === 'IPv6' ? `[${address}]` : address}:${port}`
+    return `${this.#scheme}://${family === 'IPv6' ? `[${address}]` : address}:${port}`
   }
 
   /** Ends it, and what it is doing. */
@@ -82,8 +94,16 @@ export class Console {
 
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { headers, method = '', url = '' } = request
-    const refused = refusal(headers, this.#host)
+    // A browser sends a login only to the name that it was entered for, so a rebound DNS name gains nothing.
+    const refused = refusal(headers, this.#login === undefined ? this.#host : undefined)
     if (refused !== undefined) return sendJson(response, 403, { error: refused })
+    const login = this.#login?.check(headers.authorization, request.socket.remoteAddress ?? '')
+    if (login === 'throttled')
+      return sendJson(response, 429, { error: 'too many failed logins: try again in a minute' })
+    if (login === 'refused') {
+      response.setHeader('www-authenticate', 'Basic realm="rocketmq-native", charset="UTF-8"')
+      return sendJson(response, 401, { error: 'this console requires a login' })
+    }
     const pathname = url.replace(/\?.*/s, '')
     const query = new Query(new URLSearchParams(url.slice(pathname.length)))
     const signal = closeSignal(response)

@@ -20,7 +20,7 @@ export async function listGroups(
   const lag = (group: string): number => groups.get(group)?.lag ?? 0
   const listed = await orFailed(admin.groups.list(options))
   // Where a broker does not answer, those of the last look are better than none.
-  const known = 'error' in listed ? [...groups.keys()].sort() : listed
+  const known = 'error' in listed ? watch.names : listed
   const names = matching(known, query).toSorted((a, b) => lag(b) - lag(a))
   const page = await pageOf(names, query, (group): GroupRow => {
     const [state, growth] = [groups.get(group), history.growth(group, GROWTH_MS)]
@@ -43,7 +43,7 @@ export async function showGroup(
     admin.groups.members(group, options),
     admin.messages.countDeadLetters(group, options)
   ])
-  const queues = lag.queues.toSorted((a, b) => b.lag.compare(a.lag))
+  const queues = lag.broadcasting ? [] : lag.queues.toSorted((a, b) => b.lag.compare(a.lag))
   const connections = members?.connections ?? []
   return {
     state: stateOf(lag),

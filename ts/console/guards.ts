@@ -14,10 +14,13 @@ export const TOKEN_HEADER = 'x-console-token'
 /**
  * Why a request is refused; undefined when it is not.
  *
- * @param address the IP address that the console listens on
+ * @param address the IP address that the console listens on; undefined to serve any host name
  */
-export function refusal({ host = '', ...headers }: IncomingHttpHeaders, address: string): string | undefined {
-  if (!isServed(host, address)) {
+export function refusal(
+  { host = '', ...headers }: IncomingHttpHeaders,
+  address: string | undefined
+): string | undefined {
+  if (address !== undefined && !isServed(host, address)) {
     return `this console is not served as ${JSON.stringify(host)}: open it by its IP address, or as localhost`
   }
   // A link from elsewhere may open the page, but no page from elsewhere may ask the brokers for anything.
@@ -31,7 +34,8 @@ export function refusal({ host = '', ...headers }: IncomingHttpHeaders, address:
 /** Why a change is refused; undefined when it is not. @param token of the page; undefined for a console that changes nothing */
 export function writeRefusal(headers: IncomingHttpHeaders, token: string | undefined): string | undefined {
   if (token === undefined) return 'this console is read-only: start it with --console-write'
-  if (headers.origin !== `http://${headers.host}`) return 'only the page of the console may change something'
+  if (headers.origin !== `http://${headers.host}` && headers.origin !== `https://${headers.host}`)
+    return 'only the page of the console may change something'
   const given = Buffer.from(String(headers[TOKEN_HEADER]))
   const wanted = Buffer.from(token)
   const isGiven = given.length === wanted.length && timingSafeEqual(given, wanted)

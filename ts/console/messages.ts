@@ -1,5 +1,5 @@
 import type { Admin } from '../admin/admin.js'
-import { originOf } from '../admin/messages.js'
+import { originOf } from '../admin/redelivery.js'
 import type { AdminCallOptions } from '../admin/requests.js'
 import { InvalidArgumentError, RouteError } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'

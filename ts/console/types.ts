@@ -34,8 +34,10 @@ export interface BrokerRuntime {
   readonly putTps: number
   readonly getTps: number
   readonly putToday: number
-  /** 0 to 1. */
-  readonly diskRatio: number
+  /** Stalled background tasks and dropped messages. */
+  readonly problems: readonly string[]
+  /** 0 to 1; null when the broker cannot measure it. */
+  readonly diskRatio: number | null
   /** As the broker writes it, such as `Total : 1.0 TiB, Free : 0.4 TiB.` */
   readonly diskCapacity: string
   /** When the oldest message was stored; 0 when there is none. */
@@ -78,18 +80,20 @@ export interface TopicQueue {
 
 /** How far a group is. */
 export interface GroupState {
-  /** Messages that are not consumed. */
-  readonly lag: number
+  /** Messages that wait; null for a broadcasting group, whose offsets brokers do not have. */
+  readonly lag: number | null
   /** Messages handed out in a second, over the last minute. */
   readonly consumeTps: number
-  /** How old the last consumed message is, in the queue that is furthest behind; 0 when nothing waits, or that is not known. */
-  readonly behindMs: number
+  /** Age of the oldest waiting message; 0 when nothing waits, null when it is unknown. */
+  readonly behindMs: number | null
+  /** Messages that retention deleted before the group consumed them. */
+  readonly expired: number
 }
 
 /** A group in a list. */
 export interface GroupRow {
   readonly group: string
-  /** Undefined until the first look at the brokers. */
+  /** Undefined while it is unknown. */
   readonly state?: GroupState
   /** How the lag grew in the last five minutes; undefined when that is not known. */
   readonly growth?: number
@@ -187,6 +191,7 @@ export interface TrackRow {
   readonly group: string
   readonly trackType: string
   readonly exceptionDesc?: string
+  readonly detail?: string
 }
 
 /** A group with dead letters. */

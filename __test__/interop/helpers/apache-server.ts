@@ -20,7 +20,8 @@ const LOW_IDLE_CPU: BrokerProperties = {
 }
 
 async function startJava(home: string, flags: readonly string[], main: string, config: string): Promise<OwnedProcess> {
-  const java = [`-Duser.home=${home}`, ...flags, ...PEER_JVM_FLAGS, '-cp', await peerClassPath()]
+  // The last `-cp` wins, so `flags` can name another distribution.
+  const java = [`-Duser.home=${home}`, '-cp', await peerClassPath(), ...flags, ...PEER_JVM_FLAGS]
   return new OwnedProcess('java', [...java, 'PeerServer', main, '-c', config], {
     env: { ...process.env, ROCKETMQ_HOME: home }
   })

@@ -135,7 +135,7 @@ export function describeConsole(name: string, nameServer: () => string): void {
         group.members.rows.map(({ clientId }) => clientId),
         [consumer.consumer.clientId]
       )
-      assert.ok(group.state.lag <= 120)
+      assert.ok(group.state.lag! <= 120)
       assert.deepEqual((await get<TopicDetails>(`/api/topic?topic=${ORDERS}`)).groups, [GROUP])
       const groups = await get<GroupPage>('/api/groups?search=console')
       assert.deepEqual(

@@ -96,3 +96,9 @@ export async function ownClassPath(directory: string): Promise<string> {
   const lib = await jarsOf(join(directory, 'pom.xml'), `lib-${basename(directory)}`)
   return [await compile(directory, lib), join(lib, '*')].join(delimiter)
 }
+
+/** The class path for the servers of another Apache distribution; `name` is the directory of its pom.xml. */
+export async function serverClassPath(name: 'peer-4' | 'peer-proxy'): Promise<string> {
+  const lib = await jarsOf(join(interop, name, 'pom.xml'), `lib-${name}`)
+  return [await compile(join(interop, 'java'), await peerLib()), join(lib, '*')].join(delimiter)
+}

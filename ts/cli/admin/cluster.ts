@@ -78,7 +78,8 @@ function numbersOf(runtime: Readonly<Record<string, string>>): Partial<BrokerLin
     version: runtime['brokerVersionDesc'] ?? '-',
     putTps: first('putTps'),
     getTps: first('getTransferredTps') || first('getTransferedTps'),
-    diskRatio: Number(runtime['commitLogDiskRatio'] ?? 0),
+    // Apache's broker reports -1 when it cannot measure the disk.
+    ...(first('commitLogDiskRatio') > 0 && { diskRatio: first('commitLogDiskRatio') }),
     bootTimestamp: Number(runtime['bootTimestamp'])
   }
 }

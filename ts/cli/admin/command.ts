@@ -1,18 +1,20 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { createInterface } from 'node:readline/promises'
-import { Command, Option } from 'commander'
+import { type Command, Option } from 'commander'
 import Long from 'long'
 import type { Admin } from '../../admin/admin.js'
 import { localTime } from '../../console/times.js'
 import { toError } from '../../errors.js'
 import { nearest } from '../../options.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
-import { credentials, nameServerOption, whole } from '../arguments.js'
+import { MASTER_ID } from '../../route/topic-route-data.js'
+import { whole } from '../arguments.js'
+import type { ConnectionFlags } from '../connection.js'
+import { clientCommand, connectionOf } from '../connection.js'
 import { leaveWithReader, print, printError, terminalWidth } from '../terminal.js'
 
 /** What all commands of administration have. */
-export interface AdminCommandOptions {
-  readonly nameServer: readonly string[]
+export interface AdminCommandOptions extends ConnectionFlags {
   readonly json?: true
   /** Seconds between two looks. */
   readonly watch?: number
@@ -23,18 +25,30 @@ export interface AdminCommandOptions {
 const WATCH_SECONDS = 2
 const CLEAR_SCREEN = '\u001b[H\u001b[2J\u001b[3J'
 
-/** A command that changes a cluster, with its option `-n`. */
+/** A command that changes a cluster, with the options to connect. */
 export function changeCommand(name: string, summary: string): Command {
-  return new Command(name)
+  return clientCommand(name)
     .summary(summary)
     .description(`${summary[0]!.toUpperCase()}${summary.slice(1)}.`)
     .helpOption('-h, --help', 'print this help')
-    .addOption(nameServerOption())
 }
 
 /** A command with a result, which `--json` prints as JSON. */
 export function adminCommand(name: string, summary: string): Command {
   return changeCommand(name, summary).option('--json', 'print JSON')
+}
+
+/** The flags that {@link onBrokers} adds. */
+export interface BrokerFlags {
+  readonly cluster?: string
+  readonly broker?: string[]
+}
+
+/** Adds the flags that choose a cluster or some brokers. */
+export function onBrokers(command: Command): Command {
+  return command
+    .option('-c, --cluster <name>', 'the cluster, where there are several')
+    .option('-b, --broker <broker...>', 'only these brokers: names or addresses')
 }
 
 /** Adds the command that is meant when `parent` is given options alone. */
@@ -62,15 +76,12 @@ export function yesOption(): Option {
 }
 
 /** Gives a client that runs to `work`. */
-export async function withAdmin<T>(
-  { nameServer }: Pick<AdminCommandOptions, 'nameServer'>,
-  work: (admin: Admin) => Promise<T>
-): Promise<T> {
+export async function withAdmin<T>(flags: ConnectionFlags, work: (admin: Admin) => Promise<T>): Promise<T> {
   leaveWithReader()
   const { Admin } = await import('../../admin/admin.js')
   await using admin = new Admin({
-    namesrvAddr: nameServer,
-    credentials: credentials(process.env),
+    namesrvAddr: flags.nameServer,
+    ...connectionOf(flags),
     // What fails is told by the call that fails.
     onError: () => undefined
   })
@@ -145,6 +156,10 @@ export async function askBrokers(
   )
   if (failures.length > 0 && failures.length === brokers.length) throw failures[0]!.error
   for (const { name, error } of failures) tell(`without broker ${name}: ${error.message}`)
+  for (const [at, { brokerName, brokerAddrs }] of brokers.entries()) {
+    if (brokerAddrs.has(MASTER_ID) || results[at]!.status === 'rejected') continue
+    tell(`broker ${brokerName} has no master: its part is from a slave, and may be out of date`)
+  }
 }
 
 /** The address of its master, or of a slave where there is none. */

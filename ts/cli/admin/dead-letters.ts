@@ -52,7 +52,7 @@ async function list(options: Options): Promise<void> {
   const { group, all = false, max } = options
   await withAdmin(options, async admin => {
     if (group !== undefined) {
-      const { originOf } = await import('../../admin/messages.js')
+      const { originOf } = await import('../../admin/redelivery.js')
       const found = []
       for await (const message of admin.messages.deadLetters(group, { all })) {
         if (found.push(message.withTopic(originOf(message) ?? message.topic)) === max) break

@@ -1,5 +1,4 @@
 import { Command } from 'commander'
-import type { GroupLag } from '../../admin/groups.js'
 import type { GroupMembers } from '../../admin/group-members.js'
 import type { GroupConfig, GroupSettings } from '../../admin/group-settings.js'
 import { compareText } from '../../message/message-queue.js'
@@ -16,13 +15,14 @@ import {
   changeCommand,
   confirm,
   done,
+  onBrokers,
   show,
   watchOption,
   withAdmin,
   yesOption
 } from './command.js'
 import { listGroups } from './group-list.js'
-import { lagLines } from './lag.js'
+import { type GroupReport, lagLines, readGroup } from './lag.js'
 import { whereOf } from './topics.js'
 
 interface Options extends AdminCommandOptions {
@@ -68,15 +68,13 @@ export function groupsCommand(): Command {
 }
 
 function settings(command: Command): Command {
-  return command
+  return onBrokers(command)
     .argument('<group>')
     .option('--retries <n>', 'how often a message comes again before it is a dead letter', whole(0, 1_000_000))
     .option('--orderly', 'its members consume in order')
     .option('--no-orderly', 'they do not')
     .option('--enabled', 'its members get messages')
     .option('--no-enabled', 'they get none')
-    .option('-c, --cluster <name>', 'the cluster, where there are several')
-    .option('-b, --broker <broker...>', 'only these brokers: names or addresses')
 }
 
 async function list(options: Options): Promise<void> {
@@ -99,7 +97,7 @@ type BrokerGroupConfig = GroupConfig & { readonly brokerName: string }
 
 interface GroupDetails {
   readonly members: GroupMembers | null
-  readonly lag: GroupLag
+  readonly lag: GroupReport
   readonly configs: readonly BrokerGroupConfig[]
 }
 
@@ -113,7 +111,7 @@ async function describe(group: string, options: Options): Promise<void> {
       }
       const [members, lag] = await Promise.all([
         admin.groups.members(group),
-        admin.groups.lag(group),
+        readGroup(admin, group),
         askBrokers(admin, undefined, add, tell)
       ])
       return { members: members ?? null, lag, configs: configs.sort((a, b) => compareText(a.brokerName, b.brokerName)) }

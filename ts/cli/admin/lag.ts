@@ -1,14 +1,16 @@
 import type { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
-import type { GroupLag } from '../../admin/groups.js'
+import type { GroupLag, QueueLag } from '../../admin/lag.js'
+import { expiredOf, isUnknownGroup, oldestAgeOf } from '../../admin/lag-figures.js'
 import { span } from '../../console/times.js'
-import { RouteError, toError } from '../../errors.js'
+import { toError } from '../../errors.js'
 import { compareText } from '../../message/message-queue.js'
 import { table, tableOr } from '../table.js'
 import { counted, grouped } from '../terminal.js'
 import type { AdminCommandOptions, TellMissing } from './command.js'
-import { adminCommand, askBrokers, checkKnown, show, watchOption, withAdmin } from './command.js'
-import { RETRY_PREFIX } from '../../message/topics.js'
+import { adminCommand, askBrokers, show, watchOption, withAdmin } from './command.js'
+import type { BrokerData } from '../../route/topic-route-data.js'
+import { RETRY_PREFIX, retryTopicOf } from '../../message/topics.js'
 
 interface Options extends AdminCommandOptions {
   readonly group?: string
@@ -16,10 +18,13 @@ interface Options extends AdminCommandOptions {
 }
 
 const GROUPS_AT_ONCE = 32
+const BROADCASTS = 'it broadcasts, so each member keeps its own offsets'
+const UNCOUNTED = 'dead letters could not be counted; rocketmq-native dlq shows why'
 
 const NOTES = `
-LAG are messages that are not consumed, FETCHED those of them that members have
-got already. BEHIND is how long ago the last consumed message was stored.`
+LAG counts the messages that wait, FETCHED those of them that members have pulled.
+BEHIND is the age of the oldest one. Retries that are due are in the topic
+%RETRY%<group>. "?" means that the broker does not know.`
 
 /** `rocketmq-native lag` */
 export function lagCommand(): Command {
@@ -34,122 +39,179 @@ export function lagCommand(): Command {
 async function run(options: Options): Promise<void> {
   const { group, topic } = options
   await withAdmin(options, async admin => {
-    if (group !== undefined) {
-      const askOne = async (): Promise<GroupLag> => {
-        if (topic === undefined) return admin.groups.lag(group)
-        await checkKnown(admin, group)
-        return admin.groups.lag(group, { topic })
-      }
-      return show(options, askOne, lagLines)
-    }
-    const ask = async (tell: TellMissing): Promise<TopicLag[]> => {
-      if (topic !== undefined) return joined(await lagsOf(admin, await admin.topics.groups(topic), { topic }, tell))
-      // Broker by broker, so that one that hangs costs one timeout and hides no group.
-      const lags: TopicLag[][] = []
-      const add = async (_broker: unknown, address: string): Promise<void> => {
-        const where = { brokers: [address] }
-        lags.push(await lagsOf(admin, await admin.groups.list(where), where, tell))
-      }
-      await askBrokers(admin, undefined, add, tell)
-      return joined(lags.flat())
-    }
-    await show(options, ask, (lags, width) =>
-      tableOr(
-        topic === undefined ? 'no group has consumed anything' : `no group has consumed anything of topic ${topic}`,
-        ['GROUP', 'TOPIC', 'LAG', 'FETCHED', 'BEHIND'],
-        lags
-          .filter(each => each.lag > 0 || !each.topic.startsWith(RETRY_PREFIX))
-          .map(each => [each.group, each.topic, grouped(each.lag), grouped(each.inflight), behind(each)]),
-        width
-      )
+    if (group !== undefined) return show(options, () => readGroup(admin, group, topic), lagLines)
+    const none =
+      topic === undefined ? 'no group has consumed anything' : `no group has consumed anything of topic ${topic}`
+    await show(
+      options,
+      tell => readOverview(admin, topic, tell),
+      (lags, width) => overviewLines(lags, none, width)
     )
   })
 }
 
-/** The lags of all groups whose brokers answer. @throws Error when there is none, with the cause */
-async function lagsOf(
-  admin: Admin,
-  groups: readonly string[],
-  where: { readonly topic?: string; readonly brokers?: readonly string[] },
-  tell: TellMissing
-): Promise<TopicLag[]> {
-  const lags: TopicLag[] = []
-  const failures = new Map<string, number>()
-  const add = async (group: string): Promise<void> => {
-    try {
-      lags.push(...byTopic(group, await admin.groups.lag(group, where)))
-    } catch (error) {
-      // A group may be deleted meanwhile.
-      if (error instanceof RouteError) return
-      const { message } = toError(error)
-      failures.set(message, (failures.get(message) ?? 0) + 1)
-    }
-  }
-  for (let at = 0; at < groups.length; at += GROUPS_AT_ONCE)
-    await Promise.all(groups.slice(at, at + GROUPS_AT_ONCE).map(add))
-  const [first] = failures.keys()
-  if (first !== undefined && lags.length === 0) throw new Error(first)
-  for (const [message, count] of failures) tell(`without ${counted(count, 'group')}: ${message}`)
-  return lags
+/** The lag of a group, and its failed messages. */
+export interface GroupReport extends GroupLag {
+  /** Not replayed yet; null when they cannot be counted. */
+  readonly deadLetters: number | null
+  /** Retries that are due, when `queues` are those of one topic. */
+  readonly retries?: number
 }
 
+/** @throws RouteError when no broker knows the group */
+export async function readGroup(admin: Admin, group: string, topic?: string): Promise<GroupReport> {
+  const [all, deadLetters] = await Promise.all([admin.groups.lag(group), countDeadLetters(admin, group)])
+  if (topic === undefined) return { ...all, deadLetters }
+  const retries = total(
+    all.queues.filter(({ queue }) => queue.topic === retryTopicOf(group)),
+    'lag'
+  )
+  return { ...(await admin.groups.lag(group, { topic })), deadLetters, retries }
+}
+
+function countDeadLetters(admin: Admin, group: string): Promise<number | null> {
+  return admin.messages.countDeadLetters(group).catch(() => null)
+}
+
+/** A row of the overview. */
 interface TopicLag {
   readonly group: string
   readonly topic: string
   readonly lag: number
   readonly inflight: number
-  /** Of the queue that is the furthest behind. */
+  readonly inflightUnknown: boolean
+  /** When the last consumed message was stored, in the queue that is furthest behind; 0 when unknown. */
   readonly lastTimestamp: number
+  /** Null when unknown. */
+  readonly oldestAgeMs: number | null
+  readonly expired: number
+  /** Of the whole group; null when unknown. */
+  readonly deadLetters: number | null
 }
 
-function byTopic(group: string, { queues }: GroupLag): TopicLag[] {
-  return joined(
-    queues.map(({ queue, lag, inflight, lastTimestamp }) => ({
-      group,
-      topic: queue.topic,
-      lag: lag.toNumber(),
-      inflight: inflight.toNumber(),
-      lastTimestamp: lag.gt(0) ? lastTimestamp : 0
-    }))
-  )
+/** One row for each group and topic, the largest lag first. @throws Error when no lag can be read, with the cause */
+async function readOverview(admin: Admin, topic: string | undefined, tell: TellMissing): Promise<TopicLag[]> {
+  const found = new Map<string, QueueLag[]>()
+  const broadcasting = new Set<string>()
+  const failures = new Map<string, number>()
+  const add = (groups: string[], where: { topic: string } | { brokers: string[] }): Promise<void> =>
+    forEachGroup(groups, async group => {
+      try {
+        const lag = await admin.groups.lag(group, where)
+        if (lag.broadcasting) broadcasting.add(group)
+        else found.set(group, [...(found.get(group) ?? []), ...lag.queues])
+      } catch (error) {
+        // A group may be deleted meanwhile.
+        if (isUnknownGroup(error)) return
+        const { message } = toError(error)
+        failures.set(message, (failures.get(message) ?? 0) + 1)
+      }
+    })
+  // Broker by broker, so that one that hangs hides no group. By name, so that no slave stands in for its master.
+  const addBroker = async ({ brokerName }: BrokerData, address: string): Promise<void> =>
+    add(await admin.groups.list({ brokers: [brokerName] }), { brokers: [address] })
+  const missing: string[] = []
+  if (topic === undefined) await askBrokers(admin, undefined, addBroker, line => missing.push(line))
+  else await add(await admin.topics.groups(topic), { topic })
+
+  const [first] = failures.keys()
+  if (first !== undefined && found.size === 0) throw new Error(first)
+  for (const [message, count] of failures) tell(`without ${counted(count, 'group')}: ${message}`)
+  for (const group of broadcasting) tell(`without group ${group}: ${BROADCASTS}`)
+  missing.forEach(tell)
+  const rows: TopicLag[] = []
+  await forEachGroup([...found.keys()], async group => {
+    const deadLetters = missing.length > 0 ? null : await countDeadLetters(admin, group)
+    rows.push(...byTopic(group, found.get(group)!, deadLetters))
+  })
+  return rows.sort((a, b) => b.lag - a.lag || compareText(a.group, b.group))
 }
 
-/** One for each group and topic, the most behind first. */
-function joined(parts: readonly TopicLag[]): TopicLag[] {
-  const found = new Map<string, TopicLag>()
-  for (const part of parts) {
-    const { group, topic } = part
-    const key = `${group} ${topic}`
-    const { lag = 0, inflight = 0, lastTimestamp = 0 } = found.get(key) ?? {}
-    found.set(key, {
+async function forEachGroup(groups: readonly string[], visit: (group: string) => Promise<void>): Promise<void> {
+  for (let at = 0; at < groups.length; at += GROUPS_AT_ONCE) {
+    await Promise.all(groups.slice(at, at + GROUPS_AT_ONCE).map(visit))
+  }
+}
+
+function byTopic(group: string, all: readonly QueueLag[], deadLetters: number | null): TopicLag[] {
+  return [...new Set(all.map(({ queue }) => queue.topic))].map(topic => {
+    const queues = all.filter(({ queue }) => queue.topic === topic)
+    const times = queues.filter(each => each.lag.gt(0) && each.lastTimestamp > 0).map(each => each.lastTimestamp)
+    return {
       group,
       topic,
-      lag: lag + part.lag,
-      inflight: inflight + part.inflight,
-      // 0 stands for a time that is not known.
-      lastTimestamp: Math.min(lastTimestamp, part.lastTimestamp) || Math.max(lastTimestamp, part.lastTimestamp)
-    })
-  }
-  return [...found.values()].sort((a, b) => b.lag - a.lag || compareText(a.group, b.group))
+      lag: total(queues, 'lag'),
+      inflight: total(queues, 'inflight'),
+      inflightUnknown: queues.some(each => each.inflightUnknown),
+      lastTimestamp: times.length === 0 ? 0 : Math.min(...times),
+      oldestAgeMs: oldestAgeOf(queues) ?? null,
+      expired: expiredOf(queues),
+      deadLetters
+    }
+  })
 }
 
-/** A table of the queues of a group, and what they come to. */
-export function lagLines({ queues, lag, inflight, consumeTps }: GroupLag, width: number): string[] {
+function total(queues: readonly QueueLag[], field: 'lag' | 'inflight'): number {
+  return queues.reduce((sum, queue) => sum + queue[field].toNumber(), 0)
+}
+
+function overviewLines(lags: readonly TopicLag[], none: string, width: number): string[] {
+  const rows = lags
+    .filter(each => each.lag > 0 || !each.topic.startsWith(RETRY_PREFIX))
+    .map(each => [
+      each.group,
+      each.topic,
+      grouped(each.lag),
+      each.inflightUnknown ? '?' : grouped(each.inflight),
+      behind(each.lag, each.oldestAgeMs ?? undefined)
+    ])
+  const notes = new Set(
+    lags.flatMap(({ group, topic, expired, deadLetters }) => [
+      ...(expired > 0 ? [`group ${group}, topic ${topic}: ${expiredNote(expired)}`] : []),
+      ...(deadLetters === 0
+        ? []
+        : [deadLetters === null ? UNCOUNTED : `group ${group}: ${counted(deadLetters, 'dead letter')}`])
+    ])
+  )
+  return [
+    ...tableOr(none, ['GROUP', 'TOPIC', 'LAG', 'FETCHED', 'BEHIND'], rows, width),
+    ...(notes.size > 0 ? ['', ...notes] : [])
+  ]
+}
+
+/** A table of the queues of a group, and the totals. */
+export function lagLines(report: GroupReport, width: number): string[] {
+  const { queues, lag, consumeTps, deadLetters, retries = 0 } = report
+  if (report.broadcasting) return [`the lag of the group is unknown: ${BROADCASTS}`]
   if (queues.length === 0) return ['the group has consumed nothing yet']
   const rows = queues.map(each => [
     each.queue.topic,
     each.queue.brokerName,
     String(each.queue.queueId),
-    ...[each.consumerOffset, each.brokerOffset, each.lag, each.inflight].map(offset => grouped(offset.toNumber())),
-    behind({ lag: each.lag.toNumber(), lastTimestamp: each.lastTimestamp })
+    ...[each.consumerOffset, each.brokerOffset, each.lag].map(offset => grouped(offset.toNumber())),
+    fetched([each]),
+    behind(each.lag.toNumber(), each.oldestAgeMs)
   ])
+  const expired = expiredOf(queues)
   return [
     ...table(['TOPIC', 'BROKER', 'ID', 'AT', 'END', 'LAG', 'FETCHED', 'BEHIND'], rows, width),
     '',
-    `lag ${grouped(lag.toNumber())}, fetched ${grouped(inflight.toNumber())}, ${consumeTps.toFixed(1)} messages a second`
+    `lag ${grouped(lag.toNumber())}, fetched ${fetched(queues)}, ${consumeTps.toFixed(1)} messages a second`,
+    ...(retries > 0 ? [`${counted(retries, 'message')} in the retry topic of the group`] : []),
+    ...(expired > 0 ? [expiredNote(expired)] : []),
+    ...(deadLetters === 0 ? [] : [deadLetters === null ? UNCOUNTED : counted(deadLetters, 'dead letter')])
   ]
 }
 
-function behind({ lag, lastTimestamp }: { readonly lag: number; readonly lastTimestamp: number }): string {
-  return lag > 0 && lastTimestamp > 0 ? span(Math.max(0, Date.now() - lastTimestamp)) : '-'
+function expiredNote(count: number): string {
+  return `${counted(count, 'message')} expired unconsumed`
+}
+
+function fetched(queues: readonly QueueLag[]): string {
+  return queues.some(each => each.inflightUnknown) ? '?' : grouped(total(queues, 'inflight'))
+}
+
+function behind(lag: number, oldestAgeMs: number | undefined): string {
+  if (lag === 0) return '-'
+  return oldestAgeMs === undefined ? '?' : span(oldestAgeMs)
 }

@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
-import type { MessageTrack } from '../../admin/messages.js'
+import type { MessageTrack } from '../../admin/track.js'
 import { previewOf, readableBody } from '../../console/readable-body.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { time, whole } from '../arguments.js'
@@ -152,7 +152,10 @@ function trackLines(track: readonly MessageTrack[]): string[] {
   if (track.length === 0) return ['no group reads this topic']
   return table(
     ['GROUP', 'STATE'],
-    track.map(({ group, trackType, exceptionDesc }) => [group, exceptionDesc ?? trackType])
+    track.map(({ group, trackType, exceptionDesc, detail = exceptionDesc }) => [
+      group,
+      detail === undefined ? trackType : `${trackType} (${detail})`
+    ])
   )
 }
 

@@ -1,16 +1,15 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Admin } from '../../admin/admin.js'
 import type { ConsumerInfo } from '../../admin/clients.js'
-import type { GroupLag } from '../../admin/groups.js'
+import { isUnknownGroup } from '../../admin/lag-figures.js'
 import type { GroupMembers, GroupSubscription } from '../../admin/group-members.js'
-import { BrokerError, NotSupportedError, RouteError, toError } from '../../errors.js'
-import type { MessageQueue } from '../../message/message-queue.js'
+import { BrokerError, NotSupportedError, toError } from '../../errors.js'
 import { subscribeQueues } from '../../route/topic-route-data.js'
-import { span } from '../../console/times.js'
 import { addressOf, checkKnown } from '../admin/command.js'
 import { counted, grouped } from '../terminal.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
+import { backlogFindings, failureFindings, lossFindings, readProgress } from './progress.js'
 import { routeOf } from './topic.js'
 import { RETRY_PREFIX } from '../../message/topics.js'
 
@@ -27,11 +26,10 @@ export async function examineGroup(
   topic: string | undefined,
   watchMs: number
 ): Promise<Finding[]> {
-  const only = topic === undefined ? {} : { topic }
   try {
     await checkKnown(admin, group)
   } catch (error) {
-    if (!(error instanceof RouteError)) throw error
+    if (!isUnknownGroup(error)) throw error
     return [
       fault(
         error.message,
@@ -39,13 +37,17 @@ export async function examineGroup(
       )
     ]
   }
-  const before = await admin.groups.lag(group, only)
+  const before = await readProgress(admin, group, topic)
   const settings = await disabledAt(admin, group)
   await pause(watchMs)
-  const [after, members] = await Promise.all([admin.groups.lag(group, only), admin.groups.members(group)])
+  const [after, members] = await Promise.all([readProgress(admin, group, topic), admin.groups.members(group)])
   if (members === undefined) {
-    const waiting = after.lag.gt(0) ? `, and ${grouped(after.lag.toNumber())} messages wait` : ''
-    return [...settings, fault(`group ${group} has no member that is connected${waiting}`, 'start its consumers')]
+    const waiting = after.lag > 0 ? `, and ${grouped(after.lag)} messages wait` : ''
+    return [
+      ...settings,
+      fault(`group ${group} has no member that is connected${waiting}`, 'start its consumers'),
+      ...lossFindings(group, before, after)
+    ]
   }
   const infos = await Promise.all(
     members.connections.map(async ({ clientId }) => ({
@@ -58,16 +60,41 @@ export async function examineGroup(
     ...settings,
     ...subscriptionsOf(group, infos),
     ...(await unreadQueues(admin, group, members, infos, topic)),
-    ...(broadcasts ? [] : await lagOf(admin, group, before, after, watchMs))
+    ...infos.flatMap(member => refusedPulls(group, member)),
+    ...failureFindings(
+      group,
+      infos.flatMap(({ info }) => (info instanceof Error ? [] : [info])),
+      topic
+    ),
+    ...(broadcasts ? [] : [...lossFindings(group, before, after), ...backlogFindings(group, before, after, watchMs)])
   ]
   if (findings.length > 0) return findings
-  const progress = broadcasts ? 'each keeps its own offsets' : `${grouped(after.lag.toNumber())} messages wait`
+  const progress = broadcasts ? 'each keeps its own offsets' : `${grouped(after.lag)} messages wait`
   return [ok(`group ${group} has ${counted(members.connections.length, 'member')}, and ${progress}`)]
+}
+
+/** Of a group, a proxy knows only the members. */
+export async function examineGroupAtProxy(admin: Admin, group: string): Promise<Finding[]> {
+  const members = await admin.groups.members(group)
+  if (members === undefined)
+    return [fault(`group ${group} has no member that is connected to the proxy`, 'start its consumers')]
+  return [ok(`group ${group} has ${counted(members.connections.length, 'member')}; its lag is unknown`)]
+}
+
+function refusedPulls(group: string, { clientId, info }: Member): Finding[] {
+  const cause = info instanceof Error ? undefined : info.properties['PROP_PULL_ERROR']
+  if (!cause) return []
+  return [
+    fault(
+      `pulls of member ${clientId} of group ${group} fail: ${cause}`,
+      'check its filter expression and its permissions'
+    )
+  ]
 }
 
 async function disabledAt(admin: Admin, group: string): Promise<Finding[]> {
   const brokers = await admin.brokers.list()
-  const configs = await Promise.all(brokers.map(({ brokerName }) => admin.groups.config(group, brokerName)))
+  const configs = await Promise.all(brokers.map(broker => admin.groups.config(group, addressOf(broker))))
   const where = brokers
     .filter((_broker, at) => configs[at]?.consumeEnable === false)
     .map(({ brokerName }) => brokerName)
@@ -175,53 +202,3 @@ async function isForbidden(admin: Admin, group: string, topic: string, brokers: 
     throw error
   }
 }
-
-/** Queues that stand at a message that has waited long. The age of the last consumed one says nothing: the topic may have been quiet. */
-async function stuckQueues(admin: Admin, group: string, before: GroupLag, after: GroupLag): Promise<MessageQueue[]> {
-  const places = new Map(before.queues.map(({ queue, consumerOffset }) => [queue.key, consumerOffset]))
-  const standing = after.queues
-    .filter(({ queue, lag, consumerOffset }) => lag.gt(0) && places.get(queue.key)?.eq(consumerOffset) === true)
-    .map(({ queue }) => queue)
-  const topics = [...new Set(standing.map(({ topic }) => topic))]
-  const spans = await Promise.all(topics.map(topic => admin.groups.timeSpans(group, topic)))
-  const waits = new Map(spans.flat().map(({ queue, delayTime }) => [queue.key, delayTime]))
-  return standing.filter(({ key }) => (waits.get(key) ?? 0) > STUCK_MS)
-}
-
-async function lagOf(
-  admin: Admin,
-  group: string,
-  before: GroupLag,
-  after: GroupLag,
-  watchMs: number
-): Promise<Finding[]> {
-  const grown = after.lag.sub(before.lag).toNumber()
-  const waiting = `${grouped(after.lag.toNumber())} messages wait for group ${group}`
-  const stuck = await stuckQueues(admin, group, before, after)
-  if (stuck.length > 0) {
-    const which = stuck.map(queue => `${queue.topic} ${queue.brokerName}:${queue.queueId}`).join(', ')
-    return [
-      warning(
-        `${waiting}, and it stands at a message older than ${span(STUCK_MS)} in ${which}`,
-        'see whether the listener hangs or fails again and again: an offset stays at the oldest message that is not done'
-      )
-    ]
-  }
-  // Offsets are stored now and then, so that lag goes up and down a little.
-  if (grown <= (storedIn(after) - storedIn(before)) * STEADY_PART) return []
-  return [
-    warning(
-      `${waiting}, ${grouped(grown)} more than ${span(watchMs)} ago`,
-      'add members, as long as there are more queues than members, let more calls of the listener run at once, or make them faster'
-    )
-  ]
-}
-
-function storedIn({ queues }: GroupLag): number {
-  return queues.reduce((all, { brokerOffset }) => all + brokerOffset.toNumber(), 0)
-}
-
-/** Consumers store their offsets every five seconds, the first time after ten. */
-const STUCK_MS = 60_000
-/** Lag counts as steady when it grows by less than this part of the new messages. */
-const STEADY_PART = 0.1

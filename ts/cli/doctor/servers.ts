@@ -1,20 +1,25 @@
 import type { Admin } from '../../admin/admin.js'
+import { brokerProblems } from '../../admin/broker-problems.js'
+import { ProxyAddressError } from '../../admin/name-servers.js'
 import { BrokerError, NotSupportedError, toError } from '../../errors.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
 import { MASTER_ID, PermName } from '../../route/topic-route-data.js'
 import { span } from '../../console/times.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
+import { isLoopback } from '../loopback.js'
 
 /** Delays and timed messages go by the broker's clock; it is told to the second. */
 const CLOCK_SKEW_MS = 3_000
+const CHECK_CREDENTIALS = 'set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY to those of an administrator'
+const CHECK_TLS = 'if it uses TLS, check the --tls options'
 
 /** What a broker tells, and why one does not. */
 interface Examined {
   readonly brokerName: string
   readonly address: string
   readonly runtime: Readonly<Record<string, string>> | Error
-  readonly config: Readonly<Record<string, string>>
+  readonly config: Readonly<Record<string, string>> | Error
   /** The clock here when the answer came. */
   readonly nowMs: number
 }
@@ -22,12 +27,21 @@ interface Examined {
 /** Whether name servers answer, and know the same brokers. */
 export async function examineNameServers(
   admin: Admin
-): Promise<{ findings: Finding[]; brokers: readonly BrokerData[] }> {
+): Promise<{ findings: Finding[]; brokers: readonly BrokerData[]; isProxy: boolean }> {
   const views = [...(await admin.nameServers.brokers())]
   const findings: Finding[] = []
   const known = new Map<string, BrokerData>()
   for (const [address, view] of views) {
-    if (view instanceof NotSupportedError) {
+    if (view instanceof ProxyAddressError) {
+      findings.push(
+        warning(
+          `${address} is a proxy: clients can use it, but brokers and lag cannot be examined through it`,
+          'for these checks, run doctor against the name server behind it'
+        )
+      )
+    } else if (view instanceof BrokerError) {
+      findings.push(fault(`name server ${address} refuses the request: ${view.message}`, CHECK_CREDENTIALS))
+    } else if (view instanceof NotSupportedError) {
       findings.push(
         fault(
           `${address} is a broker, not a name server`,
@@ -38,7 +52,7 @@ export async function examineNameServers(
       findings.push(
         fault(
           `name server ${address} does not answer: ${view.message}`,
-          'see that it runs, and that nothing blocks its port from here'
+          `see that it runs, and that nothing blocks its port from here; ${CHECK_TLS}`
         )
       )
     } else {
@@ -56,7 +70,11 @@ export async function examineNameServers(
   if (answered.length > 0 && known.size === 0) {
     findings.push(fault('no broker is registered', 'start one, and see that its namesrvAddr names these name servers'))
   }
-  return { findings, brokers: [...known.values()] }
+  return {
+    findings,
+    brokers: [...known.values()],
+    isProxy: views.some(([, view]) => view instanceof ProxyAddressError)
+  }
 }
 
 function names(brokers: readonly BrokerData[]): string {
@@ -78,7 +96,7 @@ export async function examineBrokers(admin: Admin, brokers: readonly BrokerData[
 async function examine(admin: Admin, machine: { brokerName: string; address: string }): Promise<Examined> {
   const [runtime, config] = await Promise.all([
     admin.brokers.runtime(machine.address).catch(toError),
-    admin.brokers.config(machine.address).catch(() => ({}))
+    admin.brokers.config(machine.address).catch(toError)
   ])
   return { ...machine, runtime, config, nowMs: Date.now() }
 }
@@ -86,29 +104,32 @@ async function examine(admin: Admin, machine: { brokerName: string; address: str
 function judge({ brokerName, address, runtime, config, nowMs }: Examined): Finding[] {
   const who = `broker ${brokerName} (${address})`
   if (runtime instanceof BrokerError) {
-    return [
-      fault(
-        `${who} refuses to tell of itself: ${runtime.message}`,
-        'set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY to those of an administrator'
-      )
-    ]
+    return [fault(`${who} refuses to report its state: ${runtime.message}`, CHECK_CREDENTIALS)]
   }
   if (runtime instanceof Error) {
     const advice = isLoopback(address)
       ? 'it registered an address that only its own machine can reach: set brokerIP1 in broker.conf, or --advertise; if this is its machine, see that it runs'
       : 'see that it runs and that nothing blocks its port from here; if clients need another address, set brokerIP1 in broker.conf, or --advertise'
-    return [fault(`${who} cannot be reached from here: ${runtime.message}`, advice)]
+    return [fault(`${who} cannot be reached from here: ${runtime.message}`, `${advice}; ${CHECK_TLS}`)]
   }
+  const settings = config instanceof Error ? {} : config
+  const { stalled, dropped } = brokerProblems(runtime)
   return [
     ok(`${who} answers, version ${runtime['brokerVersionDesc']}`),
     ...clockOf(who, runtime, nowMs),
-    ...diskOf(who, runtime, config),
-    ...permissionOf(who, brokerName, config)
+    ...(config instanceof Error
+      ? [warning(`the settings of ${who} are unknown: ${config.message}`, CHECK_CREDENTIALS)]
+      : []),
+    ...(stalled === undefined
+      ? []
+      : [fault(`${who} ${stalled}`, 'fix the cause; delayed messages, retries or transactions wait until then')]),
+    ...(dropped === undefined
+      ? []
+      : [warning(`${who} ${dropped}`, 'its log names the topics; send these messages again if they are still needed')]),
+    ...diskOf(who, runtime, settings),
+    ...permissionOf(who, brokerName, settings),
+    ...exposureOf(who, address, runtime, settings)
   ]
-}
-
-function isLoopback(address: string): boolean {
-  return /^(?:127\.|localhost:|\[::1\])/.test(address)
 }
 
 /** A broker does not tell its time, but when it started, and how long ago that is. */
@@ -162,6 +183,35 @@ function permissionOf(
     fault(
       `${who} may not be ${missing.join(' or ')} (brokerPermission=${perm})`,
       `rocketmq-native config --broker ${name} --set brokerPermission=6`
+    )
+  ]
+}
+
+/** Our broker reports where it listens. Apache's is judged by its settings, and by the address that it registered. */
+function exposureOf(
+  who: string,
+  address: string,
+  runtime: Readonly<Record<string, string>>,
+  config: Readonly<Record<string, string>>
+): Finding[] {
+  const { bindAddress = address, authenticationEnabled, aclEnable, tlsMode } = { ...config, ...runtime }
+  if (isLoopback(bindAddress)) return []
+  const reachable = `${who} is reachable from the network (it listens on ${bindAddress})`
+  if (authenticationEnabled === 'true' || aclEnable === 'true') {
+    if (tlsMode === undefined || tlsMode === 'enforcing') return []
+    return [
+      warning(
+        `${reachable} without TLS: messages can be read and signed requests replayed`,
+        'set its TLS mode to enforcing'
+      )
+    ]
+  }
+  // Settings that could not be read have a finding of their own.
+  if ((authenticationEnabled ?? aclEnable) === undefined) return []
+  return [
+    warning(
+      `${reachable} without authentication: anyone can read and delete everything`,
+      'set authenticationEnabled and authorizationEnabled (aclEnable on 4.x), or listen on 127.0.0.1'
     )
   ]
 }

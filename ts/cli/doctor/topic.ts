@@ -1,5 +1,6 @@
 import type { Admin } from '../../admin/admin.js'
-import { RouteError } from '../../errors.js'
+import { orIfUnsupported } from '../../admin/requests.js'
+import { ClientErrorCode, RouteError } from '../../errors.js'
 import { suggestion } from '../../options.js'
 import { whyNoQueue } from '../../route/no-queue.js'
 import type { TopicRouteData } from '../../route/topic-route-data.js'
@@ -55,13 +56,17 @@ export async function routeOf(admin: Admin, topic: string): Promise<TopicRouteDa
   try {
     return await admin.topics.route(topic)
   } catch (error) {
-    if (error instanceof RouteError) return undefined
+    if (error instanceof RouteError && error.clientErrorCode === ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION)
+      return undefined
     throw error
   }
 }
 
 async function unknown(admin: Admin, topic: string): Promise<Finding> {
-  const [topics, template] = await Promise.all([admin.topics.list(), routeOf(admin, DEFAULT_TOPIC)])
+  const [topics, template] = await Promise.all([
+    orIfUnsupported(admin.topics.list(), async () => []),
+    routeOf(admin, DEFAULT_TOPIC)
+  ])
   const what = `there is no topic ${topic}${topics.length === 0 ? '' : suggestion(topic, topics)}`
   const create = `rocketmq-native topics create ${topic}`
   return template === undefined ? fault(what, create) : warning(what, `the first message creates it, or ${create}`)

@@ -21,7 +21,11 @@ const COLUMNS: readonly Column<BrokerRow>[] = [
       <>
         <strong>{brokerName}</strong> {brokerId > 0 && `slave ${brokerId}`}
         <div class="quiet">{address}</div>
-        {'error' in runtime && <div class="failure">{runtime.error}</div>}
+        {('error' in runtime ? [runtime.error] : runtime.problems).map(text => (
+          <div key={text} class="failure">
+            {text}
+          </div>
+        ))}
       </>
     )
   },
@@ -48,6 +52,7 @@ export function Brokers(): JSX.Element {
 }
 
 function Disk({ runtime: { diskRatio, diskCapacity } }: { readonly runtime: BrokerRuntime }): JSX.Element {
+  if (diskRatio === null) return <>unknown</>
   return (
     <span title={diskCapacity}>
       <meter value={diskRatio} high={FULL} optimum={0} /> {percent(diskRatio)}

@@ -5,9 +5,9 @@ import { localTime, span } from '../times.js'
 const WHOLE = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 })
 const FRACTION = new Intl.NumberFormat('en-US', { maximumFractionDigits: 1 })
 
-/** 1234567 as `1,234,567`. */
-export function count(value: number): string {
-  return WHOLE.format(value)
+/** 1234567 as `1,234,567`, null as `unknown`. */
+export function count(value: number | null): string {
+  return value === null ? 'unknown' : WHOLE.format(value)
 }
 
 /** A rate: one place behind the point while it is small. */
@@ -34,4 +34,10 @@ export function ago(ms: number): string {
 export function bytes(value: number): string {
   if (value < 1_024) return `${value} B`
   return value < 1_048_576 ? `${FRACTION.format(value / 1_024)} KiB` : `${FRACTION.format(value / 1_048_576)} MiB`
+}
+
+/** The age of a backlog; `–` for none. */
+export function age(ms: number | null): string {
+  if (ms === null) return 'unknown'
+  return ms === 0 ? '–' : span(ms)
 }

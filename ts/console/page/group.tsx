@@ -1,7 +1,6 @@
 import type { JSX } from 'preact'
 import type { GroupDetails, GroupMember, GroupQueue } from '../types.js'
-import { span } from '../times.js'
-import { ago, count, rate } from './format.js'
+import { age, ago, count, rate } from './format.js'
 import { LagCurve } from './lag-curve.js'
 import type { Column } from './parts.js'
 import { Facts, Failure, Table } from './parts.js'
@@ -36,7 +35,8 @@ export function Group({ group }: { readonly group: string }): JSX.Element {
           <Facts
             facts={[
               ['Lag', count(answer.state.lag)],
-              ['Behind', answer.state.behindMs === 0 ? '–' : span(answer.state.behindMs)],
+              ['Behind', age(answer.state.behindMs)],
+              ...(answer.state.expired > 0 ? [['Expired unconsumed', count(answer.state.expired)] as const] : []),
               ['Out/s', rate(answer.state.consumeTps)],
               ['Members', count(answer.members.total)],
               [
@@ -54,7 +54,11 @@ export function Group({ group }: { readonly group: string }): JSX.Element {
             columns={QUEUE_COLUMNS}
             rows={answer.queues.rows}
             keyOf={({ topic, brokerName, queueId }) => `${topic}@${brokerName}:${queueId}`}
-            empty="It has consumed nothing yet."
+            empty={
+              answer.state.lag === null
+                ? 'It broadcasts: each member keeps its own offsets.'
+                : 'It has consumed nothing yet.'
+            }
           />
           <Rest of={answer.queues} />
           <h2>Members</h2>

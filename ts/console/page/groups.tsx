@@ -1,7 +1,6 @@
 import type { JSX } from 'preact'
 import type { GroupPage, GroupRow } from '../types.js'
-import { span } from '../times.js'
-import { count, rate } from './format.js'
+import { age, count, rate } from './format.js'
 import type { Column } from './parts.js'
 import { Failure, Pages, Search, Table } from './parts.js'
 import { placeOf } from './place.js'
@@ -10,7 +9,7 @@ import { useAnswer } from './use-answer.js'
 
 const COLUMNS: readonly Column<GroupRow>[] = [
   { title: 'Group', cell: ({ group }) => <a href={placeOf('group', { group })}>{group}</a> },
-  { title: 'Lag', kind: 'number', cell: ({ state }) => (state === undefined ? '–' : count(state.lag)) },
+  { title: 'Lag', kind: 'number', cell: ({ state }) => count(state?.lag ?? null) },
   { title: 'Grew in 5 min', kind: 'number', cell: ({ growth }) => <Growth growth={growth} /> },
   {
     title: 'Out/s',
@@ -22,7 +21,7 @@ const COLUMNS: readonly Column<GroupRow>[] = [
     title: 'Behind',
     kind: 'number',
     isMinor: true,
-    cell: ({ state: { behindMs = 0 } = {} }) => (behindMs === 0 ? '–' : span(behindMs))
+    cell: ({ state }) => age(state?.behindMs ?? null)
   }
 ]
 

@@ -14,6 +14,8 @@ const FATES: Readonly<Record<string, string>> = {
   CONSUMED: 'consumed, or it was there before the group',
   CONSUMED_BUT_FILTERED: 'passed over: the group wants other tags',
   NOT_CONSUME_YET: 'not consumed yet',
+  RETRYING: 'failed, and will be retried',
+  DEAD_LETTER: 'failed, and became a dead letter',
   NOT_ONLINE: 'no member is connected',
   CONSUME_BROADCASTING: 'each member has all messages, and only they know',
   PULL: 'members pull by themselves, and only they know',
@@ -24,7 +26,8 @@ const TRACK_COLUMNS: readonly Column<TrackRow>[] = [
   { title: 'Group', cell: ({ group }) => <a href={placeOf('group', { group })}>{group}</a> },
   {
     title: 'What became of it',
-    cell: ({ trackType, exceptionDesc }) => exceptionDesc ?? FATES[trackType] ?? trackType
+    cell: ({ trackType, exceptionDesc, detail = exceptionDesc }) =>
+      `${FATES[trackType] ?? trackType}${detail === undefined ? '' : ` (${detail})`}`
   }
 ]
 

@@ -29,7 +29,7 @@ class InnerTraceSender implements TraceSender {
       encodeProperty(MessageConst.UNIQ_KEY, createUniqueId(nowMs)) +
       encodeProperty(MessageConst.WAIT, 'true')
     const fields = { sysFlag: 0, flag: 0, bornTimestampMs: nowMs, properties, body, reconsumeTimes: 0 }
-    const sent = this.#producer.send(topic, fields, 0)
+    const sent = this.#producer.send(topic, fields, 0).then(() => undefined)
     this.#sending.add(sent)
     void Promise.allSettled([sent]).then(() => this.#sending.delete(sent))
     return sent

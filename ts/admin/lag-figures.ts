@@ -1,0 +1,23 @@
+/** Reads results of `groups.lag()`. The command line imports this at its start, so it must not load the addon. */
+import { RouteError } from '../errors.js'
+import type { QueueLag } from './lag.js'
+
+/** Whether `groups.lag()` failed because the group does not exist, and not because a server is down. */
+export function isUnknownGroup(error: unknown): error is RouteError {
+  return error instanceof RouteError && error.clientErrorCode === undefined
+}
+
+/** Age of the oldest waiting message of these queues in milliseconds: 0 when nothing waits, undefined when it is unknown. */
+export function oldestAgeOf(queues: readonly QueueLag[]): number | undefined {
+  let oldest = 0
+  for (const { oldestAgeMs } of queues.filter(({ lag }) => lag.gt(0))) {
+    if (oldestAgeMs === undefined) return undefined
+    oldest = Math.max(oldest, oldestAgeMs)
+  }
+  return oldest
+}
+
+/** Messages of these queues that expired before they were consumed. */
+export function expiredOf(queues: readonly QueueLag[]): number {
+  return queues.reduce((sum, { expired }) => sum + (expired?.toNumber() ?? 0), 0)
+}

@@ -1,0 +1,269 @@
+import Long from 'long'
+import { BrokerError, NotSupportedError, ProtocolError, RouteError } from '../errors.js'
+import type { MessageQueue } from '../message/message-queue.js'
+import { compareMessageQueues } from '../message/message-queue.js'
+import { RequestCode } from '../remoting/request-code.js'
+import { Answer } from './answer.js'
+import { readMembers } from './group-members.js'
+import { readQueue } from './read-queue.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
+import { orIfUnsupported } from './requests.js'
+
+/** How far a group is in a queue (`remoting/protocol/admin/OffsetWrapper.java`). */
+export interface QueueLag {
+  readonly queue: MessageQueue
+  /** The next message of the queue. */
+  readonly brokerOffset: Long
+  /** The next message of the group: all before it are consumed. */
+  readonly consumerOffset: Long
+  /** The next message to be handed out. */
+  readonly pullOffset: Long
+  /** Messages that wait: not consumed, and still stored. */
+  readonly lag: Long
+  /** Those of them that members have got already. */
+  readonly inflight: Long
+  /** When the last consumed message was stored, in milliseconds since 1970; 0 when that is not known. */
+  readonly lastTimestamp: number
+  /** Age of the oldest waiting message, in milliseconds. Absent when nothing waits, or the broker does not report it. */
+  readonly oldestAgeMs?: number
+  /** Messages that retention deleted before the group consumed them. They are not part of `lag`. Absent when there are none. */
+  readonly expired?: Long
+  /** Set when the broker does not report `pullOffset` and `inflight` (4.x). */
+  readonly inflightUnknown?: true
+}
+
+/** How far a group is (`remoting/protocol/admin/ConsumeStats.java`). */
+export interface GroupLag {
+  /** Sorted; those of its retry topic too. */
+  readonly queues: readonly QueueLag[]
+  /** Messages that are not consumed, in all queues. */
+  readonly lag: Long
+  /** Those of them that members have got already. */
+  readonly inflight: Long
+  /** Messages handed out in a second, over the last minute. */
+  readonly consumeTps: number
+  /** Set when the connected members broadcast. Each keeps its own offsets, so these figures do not show their progress. */
+  readonly broadcasting?: true
+}
+
+/** How old the messages of a queue are (`remoting/protocol/body/QueueTimeSpan.java`); times in milliseconds since 1970. */
+export interface QueueTimeSpan {
+  readonly queue: MessageQueue
+  readonly minTimeStamp: number
+  readonly maxTimeStamp: number
+  /** When the last consumed message was stored. */
+  readonly consumeTimeStamp: number
+  /** How long the next message has waited, in milliseconds. */
+  readonly delayTime: number
+}
+
+/** The lag of a group at these masters, in one topic or in all. */
+export async function readLag(
+  requests: AdminRequests,
+  brokers: readonly BrokerAt[],
+  group: string,
+  options: AdminCallOptions & { readonly topic?: string }
+): Promise<GroupLag> {
+  const parts = await Promise.all(
+    brokers.map(async broker => {
+      const { address } = broker
+      const [stats, members] = await Promise.all([
+        readStats(requests, address, group, options.topic, options),
+        unlessRefused(readMembers(requests, [broker], group, options))
+      ])
+      if (members?.messageModel === 'BROADCASTING') return { ...stats, broadcasting: true as const }
+      // Brokers list only topics with a committed offset, which hides a group that is stuck at its first message.
+      const uncommitted = (options.topic === undefined ? (members?.subscriptions ?? []) : []).filter(
+        ({ topic }) => !stats.queues.some(({ queue }) => queue.topic === topic)
+      )
+      const more = await Promise.all(
+        uncommitted.map(({ topic }) => unlessRefused(readStats(requests, address, group, topic, options)))
+      )
+      return inspectBacklog(
+        requests,
+        address,
+        group,
+        sumOf([stats, ...more.filter(each => each !== undefined)]),
+        options
+      )
+    })
+  )
+  return sumOf(parts)
+}
+
+/** The topics for which one broker has offsets of a group. */
+export function readConsumedTopics(
+  requests: AdminRequests,
+  address: string,
+  group: string,
+  options: AdminCallOptions
+): Promise<string[]> {
+  const request = requests.ask(address, RequestCode.QUERY_TOPICS_BY_CONSUMER, { fields: { group } }, options)
+  return orIfUnsupported(
+    request.then(({ body }) => Answer.parse('the topic list', body).texts('topicList')),
+    async () => (await readStats(requests, address, group, undefined, options)).queues.map(({ queue }) => queue.topic)
+  )
+}
+
+/** The time spans of a topic's queues at one broker. */
+export async function readTimeSpans(
+  requests: AdminRequests,
+  address: string,
+  group: string,
+  topic: string,
+  options: AdminCallOptions
+): Promise<QueueTimeSpan[]> {
+  const { body } = await requests.ask(
+    address,
+    RequestCode.QUERY_CONSUME_TIME_SPAN,
+    { fields: { group, topic } },
+    options
+  )
+  return Answer.parse('the time spans', body)
+    .objects('consumeTimeSpanSet')
+    .map(span => {
+      const times = span.numbers(['minTimeStamp', 'maxTimeStamp', 'consumeTimeStamp', 'delayTime'])
+      const { minTimeStamp, delayTime } = times
+      // If the group's offset points at no message, Apache's brokers count from 1970. The oldest message is the next one then.
+      const waited = delayTime > minTimeStamp ? delayTime - minTimeStamp : delayTime
+      return { queue: span.queue('messageQueue'), ...times, delayTime: minTimeStamp > 0 ? Math.max(0, waited) : 0 }
+    })
+}
+
+/** Reads `ConsumeStats.java`. */
+export function parseLag(responses: readonly Answer[]): GroupLag {
+  return sumOf(
+    responses.map(response => ({
+      queues: response.queues('offsetTable').map(([queue, value]) => parseQueueLag(queue, value)),
+      consumeTps: response.number('consumeTps')
+    }))
+  )
+}
+
+/** Adds what the consume stats of a broker lack: how old the backlog is, and how much of it has expired. */
+export async function inspectBacklog(
+  requests: AdminRequests,
+  address: string,
+  group: string,
+  stats: GroupLag,
+  options: AdminCallOptions
+): Promise<GroupLag> {
+  const topics = new Set(stats.queues.filter(({ lag }) => lag.gt(0)).map(({ queue }) => queue.topic))
+  const spans = await Promise.all(
+    [...topics].map(topic => unlessRefused(readTimeSpans(requests, address, group, topic, options)))
+  )
+  const ages = new Map(
+    spans
+      .flatMap(each => each ?? [])
+      .filter(span => span.minTimeStamp > 0)
+      .map(span => [span.queue.key, span.delayTime])
+  )
+  const queues = await Promise.all(
+    stats.queues.map(async reported => {
+      const queue = (await unlessRefused(withoutExpired(requests, address, group, reported, options))) ?? reported
+      if (queue.lag.isZero()) return queue
+      // Apache's time spans leave out queues that are being drained.
+      const oldestAgeMs = ages.get(queue.queue.key) ?? (await unlessRefused(readAge(requests, queue, options)))
+      return oldestAgeMs === undefined ? queue : { ...queue, oldestAgeMs }
+    })
+  )
+  return sumOf([{ ...stats, queues }])
+}
+
+async function withoutExpired(
+  requests: AdminRequests,
+  address: string,
+  group: string,
+  reported: QueueLag,
+  options: AdminCallOptions
+): Promise<QueueLag> {
+  const { queue, lag, lastTimestamp, consumerOffset, brokerOffset, pullOffset } = reported
+  // While the last consumed message is stored, so are all later ones.
+  if (lag.isZero() || lastTimestamp > 0) return reported
+  const { brokerApi } = requests.instance
+  const limits = requests.limits(options)
+  const min = await brokerApi.minOffset(address, queue, limits)
+  if (min.lte(consumerOffset)) return reported
+  // A group without an offset has missed nothing.
+  const hasOffset =
+    consumerOffset.gt(0) || (await brokerApi.queryConsumerOffset(address, group, queue, limits)) !== undefined
+  return {
+    ...reported,
+    lag: distance(min, brokerOffset),
+    inflight: distance(min, pullOffset),
+    ...(hasOffset && { expired: min.sub(consumerOffset) })
+  }
+}
+
+async function readAge(
+  requests: AdminRequests,
+  { queue, brokerOffset, lag }: QueueLag,
+  options: AdminCallOptions
+): Promise<number | undefined> {
+  const oldest = brokerOffset.sub(lag)
+  for await (const { storeTimestamp } of readQueue(requests, queue, oldest, oldest.add(1), options)) {
+    return Math.max(0, Date.now() - storeTimestamp)
+  }
+  return undefined
+}
+
+async function readStats(
+  requests: AdminRequests,
+  address: string,
+  consumerGroup: string,
+  topic: string | undefined,
+  options: AdminCallOptions
+): Promise<GroupLag> {
+  const { body } = await requests.ask(
+    address,
+    RequestCode.GET_CONSUME_STATS,
+    { fields: { consumerGroup, topic } },
+    options
+  )
+  return parseLag([Answer.parse('the consume stats', body)])
+}
+
+/** The details need further requests and permissions. One that is refused stays unknown, and does not hide the lag itself. */
+async function unlessRefused<T>(request: Promise<T>): Promise<T | undefined> {
+  try {
+    return await request
+  } catch (error) {
+    if ([BrokerError, NotSupportedError, ProtocolError, RouteError].some(kind => error instanceof kind))
+      return undefined
+    throw error
+  }
+}
+
+function sumOf(parts: readonly Omit<GroupLag, 'lag' | 'inflight'>[]): GroupLag {
+  const queues = parts.flatMap(part => part.queues).sort((a, b) => compareMessageQueues(a.queue, b.queue))
+  return {
+    queues,
+    lag: queues.reduce((sum, { lag }) => sum.add(lag), Long.ZERO),
+    inflight: queues.reduce((sum, { inflight }) => sum.add(inflight), Long.ZERO),
+    consumeTps: parts.reduce((sum, { consumeTps }) => sum + consumeTps, 0),
+    ...(parts.some(({ broadcasting }) => broadcasting) && { broadcasting: true })
+  }
+}
+
+function parseQueueLag(queue: MessageQueue, value: unknown): QueueLag {
+  const stats = new Answer('the consume stats', value)
+  const brokerOffset = stats.long('brokerOffset')
+  // Apache's brokers report -1 for a queue of a static topic that the group has not read.
+  const consumerOffset = Long.fromNumber(Math.max(0, stats.number('consumerOffset')))
+  const inflight = distance(consumerOffset, stats.long('pullOffset'))
+  return {
+    queue,
+    brokerOffset,
+    consumerOffset,
+    pullOffset: consumerOffset.add(inflight),
+    lag: distance(consumerOffset, brokerOffset),
+    inflight,
+    lastTimestamp: stats.number('lastTimestamp'),
+    ...(stats.members['pullOffset'] === undefined && { inflightUnknown: true })
+  }
+}
+
+/** Never negative: an offset beyond the end of one queue must not cancel the lag of another. */
+function distance(from: Long, to: Long): Long {
+  return to.gt(from) ? to.sub(from) : Long.ZERO
+}

@@ -1,0 +1,149 @@
+import { checkedSignal } from '../abort-listeners.js'
+import { abortable } from '../client/abortable.js'
+import { findMessage } from '../client/stored-messages.js'
+import {
+  AbortedError,
+  BrokerError,
+  InvalidArgumentError,
+  NotSupportedError,
+  RouteError,
+  TimeoutError
+} from '../errors.js'
+import type { MessageExt } from '../message/message-ext.js'
+import { createUniqueId } from '../message/message-id.js'
+import { Message } from '../message/message.js'
+import { MessageConst, RESERVED_PROPERTIES, encodeProperty } from '../message/properties.js'
+import { COMPRESSION_FLAGS } from '../message/sys-flag.js'
+import { deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
+import type { ClientAdmin } from './clients.js'
+import { readMembers } from './group-members.js'
+import { queueOf } from './read-queue.js'
+import type { AdminCallOptions, AdminRequests } from './requests.js'
+
+/** The brokers' default. */
+const MAX_RECONSUME_TIMES = 16
+/** The shortest delay, and no limit that the dead letter has reached already. */
+const SEND_BACK = { delayLevel: 1, maxReconsumeTimes: 2 ** 31 - 1 }
+
+/** The topic that a dead letter came from. */
+export function originOf(message: MessageExt): string | undefined {
+  return message.getProperty(MessageConst.RETRY_TOPIC) ?? message.getProperty('DLQ_ORIGIN_TOPIC')
+}
+
+/** As {@link originOf}. @throws InvalidArgumentError when the message does not name it */
+export function requireOrigin(message: MessageExt): string {
+  const topic = originOf(message)
+  if (topic !== undefined) return topic
+  throw new InvalidArgumentError(`message ${message.msgId} does not name its topic; resend() takes one`)
+}
+
+/**
+ * Sends body, tags, keys and user properties of a message as a new one, and returns the ids of the copy.
+ *
+ * @param systemProperties encoded properties that programs may not set
+ */
+export async function sendCopy(
+  requests: AdminRequests,
+  message: MessageExt,
+  topic: string,
+  systemProperties: string,
+  { signal }: AdminCallOptions
+): Promise<{ msgId: string; offsetMsgId: string }> {
+  const { body, tags, keys, flag, properties } = message
+  const own = [...properties].filter(([name]) => !RESERVED_PROPERTIES.has(name) && name !== MessageConst.SHARDING_KEY)
+  const orderingKey = message.getProperty(MessageConst.SHARDING_KEY)
+  const copy = new Message({ topic, body, tags, keys, flag, orderingKey, properties: Object.fromEntries(own) })
+  const msgId = createUniqueId(Date.now())
+  const fields = {
+    // Keeps the compression type, and the flag of a body that could not be decompressed.
+    sysFlag: message.sysFlag & COMPRESSION_FLAGS,
+    flag,
+    bornTimestampMs: Date.now(),
+    properties: copy.encodeProperties(msgId) + systemProperties,
+    body: copy.body,
+    reconsumeTimes: 0
+  }
+  if (checkedSignal(signal)?.aborted === true) throw new AbortedError('sending the copy', signal!)
+  const sent = requests.instance.innerProducer.send(topic, fields, MAX_RECONSUME_TIMES, orderingKey)
+  return { msgId, offsetMsgId: await abortable('sending the copy', sent, signal) }
+}
+
+/**
+ * Redelivers dead letters to one group. A copy in its retry topic starts with fresh attempts. But while the group holds queue locks,
+ * brokers divert such a copy to the dead letters (`broker/processor/SendMessageProcessor.java#handleRetryAndDLQ`), so an orderly
+ * group gets a send-back of the stored letter instead.
+ */
+export class GroupRedelivery {
+  readonly #requests: AdminRequests
+  readonly #group: string
+  #holdsLocks: boolean
+
+  private constructor(requests: AdminRequests, group: string, holdsLocks: boolean) {
+    this.#requests = requests
+    this.#group = group
+    this.#holdsLocks = holdsLocks
+  }
+
+  /** @throws InvalidArgumentError when the connected members would never get the letters */
+  static async open(
+    requests: AdminRequests,
+    clients: ClientAdmin,
+    group: string,
+    options: AdminCallOptions
+  ): Promise<GroupRedelivery> {
+    try {
+      const members = await readMembers(requests, await requests.brokersOfGroup(group, options), group, options)
+      if (members === undefined) return new GroupRedelivery(requests, group, false)
+      if (!members.subscriptions.some(({ topic }) => topic === retryTopicOf(group))) {
+        throw new InvalidArgumentError(
+          `the members of group ${group} do not read its retry topic: replay to the original topics, without onlyGroup`
+        )
+      }
+      const { properties } = await clients.consumer(group, members.connections[0]!.clientId, options)
+      return new GroupRedelivery(requests, group, properties['PROP_CONSUMEORDERLY'] === 'true')
+    } catch (error) {
+      // The kind of group is unknown, and a send-back reaches both kinds.
+      if (error instanceof BrokerError || error instanceof NotSupportedError || error instanceof TimeoutError)
+        return new GroupRedelivery(requests, group, true)
+      throw error
+    }
+  }
+
+  /**
+   * Redelivers one letter. `diverted` is its copy if that became a dead letter after all, because an orderly member has just joined
+   * or was killed. The caller has to send that one; no later letter is diverted.
+   */
+  async send(letter: MessageExt, options: AdminCallOptions): Promise<{ msgId: string; diverted?: MessageExt }> {
+    const requests = this.#requests
+    const origin = requireOrigin(letter)
+    if (this.#holdsLocks) {
+      const address = await requests.masterAddress(queueOf(letter), options)
+      await requests.instance.brokerApi.consumerSendMessageBack(
+        address,
+        this.#group,
+        letter,
+        SEND_BACK,
+        requests.limits(options)
+      )
+      return { msgId: letter.msgId }
+    }
+    const retryTopic = retryTopicOf(this.#group)
+    const { msgId, offsetMsgId } = await sendCopy(
+      requests,
+      letter,
+      retryTopic,
+      encodeProperty(MessageConst.RETRY_TOPIC, origin),
+      options
+    )
+    const stored = await findMessage(requests.instance, retryTopic, offsetMsgId, options.signal).catch(
+      (error: unknown) => {
+        // The retry topic is new, or the lookup is not permitted. The copy is stored either way, and must not be sent again.
+        if (error instanceof RouteError || error instanceof BrokerError) return undefined
+        throw error
+      }
+    )
+    if (stored?.topic !== deadLetterTopicOf(this.#group)) return { msgId }
+    this.#holdsLocks = true
+    return { msgId, diverted: stored }
+  }
+}

@@ -1,0 +1,134 @@
+import { messagesIn } from '../client/stored-messages.js'
+import type { MessageExt } from '../message/message-ext.js'
+import { SCHEDULE_TOPIC, deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
+import { RequestCode, ResponseCode } from '../remoting/request-code.js'
+import type { GroupMembers } from './group-members.js'
+import type { GroupAdmin } from './groups.js'
+import { TOOLS_GROUP, queueOf } from './read-queue.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
+import { isAnswer } from './requests.js'
+
+/** What became of a message in a group (`tools/admin/api/TrackType.java`). */
+export type TrackType =
+  /** Consumed, or before the place where the group began. */
+  | 'CONSUMED'
+  /** Passed over, as the group wants other tags. */
+  | 'CONSUMED_BUT_FILTERED'
+  /** The group has not come to it. */
+  | 'NOT_CONSUME_YET'
+  /** The group failed at it, and a retry is pending. */
+  | 'RETRYING'
+  /** The group failed at it, and it became a dead letter. */
+  | 'DEAD_LETTER'
+  /** No member of the group is connected. */
+  | 'NOT_ONLINE'
+  /** Every member has all messages, and only they know. */
+  | 'CONSUME_BROADCASTING'
+  /** Members pull by themselves; brokers may not know how far they are. */
+  | 'PULL'
+  | 'UNKNOWN'
+
+/** A group of the topic of a message (`tools/admin/api/MessageTrack.java`). */
+export interface MessageTrack {
+  readonly group: string
+  readonly trackType: TrackType
+  /** Why it is not known. */
+  readonly exceptionDesc?: string
+  /** What qualifies the state, for people: how often it failed, whether it was replayed. */
+  readonly detail?: string
+}
+
+type State = Omit<MessageTrack, 'group'>
+
+/** The most that brokers return for one key by default (`maxMsgsNumBatch`). */
+const MAX_COPIES = 64
+
+/**
+ * What became of a message in one group. The group's offset also passes a message that failed, so its retries and dead letters are
+ * looked up too: they keep its unique id.
+ */
+export async function trackMessage(
+  requests: AdminRequests,
+  groups: GroupAdmin,
+  group: string,
+  message: MessageExt,
+  options: AdminCallOptions
+): Promise<State> {
+  const brokers = await requests.mastersOfGroup(group, options)
+  const copiesIn = (topic: string): Promise<MessageExt[]> =>
+    findCopies(requests, brokers, topic, message.msgId, options)
+  const isCommitted = async (by: string, stored: MessageExt): Promise<boolean> => {
+    const queue = queueOf(stored)
+    const address = await requests.masterAddress(queue, options)
+    const offset = await requests.instance.brokerApi.queryConsumerOffset(address, by, queue, requests.limits(options))
+    return offset?.gt(stored.queueOffset) === true
+  }
+  const [members, [letter], [retry], scheduled] = await Promise.all([
+    groups.members(group, options),
+    copiesIn(deadLetterTopicOf(group)),
+    copiesIn(retryTopicOf(group)),
+    copiesIn(SCHEDULE_TOPIC)
+  ])
+  if (letter !== undefined) {
+    return { trackType: 'DEAD_LETTER', ...((await isCommitted(TOOLS_GROUP, letter)) && { detail: 'replayed since' }) }
+  }
+  const delayed = scheduled.find(copy => copy.getProperty('REAL_TOPIC') === retryTopicOf(group))
+  if (delayed !== undefined && delayed.reconsumeTimes > (retry?.reconsumeTimes ?? 0))
+    return afterFailures('RETRYING', delayed)
+  if (retry !== undefined) return afterFailures((await isCommitted(group, retry)) ? 'CONSUMED' : 'RETRYING', retry)
+
+  if (members === undefined) return { trackType: 'NOT_ONLINE' }
+  if (members.consumeType === 'CONSUME_ACTIVELY') return { trackType: 'PULL' }
+  if (members.consumeType !== 'CONSUME_PASSIVELY') return { trackType: 'UNKNOWN' }
+  if (members.messageModel === 'BROADCASTING') return { trackType: 'CONSUME_BROADCASTING' }
+  if (!(await isCommitted(group, message))) return { trackType: 'NOT_CONSUME_YET' }
+  return committedState(members, message, (await copiesIn(message.topic)).length > 0)
+}
+
+function afterFailures(trackType: TrackType, { reconsumeTimes }: MessageExt): State {
+  return { trackType, detail: `attempt ${reconsumeTimes + 1}` }
+}
+
+function committedState({ subscriptions }: GroupMembers, { topic, tags = '' }: MessageExt, isIndexed: boolean): State {
+  const { tagsSet = [], expressionType } = subscriptions.find(each => each.topic === topic) ?? {}
+  if (tagsSet.length > 0 && !tagsSet.includes('*') && !tagsSet.includes(tags))
+    return { trackType: 'CONSUMED_BUT_FILTERED' }
+  if (!isIndexed) return { trackType: 'CONSUMED', detail: 'or failed: the broker has no index to find its retries' }
+  return { trackType: 'CONSUMED', ...(expressionType === 'SQL92' && { detail: 'or skipped by the SQL92 filter' }) }
+}
+
+/** The messages of a topic with this unique id, the latest attempt first. Every broker has to respond. */
+async function findCopies(
+  requests: AdminRequests,
+  brokers: readonly BrokerAt[],
+  topic: string,
+  msgId: string,
+  options: AdminCallOptions
+): Promise<MessageExt[]> {
+  const fields = {
+    topic,
+    key: msgId,
+    maxNum: MAX_COPIES,
+    beginTimestamp: 0,
+    endTimestamp: Number.MAX_SAFE_INTEGER,
+    _UNIQUE_KEY_QUERY: true,
+    indexType: 'U'
+  }
+  const found = await Promise.all(
+    brokers.map(async ({ brokerName, address }) => {
+      try {
+        return messagesIn(
+          (await requests.ask(address, RequestCode.QUERY_MESSAGE, { fields }, options)).body,
+          brokerName
+        )
+      } catch (error) {
+        if (isAnswer(error, ResponseCode.QUERY_NOT_FOUND)) return []
+        throw error
+      }
+    })
+  )
+  return found
+    .flat()
+    .filter(copy => copy.msgId === msgId && copy.topic === topic)
+    .sort((a, b) => b.reconsumeTimes - a.reconsumeTimes)
+}

@@ -1,0 +1,126 @@
+import { Command, InvalidArgumentError } from 'commander'
+import type { AccessRules } from '../../admin/access.js'
+import type { Admin } from '../../admin/admin.js'
+import { addHelpCommand } from '../help.js'
+import { tableOr } from '../table.js'
+import type { AdminCommandOptions, BrokerFlags } from './command.js'
+import {
+  addDefaultCommand,
+  adminCommand,
+  changeCommand,
+  confirm,
+  done,
+  onBrokers,
+  show,
+  withAdmin,
+  yesOption
+} from './command.js'
+import { whereOf } from './topics.js'
+
+interface Options extends AdminCommandOptions, BrokerFlags {
+  readonly actions: string[]
+  readonly from?: string[]
+  readonly deny?: true
+}
+
+const ACTIONS = ['Pub', 'Sub', 'Create', 'Update', 'Delete', 'Get', 'List', 'All']
+const RESOURCES = 'Topic:name, Group:name, Cluster:name or *; a name may end in *'
+
+const EXAMPLES = `
+It replaces the policies that the user has for these resources.
+
+Examples:
+  rocketmq-native acl grant shop Topic:Orders -a Pub
+  rocketmq-native acl grant billing Topic:Orders Group:billing -a Sub,Get`
+
+/** `rocketmq-native acl` */
+export function aclCommand(): Command {
+  const acl = new Command('acl')
+    .summary('list, grant and revoke permissions')
+    .description('Manages the policies of brokers with ACL 2.0, on masters and slaves.')
+  addDefaultCommand(
+    acl,
+    onBrokers(adminCommand('ls', 'list policies')).argument('[user]', 'only those of this user').action(list)
+  )
+  acl.addCommand(
+    onBrokers(changeCommand('grant', 'set what a user may do with resources'))
+      .argument('<user>')
+      .argument('<resource...>', RESOURCES, addResource)
+      .requiredOption('-a, --actions <list>', `separated by commas: ${ACTIONS.join(', ')}`, parseActions)
+      .option('--from <list>', 'only from these addresses: 10.0.0.7,192.168.0.0/24', text => text.split(','))
+      .option('--deny', 'forbid the actions instead')
+      .addHelpText('after', EXAMPLES)
+      .action(grant)
+  )
+  acl.addCommand(
+    onBrokers(changeCommand('revoke', 'remove policies of a user'))
+      .argument('<user>')
+      .argument('[resource...]', 'as acl ls prints them; all if left out', addResource)
+      .addOption(yesOption())
+      .action(revoke)
+  )
+  addHelpCommand(acl)
+  return acl
+}
+
+function addResource(text: string, earlier: string[] = []): string[] {
+  if (/^(?:\*|(?:Topic|Group|Cluster):(?:\*|[^\s*,]+\*?))$/.test(text)) return [...earlier, text]
+  throw new InvalidArgumentError(`It must be ${RESOURCES}.`)
+}
+
+function parseActions(text: string): string[] {
+  return text.split(',').map(given => {
+    const action = ACTIONS.find(each => each.toLowerCase() === given.trim().toLowerCase())
+    if (action === undefined) throw new InvalidArgumentError(`The actions are ${ACTIONS.join(', ')}.`)
+    return action
+  })
+}
+
+/** Brokers filter by a part of the name, so the exact match is made here. */
+async function rulesOf(admin: Admin, user: string | undefined, options: Options): Promise<AccessRules[]> {
+  const rules = await admin.access.rules(whereOf(options))
+  return rules.filter(({ subject }) => user === undefined || subject === `User:${user}`)
+}
+
+async function list(user: string | undefined, options: Options): Promise<void> {
+  await withAdmin(options, admin => show(options, () => rulesOf(admin, user, options), policyLines))
+}
+
+function policyLines(rules: readonly AccessRules[], width: number): string[] {
+  const rows = rules.flatMap(({ subject, policies }) =>
+    policies.map(({ resource, actions, decision, sourceIps = [] }) => [
+      subject.replace(/^User:/, ''),
+      resource,
+      actions.join(','),
+      decision,
+      sourceIps.join(',') || 'anywhere'
+    ])
+  )
+  return tableOr('no policies', ['USER', 'RESOURCE', 'ACTIONS', 'DECISION', 'FROM'], rows, width)
+}
+
+async function grant(user: string, resources: string[], options: Options): Promise<void> {
+  const { actions, from: sourceIps = [], deny } = options
+  const policies = resources.map(
+    resource => ({ resource, actions, sourceIps, decision: deny ? 'Deny' : 'Allow' }) as const
+  )
+  await withAdmin(options, admin => admin.access.allow(`User:${user}`, policies, whereOf(options)))
+  done(`user ${user} is ${deny ? 'denied' : 'allowed'} ${actions.join(', ')} on ${resources.join(', ')}`)
+}
+
+async function revoke(user: string, resources: string[] = [], options: Options): Promise<void> {
+  await withAdmin(options, async admin => {
+    // Brokers report success for a misspelt name, and the real policy would stay.
+    const present = (await rulesOf(admin, user, options)).flatMap(({ policies }) => policies.map(each => each.resource))
+    if (present.length === 0) throw new Error(`user ${user} has no policies`)
+    const unknown = resources.find(resource => !present.includes(resource))
+    if (unknown !== undefined)
+      throw new Error(`user ${user} has no policy for ${unknown}, only for ${present.join(', ')}`)
+    if (resources.length === 0) {
+      await confirm(`Remove all policies of user ${user}?`, options)
+      await admin.access.revoke(`User:${user}`, whereOf(options))
+    }
+    for (const resource of resources) await admin.access.revoke(`User:${user}`, { ...whereOf(options), resource })
+  })
+  done(`the policies of user ${user} for ${resources.join(', ') || 'all resources'} were removed`)
+}

@@ -1,0 +1,120 @@
+import { text } from 'node:stream/consumers'
+import { Command, Option } from 'commander'
+import type { UserSettings } from '../../admin/access.js'
+import { print } from '../terminal.js'
+import { addHelpCommand } from '../help.js'
+import { tableOr } from '../table.js'
+import type { AdminCommandOptions, BrokerFlags } from './command.js'
+import {
+  addDefaultCommand,
+  adminCommand,
+  changeCommand,
+  confirm,
+  done,
+  onBrokers,
+  show,
+  withAdmin,
+  yesOption
+} from './command.js'
+import { whereOf } from './topics.js'
+
+interface Options extends AdminCommandOptions, BrokerFlags {
+  readonly passwordStdin?: true
+  readonly generatePassword?: true
+  readonly super?: boolean
+  readonly enabled?: boolean
+}
+
+const PASSWORD_BYTES = 24
+
+/** `rocketmq-native users` */
+export function usersCommand(): Command {
+  const users = new Command('users')
+    .summary('list, create, change and delete users')
+    .description('Manages the users of brokers with ACL 2.0, on masters and slaves.')
+  addDefaultCommand(users, onBrokers(adminCommand('ls', 'list users')).action(list))
+  users.addCommand(withSettings(changeCommand('create', 'create a user')).action(create))
+  users.addCommand(withSettings(changeCommand('update', 'change the given settings of a user')).action(update))
+  users.addCommand(
+    onBrokers(changeCommand('delete', 'delete a user and its policies'))
+      .argument('<user>')
+      .addOption(yesOption())
+      .action(remove)
+  )
+  addHelpCommand(users)
+  return users
+}
+
+function withSettings(command: Command): Command {
+  return onBrokers(command)
+    .argument('<user>', 'its name, which is its access key')
+    .option('--password-stdin', 'read its password from standard input')
+    .addOption(new Option('--generate-password', 'set a random password, and print it').conflicts('passwordStdin'))
+    .option('--super', 'it may do everything')
+    .option('--no-super', 'it may do what its policies allow')
+    .option('--enabled', 'brokers accept its requests')
+    .option('--no-enabled', 'brokers refuse them')
+}
+
+async function list(options: Options): Promise<void> {
+  await withAdmin(options, admin =>
+    show(
+      options,
+      () => admin.access.users(whereOf(options)),
+      (users, width) => {
+        const rows = users.map(user => [user.username, user.userType, user.userStatus === 'disable' ? 'no' : 'yes'])
+        return tableOr('no users', ['USER', 'TYPE', 'ENABLED'], rows, width)
+      }
+    )
+  )
+}
+
+async function create(username: string, options: Options): Promise<void> {
+  const { password, ...settings } = await settingsOf(options)
+  if (password === undefined) throw new Error('a user needs a password: give --password-stdin or --generate-password')
+  await withAdmin(options, admin => admin.access.createUser(username, { ...settings, password }, whereOf(options)))
+  done(`user ${username} was created`)
+}
+
+async function update(username: string, options: Options): Promise<void> {
+  const settings = await settingsOf(options)
+  if (Object.keys(settings).length === 0) throw new Error('no setting is given; --help lists them')
+  await withAdmin(options, admin => admin.access.updateUser(username, settings, whereOf(options)))
+  done(`user ${username} was changed`)
+}
+
+async function remove(username: string, options: Options): Promise<void> {
+  await confirm(`Delete user ${username} and its policies?`, options)
+  await withAdmin(options, async admin => {
+    // Brokers report success for a misspelt name, and the real user would keep its access.
+    const users = await admin.access.users({ ...whereOf(options), filter: username })
+    if (!users.some(user => user.username === username)) throw new Error(`there is no user ${username}`)
+    await admin.access.deleteUser(username, whereOf(options))
+  })
+  done(`user ${username} was deleted`)
+}
+
+async function settingsOf(options: Options): Promise<UserSettings> {
+  const password = await passwordOf(options)
+  return {
+    ...(password !== undefined && { password }),
+    ...(options.super !== undefined && { userType: options.super ? 'Super' : 'Normal' }),
+    ...(options.enabled !== undefined && { userStatus: options.enabled ? 'enable' : 'disable' })
+  }
+}
+
+async function passwordOf({ generatePassword, passwordStdin }: Options): Promise<string | undefined> {
+  if (generatePassword) {
+    const { randomBytes } = await import('node:crypto')
+    const generated = randomBytes(PASSWORD_BYTES).toString('hex')
+    // Before the request: if only some brokers take it, it must not be lost.
+    print(generated)
+    return generated
+  }
+  if (!passwordStdin) return undefined
+  if (process.stdin.isTTY)
+    throw new Error('--password-stdin reads a pipe or a file; a terminal would show the password')
+  const password = (await text(process.stdin)).replace(/\r?\n$/, '')
+  if (!/^.+$/.test(password)) throw new Error('standard input must be one line with the password')
+  return password
+}
