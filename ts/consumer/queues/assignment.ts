@@ -5,7 +5,6 @@ import { compareMessageQueues } from '../../message/message-queue.js'
 import type { HandOver } from './hand-over.js'
 import { pause } from './hand-over.js'
 import type { OffsetStore } from '../offsets/store.js'
-import type { ProcessQueue } from './process-queue.js'
 import type { QueueReader, ReaderStart } from './reader.js'
 
 /** A broker that cannot tell where to begin is asked again after this. */
@@ -85,7 +84,7 @@ export class Assignment {
   /** The readers whose offsets this member may store, including those of revoked queues that are still draining. */
   get committable(): QueueReader[] {
     const draining = [...this.#leaving.values()].map(({ reader }) => reader)
-    return [...draining, ...this.readers].filter(({ processQueue }) => mayCommit(processQueue))
+    return [...draining, ...this.readers].filter(mayCommit)
   }
 
   /** The keys of their queues. */
@@ -179,7 +178,7 @@ export class Assignment {
     await Promise.all([this.#context.offsets.flush(this.offsetKeys), ...leaving.map(({ left }) => left)])
     // A reset may have crossed that write.
     await Promise.all(this.#moves)
-    for (const reader of this.committable) abandon(reader)
+    for (const reader of [...this.committable, ...this.readers]) abandon(reader)
     this.#readers.clear()
   }
 
@@ -198,10 +197,11 @@ export class Assignment {
     this.#leaving.set(key, { reader, left })
   }
 
-  async #leave({ messageQueue, processQueue }: QueueReader): Promise<void> {
+  async #leave(reader: QueueReader): Promise<void> {
+    const { messageQueue, processQueue } = reader
     const { offsets, handOver } = this.#context
     await processQueue.drain(handOver.drainTimeoutMs)
-    const isOurs = mayCommit(processQueue)
+    const isOurs = mayCommit(reader)
     processQueue.offsetReleased = true
     // The shutdown stores all offsets itself.
     if (this.#closed) return
@@ -292,8 +292,9 @@ export class Assignment {
   }
 }
 
-function mayCommit({ offsetReleased, lock }: ProcessQueue): boolean {
-  return !offsetReleased && lock?.holds !== false
+/** The offset of a deleted topic would skip the first messages of a recreated one. */
+function mayCommit({ processQueue: { offsetReleased, lock }, continuity }: QueueReader): boolean {
+  return !offsetReleased && lock?.holds !== false && !continuity.topicWasMissing
 }
 
 /** Stops a reader. Listener calls that are still running no longer move the offset. */

@@ -67,6 +67,16 @@ describe('a queue that the master has truncated', () => {
   })
 })
 
+describe('a deleted topic', () => {
+  it('gets no offset stored, since it may have been recreated', async t => {
+    const queue = await new ScriptedQueue(t).start()
+    await queue.deliver([10])
+    await queue.respond({ code: 17 })
+    await queue.consumer.shutdown()
+    assert.deepEqual(queue.remoting.offsetUpdates, [])
+  })
+})
+
 describe('a reset', () => {
   it('reaches a queue that is too full to be pulled', async t => {
     await using queue = await new ScriptedQueue(t, { pullThresholdForQueue: 1 }).start(hang)
