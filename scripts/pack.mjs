@@ -1,6 +1,7 @@
 /**
  * Packs what is published into packages/: the main package, without an addon, and one package for each addon in npm/addons.
- * `--all` fails unless there are addons for all `napi.targets` of package.json.
+ * `--all` fails unless there are addons for all `napi.targets` of package.json. `--local` packs the addon of
+ * `npm run build` instead, to test the packages without a second build; it may need this machine's glibc.
  */
 import { execFileSync } from 'node:child_process'
 import { copyFileSync, cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -12,9 +13,11 @@ const manifest = JSON.parse(readFileSync('package.json', 'utf8'))
 const { napi } = manifest
 const platforms = napi.targets.map(target => ({ target, name: parseTriple(target).platformArchABI }))
 const addonOf = platform => `${napi.binaryName}.${platform}.node`
-const built = platforms.filter(({ name }) => existsSync(join('npm/addons', addonOf(name))))
+const addons = process.argv.includes('--local') ? '.' : 'npm/addons'
+const built = platforms.filter(({ name }) => existsSync(join(addons, addonOf(name))))
 const missing = platforms.filter(platform => !built.includes(platform)).map(({ name }) => name)
-if (built.length === 0) throw new Error('no addon in npm/addons: node scripts/release-addon.mjs builds one')
+if (built.length === 0)
+  throw new Error('no addon to pack: run node scripts/release-addon.mjs, or npm run build for --local')
 if (process.argv.includes('--all') && missing.length > 0) throw new Error(`no addons for ${missing.join(', ')}`)
 
 const writeJson = (file, value) => writeFileSync(file, `${JSON.stringify(value, null, 2)}\n`)
@@ -37,7 +40,7 @@ for (const { target, name } of built) {
   const file = join(directory, 'package.json')
   const platformManifest = JSON.parse(readFileSync(file, 'utf8'))
   const crates = linkedCrates(target)
-  copyFileSync(join('npm/addons', addonOf(name)), join(directory, addonOf(name)))
+  copyFileSync(join(addons, addonOf(name)), join(directory, addonOf(name)))
   copyFileSync('LICENSE', join(directory, 'LICENSE'))
   writeFileSync(
     join(directory, 'THIRD-PARTY-LICENSES'),

@@ -11,7 +11,7 @@ const options = process.argv.slice(2).filter(argument => argument.startsWith('-'
 const directories = process.argv.slice(2).filter(argument => !argument.startsWith('-'))
 const files = directories.flatMap(directory => {
   if (!statSync(directory).isDirectory()) return [directory]
-  const names = readdirSync(directory, { recursive: true }).filter(name => name.endsWith('.test.js'))
+  const names = readdirSync(directory, { recursive: true }).filter(name => /\.test\.m?js$/.test(name))
   return names.sort().map(name => join(directory, name))
 })
 if (files.length === 0) {

@@ -4,12 +4,15 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: '17 3 * * 1'
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ci-${{ github.ref }}
+  group: ci-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
@@ -45,7 +48,34 @@ jobs:
       - run: npm ci
       - run: npm run build
       - run: npm run build:test
-      - run: node scripts/test.mjs build/__test__/unit
+      - run: node scripts/test.mjs build/__test__/unit build/__test__/integration
+        env:
+          REQUIRE_BROWSER: '1'
+
+  targets:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+      - run: jq -r '.napi.targets[]' package.json | xargs rustup target add
+      - run: npm run lint:targets
+
+  long:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 20
+          cache: npm
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 17
+      - run: npm ci
+      - run: npm run test:long
 
   container:
     runs-on: ubuntu-latest

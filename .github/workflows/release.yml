@@ -56,6 +56,7 @@ jobs:
           path: npm/addons
           merge-multiple: true
       - run: npm run build:ts
+      - run: node --test __test__/install/glibc.test.mjs
       - run: node scripts/pack.mjs --all
       - uses: actions/upload-artifact@v6
         with:

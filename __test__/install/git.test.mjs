@@ -9,7 +9,7 @@ import { Project, manifest, pathWithoutRust, root } from './project.mjs'
 
 const dependencies = { [manifest.name]: `git+${pathToFileURL(root)}` }
 
-const ofRelease = directory => !/[/\\](debug|zig)$/.test(directory)
+const ofRelease = directory => !/[/\\](cross|debug|zig)$/.test(directory)
 
 describe('a dependency on the git repository', () => {
   it('says in one line what it needs where there is no Rust', async () => {

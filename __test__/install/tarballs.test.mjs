@@ -30,19 +30,10 @@ describe('the packed packages', () => {
     assert.equal(await project.run('npx', [name, '--version']), `${version}\n`)
   })
 
-  it('have one addon, with the licences of what is in it, and on Linux for glibc 2.17', () => {
+  it('have one addon, with the licences of what is in it', () => {
     assert.equal(installed().length, 1)
     const files = readdirSync(join(modules, installed()[0]))
-    const addon = readFileSync(
-      join(
-        modules,
-        installed()[0],
-        files.find(file => file.endsWith('.node'))
-      ),
-      'latin1'
-    )
-    const glibc = [...addon.matchAll(/GLIBC_2\.(\d+)/g)].map(([, minor]) => Number(minor))
-    assert.ok(Math.max(0, ...glibc) <= 17, `needs glibc 2.${Math.max(...glibc)}`)
+    assert.ok(files.some(file => file.endsWith('.node')))
     assert.match(readFileSync(join(modules, installed()[0], 'THIRD-PARTY-LICENSES'), 'utf8'), /^rustls .*\n/m)
     assert.deepEqual(
       readdirSync(join(modules, name)).filter(file => file.endsWith('.node')),

@@ -50,7 +50,8 @@ describe('the examples', { concurrency: 2 }, () => {
     })
   })
 
-  it('stop well at SIGTERM: the order service leaves with the broker what has to be tried again', async () => {
+  it('stop well at SIGTERM: the order service leaves with the broker what has to be tried again', async t => {
+    if (process.platform === 'win32') return t.skip('Windows has no SIGTERM')
     await using server = await startServer({ clock: 'virtual' }) // the next attempt never comes
     const env = { ...process.env, NAMESRV_ADDR: server.nameServerAddress }
     const service = spawn(process.execPath, ['--import', 'tsx', 'examples/order-service/main.mts'], {

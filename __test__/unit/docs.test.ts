@@ -1,7 +1,7 @@
 /** The pages that users read: what they link to is there, and what they say of options is so. */
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync, readdirSync } from 'node:fs'
-import { dirname, join, normalize } from 'node:path'
+import { dirname, join, normalize } from 'node:path/posix'
 import { describe, it } from 'node:test'
 import { LITE_PULL_CONSUMER_OPTIONS } from '../../ts/consumer/lite-pull/options.js'
 import { PUSH_CONSUMER_OPTIONS } from '../../ts/consumer/config/options.js'

@@ -10,6 +10,10 @@ import { until } from '../../interop/helpers/until.js'
 /** The file that is run. */
 export const main = join(repositoryRoot, 'dist', 'cli', 'main.js')
 
+/** Windows cannot signal a child without killing it, so there the child emits the signal when it receives its name. */
+const RELAYS_SIGNALS = process.platform === 'win32'
+const SIGNAL_RELAY = `data:text/javascript,process.on('message', name => process.emit(name, name)).channel.unref()`
+
 /** One run of `rocketmq-native`. It is killed when disposed. */
 export class Cli {
   stdout = ''
@@ -22,10 +26,11 @@ export class Cli {
    * @param output file descriptor that its standard output goes to; by default it is read here
    */
   constructor(commandArguments: readonly string[], env: NodeJS.ProcessEnv = {}, output: number | 'pipe' = 'pipe') {
-    this.#child = spawn(process.execPath, [main, ...commandArguments], {
-      stdio: ['pipe', output as 'pipe', 'pipe'],
+    const preload = RELAYS_SIGNALS ? ['--import', SIGNAL_RELAY] : []
+    this.#child = spawn(process.execPath, [...preload, main, ...commandArguments], {
+      stdio: ['pipe', output, 'pipe', RELAYS_SIGNALS ? 'ipc' : 'ignore'],
       env: { ...process.env, ...env }
-    })
+    }) as ChildProcessByStdio<Writable, Readable | null, Readable>
     this.#closed = once(this.#child, 'close')
     this.#child.stdout?.setEncoding('utf8').on('data', (text: string) => (this.stdout += text))
     this.#child.stderr.setEncoding('utf8').on('data', (text: string) => (this.stderr += text))
@@ -54,7 +59,8 @@ export class Cli {
 
   /** Presses Ctrl-C, or sends another signal, and waits for the end. */
   interrupt(signal: NodeJS.Signals = 'SIGINT'): Promise<number | string | null> {
-    this.#child.kill(signal)
+    if (RELAYS_SIGNALS) this.#child.send(signal)
+    else this.#child.kill(signal)
     return this.exited()
   }
 

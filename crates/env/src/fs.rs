@@ -365,6 +365,7 @@ impl WriteMap {
     /// Pages start at multiples of this on every platform.
     pub const ALIGNMENT: u64 = 64 * 1024;
 
+    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux writes through a mapping"))]
     pub(crate) fn new(raw: memmap2::MmapRaw) -> Self {
         Self { pages: Pages::Mapped(raw) }
     }

@@ -7,6 +7,7 @@ use std::io;
 const MAX_RESERVED_FILES: u64 = 1024;
 
 /// What to do where the limit is too low.
+#[cfg(unix)]
 const ADVICE: &str = "raise the limit: ulimit -n, LimitNOFILE of systemd, --ulimit nofile of Docker";
 
 /// The limit, after it was raised as far as this process may do that itself, as a JVM does; `u64::MAX` where there is none.

@@ -13,7 +13,8 @@ use rocketmq_env::{OsFs, SystemClock};
 use rocketmq_store::{MessageStore, StoreConfig};
 
 /// How often a child is killed if `KILL_ROUNDS` does not say.
-const ROUNDS: usize = 200;
+const ROUNDS: usize = 40;
+const LONG_ROUNDS: usize = 200;
 const THREADS: i32 = 8;
 
 /// While a child is made, until it runs a program of its own, it has the files of this process open, locks included: nobody
@@ -87,10 +88,10 @@ fn verify(directory: &Path, acknowledged: &Acknowledged) {
 }
 
 /// Kills a child soon after its start or in the midst of its work, again and again.
-fn kill_again_and_again(flush: &str) {
+fn kill_again_and_again(flush: &str, default_rounds: usize) {
     let directory = tempfile::tempdir().unwrap();
     let mut acknowledged = Acknowledged::new();
-    let rounds = std::env::var("KILL_ROUNDS").map_or(ROUNDS, |text| text.parse().unwrap());
+    let rounds = std::env::var("KILL_ROUNDS").map_or(default_rounds, |text| text.parse().unwrap());
     for round in 0..rounds {
         put_and_kill(directory.path(), flush, 1 + 37 * round % 150, &mut acknowledged);
         // The child recovers by itself; at times this process does before it.
@@ -102,10 +103,17 @@ fn kill_again_and_again(flush: &str) {
 
 #[test]
 fn every_message_acknowledged_under_sync_flush_survives_every_kill() {
-    kill_again_and_again("sync");
+    kill_again_and_again("sync", ROUNDS);
 }
 
 #[test]
 fn every_message_acknowledged_under_async_flush_survives_every_kill() {
-    kill_again_and_again("async");
+    kill_again_and_again("async", ROUNDS);
+}
+
+#[test]
+#[ignore = "slow: npm run test:long"]
+fn every_acknowledged_message_survives_hundreds_of_kills() {
+    kill_again_and_again("sync", LONG_ROUNDS);
+    kill_again_and_again("async", LONG_ROUNDS);
 }

@@ -24,7 +24,10 @@ use crate::common::model::{End, Message, Model};
 use crate::common::random::Random;
 use crate::common::*;
 
-/// Seeds of one run of the test: enough for [`CRASH_POINTS`].
+/// Seeds of a normal test run.
+const QUICK_SEEDS: u64 = 150;
+
+/// Seeds of the long run: enough for [`CRASH_POINTS`].
 const SEEDS: u64 = 1_000;
 const LIVES: u64 = 12;
 
@@ -387,8 +390,18 @@ fn number(name: &str, default: u64) -> u64 {
 
 #[test]
 fn nothing_acknowledged_is_lost_and_nothing_else_appears_wherever_everything_ends() {
+    run_seeds(QUICK_SEEDS);
+}
+
+#[test]
+#[ignore = "slow: npm run test:long"]
+fn nothing_acknowledged_is_lost_at_ten_thousand_crash_points() {
+    run_seeds(SEEDS);
+}
+
+fn run_seeds(default_seeds: u64) {
     let first = number("POWER_CUT_FIRST_SEED", 0);
-    let seeds = number("POWER_CUT_SEEDS", SEEDS);
+    let seeds = number("POWER_CUT_SEEDS", default_seeds);
     let next = AtomicU64::new(first);
     let tally = Mutex::new(Tally::default());
     thread::scope(|scope| {
