@@ -69,7 +69,7 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
   #waiting: Pulled[] = []
   #first = 0
   readonly #inFlight = new InFlight()
-  readonly awaitCall = this.#inFlight.awaitCall
+  readonly frameName = this.#inFlight.frameName
   readonly #timeouts: CallTimeouts<Worker>
   #stopped = false
   readonly #later = new Set<NodeJS.Timeout>()
@@ -102,7 +102,7 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
     }
     if (readable.length === 0) return
     this.#waiting.push({ messages: readable, processQueue, position: 0 })
-    while (this.#first < this.#waiting.length && this.#idle.length > 0) this.#idle.pop()!.run()
+    while (this.#first < this.#waiting.length && this.#idle.length > 0) void this.#idle.pop()!.run()
   }
 
   async stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
@@ -205,7 +205,7 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
     worker.replaced = true
     const replacement = new ListenerWorker(this, listener)
     this.#workers[this.#workers.indexOf(worker)] = replacement
-    replacement.run()
+    void replacement.run()
   }
 
   #fail(messages: readonly MessageExt[], processQueue: ProcessQueue, delayLevel: number): void {

@@ -72,7 +72,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   /** Lanes that wait for a worker. */
   readonly #ready: Lane[] = []
   readonly #inFlight = new InFlight()
-  readonly awaitCall = this.#inFlight.awaitCall
+  readonly frameName = this.#inFlight.frameName
   readonly #timeouts: CallTimeouts<Worker>
   readonly #pauses = new Set<NodeJS.Timeout>()
   #stopped = false
@@ -316,6 +316,6 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
 
   /** Gives idle workers what is ready. */
   #work(): void {
-    while (this.#ready.length > 0 && this.#idle.length > 0) this.#idle.pop()!.run()
+    while (this.#ready.length > 0 && this.#idle.length > 0) void this.#idle.pop()!.run()
   }
 }

@@ -3,7 +3,6 @@ import type { MessageQueue } from '../../message/message-queue.js'
 import type { ConsumeStats } from '../queues/consume-stats.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
 import { timers } from '../../timers.js'
-import type { AwaitCall } from '../queues/in-flight.js'
 
 /** Where messages of a queue wait for the listener. */
 export interface Source {
@@ -14,7 +13,8 @@ export interface Source {
 export interface ListenerCalls<From extends Source, Context> {
   /** Gives a worker its next messages, and says from where; false, and the worker is idle, when there are none. */
   next(worker: ListenerWorker<From, Context>): boolean
-  readonly awaitCall: AwaitCall
+  /** See `InFlight.frameName`. */
+  readonly frameName: string
   newContext(mq: MessageQueue): Context
   /** The listener returned, or its promise was fulfilled. */
   returned(worker: ListenerWorker<From, Context>, context: Context, result: unknown): void
@@ -34,22 +34,10 @@ export class ListenerWorker<From extends Source, Context> {
   replaced = false
   readonly #calls: ListenerCalls<From, Context>
   readonly #listener: (messages: readonly MessageExt[], context: Context) => unknown
-  #context: Context | undefined
   /** Calls for one topic since `#startMs`, not yet counted: the clock is asked once for those that return at once. */
   #stats: ConsumeStats | undefined
   #count = 0
   #startMs = 0
-  /** Made once, so that waiting for a promise of the listener's makes no closures. */
-  readonly #onFulfilled = (result: unknown): void => {
-    this.#called()
-    this.#calls.returned(this, this.#context!, result)
-    this.run()
-  }
-  readonly #onRejected = (error: unknown): void => {
-    this.#called()
-    this.#calls.threw(this, this.#context!, error)
-    this.run()
-  }
 
   constructor(
     calls: ListenerCalls<From, Context>,
@@ -57,46 +45,50 @@ export class ListenerWorker<From extends Source, Context> {
   ) {
     this.#calls = calls
     this.#listener = listener
+    Object.defineProperty(this.run, 'name', { value: calls.frameName })
   }
 
-  run(): void {
+  /** Runs synchronously until the listener returns a promise. */
+  readonly run = async (): Promise<void> => {
     while (!this.replaced && this.#calls.next(this)) {
       const { userQueue, stats } = this.source!.processQueue
       if (stats !== this.#stats) {
-        this.#called()
+        this.#recordCalls()
         this.#stats = stats
-        this.#startMs = timers.now()
       }
       this.#count++
       const context = this.#calls.newContext(userQueue)
       let result: unknown
       try {
         result = this.#listener(this.messages, context)
+        if (isThenable(result)) {
+          this.waitsSinceMs = this.#count === 1 ? this.#startMs : timers.now()
+          result = await result
+          this.#recordCalls()
+        }
       } catch (error) {
+        this.#recordCalls()
         this.#calls.threw(this, context, error)
         continue
       }
-      if (isThenable(result)) {
-        this.#context = context
-        this.waitsSinceMs = this.#count === 1 ? this.#startMs : timers.now()
-        void this.#calls.awaitCall(result, this.#onFulfilled, this.#onRejected)
-        return
-      }
       this.#calls.returned(this, context, result)
     }
-    this.#called()
+    if (this.#count > 0) this.#recordCalls()
+    this.#stats = undefined
     this.messages = []
     this.source = undefined
   }
 
-  #called(): void {
+  #recordCalls(): void {
+    const nowMs = timers.now()
+    if (this.#stats !== undefined) {
+      this.#stats.calls += this.#count
+      this.#stats.callMs += nowMs - this.#startMs
+    }
+    this.#count = 0
+    this.#startMs = nowMs
     this.waitsSinceMs = 0
     this.timedOut = false
-    if (this.#stats === undefined) return
-    this.#stats.calls += this.#count
-    this.#stats.callMs += timers.now() - this.#startMs
-    this.#stats = undefined
-    this.#count = 0
   }
 }
 

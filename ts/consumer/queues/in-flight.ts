@@ -4,13 +4,6 @@ import type { ProcessQueue } from './process-queue.js'
 import { timers } from '../../timers.js'
 import type { Frame } from './call-stack.js'
 
-/** Waits for the promise of a listener call. */
-export type AwaitCall = (
-  call: PromiseLike<unknown>,
-  fulfilled: (result: unknown) => void,
-  rejected: (error: unknown) => void
-) => Promise<void>
-
 let instances = 0
 
 /** Counts what is in flight with messages, calls of a listener and messages on their way back, so that one can wait for its end. */
@@ -23,20 +16,10 @@ export class InFlight {
   /** Fires when its end is waited for. */
   readonly signal: AbortSignal = this.#ending.signal
 
-  /** Its unique name marks the listener calls of this consumer in async stack traces. */
-  readonly awaitCall: AwaitCall = async (call, fulfilled, rejected) => {
-    let result: unknown
-    try {
-      result = await call
-    } catch (error) {
-      rejected(error)
-      return
-    }
-    fulfilled(result)
-  }
+  /** The function name that marks the listener calls of this consumer in async stack traces. */
+  readonly frameName = `rocketmqListener${++instances}`
 
   constructor() {
-    Object.defineProperty(this.awaitCall, 'name', { value: `rocketmqListener${++instances}` })
     // All calls of the listener share the signal, and Node.js warns of a leak when more than ten wait on it.
     setMaxListeners(0, this.signal)
   }
@@ -55,7 +38,7 @@ export class InFlight {
 
   /** See `Arrivals.drainOthers`. */
   drainOthers(callers: readonly Frame[]): Promise<void> | undefined {
-    if (!callers.some(({ name }) => name === this.awaitCall.name)) return undefined
+    if (!callers.some(({ name }) => name === this.frameName)) return undefined
     return new Promise(resolve => {
       this.#awaitingShutdown.push(resolve)
       this.#releaseCallers()
