@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Producer, Server } from '../../ts/index.js'
-import { startServer } from '../../ts/index.js'
+import { Admin, startServer } from '../../ts/index.js'
 import { until } from '../interop/helpers/until.js'
 import { TestConsumer, gateway, startProducer } from './helpers/clients.js'
 import { consumerGuarantees } from './helpers/consumer-guarantees.js'
@@ -45,6 +45,17 @@ describe('consumers', () => {
     offsetStore.isDown = false
     await consumer.commit()
     assert.equal(offsetStore.offset, 1)
+  })
+
+  it('follow a seek that comes after a reset of the stopped group', async () => {
+    const [queue] = await topicWith(producer, 'SeekAfterReset', 1, ['a', 'b', 'c'])
+    await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
+    await admin.start()
+    await admin.groups.create('SeekAfterReset')
+    await admin.offsets.reset('SeekAfterReset', 'SeekAfterReset', 'begin')
+    await using consumer = await startPullConsumer(server, 'SeekAfterReset')
+    await consumer.seek(queue!, 2)
+    assert.deepEqual(await poll(consumer, 1), ['c'])
   })
 
   it('commit only the queues that are named', async () => {

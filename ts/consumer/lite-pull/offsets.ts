@@ -3,6 +3,7 @@ import { maxOffset, minOffset } from '../../client/queue-queries.js'
 import { ClientStateError, firstOf } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { GroupMember } from '../member/group-member.js'
+import { probeFields, resetOffsetOf } from '../queues/pull-request.js'
 
 /**
  * Where a member is in its queues, and where it is to go on (`impl/consumer/DefaultLitePullConsumerImpl.java`). Queues have their
@@ -26,8 +27,26 @@ export async function seek(
   const [min, max] = isOurs
     ? await Promise.all([minOffset(member.instance, mq, undefined), maxOffset(member.instance, mq, undefined)])
     : [Long.ZERO, Long.ZERO]
-  if (isOurs && member.assignment.seek(mq, choose(min, max).toNumber())) return
+  if (isOurs && (await moveTo(member, mq, choose(min, max).toNumber()))) return
   throw new ClientStateError(`${mq.toString()} is not among the queues of this consumer; assignment() tells which are`)
+}
+
+/** An older reset may still wait at the broker. A probe collects it first, or the next pull would undo the move. */
+async function moveTo(
+  { instance, config, assignment }: GroupMember,
+  mq: MessageQueue,
+  offset: number
+): Promise<boolean> {
+  const address = await instance.masterAddress(mq)
+  const response = await instance.remoting.pull(
+    address,
+    probeFields(config, mq, offset - 1),
+    undefined,
+    instance.waitOptions()
+  )
+  const resetTo = resetOffsetOf(response)
+  if (resetTo !== undefined) assignment.reset(mq, resetTo)
+  return assignment.seek(mq, offset)
 }
 
 /** Up to where the group has consumed a queue, −1 when nobody knows (`#committed`). @throws RouteError, BrokerError, ConnectionError, TimeoutError */
@@ -43,16 +62,16 @@ export async function committed({ offsets }: GroupMember, mq: MessageQueue): Pro
  * @param persist whether to store them now, and to reject if that fails
  */
 export async function commit(
-  { instance, assignment, offsets, report }: GroupMember,
+  member: GroupMember,
   wanted: ReadonlyMap<string, number | undefined> | undefined,
   persist: boolean
 ): Promise<void> {
+  const { assignment, offsets, report } = member
   // A queue that is not read yet would begin at the committed offset anyway.
   for (const { mq } of assignment.pending) {
     const offset = wanted?.get(mq.key) ?? -1
     if (offset < 0) continue
-    await instance.masterAddress(mq) // finds the route
-    assignment.seek(mq, offset)
+    await moveTo(member, mq, offset)
   }
   const keys = new Set<string>()
   for (const { messageQueue, consumedOffset } of assignment.committable) {

@@ -1,8 +1,8 @@
 import type { SubscriptionData } from '../../client/heartbeat.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import type { ExtField } from '../../remoting/types.js'
+import type { ExtField, PulledBatch } from '../../remoting/types.js'
 import type { MemberConfig } from '../config/options.js'
-import { SUB_ALL } from '../subscription/subscription.js'
+import { SUB_ALL, buildSubscriptionData } from '../subscription/subscription.js'
 
 /** How long a broker may hold a pull that finds nothing, by default. */
 const BROKER_SUSPEND_MAX_TIME_MS = 15_000
@@ -46,16 +46,18 @@ export function pullFields(
 }
 
 /** The header of a probe: an unfiltered pull of one message that commits nothing and returns at once. */
-export function probeFields(
-  config: MemberConfig,
-  mq: MessageQueue,
-  subscription: SubscriptionData,
-  offset: number
-): Record<string, ExtField> {
+export function probeFields(config: MemberConfig, mq: MessageQueue, offset: number): Record<string, ExtField> {
   return pullFields(
     { ...config, pullBatchSize: 1, pullBatchSizeInBytes: 1, postSubscriptionWhenPull: true },
     mq,
-    { ...subscription, subString: SUB_ALL, expressionType: 'TAG' },
+    buildSubscriptionData(mq.topic, SUB_ALL, 0),
     { offset: Math.max(0, offset), commitOffset: -1, longPoll: false }
   )
+}
+
+/** The offset of a reset that the response delivers, if any. */
+export function resetOffsetOf({ remark, nextBeginOffset, maxOffset }: PulledBatch): number | undefined {
+  if (remark !== 'OFFSET_RESET') return undefined
+  // Brokers accept a reset to one past the end, which would look like a truncated queue.
+  return (nextBeginOffset.eq(maxOffset.add(1)) ? maxOffset : nextBeginOffset).toNumber()
 }

@@ -18,7 +18,7 @@ import { timers } from '../../timers.js'
 import type { FoundBroker } from '../../client/route-table.js'
 import { Continuity } from './continuity.js'
 import { MessagesExpiredError } from './expired-error.js'
-import { probeFields, pullFields } from './pull-request.js'
+import { probeFields, pullFields, resetOffsetOf } from './pull-request.js'
 import type { QueueReader, ReaderStart } from './reader.js'
 
 /** The default timeout of a pull. */
@@ -160,7 +160,7 @@ export class PullTask implements QueueReader {
     const mq = this.#mq
     const round = this.#round
     const fields = isProbe
-      ? probeFields(config, mq, subscription, this.continuity.probeOffset(this.#nextOffset))
+      ? probeFields(config, mq, this.continuity.probeOffset(this.#nextOffset))
       : pullFields(config, mq, subscription, {
           offset: this.#nextOffset,
           commitOffset: slave ? -1 : this.#context.committedOffset(mq),
@@ -171,7 +171,8 @@ export class PullTask implements QueueReader {
     const timeoutMs = config.consumerTimeoutMillisWhenSuspend ?? CONSUMER_TIMEOUT_WHEN_SUSPEND_MS
     const onResponse = (batch: PulledBatch): void => {
       // A broker delivers a reset once, maybe to an abandoned pull or during the shutdown.
-      if (batch.remark === 'OFFSET_RESET') this.#context.reset(mq, resetOffsetOf(batch))
+      const resetTo = resetOffsetOf(batch)
+      if (resetTo !== undefined) this.#context.reset(mq, resetTo)
       else if (this.#isCurrent(round)) this.#responded(batch, slave, isProbe)
     }
     instance.remoting
@@ -380,11 +381,6 @@ function isUsableFromSlave({ code, remark, nextBeginOffset }: PulledBatch, offse
 /** A slave that acts as the master rejects an offset without naming another (`DefaultMessageStore.java#nextOffsetCorrection`). */
 function isStuck({ code, nextBeginOffset }: PulledBatch, offset: number): boolean {
   return code === ResponseCode.PULL_OFFSET_MOVED && nextBeginOffset.eq(offset)
-}
-
-/** Brokers accept a reset to one past the end, which would look like a truncated queue. */
-function resetOffsetOf({ nextBeginOffset, maxOffset }: PulledBatch): number {
-  return (nextBeginOffset.eq(maxOffset.add(1)) ? maxOffset : nextBeginOffset).toNumber()
 }
 
 function toNumber(value: Long): number {
