@@ -466,7 +466,13 @@ fn tls_client(tls: &NativeTls) -> Result<TlsClient> {
 }
 
 fn head(code: i32, opaque: i32) -> Head<'static> {
-    Head { language: language_code::NODE_JS, ..Head::request(code, opaque) }
+    // Brokers choose the body format of a reset by the language, and those that do not know ours yet throw
+    // (`AdminBrokerProcessor.java#resetOffset`).
+    let language = match code {
+        request_code::INVOKE_BROKER_TO_RESET_OFFSET => language_code::JAVA,
+        _ => language_code::NODE_JS,
+    };
+    Head { language, ..Head::request(code, opaque) }
 }
 
 fn write_frame(
