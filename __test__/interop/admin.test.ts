@@ -13,7 +13,7 @@ describe('an admin client', () => {
 
   before(async () => {
     nameServer = await ApacheNameServer.start()
-    broker = await ApacheBroker.start({ nameServerPort: nameServer.port })
+    broker = await ApacheBroker.start({ nameServerPort: nameServer.port, properties: { bindAddress: '127.0.0.1' } })
   })
 
   after(async () => {

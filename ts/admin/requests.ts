@@ -221,7 +221,11 @@ export class AdminRequests {
 
   /** As {@link brokersOf}, for the brokers that a group has used. */
   async brokersOfGroup(group: string, options: AdminCallOptions): Promise<BrokerAt[]> {
-    return (await this.#usedBy(group, options)).flatMap(anyOf)
+    return orIfUnsupported(
+      this.#usedBy(group, options).then(brokers => brokers.flatMap(anyOf)),
+      // A proxy lists no brokers, and knows the members itself.
+      async () => this.nameServers.map(address => ({ brokerName: address, address }))
+    )
   }
 
   /** As {@link mastersOf}, for the brokers that a group has used. */

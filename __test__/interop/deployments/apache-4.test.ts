@@ -1,0 +1,93 @@
+/** Our clients on Apache RocketMQ 4.9. */
+import assert from 'node:assert/strict'
+import { after, before, describe, it } from 'node:test'
+import { Admin, NotSupportedError } from '../../../ts/index.js'
+import { cli } from '../../integration/helpers/cli.js'
+import { TestConsumer, sendTexts, startProducer } from '../../integration/helpers/clients.js'
+import { ApacheBroker, ApacheNameServer, SMALL_HEAP } from '../helpers/apache-server.js'
+import { serverClassPath } from '../helpers/java-peer.js'
+import { TemporaryDirectory } from '../helpers/owned.js'
+import { writeFileSync, mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { type Deployment, PATIENT, QUICK_BROKER, createTopic, itSendsAndConsumes } from './messaging.js'
+
+describe('Apache RocketMQ 4.9', { concurrency: true }, () => {
+  const home = new TemporaryDirectory()
+  let nameServer: ApacheNameServer
+  let broker: ApacheBroker
+  let at: Deployment
+
+  before(async () => {
+    // 4.x does not start without these files.
+    mkdirSync(join(home.path, 'conf'))
+    for (const name of ['namesrv', 'broker'])
+      writeFileSync(join(home.path, 'conf', `logback_${name}.xml`), '<configuration/>')
+    const heap = [...SMALL_HEAP, `-Drocketmq.home.dir=${home.path}`, '-cp', await serverClassPath('peer-4')]
+    nameServer = await ApacheNameServer.start(heap)
+    broker = await ApacheBroker.start({ heap, nameServerPort: nameServer.port, properties: QUICK_BROKER })
+    at = { nameServerAddress: nameServer.address, admin: new Admin({ ...PATIENT, namesrvAddr: nameServer.address }) }
+    await at.admin.start()
+    assert.equal((await at.admin.brokers.runtime(broker.address))['brokerVersionDesc'], 'V4_9_7')
+  })
+
+  after(async () => {
+    for (const each of [at?.admin, broker, nameServer]) await each?.[Symbol.asyncDispose]()
+    home[Symbol.dispose]()
+  })
+
+  itSendsAndConsumes('Old', () => at)
+
+  it('refuses every kind of timer, and stores nothing', async () => {
+    const topic = await createTopic(at, 'Timers')
+    await using producer = await startProducer(at, { sendMsgTimeout: 20_000 })
+    for (const timer of [{ delayMs: 3_600_000 }, { delayTimeSec: 3_600 }, { deliverTimeMs: Date.now() + 3_600_000 }]) {
+      await assert.rejects(producer.send({ topic, body: 'x', ...timer }), {
+        code: 'RMQ_NOT_SUPPORTED',
+        message: /use delayTimeLevel/
+      })
+      await assert.rejects(producer.sendOneway({ topic, body: 'x', ...timer }), NotSupportedError)
+    }
+    assert.equal((await producer.send({ topic, body: 'plain' })).queueOffset.toNumber(), 0)
+  })
+
+  it('changes topics and groups, and refuses settings that it would ignore', async () => {
+    const { topics, groups } = at.admin
+    const topic = await createTopic(at, 'Settings')
+    await topics.update(topic, { readQueueNums: 3 })
+    assert.equal((await topics.config(topic, broker.address)).readQueueNums, 3)
+    await assert.rejects(topics.update(topic, { attributes: { 'message.type': 'FIFO' } }), NotSupportedError)
+    await groups.create('settings')
+    await groups.update('settings', { retryMaxTimes: 3 })
+    assert.equal((await groups.config('settings', broker.address))?.retryMaxTimes, 3)
+    await assert.rejects(groups.update('settings', { consumeMessageOrderly: true }), NotSupportedError)
+    await groups.delete('settings')
+    await topics.delete(topic)
+  })
+
+  it('resets a new group and a running one, and clones offsets', async () => {
+    const { offsets, groups } = at.admin
+    const topic = await createTopic(at, 'Resets')
+    await using producer = await startProducer(at, { producerGroup: topic, sendMsgTimeout: 20_000 })
+    await sendTexts(producer, topic, ['a', 'b'])
+    await Promise.all([groups.create('reset'), groups.create('copy')])
+    assert.equal((await offsets.reset('reset', topic, 'end'))[0]?.offset.toNumber(), 2)
+    await offsets.clone('reset', 'copy', topic)
+    assert.deepEqual([await groups.topics('copy'), (await groups.lag('copy')).lag.toNumber()], [[topic], 0])
+    await using consumer = await TestConsumer.start(at, { ...PATIENT, topic, consumerGroup: 'reset' })
+    await sendTexts(producer, topic, ['c'])
+    await consumer.untilReceived(1)
+    assert.equal((await groups.subscription('reset', topic))?.subString, '*')
+    await offsets.reset('reset', topic, 'begin')
+    await consumer.untilReceived(4)
+    assert.deepEqual(consumer.bodies, ['a', 'b', 'c', 'c'])
+
+    for (const [command, expected] of [
+      ['doctor -t Resets -g reset --seconds 1', /^ok +group reset has 1 member/m],
+      ['lag -g copy', /^lag 1, fetched \?/m],
+      ['topics show Resets', /broker-apache/]
+    ] as const) {
+      await using run = cli(...command.split(' '), '-n', nameServer.address)
+      await run.untilPrinted(expected)
+    }
+  })
+})

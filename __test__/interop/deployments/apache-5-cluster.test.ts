@@ -1,0 +1,198 @@
+/** Our clients on one Apache 5.5 cluster: a master and a slave with ACL 2.0, and a proxy in front of them. */
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, describe, it } from 'node:test'
+import { Admin, MessageQueue, NotSupportedError } from '../../../ts/index.js'
+import { itManagesAccess } from '../../integration/helpers/access-commands.js'
+import { Cli, cli } from '../../integration/helpers/cli.js'
+import { TestConsumer, sendTexts, startProducer } from '../../integration/helpers/clients.js'
+import { ApacheBroker, ApacheNameServer, SMALL_HEAP } from '../helpers/apache-server.js'
+import { PEER_JVM_FLAGS, serverClassPath } from '../helpers/java-peer.js'
+import { OwnedProcess, TemporaryDirectory } from '../helpers/owned.js'
+import { freePort } from '../helpers/ports.js'
+import { tlsFixture, tlsFlags } from '../helpers/secured-flags.js'
+import { until } from '../helpers/until.js'
+import { type Deployment, PATIENT, QUICK_BROKER, createTopic, itSendsAndConsumes } from './messaging.js'
+
+const ROOT = { accessKey: 'root', secretKey: 'the-secret-of-root' }
+const APP = { accessKey: 'app', secretKey: 'the-secret-of-app' }
+const AS_ROOT = { ROCKETMQ_ACCESS_KEY: ROOT.accessKey, ROCKETMQ_SECRET_KEY: ROOT.secretKey }
+const BROKER = {
+  ...QUICK_BROKER,
+  slaveReadEnable: true,
+  authenticationEnabled: true,
+  authenticationMetadataProvider:
+    'org.apache.rocketmq.auth.authentication.provider.LocalAuthenticationMetadataProvider',
+  authorizationEnabled: true,
+  authorizationMetadataProvider: 'org.apache.rocketmq.auth.authorization.provider.LocalAuthorizationMetadataProvider',
+  innerClientAuthenticationCredentials: JSON.stringify(ROOT)
+}
+
+async function launchProxy(home: string, namesrvAddr: string, port: number): Promise<OwnedProcess> {
+  const config = join(home, 'proxy.json')
+  writeFileSync(
+    config,
+    JSON.stringify({
+      namesrvAddr,
+      rocketMQClusterName: 'DefaultCluster',
+      localServeAddr: '127.0.0.1',
+      remotingListenPort: port,
+      grpcServerPort: port + 1,
+      enableAclRpcHookForClusterMode: true,
+      innerClientAuthenticationCredentials: JSON.stringify(ROOT),
+      transactionHeartbeatPeriodSecond: 1,
+      topicRouteServiceCacheRefreshSeconds: 1
+    })
+  )
+  const java = [`-Duser.home=${home}`, ...SMALL_HEAP, ...PEER_JVM_FLAGS, '-cp', await serverClassPath('peer-proxy')]
+  return new OwnedProcess('java', [...java, 'PeerServer', 'org.apache.rocketmq.proxy.ProxyStartup', '-pc', config], {
+    env: { ...process.env, ROCKETMQ_HOME: home }
+  })
+}
+
+describe('an Apache 5.5 cluster', () => {
+  const home = new TemporaryDirectory()
+  let nameServer: ApacheNameServer
+  let master: ApacheBroker
+  let slave: ApacheBroker
+  let proxy: OwnedProcess
+  let admin: Admin
+  let direct: Deployment
+  let proxied: Deployment
+
+  before(async () => {
+    const heap = tlsFlags(home, { mode: 'permissive', clientAuth: true })
+    nameServer = await ApacheNameServer.start(heap)
+    const nameServerPort = nameServer.port
+    master = await ApacheBroker.start({ heap, nameServerPort, properties: BROKER })
+    slave = await ApacheBroker.launch({
+      heap,
+      nameServerPort,
+      properties: { ...BROKER, brokerId: 1, brokerRole: 'SLAVE' }
+    })
+    const proxyPort = await freePort([1])
+    proxy = await launchProxy(home.path, nameServer.address, proxyPort)
+    admin = new Admin({ ...PATIENT, namesrvAddr: nameServer.address, credentials: ROOT })
+    await admin.start()
+    await until('the slave is registered', async () => (await admin.brokers.list())[0]?.brokerAddrs.size === 2)
+    await admin.access.createUser(APP.accessKey, { password: APP.secretKey })
+    await admin.access.allow(
+      'User:app',
+      ['Topic:App*', 'Group:App*'].map(resource => ({ resource, actions: ['Pub', 'Sub'], decision: 'Allow' }))
+    )
+    await until('the proxy has started', () => !proxy.running || proxy.output.includes('startup successfully'))
+    assert.ok(proxy.running, proxy.output)
+    direct = { nameServerAddress: nameServer.address, admin, credentials: APP }
+    proxied = { nameServerAddress: `127.0.0.1:${proxyPort}`, admin, isProxy: true }
+  })
+
+  after(async () => {
+    await proxy?.kill()
+    for (const each of [admin, slave, master, nameServer]) await each?.[Symbol.asyncDispose]()
+    home[Symbol.dispose]()
+  })
+
+  describe('with ACL 2.0, for a user with Pub and Sub', { concurrency: true }, () => {
+    itSendsAndConsumes('App', () => direct)
+
+    itManagesAccess(() => ({
+      ...AS_ROOT,
+      NAMESRV_ADDR: nameServer.address,
+      ROCKETMQ_TLS_CA: tlsFixture('ca.pem'),
+      ROCKETMQ_TLS_CERT: tlsFixture('client.pem'),
+      ROCKETMQ_TLS_KEY: tlsFixture('client.key')
+    }))
+
+    it('names the action that is missing', async () => {
+      const topic = await createTopic(direct, 'AppAdvice')
+      await using producer = await startProducer(direct, { ...PATIENT, credentials: APP })
+      await assert.rejects(
+        producer.maxOffset(new MessageQueue(topic, 'broker-apache', 0)),
+        /action Get on Topic:AppAdvice/
+      )
+    })
+
+    it('has the user and its policies on the slave too', async () => {
+      const [rules] = await admin.access.rules({ brokers: [slave.address], subject: 'User:app' })
+      assert.equal(rules?.policies.length, 2)
+    })
+
+    it('refuses a reset that would reach only one broadcasting member', async () => {
+      const topic = await createTopic(direct, 'AppBroadcast')
+      const options = {
+        ...PATIENT,
+        topic,
+        credentials: APP,
+        consumerGroup: topic,
+        messageModel: 'BROADCASTING',
+        localOffsetStoreDir: home.path
+      } as const
+      await using one = await TestConsumer.start(direct, { ...options, instanceName: 'one' })
+      await using two = await TestConsumer.start(direct, { ...options, instanceName: 'two' })
+      await Promise.all([one.untilAssigned(1), two.untilAssigned(1)])
+      await until('both are members', async () => (await admin.groups.members(topic))?.connections.length === 2)
+      await assert.rejects(admin.offsets.reset(topic, topic, 'begin'), /would reset only one of its 2 members/)
+    })
+  })
+
+  describe("through the proxy's remoting port", { concurrency: true }, () => {
+    itSendsAndConsumes('Proxy', () => proxied)
+
+    it('delivers a timer', async () => {
+      const topic = await createTopic(proxied, 'ProxyTimer', 'DELAY')
+      await using producer = await startProducer(proxied, { sendMsgTimeout: 20_000 })
+      await producer.send({ topic, body: 'later', delayMs: 2_000 })
+      await using consumer = await TestConsumer.start(proxied, { ...PATIENT, topic })
+      const [message] = await consumer.untilReceived(1)
+      // Apache rounds down to the second.
+      assert.ok(message!.storeTimestamp - message!.bornTimestamp >= 1_000)
+
+      await using doctor = cli('doctor', '-n', proxied.nameServerAddress, '-t', topic, '-g', 'consumers')
+      assert.equal(await doctor.exited(), 0, doctor.stdout)
+      assert.match(doctor.stdout, /is a proxy[^]*topic ProxyTimer has 1 queue[^]*group consumers has 1 member/)
+    })
+
+    it('has no administration, and says so', async () => {
+      await using behind = new Admin({ ...PATIENT, namesrvAddr: proxied.nameServerAddress })
+      await behind.start()
+      await assert.rejects(behind.groups.list(), NotSupportedError)
+    })
+  })
+
+  it('without its master, serves consumers from the slave and refuses administration', async () => {
+    await proxy.kill()
+    const topic = await createTopic(direct, 'AppFailover')
+    // A slave copies topics only once a minute.
+    await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1 }, { brokers: [slave.address] })
+    await using producer = await startProducer(direct, { ...PATIENT, credentials: APP })
+    await sendTexts(producer, topic, ['a', 'b', 'c'])
+    await until('the slave has them', async () =>
+      (await admin.groups.lag(topic, { topic, brokers: [slave.address] })).lag.eq(3)
+    )
+    const queue = new MessageQueue(topic, 'broker-apache', 0)
+    assert.equal((await admin.offsets.max(queue)).toNumber(), 3)
+    await master.process.kill()
+    await until('the master is gone', async () => (await admin.brokers.list())[0]?.brokerAddrs.size === 1)
+
+    for (const call of [
+      () => admin.groups.list(),
+      () => admin.groups.lag(topic, { topic }),
+      () => admin.topics.update(topic, { perm: 4 }),
+      () => admin.offsets.reset(topic, topic, 'end'),
+      () => admin.offsets.set(topic, queue, 1),
+      () => admin.access.deleteUser(APP.accessKey)
+    ])
+      await assert.rejects(call, /broker broker-apache has no master/)
+    await using lag = new Cli(['lag', '-n', nameServer.address], AS_ROOT)
+    await lag.failsWith(/has no master/)
+    await using consumer = await TestConsumer.start(direct, {
+      ...PATIENT,
+      topic,
+      consumerGroup: topic,
+      credentials: APP
+    })
+    await consumer.untilReceived(3)
+    assert.deepEqual(consumer.bodies, ['a', 'b', 'c'])
+  })
+})

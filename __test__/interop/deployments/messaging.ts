@@ -1,0 +1,128 @@
+/** What producers and consumers must do on every kind of deployment. */
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import type { Admin, AdminOptions } from '../../../ts/index.js'
+import { LitePullConsumer, PushConsumer, TransactionProducer } from '../../../ts/index.js'
+import { TestConsumer, numbered, repetitive, startProducer } from '../../integration/helpers/clients.js'
+import { until } from '../helpers/until.js'
+
+/** How the tests reach a deployment. */
+export interface Deployment {
+  /** For clients. */
+  readonly nameServerAddress: string
+  readonly credentials?: AdminOptions['credentials']
+  /** Connected to the brokers themselves. */
+  readonly admin: Admin
+  /** Apache's proxy checks the `message.type` of topics, and ends transactions only after a check. */
+  readonly isProxy?: true
+}
+
+/** Settings that keep retries and transaction checks short. */
+export const QUICK_BROKER = {
+  messageDelayLevel: Array(18).fill('1s').join(' '),
+  transactionTimeOut: 200,
+  transactionCheckInterval: 500,
+  mappedFileSizeCommitLog: 1 << 24,
+  maxMessageSize: 65_536,
+  brokerIP2: '127.0.0.1',
+  bindAddress: '127.0.0.1'
+}
+
+/** Options for a JVM that has just started on a busy machine. */
+export const PATIENT = { mqClientApiTimeout: 20_000, onError: () => undefined }
+
+/** Creates a topic of one queue, and waits for its route. */
+export async function createTopic({ admin, isProxy }: Deployment, topic: string, type = 'NORMAL'): Promise<string> {
+  await admin.topics.create(topic, {
+    readQueueNums: 1,
+    writeQueueNums: 1,
+    ...(isProxy && { attributes: { 'message.type': type } })
+  })
+  await until(`${topic} has a route`, () => admin.topics.route(topic))
+  return topic
+}
+
+/** Defines the tests. Topics and groups begin with `prefix`, so they can run concurrently. */
+export function itSendsAndConsumes(prefix: string, deployment: () => Deployment): void {
+  async function prepare(name: string, type?: string) {
+    const at = deployment()
+    const topic = await createTopic(at, prefix + name, type)
+    // Behind a proxy no heartbeat creates it, and a missing route is cached for 20 s.
+    await createTopic(at, `%RETRY%${topic}`)
+    const client = { ...PATIENT, namesrvAddr: at.nameServerAddress, credentials: at.credentials }
+    const sending = { ...client, producerGroup: topic, sendMsgTimeout: 20_000 }
+    const consuming = { ...client, consumerGroup: topic, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' } as const
+    return { at, topic, sending, consuming }
+  }
+
+  it('keeps the id, keys and ordering key of each message in a batch', async () => {
+    const { at, topic, sending, consuming } = await prepare('Batch', 'FIFO')
+    await using producer = await startProducer(at, { ...sending, autoBatch: true })
+    const messages = numbered('m', 6).map(body => ({ topic, body, keys: body, orderingKey: body }))
+    const results = [
+      ...(await producer.sendBatch(messages.slice(0, 3))),
+      ...(await Promise.all(messages.slice(3).map(message => producer.send(message))))
+    ]
+    await using consumer = await TestConsumer.start(at, { ...consuming, topic })
+    assert.deepEqual(
+      (await consumer.untilReceived(6)).map(each => [each.msgId, each.keys, each.getProperty('__SHARDINGKEY')]),
+      messages.map(({ body }, index) => [results[index]!.msgId, body, body])
+    )
+  })
+
+  for (const orderly of [false, true]) {
+    it(`retries, dead-letters and replays a compressed message of ${orderly ? 'an orderly' : 'a concurrent'} group`, async () => {
+      const { at, topic, sending, consuming } = await prepare(orderly ? 'Orderly' : 'Retried')
+      const { messages } = at.admin
+      await using producer = await startProducer(at, sending)
+      const body = repetitive(2 * QUICK_BROKER.maxMessageSize)
+      const { msgId } = await producer.send({ topic, body })
+      const bodies: Buffer[] = []
+      await using consumer = new PushConsumer({ ...consuming, maxReconsumeTimes: 1, suspendCurrentQueueTimeMillis: 10 })
+      consumer.subscribe(topic)
+      const failTwice = (message: { body: Buffer }): void => assert.ok(bodies.push(message.body) > 2)
+      if (orderly) consumer.eachMessage(failTwice, { orderly })
+      else consumer.eachMessage(failTwice)
+      await consumer.start()
+      await until('it is a dead letter', async () => (await messages.countDeadLetters(topic)) === 1)
+      await until(
+        'it is tracked as one',
+        async () => (await messages.track((await messages.find(topic, msgId))!))[0]?.trackType === 'DEAD_LETTER'
+      )
+      assert.equal(await messages.replay(topic, { onlyGroup: true }), 1)
+      await until('it is redelivered', () => bodies.length === 3)
+      assert.ok(bodies.every(each => each.equals(body)))
+      assert.equal(await messages.countDeadLetters(topic), 0)
+    })
+  }
+
+  it('commits transactions, at once or when the broker checks', async () => {
+    const { at, topic, sending, consuming } = await prepare('Transaction', 'TRANSACTION')
+    await using producer = new TransactionProducer({
+      ...sending,
+      transactionListener: {
+        executeLocalTransaction: ({ body }) => (String(body) === 'now' ? 'COMMIT_MESSAGE' : 'UNKNOW'),
+        checkLocalTransaction: ({ body }) => (at.isProxy || String(body) === 'checked' ? 'COMMIT_MESSAGE' : 'UNKNOW')
+      }
+    })
+    await producer.start()
+    for (const body of ['now', 'checked']) await producer.sendMessageInTransaction({ topic, body })
+    await using consumer = await TestConsumer.start(at, { ...consuming, topic })
+    await until('both arrive', () => new Set(consumer.bodies).size === 2)
+  })
+
+  it('polls a message with a delay level, and commits it', async () => {
+    const { at, topic, sending, consuming } = await prepare('Delay', 'DELAY')
+    await using producer = await startProducer(at, sending)
+    await producer.send({ topic, body: 'later', delayTimeLevel: 1 })
+    await using consumer = new LitePullConsumer({ ...consuming, autoCommit: false })
+    consumer.subscribe(topic)
+    await consumer.start()
+    const message = await until('it arrives', async () => (await consumer.poll(200))[0])
+    assert.ok(message.storeTimestamp - message.bornTimestamp >= 1_000)
+    const [waiting] = (await at.admin.groups.lag(topic, { topic })).queues
+    assert.ok(waiting!.lag.eq(1) && waiting!.oldestAgeMs! < 60_000)
+    await consumer.commit()
+    assert.equal((await at.admin.groups.lag(topic, { topic })).lag.toNumber(), 0)
+  })
+}
