@@ -104,3 +104,20 @@ it('doctor reports dropped messages, stalled tasks and open access of a broker',
   await using healthy = cli('doctor', '-n', nameServer.address)
   await healthy.untilPrinted(/^0 faults, 0 warnings$/m)
 })
+
+it("doctor takes Apache's 5.5 with aclEnable for open, and config hides its passwords", async () => {
+  const settings =
+    'bindAddress=0.0.0.0\naclEnable=true\ninitAuthenticationUser={"password":"sesame"}\ninnerClientAuthenticationCredentials={"secretKey":"sesame"}\n'
+  await using broker = await FakeServer.start((request, socket) => {
+    const body = request.code === BROKER_CONFIG ? settings : JSON.stringify({ table: { brokerVersionDesc: 'V5_5_0' } })
+    socket.write(reply(request, { body: Buffer.from(body) }))
+  })
+  await using nameServer = await FakeServer.start(
+    (request, socket) => void socket.write(knows(['b', broker.address])(request))
+  )
+  await using doctor = cli('doctor', '-n', nameServer.address)
+  await doctor.untilPrinted(/without authentication/)
+  await using config = cli('config', '--json', '-n', nameServer.address)
+  await config.untilPrinted(/"initAuthenticationUser":"\(hidden\)".*\n/)
+  assert.doesNotMatch(config.stdout, /sesame/)
+})

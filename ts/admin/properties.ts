@@ -9,6 +9,11 @@ export function parseProperties(text: string): Record<string, string> {
   )
 }
 
+/** A setting's value for output. Apache's brokers return their whole broker.conf, passwords included. */
+export function printableSetting(name: string, value: string): string {
+  return value !== '' && /password|secret|credentials|^initAuthenticationUser$/i.test(name) ? '(hidden)' : value
+}
+
 /** Settings as servers take them. @throws InvalidArgumentError for what would become another setting, or none */
 function formatProperties(settings: Readonly<Record<string, string>>): string {
   const entries = Object.entries(settings)
@@ -46,6 +51,8 @@ export async function changeSettings(
   const after = await read()
   const kept = Object.entries(changes).filter(([name, value]) => after[name] !== value && after[name] === before[name])
   if (kept.length === 0) return
-  const values = kept.map(([name, value]) => `${name}=${after[name]}, not ${quoted(value)}`)
+  const values = kept.map(
+    ([name, value]) => `${name}=${printableSetting(name, after[name]!)}, not ${quoted(printableSetting(name, value))}`
+  )
   throw new InvalidArgumentError(`${who} still has ${values.join('; ')}`)
 }

@@ -224,7 +224,7 @@ export class Producer<Body = MessageBody> {
       const error = asRocketMQError(thrown)
       const { callback } = read
       if (callback === undefined) return Promise.reject(error)
-      process.nextTick(() => callback.tell(error, undefined))
+      void Promise.resolve().then(() => callback.tell(error, undefined))
       return undefined
     }
   }
@@ -475,7 +475,7 @@ export class Producer<Body = MessageBody> {
       if (signal?.aborted === true) throw new AbortedError(`the request to topic ${message.topic}`, signal)
       this.#requests.start(context, this.#sendTo, message, { ...read, timeoutMs }, callback)
     } catch (error) {
-      process.nextTick(() => callback.tell(asRocketMQError(error), undefined))
+      void Promise.resolve().then(() => callback.tell(asRocketMQError(error), undefined))
     }
   }
 

@@ -3,6 +3,7 @@ import { BusyError, toError } from '../errors.js'
 import type { TraceContext } from './trace-context.js'
 import { RMQ_SYS_TRACE_TOPIC, TRACE_TOPIC_PREFIX } from './trace-context.js'
 import { encodeTraceContext } from './trace-data-encoder.js'
+import { timers } from '../timers.js'
 
 /** Records that wait; more are dropped (`traceContextQueue`). */
 const MAX_WAITING = 2048
@@ -56,7 +57,7 @@ export class AsyncTraceDispatcher {
   #waiting: TraceContext[] = []
   #sending = 0
   #dropped = 0
-  #lastFlushMs = Date.now()
+  #lastFlushMs = timers.now()
   #timer: NodeJS.Timeout | undefined
   #immediate: NodeJS.Immediate | undefined
   #running = false
@@ -89,7 +90,7 @@ export class AsyncTraceDispatcher {
 
   /** Sends all that waits. */
   flush(): void {
-    clearTimeout(this.#timer)
+    timers.clearTimeout(this.#timer)
     clearImmediate(this.#immediate)
     this.#timer = undefined
     this.#immediate = undefined
@@ -118,8 +119,12 @@ export class AsyncTraceDispatcher {
   }
 
   #schedule(): void {
-    if (this.#waiting.length >= this.#batchNum) this.#immediate ??= setImmediate(() => this.#sendFullBatches())
-    else this.#timer ??= setTimeout(() => this.flush(), Math.max(0, this.#lastFlushMs + FLUSH_INTERVAL_MS - Date.now()))
+    if (this.#waiting.length >= this.#batchNum) this.#immediate ??= timers.setImmediate(() => this.#sendFullBatches())
+    else
+      this.#timer ??= timers.setTimeout(
+        () => this.flush(),
+        Math.max(0, this.#lastFlushMs + FLUSH_INTERVAL_MS - timers.now())
+      )
   }
 
   #sendFullBatches(): void {
@@ -129,14 +134,14 @@ export class AsyncTraceDispatcher {
   }
 
   #rearm(): void {
-    clearTimeout(this.#timer)
+    timers.clearTimeout(this.#timer)
     this.#timer = undefined
     if (this.#waiting.length > 0 && this.#sending < MAX_SENDING) this.#schedule()
   }
 
   #sendBatch(): void {
     const batch = this.#waiting.splice(0, this.#batchNum)
-    this.#lastFlushMs = Date.now()
+    this.#lastFlushMs = timers.now()
     if (this.#waiting.length === 0) this.#dropped = 0
     for (const { traceTopic, contexts } of this.#groups(batch)) this.#flushData(traceTopic, contexts)
   }

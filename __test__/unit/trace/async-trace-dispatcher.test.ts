@@ -5,6 +5,7 @@ import { AsyncTraceDispatcher } from '../../../ts/trace/async-trace-dispatcher.j
 import type { PubTraceContext } from '../../../ts/trace/trace-context.js'
 import { decodeTraceData } from '../../../ts/trace/trace-data-encoder.js'
 import { settle } from '../helpers/fake-remoting.js'
+import { mockTimers } from '../helpers/mock-timers.js'
 
 interface Sent {
   readonly topic: string
@@ -77,7 +78,7 @@ function msgIds({ body }: Sent): string[] {
 
 describe('the trace dispatcher', () => {
   it('sends as soon as a batch is full, and the rest five seconds after the last', async t => {
-    t.mock.timers.enable({ apis: ['Date', 'setTimeout'], now: 1_000_000 })
+    mockTimers(t)
     const { dispatcher, sender } = await started({ traceMsgBatchNum: 3 })
     for (let i = 0; i < 7; i++) assert.equal(dispatcher.append(pub(`M${i}`)), true)
     await settle()

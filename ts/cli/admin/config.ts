@@ -1,5 +1,6 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Admin } from '../../admin/admin.js'
+import { printableSetting } from '../../admin/properties.js'
 import { tableOr } from '../table.js'
 import type { AdminCommandOptions } from './command.js'
 import { adminCommand, done, show, withAdmin } from './command.js'
@@ -49,7 +50,9 @@ async function run(parts: readonly string[], options: Options): Promise<void> {
     }
     const chosen = async (): Promise<Settings> => {
       const all = Object.entries(await ask()).sort(([a], [b]) => (a < b ? -1 : 1))
-      return Object.fromEntries(all.filter(([name]) => hasPart(name, parts)))
+      return Object.fromEntries(
+        all.filter(([name]) => hasPart(name, parts)).map(([name, value]) => [name, printableSetting(name, value)])
+      )
     }
     await show(options, chosen, (settings, width) =>
       tableOr('no such setting', ['SETTING', 'VALUE'], Object.entries(settings), width)

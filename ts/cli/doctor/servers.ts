@@ -194,10 +194,18 @@ function exposureOf(
   runtime: Readonly<Record<string, string>>,
   config: Readonly<Record<string, string>>
 ): Finding[] {
-  const { bindAddress = address, authenticationEnabled, aclEnable, tlsMode } = { ...config, ...runtime }
+  const {
+    bindAddress = address,
+    authenticationEnabled,
+    aclEnable,
+    tlsMode,
+    brokerVersionDesc = ''
+  } = { ...config, ...runtime }
   if (isLoopback(bindAddress)) return []
   const reachable = `${who} is reachable from the network (it listens on ${bindAddress})`
-  if (authenticationEnabled === 'true' || aclEnable === 'true') {
+  // Later versions still list `aclEnable` if it is in their file, but ignore it.
+  const hasAcl1 = aclEnable === 'true' && brokerVersionDesc < 'V5_3_3'
+  if (authenticationEnabled === 'true' || hasAcl1) {
     if (tlsMode === undefined || tlsMode === 'enforcing') return []
     return [
       warning(
@@ -207,7 +215,7 @@ function exposureOf(
     ]
   }
   // Settings that could not be read have a finding of their own.
-  if ((authenticationEnabled ?? aclEnable) === undefined) return []
+  if (authenticationEnabled === undefined && Object.keys(config).length === 0) return []
   return [
     warning(
       `${reachable} without authentication: anyone can read and delete everything`,

@@ -82,7 +82,7 @@ export class BackPressure {
       this.#waiting.set(send, { mq, choose, timer: timers.setTimeout(fail, timeoutMs) })
     } else {
       // Never during the call: a callback is called later, always.
-      process.nextTick(() => send.fail(this.#busy('was refused')))
+      void Promise.resolve().then(() => send.fail(this.#busy('was refused')))
     }
   }
 
