@@ -29,11 +29,11 @@ function literal(value) {
 /** The settings of a broker.conf, or those that have a single value here. */
 function settings(which) {
   if (which === 'fixed') {
-    const [, list] = read('crates/broker/src/config/file.rs').match(/ONLY_VALUES[^=]*= &\[(.*?)\];/s)
+    const [, list] = read('crates/broker-core/src/config/file.rs').match(/ONLY_VALUES[^=]*= &\[(.*?)\];/s)
     const pairs = [...list.matchAll(/\("(\w+)", "(.*?)"\)/g)]
     return { head: ['Setting', 'Value'], rows: pairs.map(([, key, value]) => [`\`${key}\``, value && `\`${value}\``]) }
   }
-  const sources = ['crates/broker/src/config/mod.rs', 'crates/store/src/config.rs'].map(read).join('\n')
+  const sources = ['crates/broker-core/src/config/mod.rs', 'crates/store/src/config.rs'].map(read).join('\n')
   const docs = new Map(
     [...sources.matchAll(/(?:^ {4}\/\/\/.*\n)+/gm)].flatMap(([block]) => {
       const text = block.replaceAll(/\s*\/\/\/ ?/g, ' ').trim()
@@ -41,7 +41,7 @@ function settings(which) {
       return key === undefined ? [] : [[key, [value, meaning[0].toUpperCase() + meaning.slice(1)]]]
     })
   )
-  const keys = [...read('crates/broker/src/config/settings.rs').matchAll(/(?:setting!\(|key: )"(\w+)"/g)]
+  const keys = [...read('crates/broker-core/src/config/settings.rs').matchAll(/(?:setting!\(|key: )"(\w+)"/g)]
   const rows = keys.map(([, key]) => {
     if (!docs.has(key)) throw new Error(`the docs of the setting ${key} tell no default`)
     return [`\`${key}\``, ...docs.get(key)]

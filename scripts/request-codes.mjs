@@ -45,7 +45,7 @@ function table() {
   )
   const uses = sources.flatMap(name => [...read(`ts/${name}`).matchAll(/RequestCode\.(\w+)/g)])
   const client = new Set(uses.map(([, name]) => name))
-  const broker = dispatched('crates/broker/src/processor/dispatch.rs')
+  const broker = new Set(read('crates/broker/src/front/table.rs').match(/\b[A-Z][A-Z\d_]+\b/g))
   const nameServer = dispatched('crates/namesrv/src/processor.rs')
   const rows = [...codes]
     .filter(([name]) => client.has(name) || broker.has(name) || nameServer.has(name))

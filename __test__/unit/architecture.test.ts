@@ -24,7 +24,8 @@ const EVERYWHERE = new Set(['errors', 'options', 'diagnostics', 'abort-listeners
 const CRATE_LAYERS = [
   ['node'],
   ['broker', 'namesrv'],
-  ['remoting', 'store'],
+  ['broker-core', 'remoting'],
+  ['store'],
   ['auth', 'log'],
   ['codec', 'env', 'filter']
 ]
@@ -60,6 +61,28 @@ function imports(ts: string, path: string): Edge[] {
   return importedFiles(path).map(target => [moduleOf(ts, path), moduleOf(ts, target)])
 }
 
+/** Each `crate::` and `super::` path outside tests, as an edge between the two sibling modules where the paths part. */
+function rustImports(src: string): Edge[] {
+  const files = readdirSync(src, { recursive: true, encoding: 'utf8' }).filter(name => name.endsWith('.rs'))
+  return files.flatMap(name => {
+    const from = name
+      .slice(0, -3)
+      .split(sep)
+      .filter(part => part !== 'mod')
+    const source = readFileSync(join(src, name), 'utf8')
+      .split('#[cfg(test)]')[0]!
+      .replace(/\/\/.*/g, '')
+    return [...source.matchAll(/\b(crate|super)::((?:\w+::)*)(?:\{([^}]*)\}|(\w+))/g)].flatMap(
+      ([, root, path, list, one]) =>
+        (list ?? one!).split(',').flatMap((item): Edge[] => {
+          const to = [...(root === 'super' ? from.slice(0, -1) : []), ...(path + item.trim()).split('::')]
+          const depth = from.findIndex((part, index) => part !== to[index]) + 1
+          return depth === 0 ? [] : [[from.slice(0, depth).join('::'), to.slice(0, depth).join('::')]]
+        })
+    )
+  })
+}
+
 function pointsUp(layers: string[][], from: string, to: string): boolean {
   if (from === to) return false
   const [above, below] = [layerOf(layers, from), layerOf(layers, to)]
@@ -87,6 +110,14 @@ describe('the arrows of the architecture', () => {
     )
     assert.deepEqual(findCycles(edges), [])
   })
+
+  for (const crate of ['broker-core', 'broker']) {
+    it(`the modules of crates/${crate} import each other without cycles`, () => {
+      const edges = rustImports(join(repositoryRoot(), 'crates', crate, 'src'))
+      assert.ok(edges.length > 20)
+      assert.deepEqual(findCycles(edges), [])
+    })
+  }
 
   it('the checks see every form of import, and indirect cycles', () => {
     const source = `import './a'; export * from './b'; await import(\n'./c'); require("./d"); import 'e'`
@@ -121,8 +152,8 @@ describe('the arrows of the architecture', () => {
     const crates = join(repositoryRoot(), 'crates')
     const wrong = CRATE_LAYERS.flat().flatMap(crate => {
       const text = readFileSync(join(crates, crate, 'Cargo.toml'), 'utf8')
-      const dependencies = /\n\[dependencies\]\n([^[]*)/.exec(text)?.[1] ?? ''
-      return [...dependencies.matchAll(/^rocketmq-(\w+)/gm)]
+      const dependencies = /\n\[dependencies\]\n(.*?)(?:\n\[|$)/s.exec(text)?.[1] ?? ''
+      return [...dependencies.matchAll(/^rocketmq-([\w-]+)/gm)]
         .filter(([, other]) => pointsUp(CRATE_LAYERS, crate, other!))
         .map(([, other]) => `${crate} -> ${other}`)
     })

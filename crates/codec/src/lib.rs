@@ -17,6 +17,7 @@ pub mod header;
 pub mod json;
 pub mod message;
 pub mod properties;
+mod refusal;
 
 pub use bytes::{i32_at, i64_at};
 pub use codes::{language_code, request_code, response_code};
@@ -25,3 +26,4 @@ pub use frame::{
     Signer, VERSION, frame_length,
 };
 pub use header::{EncodeHeader, Header, HeaderError};
+pub use refusal::Refusal;

@@ -18,11 +18,11 @@ use crate::index::Index;
 use crate::pending_writes::PendingWrites;
 use crate::queue_syncer::QueueSyncer;
 use crate::queues::Queues;
-use crate::retention::Retention;
+use crate::retention::{Retention, RetentionGuard};
 use crate::{RetentionConfig, StoreError};
 
 /// How long a flush of the commit log may take before the queues are synced without it.
-const LOG_FLUSH_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const LOG_FLUSH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What the thread works on.
 #[derive(Debug)]
@@ -43,6 +43,7 @@ pub(crate) struct Background {
     pub(crate) keeps_files: AtomicBool,
     /// How many rounds more delete expired files at any hour.
     pub(crate) manual_rounds: AtomicU32,
+    pub(crate) retention_guard: RetentionGuard,
     pub(crate) pending_writes: Mutex<Option<PendingWrites>>,
 }
 

@@ -21,6 +21,7 @@ const RECORD_OVERHEAD_BYTES: usize = 64 * 1024;
 pub struct PutBatch {
     pub(crate) bytes: Vec<u8>,
     pub(crate) entries: Vec<Entry>,
+    pub(crate) uses_disk_reserve: bool,
 }
 
 /// What the append needs to know of a record.
@@ -46,6 +47,12 @@ impl PutBatch {
     pub fn clear(&mut self) {
         self.bytes.clear();
         self.entries.clear();
+        self.uses_disk_reserve = false;
+    }
+
+    /// Lets this batch be stored although the disk is above its limit: for messages that have to move before retention can free space.
+    pub fn use_disk_reserve(&mut self) {
+        self.uses_disk_reserve = true;
     }
 
     /// How many messages it holds.
@@ -65,13 +72,18 @@ impl PutBatch {
 
     /// Encodes a message with its CRC and returns its index, for [`outcome`](PutBatch::outcome). On error nothing is added.
     pub fn push(&mut self, store: &MessageStore, message: &PutMessage<'_>) -> Result<usize, PutError> {
-        self.encode(store, message, false)
+        self.encode(store, message, false, store.config().max_message_bytes)
+    }
+
+    /// As [`push`](PutBatch::push), for a copy of a stored message: `maxMessageSize` may have been larger when that was accepted.
+    pub fn push_copy(&mut self, store: &MessageStore, message: &PutMessage<'_>) -> Result<usize, PutError> {
+        self.encode(store, message, false, message.body.len())
     }
 
     /// As [`push`](PutBatch::push), for the second and later messages of one batch request: its record lies in the same
     /// commit log file as that of the message before (`CommitLog#asyncPutMessages`).
     pub fn push_joined(&mut self, store: &MessageStore, message: &PutMessage<'_>) -> Result<usize, PutError> {
-        self.encode(store, message, true)
+        self.encode(store, message, true, store.config().max_message_bytes)
     }
 
     /// Forgets the messages from index `len` on: a batch request of which one message is refused is refused whole.
@@ -100,10 +112,16 @@ impl PutBatch {
         self.entries.iter().filter(|entry| entry.has_queue_offset).map(|entry| &entry.arrival)
     }
 
-    fn encode(&mut self, store: &MessageStore, message: &PutMessage<'_>, joined: bool) -> Result<usize, PutError> {
+    fn encode(
+        &mut self,
+        store: &MessageStore,
+        message: &PutMessage<'_>,
+        joined: bool,
+        max_body: usize,
+    ) -> Result<usize, PutError> {
         store.hints.prefetch(message.queue.slot());
         let config = store.config();
-        check_len(message.body.len(), config.max_message_bytes)?;
+        check_len(message.body.len(), max_body)?;
         if message.properties.as_bytes().contains(&0) {
             let at = message.properties.bytes().position(|byte| byte == 0).unwrap_or_default();
             return Err(PutError::ZeroInProperties { at });
@@ -131,7 +149,7 @@ impl PutBatch {
         encode_record(&mut self.bytes, &fields).map_err(|error| refused(&error, message))?;
         let size = self.bytes.len() - start;
         let room = usize::try_from(config.commit_log_segment_bytes).map_or(usize::MAX, |bytes| bytes - BLANK_BYTES);
-        if let Err(error) = check_len(size, room.min(config.max_message_bytes + RECORD_OVERHEAD_BYTES)) {
+        if let Err(error) = check_len(size, room.min(max_body + RECORD_OVERHEAD_BYTES)) {
             self.bytes.truncate(start);
             return Err(error);
         }

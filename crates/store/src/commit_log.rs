@@ -92,7 +92,10 @@ impl CommitLog {
     ) -> Result<(PutTicket, Option<Claim<'d>>), StoreError> {
         let mut state = self.append.lock();
         let state = &mut *state;
-        self.health.writable()?;
+        match self.health.writable() {
+            Err(StoreError::DiskFull { .. }) if batch.uses_disk_reserve => {}
+            writable => writable?,
+        }
         if let Some(deleted) = batch.entries.iter().position(|entry| !state.offsets.is_open(entry.arrival.slot)) {
             return Err(StoreError::TopicDeleted { topic: batch.topic(deleted) });
         }

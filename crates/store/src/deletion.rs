@@ -111,6 +111,11 @@ impl MessageStore {
         self.deleted_topics.fallback.as_deref()
     }
 
+    /// Whether `topic` was deleted after the record at `physical_offset` was stored.
+    pub fn is_deleted(&self, topic: &str, physical_offset: i64) -> bool {
+        self.deleted_topics.covers(topic, physical_offset)
+    }
+
     /// Deletes the queues of topics with their files, durably. A topic that is used again starts at offset 0. Returns how
     /// many of the topics had queues.
     ///

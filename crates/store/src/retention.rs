@@ -4,12 +4,13 @@
 //! Runs on the housekeeping thread in small steps, so that its other work goes on in between.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
+use parking_lot::RwLock;
 use rocketmq_log::with_causes;
 
-use crate::background::Background;
+use crate::background::{Background, LOG_FLUSH_TIMEOUT};
 use crate::disk::DiskUsage;
 use crate::error::ignore_disk_full;
 use crate::queue::Queue;
@@ -25,6 +26,21 @@ pub(crate) const MANUAL_ROUNDS: u32 = 20;
 const QUEUES_PER_STEP: usize = 256;
 
 const HOUR_MS: i64 = 3_600_000;
+
+type IsNeeded = Box<dyn Fn(i64) -> Result<bool, StoreError> + Send + Sync>;
+
+/// Lets the store's owner keep files that it still needs.
+#[derive(Default)]
+pub(crate) struct RetentionGuard {
+    pub(crate) is_needed: RwLock<Option<IsNeeded>>,
+    pub(crate) wanted_log_start: AtomicI64,
+}
+
+impl std::fmt::Debug for RetentionGuard {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("RetentionGuard").field(&self.wanted_log_start).finish()
+    }
+}
 
 /// Where the work stands.
 #[derive(Debug)]
@@ -113,6 +129,16 @@ impl Retention {
         };
         let segment_bytes = store.commit_log.log.files().segment_bytes();
         let end = store.commit_log.log.files().first_offset().unwrap_or_default() + segment_bytes;
+        if let Some(is_needed) = &*store.retention_guard.is_needed.read() {
+            let is_needed = is_needed(end as i64)?;
+            if is_needed {
+                store.retention_guard.wanted_log_start.fetch_max(end as i64, Ordering::AcqRel);
+            }
+            // The copies that made the file's messages dispensable must be on disk before it goes.
+            if is_needed || store.flusher.wait_flushed(store.commit_log.log.end(), LOG_FLUSH_TIMEOUT).is_err() {
+                return self.begin_queues(store, now);
+            }
+        }
         let synced = if end > store.safe_log_start() { store.sync_queues() } else { Ok(()) };
         // What the next start needs is not on disk yet: next time. Where there is no room for it, it comes after the deletion that
         // makes some; Apache's store never waits for it.

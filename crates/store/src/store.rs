@@ -99,6 +99,11 @@ impl MessageStore {
         self.queues.all().into_iter().map(Into::into).collect()
     }
 
+    /// The queues that a topic has in the store.
+    pub fn queues_of(&self, topic: &str) -> Vec<QueueHandle> {
+        self.queues.of_topic(topic).into_iter().map(Into::into).collect()
+    }
+
     /// Stores all messages of a batch, or none; [`PutBatch::outcome`] tells where they went. When this returns, they can be read from the
     /// commit log, and from their queues too unless another thread is just entering them there. They are on disk once
     /// [`when_flushed`](MessageStore::when_flushed) says so; until then they outlive the process, but not the machine.
@@ -127,6 +132,11 @@ impl MessageStore {
     /// Waits until an fdatasync covers everything below `position`, at most `timeout`.
     pub fn wait_flushed(&self, position: i64, timeout: Duration) -> Result<(), FlushError> {
         self.background.flusher.wait_flushed(u64::try_from(position).unwrap_or(0), timeout)
+    }
+
+    /// Waits, however long it takes, until everything that was put is on disk.
+    pub fn flush(&self) -> Result<(), FlushError> {
+        self.wait_flushed(self.max_physical_offset(), Duration::from_secs(u32::MAX.into()))
     }
 
     /// Appends messages of a queue from `offset` on to `out`, as stored records one behind the other: at most `max_count` and
@@ -356,6 +366,16 @@ impl MessageStore {
     /// opened with.
     pub fn set_retention(&self, retention: RetentionConfig) {
         *self.background.retention.write() = retention;
+    }
+
+    /// Before retention deletes the log up to a position, it asks `is_needed`, on the housekeeping thread, and keeps the file if that is true.
+    pub fn set_retention_guard(&self, is_needed: impl Fn(i64) -> Result<bool, StoreError> + Send + Sync + 'static) {
+        *self.background.retention_guard.is_needed.write() = Some(Box::new(is_needed));
+    }
+
+    /// Up to where retention wanted to delete when the guard kept a file. What is needed from before this should be stored again.
+    pub fn wanted_log_start(&self) -> i64 {
+        self.background.retention_guard.wanted_log_start.load(Ordering::Acquire)
     }
 
     /// Reads, unless the store is closed: what is read while it closes may have found files gone, and says nothing.

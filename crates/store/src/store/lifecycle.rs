@@ -153,6 +153,7 @@ impl MessageStore {
             index,
             keeps_files: AtomicBool::new(false),
             manual_rounds: AtomicU32::new(0),
+            retention_guard: Default::default(),
             pending_writes: Mutex::new(pending_writes),
         });
         let task = Arc::clone(&background).task();

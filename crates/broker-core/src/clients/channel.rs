@@ -1,0 +1,72 @@
+//! What the core needs of a client's connection, whatever protocol it speaks.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use rocketmq_codec::body::MessageQueueKey;
+use rocketmq_codec::header::{CheckTransactionStateRequestHeader, ResetOffsetRequestHeader};
+use rocketmq_codec::{Refusal, response_code};
+
+/// A connection to a client. A front end downcasts it to reach its own.
+pub trait ClientChannel: std::any::Any + Send + Sync + fmt::Debug {
+    /// Unique within the process.
+    fn id(&self) -> u64;
+    /// The client's address.
+    fn peer(&self) -> SocketAddr;
+    /// False once it is closed.
+    fn is_open(&self) -> bool;
+    /// Bytes that the client has not read yet.
+    fn outbound_bytes(&self) -> usize;
+    /// Closes it.
+    fn close(&self, reason: &str);
+    /// Sends a notification, which has no response.
+    fn notify(&self, notification: &Notification<'_>);
+
+    /// Whether the client is so far behind with reading that it should get nothing more for now.
+    fn is_congested(&self) -> bool {
+        self.outbound_bytes() > 4 * 1024 * 1024
+    }
+}
+
+/// What the broker sends to clients unasked.
+#[derive(Debug)]
+pub enum Notification<'a> {
+    /// The members of this group changed: rebalance.
+    MembersChanged(&'a str),
+    /// Asks for the outcome of a transaction; has the half message as a record.
+    CheckTransaction(CheckTransactionStateRequestHeader<'a>, &'a [u8]),
+    /// Continue at other offsets.
+    ResetOffsets {
+        /// What the administrator asked for.
+        reset: &'a ResetOffsetRequestHeader<'a>,
+        /// The new offsets.
+        offsets: &'a BTreeMap<MessageQueueKey, i64>,
+        /// The administrator says that the members are written in C++, which read another format.
+        for_cpp: bool,
+    },
+}
+
+/// One client on one connection (`broker/client/ClientChannelInfo.java`).
+#[derive(Debug, Clone)]
+pub struct ClientChannelInfo {
+    /// Its connection.
+    pub connection: Arc<dyn ClientChannel>,
+    /// What it calls itself, like `10.0.0.1@12345#7`.
+    pub client_id: String,
+    /// Language code.
+    pub language: u8,
+    /// Protocol version.
+    pub version: i32,
+    /// Wall clock ms of its last heartbeat.
+    pub last_update_ms: i64,
+}
+
+/// Refuses when one of the clients is too old to understand what it would be asked.
+pub fn refuse_older_than(version: i32, clients: &[ClientChannelInfo]) -> Result<(), Refusal> {
+    let Some(client) = clients.iter().find(|client| client.version < version) else { return Ok(()) };
+    let (client_id, has) = (&client.client_id, client.version);
+    let remark = format!("the client {client_id} does not support this feature. version={has}, needed is {version}");
+    Err(Refusal::new(response_code::SYSTEM_ERROR, remark))
+}

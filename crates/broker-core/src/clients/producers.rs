@@ -1,0 +1,121 @@
+//! Producer groups that are connected (`broker/client/ProducerManager.java`).
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use parking_lot::Mutex;
+
+use super::channel::{ClientChannel, ClientChannelInfo};
+
+/// The connected producers.
+#[derive(Debug, Default)]
+struct Producers {
+    /// Group to connection id to client.
+    groups: HashMap<String, HashMap<u64, ClientChannelInfo>>,
+    /// Client id to its newest connection.
+    clients: HashMap<String, Arc<dyn ClientChannel>>,
+}
+
+impl Producers {
+    /// Forgets the clients that are in no group any more, of those that left one.
+    fn forget(&mut self, left: &[ClientChannelInfo]) {
+        let mut seen = HashSet::new();
+        for ClientChannelInfo { client_id, connection, .. } in left {
+            if !seen.insert((client_id, connection.id())) {
+                continue;
+            }
+            let is_here = |known: &ClientChannelInfo| known.client_id == *client_id;
+            let stays = self.groups.values().any(|channels| channels.get(&connection.id()).is_some_and(is_here));
+            if !stays && self.clients.get(client_id).is_some_and(|newest| newest.id() == connection.id()) {
+                self.clients.remove(client_id);
+            }
+        }
+    }
+}
+
+/// Which producers of which group are connected.
+#[derive(Debug, Default)]
+pub struct ProducerManager {
+    producers: Mutex<Producers>,
+    turn: AtomicUsize,
+}
+
+impl ProducerManager {
+    /// Adds a producer or notes that it lives.
+    pub fn register(&self, group: &str, client: &ClientChannelInfo) {
+        let mut producers = self.producers.lock();
+        let Producers { groups, clients } = &mut *producers;
+        let channels = match groups.get_mut(group) {
+            Some(channels) => channels,
+            None => groups.entry(group.to_owned()).or_default(),
+        };
+        match channels.get_mut(&client.connection.id()) {
+            Some(known) => known.last_update_ms = client.last_update_ms,
+            None => {
+                channels.insert(client.connection.id(), client.clone());
+                clients.insert(client.client_id.clone(), Arc::clone(&client.connection));
+            }
+        }
+    }
+
+    /// Removes a producer that said goodbye.
+    pub fn unregister(&self, group: &str, connection: &dyn ClientChannel) {
+        let mut producers = self.producers.lock();
+        let Some(channels) = producers.groups.get_mut(group) else { return };
+        let left = channels.remove(&connection.id());
+        if channels.is_empty() {
+            producers.groups.remove(group);
+        }
+        producers.forget(left.as_slice());
+    }
+
+    /// Removes everything that came over a connection.
+    pub fn disconnected(&self, connection: &dyn ClientChannel) {
+        let mut producers = self.producers.lock();
+        let mut left = Vec::new();
+        producers.groups.retain(|_, channels| {
+            left.extend(channels.remove(&connection.id()));
+            !channels.is_empty()
+        });
+        producers.forget(&left);
+    }
+
+    /// Removes producers without a heartbeat since `oldest_ms` and returns their connections (`#scanNotActiveChannel`).
+    pub fn remove_expired(&self, oldest_ms: i64) -> Vec<Arc<dyn ClientChannel>> {
+        let mut producers = self.producers.lock();
+        let mut left = Vec::new();
+        producers.groups.retain(|_, channels| {
+            left.extend(channels.extract_if(|_, client| client.last_update_ms < oldest_ms).map(|(_, client)| client));
+            !channels.is_empty()
+        });
+        producers.forget(&left);
+        left.into_iter().map(|client| client.connection).collect()
+    }
+
+    /// Where a client can be reached that has a producer (`#findChannel`).
+    pub fn find(&self, client_id: &str) -> Option<Arc<dyn ClientChannel>> {
+        self.producers.lock().clients.get(client_id).cloned()
+    }
+
+    /// A producer of the group to ask, each in its turn, rather one that has read what it was sent (`#getAvailableChannel`).
+    pub fn available(&self, group: &str) -> Option<Arc<dyn ClientChannel>> {
+        let producers = self.producers.lock();
+        let channels = producers.groups.get(group)?;
+        let turn = self.turn.fetch_add(1, Ordering::Relaxed) % channels.len().max(1);
+        let open = channels.values().map(|client| &client.connection).filter(|connection| connection.is_open());
+        let in_turn = open.clone().skip(turn).chain(open.take(turn));
+        in_turn.min_by_key(|connection| connection.outbound_bytes()).map(Arc::clone)
+    }
+
+    /// The producers of all groups.
+    pub fn all(&self) -> BTreeMap<String, Vec<ClientChannelInfo>> {
+        let producers = self.producers.lock();
+        producers.groups.iter().map(|(group, channels)| (group.clone(), channels.values().cloned().collect())).collect()
+    }
+
+    /// The producers of a group; `None` when none is connected.
+    pub fn channels(&self, group: &str) -> Option<Vec<ClientChannelInfo>> {
+        self.producers.lock().groups.get(group).map(|channels| channels.values().cloned().collect())
+    }
+}

@@ -1,0 +1,312 @@
+//! A `broker.conf` in Apache's form.
+
+use std::collections::BTreeMap;
+
+use super::BrokerConfig;
+use super::apache_keys::APACHE_KEYS;
+use super::properties::{Property, nearest, parse_properties};
+use super::settings::SETTINGS;
+
+/// A configuration file that was understood.
+#[derive(Debug)]
+pub struct BrokerConfigFile {
+    /// The settings, defaults where the file says nothing.
+    pub config: BrokerConfig,
+    /// One line for each key that is unknown or has no effect here.
+    pub warnings: Vec<String>,
+}
+
+/// Why a configuration file cannot be used, and in which line.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ConfigError {
+    /// The text cannot be that of a property file.
+    #[error("{what}")]
+    Malformed {
+        /// Line, from 1.
+        line: usize,
+        /// What is wrong, and what to do.
+        what: &'static str,
+    },
+    /// The value is not of the kind that the key takes.
+    #[error("{key}={value}: {expected} expected{}", if value.contains('#') { "; a comment needs a line of its own" } else { "" })]
+    BadValue {
+        /// Line, from 1.
+        line: usize,
+        /// The key.
+        key: String,
+        /// What the file says.
+        value: String,
+        /// What could stand there.
+        expected: &'static str,
+    },
+    /// Apache's broker can do this, this one cannot.
+    #[error("{key}={value} is not supported: only {key}={supported} is")]
+    NotSupported {
+        /// Line, from 1.
+        line: usize,
+        /// The key.
+        key: String,
+        /// What the file says.
+        value: String,
+        /// The only value there is here.
+        supported: &'static str,
+    },
+}
+
+impl ConfigError {
+    /// The line it is in, from 1.
+    pub fn line(&self) -> usize {
+        match self {
+            Self::Malformed { line, .. } | Self::BadValue { line, .. } | Self::NotSupported { line, .. } => *line,
+        }
+    }
+}
+
+/// Keys for things that are not there: any other value than this one would be a promise that is not kept.
+const ONLY_VALUES: &[(&str, &str)] = &[
+    ("aclEnable", "false"),
+    ("authenticationEnabled", "false"),
+    ("authorizationEnabled", "false"),
+    ("brokerId", "0"),
+    ("brokerRole", "ASYNC_MASTER"),
+    ("configManagerVersion", "v1"),
+    ("duplicationEnable", "false"),
+    ("enableControllerMode", "false"),
+    ("enableDLegerCommitLog", "false"),
+    ("enableLmq", "false"),
+    ("enableMultiDispatch", "false"),
+    ("enableSlaveActingMaster", "false"),
+    ("enabledAppendPropCRC", "false"),
+    ("haMasterAddress", ""),
+    ("indexFileReadEnable", "true"),
+    ("indexFileWriteEnable", "true"),
+    ("indexRocksDBEnable", "false"),
+    ("messageStorePlugIn", ""),
+    ("rocksdbCQDoubleWriteEnable", "false"),
+    ("storeType", "default"),
+    ("timerRocksDBEnable", "false"),
+    ("timerWheelSnapshotFlush", "false"),
+    ("transRocksDBEnable", "false"),
+];
+
+/// Settings of Apache's that may have a password or a key in them.
+const SECRETS: [&str; 2] = ["metricsGrpcExporterHeader", "socksProxyConfig"];
+
+impl BrokerConfigFile {
+    /// Reads the text of a `broker.conf`. A value that cannot be honoured is an error; a key without effect a warning.
+    pub fn parse(text: &str) -> Result<Self, ConfigError> {
+        let mut file = Self { config: BrokerConfig::default(), warnings: Vec::new() };
+        for property in parse_properties(text)? {
+            file.apply(property)?;
+        }
+        // The commit log's directory follows the root, unless it is named itself.
+        if !file.config.given.contains_key("storePathCommitLog") {
+            file.config.store.commit_log_dir = file.config.store.root.join("commitlog");
+        }
+        Ok(file)
+    }
+
+    fn apply(&mut self, property: Property) -> Result<(), ConfigError> {
+        let Property { line, key, value, has_lone_backslash } = property;
+        let value = value.trim();
+        if let Some((_, supported)) = ONLY_VALUES.iter().find(|(name, _)| *name == key) {
+            if !value.eq_ignore_ascii_case(supported) {
+                return Err(ConfigError::NotSupported { line, key, value: value.to_owned(), supported });
+            }
+        } else if let Some(setting) = SETTINGS.iter().find(|setting| setting.key == key) {
+            if let Err(expected) = (setting.set)(&mut self.config, value) {
+                return Err(bad_value(line, key, value, expected));
+            }
+            if has_lone_backslash {
+                self.warnings.push(format!(r"{key}={value}: a single \ counts for nothing; write \\ or /"));
+            }
+            if value.contains(" #") {
+                self.warnings
+                    .push(format!("{key}={value}: all of that is the value; a comment needs a line of its own"));
+            }
+        } else if key != HA_LISTEN_PORT {
+            self.warnings.push(without_effect(&key));
+        }
+        if APACHE_KEYS.split(' ').any(|name| name == key) && !SECRETS.contains(&key.as_str()) {
+            self.config.given.insert(key, value.to_owned());
+        }
+        Ok(())
+    }
+}
+
+/// Where slaves would find the broker. It has none, so that nobody misses anything: no warning is worth it.
+const HA_LISTEN_PORT: &str = "haListenPort";
+
+pub(crate) fn bad_value(line: usize, key: String, value: &str, expected: &'static str) -> ConfigError {
+    // What stands before an @ may be a password.
+    let value = value.rsplit_once('@').map_or(value.to_owned(), |(_, host)| format!("***@{host}"));
+    ConfigError::BadValue { line, key, value, expected }
+}
+
+/// What to say of a key that is none of this broker's.
+pub(crate) fn without_effect(key: &str) -> String {
+    if APACHE_KEYS.split(' ').any(|name| name == key) {
+        format!("{key}: a setting of Apache's broker that has no effect on this one")
+    } else {
+        match nearest(key, APACHE_KEYS.split(' ')) {
+            Some(name) => format!("{key}: no such setting; did you mean {name}?"),
+            None => format!("{key}: no such setting"),
+        }
+    }
+}
+
+impl BrokerConfig {
+    /// All settings by their names in a `broker.conf`: as the file has them, else as they are. Those of Apache's without effect
+    /// here are among them if the file has them, but none that may hold a secret.
+    pub fn settings(&self) -> BTreeMap<String, String> {
+        let own = SETTINGS.iter().map(|setting| (setting.key, (setting.show)(self)));
+        let fixed = ONLY_VALUES.iter().map(|(key, value)| (*key, (*value).to_owned()));
+        let mut all: BTreeMap<String, String> = own.chain(fixed).map(|(key, value)| (key.to_owned(), value)).collect();
+        all.retain(|_, value| !value.is_empty());
+        all.extend(self.given.clone());
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use rocketmq_store::FlushDiskType;
+
+    use super::*;
+
+    #[test]
+    fn an_apache_broker_conf_is_understood() {
+        let file = BrokerConfigFile::parse(
+            "brokerClusterName = C\nbrokerName=b-1\nbrokerId=0\nnamesrvAddr=10.0.0.1:9876;10.0.0.2:9876\n\
+             brokerIP1=10.0.0.3\nlistenPort=20911\nhaListenPort=20912\nstorePathRootDir=/data/rmq\nflushDiskType=SYNC_FLUSH\n\
+             brokerRole=ASYNC_MASTER\nautoCreateTopicEnable=false\nsendMessageThreadPoolNums=4\n",
+        )
+        .unwrap();
+        let config = file.config;
+        assert_eq!(config.broker_cluster_name, "C");
+        assert_eq!(config.broker_name, "b-1");
+        assert_eq!(config.namesrv_addrs, ["10.0.0.1:9876", "10.0.0.2:9876"]);
+        assert_eq!(config.advertised_host(), "10.0.0.3");
+        assert_eq!(config.listen_port, 20911);
+        assert_eq!(config.store.root.to_str(), Some("/data/rmq"));
+        assert!(matches!(config.store.flush_disk_type, FlushDiskType::SyncFlush));
+        assert!(!config.auto_create_topic_enable);
+        assert_eq!(
+            file.warnings,
+            ["sendMessageThreadPoolNums: a setting of Apache's broker that has no effect on this one"]
+        );
+    }
+
+    #[test]
+    fn what_is_deleted_when_is_understood() {
+        let file = BrokerConfigFile::parse(
+            "deleteWhen=04;16\nfileReservedTime=48\ndiskMaxUsedSpaceRatio=60\ndeleteFileBatchMax=3\n\
+             cleanResourceInterval=5000\ncommitLogMaxBytes=5000000000\n",
+        )
+        .unwrap();
+        let retention = file.config.store.retention;
+        assert_eq!(retention.delete_when, [4, 16]);
+        assert_eq!(retention.file_reserved_time, Duration::from_secs(48 * 3600));
+        assert_eq!((retention.disk_max_used_space_ratio, retention.delete_file_batch_max), (60, 3));
+        assert_eq!(retention.clean_resource_interval, Duration::from_secs(5));
+        assert_eq!((retention.max_log_bytes, retention.min_free_bytes), (Some(5_000_000_000), None));
+        assert!(file.warnings.is_empty());
+        for line in ["deleteWhen=24", "deleteWhen=", "deleteWhen=4,5", "diskMaxUsedSpaceRatio=300"] {
+            assert!(matches!(BrokerConfigFile::parse(line), Err(ConfigError::BadValue { .. })), "{line}");
+        }
+    }
+
+    #[test]
+    fn delay_levels_are_understood_and_what_apache_would_stop_reading_at_is_refused() {
+        let file = BrokerConfigFile::parse("messageDelayLevel=1s 5m 2h 3d 0s\n").unwrap();
+        let seconds = [1, 300, 7_200, 259_200, 0].map(Duration::from_secs);
+        assert_eq!((file.config.store.message_delay_levels.as_slice(), file.warnings), (seconds.as_slice(), vec![]));
+        for value in ["", "1s  5s", "5", "s", "1w", "-1s", "1s,5s", "1é", "99999999999999999999s", "9999999999999999d"]
+        {
+            let error = BrokerConfigFile::parse(&format!("messageDelayLevel={value}")).unwrap_err();
+            assert!(matches!(error, ConfigError::BadValue { .. }), "{value}: {error}");
+        }
+    }
+
+    #[test]
+    fn consume_queue_ext_files_can_be_asked_for() {
+        let file = BrokerConfigFile::parse("enableConsumeQueueExt=true\nmappedFileSizeConsumeQueueExt=2000\n").unwrap();
+        let store = file.config.store;
+        assert_eq!((store.enable_consume_queue_ext, store.consume_queue_ext_segment_bytes), (true, 2000));
+        assert!(file.warnings.is_empty());
+    }
+
+    #[test]
+    fn a_file_as_windows_saves_it_keeps_its_first_setting_and_all_others() {
+        for end in ["\r\n", "\r", "\n"] {
+            let text = format!("\u{feff}flushDiskType=SYNC_FLUSH{end}brokerName : mq1.room@2{end}traceOn=False{end}");
+            let config = BrokerConfigFile::parse(&text).unwrap().config;
+            assert_eq!(config.store.flush_disk_type, FlushDiskType::SyncFlush, "{end:?}");
+            assert_eq!((&*config.broker_name, config.trace_on), ("mq1.room@2", false), "{end:?}");
+        }
+    }
+
+    #[test]
+    fn name_servers_are_written_as_for_clients() {
+        let parse = |value: &str| BrokerConfigFile::parse(&format!("namesrvAddr={value}")).map(|file| file.config);
+        for value in ["a:1,[::1]:2", "a:1;[::1]:2", " a:1 ; http://[::1]:2,"] {
+            assert_eq!(parse(value).unwrap().namesrv_addrs, ["a:1", "[::1]:2"], "{value}");
+        }
+        assert!(parse("").unwrap().namesrv_addrs.is_empty());
+        for value in ["a", "a:b", "a:1 b:2", ":1", "::1:2", "a:70000"] {
+            assert!(matches!(parse(value), Err(ConfigError::BadValue { .. })), "{value}");
+        }
+    }
+
+    #[test]
+    fn an_error_knows_its_line_and_says_what_to_do() {
+        for (text, line, message) in [
+            ("# a\n\nlistenPort=\\\n many\n", 3, "listenPort=many: a port expected"),
+            ("a=1\r\nfileReservedTime=72 # hours", 2, "small enough, expected; a comment needs a line of its own"),
+            ("namesrvAddr=http://me:secret@a:1", 1, "namesrvAddr=***@a:1: name servers as host:port"),
+            ("b\0r\0o\0", 1, "save it as UTF-8"),
+            ("storePathRootDir=C:\\users", 1, r"a backslash itself is written \\"),
+            ("storePathRootDir=C:\\new", 1, r"with \ written as \\"),
+        ] {
+            let error = BrokerConfigFile::parse(text).unwrap_err();
+            assert_eq!(error.line(), line, "{text:?}");
+            assert!(error.to_string().contains(message), "{error}");
+        }
+        let file = BrokerConfigFile::parse("storePathRootDir=C:\\data").unwrap();
+        assert_eq!(file.warnings, [r"storePathRootDir=C:data: a single \ counts for nothing; write \\ or /"]);
+        let file = BrokerConfigFile::parse("brokerName=a # the first").unwrap();
+        assert_eq!(
+            file.warnings,
+            ["brokerName=a # the first: all of that is the value; a comment needs a line of its own"]
+        );
+    }
+
+    #[test]
+    fn every_setting_is_shown_as_it_can_be_read() {
+        let shown = BrokerConfig::new("/data").settings();
+        let text: String = shown.iter().map(|(key, value)| format!("{key}={value}\n")).collect();
+        let file = BrokerConfigFile::parse(&text).unwrap();
+        assert!(file.warnings.is_empty(), "{:?}", file.warnings);
+        assert_eq!(file.config.settings(), shown);
+        assert_eq!(BrokerConfig { given: BTreeMap::new(), ..file.config }.settings(), shown);
+    }
+
+    #[test]
+    fn an_unknown_key_is_a_warning_with_the_nearest_name() {
+        let file = BrokerConfigFile::parse("listenPorts=1\n").unwrap();
+        assert_eq!(file.warnings, ["listenPorts: no such setting; did you mean listenPort?"]);
+    }
+
+    #[test]
+    fn what_this_broker_cannot_do_is_an_error() {
+        for line in ["brokerRole=SLAVE", "enableDLegerCommitLog=true", "storeType=defaultRocksDB", "brokerId=1"] {
+            let error = BrokerConfigFile::parse(line).unwrap_err();
+            assert!(matches!(error, ConfigError::NotSupported { .. }), "{line}: {error}");
+        }
+        let error = BrokerConfigFile::parse("listenPort=many").unwrap_err();
+        assert_eq!(error.to_string(), "listenPort=many: a port expected");
+    }
+}

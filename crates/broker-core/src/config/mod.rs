@@ -1,0 +1,265 @@
+//! Settings of a broker, with Apache's names and defaults, and their reading from a `broker.conf`.
+
+mod apache_keys;
+pub(crate) mod file;
+
+pub(crate) mod properties;
+pub(crate) mod settings;
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::path::PathBuf;
+
+use rocketmq_codec::body::perm;
+use rocketmq_store::StoreConfig;
+
+pub use file::{BrokerConfigFile, ConfigError};
+
+use crate::event::EventSink;
+
+/// Settings of a broker. The docs begin with the names in a `broker.conf`; these and the defaults are Apache's unless said
+/// otherwise (`common/BrokerConfig.java`). `docs/server.md` repeats them.
+#[derive(Debug, Clone)]
+pub struct BrokerConfig {
+    /// `brokerClusterName`: the name of the cluster. Default: `DefaultCluster`.
+    pub broker_cluster_name: String,
+    /// `brokerName`: the name of the broker. Default: the host's name.
+    pub broker_name: String,
+    /// `brokerId`; 0 is the master, the only kind there is here.
+    pub broker_id: i64,
+    /// `bindAddress`: the IP address to listen on; `0.0.0.0` opens the broker to the network, as it is by default at
+    /// Apache's. Default: `127.0.0.1`.
+    pub bind_address: IpAddr,
+    /// `listenPort`: the port to listen on; 0 takes any free one. Default: `10911`.
+    pub listen_port: u16,
+    /// `brokerIP1`: the host that clients connect to. Default: the bound address, or for `0.0.0.0` the address of the
+    /// interface with the default route.
+    pub broker_ip1: Option<String>,
+    /// The port that clients are told to connect to, where it differs from the one listened on (port forwarding).
+    pub advertised_port: Option<u16>,
+    /// `namesrvAddr`: the name servers to register with, as `host:port`, separated by `;` or `,`. Default: none.
+    pub namesrv_addrs: Vec<String>,
+    /// `brokerPermission`: what clients may do: 4 read, 2 write, 6 both. Default: `6`.
+    pub broker_permission: i32,
+    /// `defaultTopicQueueNums`: queues of the topic `TBW102`, the most that a topic gets when a send creates it.
+    /// Default: `8`.
+    pub default_topic_queue_nums: i32,
+    /// `autoCreateTopicEnable`: a send to an unknown topic creates it. Default: `true`.
+    pub auto_create_topic_enable: bool,
+    /// `autoCreateSubscriptionGroup`: a consumer of an unknown group creates it. Default: `true`.
+    pub auto_create_subscription_group: bool,
+    /// `clusterTopicEnable`: clients may read and write the topic with the name of the cluster. Default: `true`.
+    pub cluster_topic_enable: bool,
+    /// `brokerTopicEnable`: clients may read and write the topic with the name of the broker. Default: `true`.
+    pub broker_topic_enable: bool,
+    /// `traceTopicEnable`: the broker has a topic for message traces. Default: `false`.
+    pub trace_topic_enable: bool,
+    /// `msgTraceTopicName`: the name of that topic. Default: `RMQ_SYS_TRACE_TOPIC`.
+    pub msg_trace_topic_name: String,
+    /// `traceOn`: producers with `enableTrace` send traces of messages that this broker stored. Default: `true`.
+    pub trace_on: bool,
+    /// `regionId`: the region that producers hear of. Default: `DefaultRegion`.
+    pub region_id: String,
+    /// `reviveQueueNum`: queues of the topic in which POP consumption notes what is taken. Default: `8`.
+    pub revive_queue_num: i32,
+    /// `timerWheelEnable`: the broker takes messages with a delay in seconds or milliseconds, or with a time of
+    /// delivery. Default: `true`.
+    pub timer_wheel_enable: bool,
+    /// `timerPrecisionMs`: how exact those times are, in milliseconds: 100, 200, 500 or 1000. Default: `1000`.
+    pub timer_precision_ms: i64,
+    /// `timerMaxDelaySec`: the longest such delay, in seconds. Default: `259200`.
+    pub timer_max_delay_sec: i64,
+    /// `timerRollWindowSlot`: a message that waits longer than so many times `timerPrecisionMs` is stored again, so
+    /// that it outlives the files of the commit log. Default: `172800`.
+    pub timer_roll_window_slot: i64,
+    /// `timerCongestNumEachSlot`: how many such messages may be due within `timerPrecisionMs`. The broker refuses more.
+    /// Default: `2147483647`.
+    pub timer_congest_num_each_slot: i32,
+    /// `mappedFileSizeTimerLog`: length of a file of the timer log, in bytes. Default: `104857600`.
+    pub mapped_file_size_timer_log: u64,
+    /// `appendTopicForTimerDeleteKey`: a message that takes another one back names its topic too. Default: `false`.
+    pub append_topic_for_timer_delete_key: bool,
+    /// `recallMessageEnable`: producers may take delayed messages back. Default: `false`.
+    pub recall_message_enable: bool,
+    /// `startAcceptSendRequestTimeStamp`: the broker refuses sends before this time, in milliseconds since 1970.
+    /// Default: `0`.
+    pub start_accept_send_request_timestamp: i64,
+    /// `longPollingEnable`: a pull that finds nothing waits at the broker for new messages. Default: `true`.
+    pub long_polling_enable: bool,
+    /// `shortPollingTimeMills`: how long such a pull waits when long polling is off, in milliseconds. Default: `1000`.
+    pub short_polling_time_mills: i64,
+    /// `litePullMessageEnable`: the broker answers Apache's `LitePullConsumer`. Default: `true`.
+    pub lite_pull_message_enable: bool,
+    /// `useServerSideResetOffset`: the broker itself resets offsets, also of groups that are not connected. Otherwise
+    /// the members of the group do. Default: `true`.
+    pub use_server_side_reset_offset: bool,
+    /// `enablePropertyFilter`: consumers may pick messages by SQL92 expressions. Default: `false`.
+    pub enable_property_filter: bool,
+    /// `storeReplyMessageEnable`: the broker also stores the replies to requests. Default: `true`.
+    pub store_reply_message_enable: bool,
+    /// `notifyConsumerIdsChangedEnable`: the broker tells the members of a group when one comes or goes. Default:
+    /// `true`.
+    pub notify_consumer_ids_changed_enable: bool,
+    /// `channelExpiredTimeout`: the broker disconnects a client that has said nothing for so long, in milliseconds.
+    /// Default: `120000`.
+    pub channel_expired_timeout: i64,
+    /// `flushConsumerOffsetInterval`: time between two writes of the consumer offsets, in milliseconds. Default:
+    /// `5000`.
+    pub flush_consumer_offset_interval: u64,
+    /// `consumerOffsetUpdateVersionStep`: after so many new offsets their table has a new version. Default: `500`.
+    pub consumer_offset_update_version_step: u64,
+    /// `registerNameServerPeriod`: time between two registrations with the name servers, in milliseconds, from 10000 to
+    /// 60000. Default: `30000`.
+    pub register_name_server_period: u64,
+    /// `registerBrokerTimeoutMills`: time that a registration may take, in milliseconds. Default: `24000`.
+    pub register_broker_timeout_mills: u64,
+    /// `syncFlushTimeout`: time that a send waits for the disk with `SYNC_FLUSH`, in milliseconds. Default: `5000`.
+    pub sync_flush_timeout: u64,
+    /// `rejectTransactionMessage`: the broker refuses messages of transactions. Default: `false`.
+    pub reject_transaction_message: bool,
+    /// `transactionTimeOut`: the broker asks for the outcome of a transaction when it is older than this, in
+    /// milliseconds. Default: `6000`.
+    pub transaction_time_out: i64,
+    /// `transactionCheckInterval`: time between two rounds of such questions, in milliseconds. Default: `30000`.
+    pub transaction_check_interval: u64,
+    /// `transactionCheckMax`: after so many questions the broker gives a transaction up. Default: `15`.
+    pub transaction_check_max: i32,
+    /// `validateSystemTopicWhenUpdateTopic`: the broker refuses to change or delete system topics. Default: `true`.
+    pub validate_system_topic_when_update_topic: bool,
+    /// `clearRetryTopicWhenDeleteTopic`: the POP retry topics of a deleted topic go with it. Default: `true`.
+    pub clear_retry_topic_when_delete_topic: bool,
+    /// `defaultQueryMaxNum`: how many messages a query by unique key returns at most. Default: `32`.
+    pub default_query_max_num: usize,
+    /// `metricsExporterType`: with `PROM` the broker serves its metrics to Prometheus, under `/metrics`; with `DISABLE` it
+    /// serves none. Default: `DISABLE`.
+    pub metrics_exporter_type: MetricsExporterType,
+    /// `metricsPromExporterHost`: the IP address to serve metrics on. Default: `127.0.0.1`.
+    pub metrics_prom_exporter_host: IpAddr,
+    /// `metricsPromExporterPort`: the port to serve metrics on; 0 takes any free one. Default: `5557`.
+    pub metrics_prom_exporter_port: u16,
+    /// Pulls held at the same time by all clients; further ones are answered SYSTEM_BUSY. Default 65,536.
+    pub max_held_pulls: usize,
+    /// Bytes of replies that wait for a synchronous flush; further sends are answered SYSTEM_BUSY. Default 64 MiB.
+    pub max_deferred_reply_bytes: usize,
+    /// The message store under the broker.
+    pub store: StoreConfig,
+    /// Hears of failures and changes; nobody does by default.
+    pub events: EventSink,
+    /// What a `broker.conf` says, for [`BrokerConfig::settings`].
+    pub given: BTreeMap<String, String>,
+}
+
+/// What becomes of the metrics of a broker (`MetricsExporterType.java`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MetricsExporterType {
+    /// Nothing.
+    Disable,
+    /// Prometheus reads them.
+    Prom,
+}
+
+impl Default for BrokerConfig {
+    /// Apache's defaults, with the store in `~/store`.
+    fn default() -> Self {
+        Self::new(home_directory().join("store"))
+    }
+}
+
+impl BrokerConfig {
+    /// Apache's defaults, with the store under `store_root`.
+    pub fn new(store_root: impl Into<PathBuf>) -> Self {
+        Self {
+            broker_cluster_name: "DefaultCluster".to_owned(),
+            broker_name: host_name(),
+            broker_id: 0,
+            bind_address: IpAddr::V4(Ipv4Addr::LOCALHOST),
+            listen_port: 10911,
+            broker_ip1: None,
+            advertised_port: None,
+            namesrv_addrs: Vec::new(),
+            broker_permission: perm::READ | perm::WRITE,
+            default_topic_queue_nums: 8,
+            auto_create_topic_enable: true,
+            auto_create_subscription_group: true,
+            cluster_topic_enable: true,
+            broker_topic_enable: true,
+            trace_topic_enable: false,
+            msg_trace_topic_name: "RMQ_SYS_TRACE_TOPIC".to_owned(),
+            trace_on: true,
+            region_id: "DefaultRegion".to_owned(),
+            revive_queue_num: 8,
+            timer_wheel_enable: true,
+            timer_precision_ms: 1_000,
+            timer_max_delay_sec: 3 * 24 * 3_600,
+            timer_roll_window_slot: 2 * 24 * 3_600,
+            timer_congest_num_each_slot: i32::MAX,
+            mapped_file_size_timer_log: 100 * 1024 * 1024,
+            append_topic_for_timer_delete_key: false,
+            recall_message_enable: false,
+            start_accept_send_request_timestamp: 0,
+            long_polling_enable: true,
+            short_polling_time_mills: 1_000,
+            lite_pull_message_enable: true,
+            use_server_side_reset_offset: true,
+            enable_property_filter: false,
+            store_reply_message_enable: true,
+            notify_consumer_ids_changed_enable: true,
+            channel_expired_timeout: 120_000,
+            flush_consumer_offset_interval: 5_000,
+            consumer_offset_update_version_step: 500,
+            register_name_server_period: 30_000,
+            register_broker_timeout_mills: 24_000,
+            sync_flush_timeout: 5_000,
+            reject_transaction_message: false,
+            transaction_time_out: 6_000,
+            transaction_check_interval: 30_000,
+            transaction_check_max: 15,
+            validate_system_topic_when_update_topic: true,
+            clear_retry_topic_when_delete_topic: true,
+            default_query_max_num: 32,
+            metrics_exporter_type: MetricsExporterType::Disable,
+            metrics_prom_exporter_host: IpAddr::V4(Ipv4Addr::LOCALHOST),
+            metrics_prom_exporter_port: 5_557,
+            max_held_pulls: 65_536,
+            max_deferred_reply_bytes: 64 * 1024 * 1024,
+            store: StoreConfig::new(store_root),
+            events: EventSink::default(),
+            given: BTreeMap::new(),
+        }
+    }
+
+    /// The host that clients are told, see [`BrokerConfig::broker_ip1`].
+    pub fn advertised_host(&self) -> String {
+        match (&self.broker_ip1, self.bind_address) {
+            (Some(host), _) => host.clone(),
+            (None, address) if !address.is_unspecified() => address.to_string(),
+            (None, _) => local_address().to_string(),
+        }
+    }
+}
+
+/// The address of the interface with the default route (`common/utils/NetworkUtil.java#getLocalAddress`); the loopback
+/// address when there is none. Connecting a datagram socket sends nothing.
+fn local_address() -> IpAddr {
+    UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))
+        .and_then(|socket| {
+            socket.connect((Ipv4Addr::new(192, 0, 2, 1), 9))?;
+            socket.local_addr()
+        })
+        .map_or(IpAddr::V4(Ipv4Addr::LOCALHOST), |address: SocketAddr| address.ip())
+}
+
+/// The host's name, as `BrokerConfig.java` does; `DEFAULT_BROKER` where it cannot be told.
+fn host_name() -> String {
+    let from_environment = || std::env::var("HOSTNAME").or_else(|_| std::env::var("COMPUTERNAME")).ok();
+    std::fs::read_to_string("/proc/sys/kernel/hostname")
+        .ok()
+        .or_else(from_environment)
+        .map(|name| name.trim().to_owned())
+        .filter(|name| crate::names::validate_own(name).is_ok())
+        .unwrap_or_else(|| "DEFAULT_BROKER".to_owned())
+}
+
+fn home_directory() -> PathBuf {
+    std::env::home_dir().unwrap_or_default()
+}

@@ -1,0 +1,44 @@
+//! The parts of a broker that operations work with.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use parking_lot::Mutex;
+use rocketmq_codec::message::message_id::UniqueIdGenerator;
+use rocketmq_env::Clock;
+use rocketmq_store::MessageStore;
+
+use crate::clients::Clients;
+use crate::meta::Meta;
+use crate::pipeline::half_message::LatestEnds;
+use crate::pipeline::parsed_properties::BrokerProperties;
+use crate::pipeline::waiters::QueueWaiters;
+use crate::pipeline::writer::Writer;
+use crate::services::timer::Timers;
+use crate::stats::BrokerStats;
+
+/// What a front end passes to the functions of [`ops`](crate::ops). It has no behaviour of its own.
+pub struct Core {
+    /// The broker's time.
+    pub clock: Arc<dyn Clock>,
+    /// For reading; every write goes through [`writer`](Self::writer).
+    pub store: Arc<MessageStore>,
+    /// Settings and tables.
+    pub meta: Arc<Meta>,
+    /// Connected clients.
+    pub clients: Arc<Clients>,
+    /// Counters and health.
+    pub stats: Arc<BrokerStats>,
+    /// The write path.
+    pub writer: Arc<Writer>,
+    /// Requests that wait for messages.
+    pub waiters: Arc<QueueWaiters>,
+    /// Set when the shutdown begins.
+    pub stopping: AtomicBool,
+    /// `None` if they are switched off.
+    pub(crate) timers: Option<Arc<Mutex<Timers>>>,
+    pub(crate) latest_ends: LatestEnds,
+    pub(crate) broker_properties: BrokerProperties,
+    pub(crate) unique_ids: UniqueIdGenerator,
+    pub(crate) started_ms: i64,
+}

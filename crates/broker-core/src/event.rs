@@ -1,0 +1,271 @@
+//! Events for the operator. Each is logged through `tracing` and passed to the application's listener.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// An event names no more files.
+const SHOWN_FILES: usize = 10;
+
+/// Something that the operator should know and that no response reports.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub enum BrokerEvent {
+    /// A name server took the registration that failed before, or the first one.
+    Registered {
+        /// Which name server.
+        namesrv_addr: String,
+    },
+    /// A name server did not take the registration. Tried again every 30 s.
+    RegistrationFailed {
+        /// Which name server.
+        namesrv_addr: String,
+        /// Why.
+        cause: String,
+    },
+    /// A configuration file could not be used at the start, so its `.bak` was: what was changed last may be missing.
+    PreviousVersionLoaded {
+        /// Which file under `config/`.
+        file: &'static str,
+        /// What is wrong with it.
+        cause: String,
+    },
+    /// A configuration file could not be written; what it should hold is kept in memory and tried again until it is written.
+    PersistFailed {
+        /// Which file under `config/`.
+        file: &'static str,
+        /// Why.
+        cause: String,
+    },
+    /// A configuration file that could not be written has everything again.
+    Persisted {
+        /// Which file under `config/`.
+        file: &'static str,
+    },
+    /// A topic that is there was asked for with fewer queues; it keeps them, as there may be messages in them.
+    QueuesKept {
+        /// Which topic.
+        topic: String,
+        /// How many queues were asked for.
+        asked: i32,
+    },
+    /// A group was set to pop the messages of a topic. This broker has no POP, so its members pull them.
+    PullsInsteadOfPop {
+        /// Which topic.
+        topic: String,
+        /// Which group.
+        group: String,
+    },
+    /// The store refused a write: the disk is full or broken. Sends are answered SERVICE_NOT_AVAILABLE.
+    StoreFailed {
+        /// Why.
+        cause: String,
+    },
+    /// Apache's broker left messages waiting in the directory that this one does not deliver. Told at the start.
+    LeftOver {
+        /// What they wait for.
+        what: &'static str,
+        /// Where they are.
+        topic: &'static str,
+        /// How many there are at most.
+        count: i64,
+    },
+    /// One-way requests were refused, which no response can tell their senders. The first is told of at once, those that follow
+    /// with the next count.
+    OnewaysRefused {
+        /// The topic they were for; empty when they were for none.
+        topic: String,
+        /// Why.
+        cause: String,
+        /// How many since the last event with this topic and cause.
+        count: u64,
+    },
+    /// The port two below the broker's cannot be listened on, to which clients up to 4.5.0 send by default.
+    VipPortNotListenedOn {
+        /// Where it would be.
+        address: SocketAddr,
+        /// Why not.
+        cause: String,
+    },
+    /// New connections are refused.
+    ConnectionsRefused {
+        /// Why, and what to do.
+        cause: String,
+    },
+    /// New connections are accepted again.
+    ConnectionsResumed,
+    /// Acknowledged messages that were waiting for a delay, timer, retry or transaction will not be delivered.
+    MessagesDropped {
+        /// Their destination, or the system topic they waited in if that is unknown.
+        topic: String,
+        /// How many.
+        count: u64,
+        /// Why.
+        cause: String,
+    },
+    /// Retention deleted messages before a group consumed them.
+    MessagesExpired {
+        /// Which topic.
+        topic: String,
+        /// Which group.
+        group: String,
+        /// How many, in one queue.
+        count: i64,
+    },
+    /// A background service fails, panicked or hangs. What failed is retried every second.
+    ServiceStalled {
+        /// Which service.
+        service: &'static str,
+        /// Why.
+        cause: String,
+    },
+    /// A stalled service works again.
+    ServiceRecovered {
+        /// Which service.
+        service: &'static str,
+    },
+    /// State on disk did not match the commit log and was corrected.
+    Repaired {
+        /// Which files.
+        files: &'static str,
+        /// What was wrong and what was done.
+        cause: String,
+    },
+    /// Others left files among those of the store. They are left alone.
+    StrayFiles {
+        /// Which.
+        files: Vec<PathBuf>,
+    },
+    /// A connection ended because of what it sent.
+    ConnectionRefused {
+        /// The other end.
+        peer: String,
+        /// Why.
+        cause: String,
+    },
+}
+
+impl fmt::Display for BrokerEvent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Registered { namesrv_addr } => write!(f, "registered at name server {namesrv_addr}"),
+            Self::RegistrationFailed { namesrv_addr, cause } => {
+                write!(f, "not registered at name server {namesrv_addr}: {cause}")
+            }
+            Self::PreviousVersionLoaded { file, cause } => write!(
+                f,
+                "config/{file} cannot be used ({cause}): started from {file}.bak, which may lack what was changed last; a damaged \
+                 file is kept as {file}.damaged"
+            ),
+            Self::PersistFailed { file, cause } => {
+                write!(f, "config/{file} cannot be written: {cause}; tried again until it can")
+            }
+            Self::Persisted { file } => write!(f, "config/{file} is written and has everything again"),
+            Self::QueuesKept { topic, asked } => write!(
+                f,
+                "topic {topic} keeps its queues though {asked} were asked for: to take queues away set fewer to write than to read \
+                 (mqadmin updateTopic -w), and when the others are empty, as many to read"
+            ),
+            Self::PullsInsteadOfPop { topic, group } => write!(
+                f,
+                "group {group} is set to pop the messages of {topic}, which this broker cannot: its members pull them, and no more \
+                 of them have messages than there are queues"
+            ),
+            Self::StoreFailed { cause } => write!(f, "the store refuses writes: {cause}"),
+            Self::LeftOver { what, topic, count } => write!(
+                f,
+                "{what}, up to {count} in {topic}, are not delivered by this broker: started on this directory before their files \
+                 expire, Apache's delivers them"
+            ),
+            Self::OnewaysRefused { topic, cause, count } => {
+                write!(f, "refused {count} one-way request{}", if *count == 1 { "" } else { "s" })?;
+                if !topic.is_empty() {
+                    write!(f, " for topic {topic}")?;
+                }
+                write!(f, ", which their senders do not learn: {cause}")
+            }
+            Self::VipPortNotListenedOn { address, cause } => write!(
+                f,
+                "cannot listen on {address}: {cause}. Java clients up to 4.5.0 send to that port, unless they are started with \
+                 -Dcom.rocketmq.sendMessageWithVIPChannel=false"
+            ),
+            Self::ConnectionsRefused { cause } => write!(f, "new connections are refused: {cause}"),
+            Self::ConnectionsResumed => f.write_str("new connections are taken again"),
+            Self::MessagesDropped { topic, count, cause } => {
+                write!(f, "dropped {count} waiting message(s) for topic {topic}: {cause}")
+            }
+            Self::MessagesExpired { topic, group, count } => write!(
+                f,
+                "{count} message(s) of topic {topic} expired before group {group} consumed them: raise fileReservedTime \
+                 to keep messages longer"
+            ),
+            Self::ServiceStalled { service, cause } => write!(f, "the {service} service is stalled: {cause}"),
+            Self::ServiceRecovered { service } => write!(f, "the {service} service works again"),
+            Self::Repaired { files, cause } => write!(f, "repaired {files}: {cause}"),
+            Self::StrayFiles { files } => {
+                let shown: Vec<_> = files.iter().take(SHOWN_FILES).map(|file| file.display().to_string()).collect();
+                let more = if files.len() > SHOWN_FILES { ", ..." } else { "" };
+                write!(f, "files of others in the directories of the store, left alone: {}{more}", shown.join(", "))
+            }
+            Self::ConnectionRefused { peer, cause } => write!(f, "connection from {peer} ended: {cause}"),
+        }
+    }
+}
+
+impl BrokerEvent {
+    fn log(&self) {
+        use tracing::{error, info, warn};
+        match self {
+            Self::Registered { namesrv_addr } => info!(event = "registered", namesrv_addr, "{self}"),
+            Self::Persisted { file } => info!(event = "persisted", file, "{self}"),
+            Self::ConnectionsResumed => info!(event = "connections_resumed", "{self}"),
+            Self::ServiceRecovered { service } => info!(event = "service_recovered", service, "{self}"),
+            Self::RegistrationFailed { namesrv_addr, .. } => {
+                warn!(event = "registration_failed", namesrv_addr, "{self}")
+            }
+            Self::PreviousVersionLoaded { file, .. } => warn!(event = "previous_version_loaded", file, "{self}"),
+            Self::QueuesKept { topic, .. } => warn!(event = "queues_kept", topic, "{self}"),
+            Self::PullsInsteadOfPop { topic, group } => warn!(event = "pulls_instead_of_pop", topic, group, "{self}"),
+            Self::LeftOver { topic, count, .. } => warn!(event = "left_over", topic, count, "{self}"),
+            Self::OnewaysRefused { topic, count, .. } => warn!(event = "oneways_refused", topic, count, "{self}"),
+            Self::VipPortNotListenedOn { address, .. } => warn!(event = "vip_port_unavailable", %address, "{self}"),
+            Self::StrayFiles { .. } => warn!(event = "stray_files", "{self}"),
+            Self::ConnectionRefused { peer, .. } => warn!(event = "connection_refused", peer, "{self}"),
+            Self::MessagesExpired { topic, group, count } => {
+                warn!(event = "messages_expired", topic, group, count, "{self}")
+            }
+            Self::Repaired { files, .. } => warn!(event = "repaired", files, "{self}"),
+            Self::PersistFailed { file, .. } => error!(event = "persist_failed", file, "{self}"),
+            Self::StoreFailed { .. } => error!(event = "store_failed", "{self}"),
+            Self::ConnectionsRefused { .. } => error!(event = "connections_refused", "{self}"),
+            Self::MessagesDropped { topic, count, .. } => error!(event = "messages_dropped", topic, count, "{self}"),
+            Self::ServiceStalled { service, .. } => error!(event = "service_stalled", service, "{self}"),
+        }
+    }
+}
+
+/// Receives events; called on event loops and must not block.
+#[derive(Clone, Default)]
+pub struct EventSink(Option<Arc<dyn Fn(BrokerEvent) + Send + Sync>>);
+
+impl EventSink {
+    /// Hands every event to `receive`.
+    pub fn new(receive: impl Fn(BrokerEvent) + Send + Sync + 'static) -> Self {
+        Self(Some(Arc::new(receive)))
+    }
+
+    /// Logs an event and passes it to the listener.
+    pub fn emit(&self, event: BrokerEvent) {
+        event.log();
+        if let Some(receive) = &self.0 {
+            receive(event);
+        }
+    }
+}
+
+impl fmt::Debug for EventSink {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if self.0.is_some() { "EventSink(set)" } else { "EventSink(none)" })
+    }
+}

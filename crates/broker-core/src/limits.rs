@@ -1,0 +1,34 @@
+//! Limits that keep one request from stalling the broker. `docs/server.md` lists them.
+
+use rocketmq_codec::{Refusal, response_code};
+
+/// Queues of one topic.
+pub const MAX_QUEUES_PER_TOPIC: usize = 65_536;
+/// Bytes of the topic table as JSON. Name servers, slaves and tools receive it in one frame of at most 16 MiB.
+pub const MAX_TOPIC_TABLE_BYTES: usize = 15 * 1024 * 1024;
+/// Extra room for retry and dead letter topics, so that consumers keep working when the table is full.
+pub const INTERNAL_TOPIC_RESERVE_BYTES: usize = 768 * 1024;
+/// Groups and subscriptions in one heartbeat.
+pub const MAX_SUBSCRIPTIONS: usize = 65_536;
+/// Bytes of a filter expression.
+pub const MAX_FILTER_BYTES: usize = 256 * 1024;
+/// `AND` and `OR` operators of an SQL92 expression; each is evaluated for every message.
+pub const MAX_FILTER_OPERATORS: usize = 2_048;
+/// Tags of one subscription.
+pub const MAX_FILTER_TAGS: usize = 16_384;
+
+/// Refuses a `count` of `what` above `limit`.
+pub fn check(count: usize, limit: usize, what: impl std::fmt::Display) -> Result<(), Refusal> {
+    if count > limit {
+        let remark = format!("{count} {what} are above this broker's limit of {limit}");
+        return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
+    }
+    Ok(())
+}
+
+/// Refuses a queue count that is negative or too large.
+pub fn check_queues(topic: &str, count: i32) -> Result<(), Refusal> {
+    let negative =
+        |_| Refusal::new(response_code::INVALID_PARAMETER, "a topic cannot have a negative number of queues");
+    check(usize::try_from(count).map_err(negative)?, MAX_QUEUES_PER_TOPIC, format_args!("queues of topic {topic}"))
+}

@@ -1,0 +1,34 @@
+//! The address under which clients reach the broker.
+
+use std::net::{SocketAddr, ToSocketAddrs};
+
+use rocketmq_codec::message::HostAddr;
+
+use crate::config::BrokerConfig;
+
+/// How clients and records name this broker.
+#[derive(Debug)]
+pub struct Advertised {
+    /// Host name or IP address.
+    pub host: String,
+    /// Port.
+    pub port: u16,
+    /// Address in stored records and message ids; a host name is resolved once.
+    pub store_host: HostAddr,
+}
+
+impl Advertised {
+    pub(super) fn new(config: &BrokerConfig, local: SocketAddr) -> Self {
+        let host = config.advertised_host();
+        let port = config.advertised_port.unwrap_or(local.port());
+        let resolved = (host.as_str(), port).to_socket_addrs().ok().and_then(|mut addresses| addresses.next());
+        let store_host = resolved.unwrap_or(SocketAddr::new(local.ip(), port)).into();
+        Self { host, port, store_host }
+    }
+
+    /// `host:port`, with brackets around an IPv6 address.
+    pub fn address(&self) -> String {
+        let Self { host, port, .. } = self;
+        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+    }
+}

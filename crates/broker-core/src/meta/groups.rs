@@ -1,0 +1,222 @@
+//! Consumer groups as configured (`broker/subscription/SubscriptionGroupManager.java`).
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use arc_swap::ArcSwap;
+use parking_lot::{Mutex, RwLock};
+use rocketmq_codec::body::{DataVersion, SubscriptionGroupConfig, SubscriptionGroupWrapper};
+use rocketmq_codec::json;
+use serde::Serialize;
+
+use super::attributes;
+use crate::config::BrokerConfig;
+use crate::error::BrokerError;
+use crate::names;
+use crate::persist::table_file::{PendingWrite, TableFile};
+use crate::persist::{Table, Written};
+
+/// Forbidden to read (`PermName#INDEX_PERM_READ`).
+const READ_BIT: i32 = 1 << 2;
+
+/// Groups that every broker knows (`SubscriptionGroupManager#init`).
+const SYSTEM_GROUPS: [&str; 8] = [
+    "TOOLS_CONSUMER",
+    "FILTERSRV_CONSUMER",
+    "SELF_TEST_C_GROUP",
+    "CID_ONS-HTTP-PROXY",
+    "CID_ONSAPI_PULL",
+    "CID_ONSAPI_PERMISSION",
+    "CID_ONSAPI_OWNER",
+    "CID_RMQ_SYS_TRANS",
+];
+
+type Forbidden = BTreeMap<String, BTreeMap<String, i32>>;
+
+/// All configured consumer groups, in memory and in `config/subscriptionGroup.json`.
+#[derive(Debug)]
+pub struct SubscriptionGroupManager {
+    table: RwLock<HashMap<String, Arc<SubscriptionGroupConfig>>>,
+    /// Group to topic to bits of what is forbidden.
+    forbidden: ArcSwap<Forbidden>,
+    data_version: Mutex<DataVersion>,
+    /// Held over check and change.
+    changes: Mutex<()>,
+    file: TableFile,
+    auto_create: AtomicBool,
+}
+
+/// `config/subscriptionGroup.json`, as [`TableFile`] wants it; it is read as a [`SubscriptionGroupWrapper`].
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct GroupsFile<'a> {
+    forbidden_table: &'a Forbidden,
+    subscription_group_table: BTreeMap<&'a str, &'a SubscriptionGroupConfig>,
+    data_version: DataVersion,
+}
+
+impl SubscriptionGroupManager {
+    /// The system groups, and over them what `config/subscriptionGroup.json` holds.
+    pub fn load(config: &BrokerConfig, file: TableFile) -> Result<Self, BrokerError> {
+        let mut table: HashMap<String, Arc<SubscriptionGroupConfig>> = HashMap::new();
+        for group in SYSTEM_GROUPS {
+            table.insert(group.to_owned(), Arc::new(plain(group)));
+        }
+        let mut data_version = DataVersion { timestamp: file.file().now_ms(), ..DataVersion::default() };
+        let mut forbidden = BTreeMap::new();
+        if let Some(stored) = file.file().load::<SubscriptionGroupWrapper>()? {
+            for (group_name, group) in stored.subscription_group_table {
+                table.insert(group_name.clone(), Arc::new(SubscriptionGroupConfig { group_name, ..group }));
+            }
+            forbidden = stored.forbidden_table;
+            data_version = stored.data_version;
+        }
+        Ok(Self {
+            table: RwLock::new(table),
+            forbidden: ArcSwap::from_pointee(forbidden),
+            data_version: Mutex::new(data_version),
+            changes: Mutex::new(()),
+            file,
+            auto_create: AtomicBool::new(config.auto_create_subscription_group),
+        })
+    }
+
+    /// The group's configuration; a group that is not there is created when that is allowed
+    /// (`#findSubscriptionGroupConfig`).
+    pub fn find(&self, group: &str) -> Option<Arc<SubscriptionGroupConfig>> {
+        if let Some(config) = self.get(group) {
+            return Some(config);
+        }
+        let may_create = self.auto_create.load(Ordering::Relaxed) || group.starts_with(names::CID_RMQ_SYS_PREFIX);
+        if !may_create || names::validate_group(group).is_err() {
+            return None;
+        }
+        let _changing = self.changes.lock();
+        Some(self.get(group).unwrap_or_else(|| self.put(plain(group))))
+    }
+
+    /// The group's configuration, if it is there.
+    pub fn get(&self, group: &str) -> Option<Arc<SubscriptionGroupConfig>> {
+        self.table.read().get(group).cloned()
+    }
+
+    /// How many there are.
+    pub(crate) fn len(&self) -> usize {
+        self.table.read().len()
+    }
+
+    /// Whether reading the topic is forbidden to the group (`#getForbidden` with `INDEX_PERM_READ`).
+    pub fn is_read_forbidden(&self, group: &str, topic: &str) -> bool {
+        let forbidden = self.forbidden.load();
+        let bits = forbidden.get(group).and_then(|topics| topics.get(topic)).copied().unwrap_or_default();
+        bits > 0 && bits & READ_BIT != 0
+    }
+
+    /// Forbids the group to read the topic, or allows it again (`#updateForbidden` with `INDEX_PERM_READ`).
+    pub fn forbid_reading(&self, group: &str, topic: &str, forbid: bool) {
+        let _changing = self.changes.lock();
+        let mut forbidden = (**self.forbidden.load()).clone();
+        let topics = forbidden.entry(group.to_owned()).or_default();
+        let bits = topics.remove(topic).unwrap_or_default();
+        let bits = if forbid { bits | READ_BIT } else { bits & !READ_BIT };
+        if bits > 0 {
+            topics.insert(topic.to_owned(), bits);
+        }
+        forbidden.retain(|_, topics| !topics.is_empty());
+        self.forbidden.store(Arc::new(forbidden));
+        self.changed(group, false);
+    }
+
+    /// Whether [`SubscriptionGroupManager::update`] would take the attributes; the error is Apache's remark.
+    pub fn check_attributes(&self, config: &SubscriptionGroupConfig) -> Result<(), String> {
+        let current = self.get(&config.group_name).map(|current| current.attributes.clone());
+        attributes::alter_group_attributes(current, &config.attributes).map(drop)
+    }
+
+    /// Whether a consumer of an unknown group creates it from now on.
+    pub fn set_auto_create(&self, auto_create: bool) {
+        self.auto_create.store(auto_create, Ordering::Relaxed);
+    }
+
+    /// Creates or replaces a group; `config.attributes` are changes. The error is Apache's remark.
+    pub fn update(&self, mut config: SubscriptionGroupConfig) -> Result<(), String> {
+        let _changing = self.changes.lock();
+        let current = self.get(&config.group_name).map(|current| current.attributes.clone());
+        config.attributes = attributes::alter_group_attributes(current, &config.attributes)?;
+        self.put(config);
+        Ok(())
+    }
+
+    /// Forgets a group.
+    pub fn delete(&self, group: &str) {
+        let _changing = self.changes.lock();
+        let was_forbidden = self.forbidden.load().contains_key(group);
+        if was_forbidden {
+            let mut forbidden = (**self.forbidden.load()).clone();
+            forbidden.remove(group);
+            self.forbidden.store(Arc::new(forbidden));
+        }
+        if self.table.write().remove(group).is_some() || was_forbidden {
+            self.changed(group, false);
+        }
+    }
+
+    /// Everything, as code 201 and the file have it.
+    pub fn wrapper(&self) -> SubscriptionGroupWrapper {
+        let table = self.table.read();
+        SubscriptionGroupWrapper {
+            subscription_group_table: table.iter().map(|(name, group)| (name.clone(), (**group).clone())).collect(),
+            forbidden_table: (**self.forbidden.load()).clone(),
+            data_version: self.data_version.lock().clone(),
+        }
+    }
+
+    /// Runs `then` when all changes so far are in the file or could not be written, see [`TableFile::when_written`].
+    pub fn when_written(&self, then: Written) {
+        self.file.when_written(then);
+    }
+
+    /// Puts a group into the table; `changes` is held.
+    fn put(&self, config: SubscriptionGroupConfig) -> Arc<SubscriptionGroupConfig> {
+        let config = Arc::new(config);
+        let existing = self.table.write().insert(config.group_name.clone(), Arc::clone(&config));
+        self.changed(&config.group_name, existing.is_none());
+        config
+    }
+
+    fn changed(&self, group: &str, is_new: bool) {
+        self.data_version.lock().next(0, self.file.file().now_ms());
+        self.file.changed(group, is_new);
+    }
+
+    fn due(&self) -> (PendingWrite, Vec<Arc<SubscriptionGroupConfig>>, DataVersion) {
+        let _unchanged = self.changes.lock();
+        let due = self.file.due();
+        let table = self.table.read();
+        let groups = match &due.added {
+            Some(names) => names.iter().filter_map(|name| table.get(name).cloned()).collect(),
+            None => table.values().cloned().collect(),
+        };
+        (due, groups, self.data_version.lock().clone())
+    }
+}
+
+impl Table for SubscriptionGroupManager {
+    fn persist(&self) -> bool {
+        self.file.write(|| {
+            let (due, groups, data_version) = self.due();
+            let subscription_group_table = groups.iter().map(|group| (group.group_name.as_str(), &**group)).collect();
+            let forbidden_table = &self.forbidden.load();
+            (due, json::to_vec_pretty(&GroupsFile { forbidden_table, subscription_group_table, data_version }))
+        })
+    }
+
+    fn unsaved_changes(&self) -> Option<String> {
+        self.file.unsaved_changes("groups")
+    }
+}
+
+fn plain(group: &str) -> SubscriptionGroupConfig {
+    SubscriptionGroupConfig { group_name: group.to_owned(), ..SubscriptionGroupConfig::default() }
+}

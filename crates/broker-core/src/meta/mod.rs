@@ -1,0 +1,148 @@
+//! The broker's metadata: settings, topics, groups and offsets.
+
+pub mod advertised;
+pub mod attributes;
+pub mod consumer_filters;
+pub mod delay_offsets;
+pub mod groups;
+pub(crate) mod live_config;
+pub mod locks;
+pub mod offsets;
+pub mod request_modes;
+pub mod routes;
+pub mod static_topics;
+mod system_topics;
+pub mod topic;
+pub mod topics;
+
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+
+use arc_swap::Guard;
+use rocketmq_codec::body::{MessageQueue, MessageQueueKey};
+use rocketmq_env::{Clock, Unparker};
+use rocketmq_store::MessageStore;
+
+use crate::config::BrokerConfig;
+use crate::error::BrokerError;
+use crate::persist::Table;
+use crate::persist::config_file::ConfigFile;
+use crate::persist::snapshot::Snapshot;
+use crate::persist::table_file::TableFile;
+use crate::stats::BrokerStats;
+use advertised::Advertised;
+use consumer_filters::ConsumerFilters;
+use delay_offsets::DelayOffsets;
+use groups::SubscriptionGroupManager;
+use live_config::LiveConfig;
+use locks::RebalanceLockManager;
+use offsets::ConsumerOffsetManager;
+use request_modes::RequestModes;
+use routes::RouteUpdates;
+use static_topics::StaticTopics;
+use topics::TopicConfigManager;
+
+/// When a table is written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WritePolicy {
+    /// At once, because responses wait for it.
+    OnChange,
+    /// Every `flushConsumerOffsetInterval`.
+    Periodic,
+}
+
+/// All tables.
+#[derive(Debug)]
+pub struct Meta {
+    pub(crate) live_config: LiveConfig,
+    /// Topics.
+    pub topics: TopicConfigManager,
+    /// Queue mappings of static topics.
+    pub static_topics: StaticTopics,
+    /// Consumer groups as configured.
+    pub groups: SubscriptionGroupManager,
+    /// Whether groups pull or pop.
+    pub request_modes: RequestModes,
+    /// Queue locks of orderly consumers.
+    pub locks: RebalanceLockManager,
+    /// Committed offsets.
+    pub offsets: ConsumerOffsetManager,
+    /// Progress of the delay levels.
+    pub delay_offsets: Snapshot<DelayOffsets>,
+    /// SQL92 filters of groups.
+    pub consumer_filters: ConsumerFilters,
+    pub(crate) routes: RouteUpdates,
+    advertised: OnceLock<Advertised>,
+}
+
+impl Meta {
+    /// Reads all tables. `writer` is woken when one has to be written.
+    pub(crate) fn load(
+        live_config: LiveConfig,
+        store: &Arc<MessageStore>,
+        clock: &Arc<dyn Clock>,
+        file: impl Fn(&'static str) -> ConfigFile,
+        writer: &Unparker,
+        routes: RouteUpdates,
+    ) -> Result<Self, BrokerError> {
+        let config = live_config.get();
+        let table_file = |name| TableFile::new(file(name), writer.clone());
+        let delays = file("delayOffset.json").after_flush_of(store);
+        let delays_lost = "how far delayed messages are delivered: the last ones are duplicated";
+        Ok(Self {
+            topics: TopicConfigManager::load(&config, table_file("topics.json"), routes.clone())?,
+            static_topics: StaticTopics::load(table_file("topicQueueMapping.json"))?,
+            groups: SubscriptionGroupManager::load(&config, table_file("subscriptionGroup.json"))?,
+            request_modes: RequestModes::load(table_file("messageRequestMode.json"))?,
+            locks: RebalanceLockManager::load(Arc::clone(clock), table_file("queueLocks.json")),
+            offsets: ConsumerOffsetManager::load(&config, file("consumerOffset.json").after_flush_of(store))?,
+            delay_offsets: Snapshot::new(delays.load()?.unwrap_or_default(), delays, Some(delays_lost)),
+            consumer_filters: ConsumerFilters::load(file("consumerFilter.json")),
+            live_config,
+            routes,
+            advertised: OnceLock::new(),
+        })
+    }
+
+    /// The one list of persisted tables.
+    pub(crate) fn tables<'a>(&'a self, stats: &'a BrokerStats) -> Vec<(&'a dyn Table, WritePolicy)> {
+        use WritePolicy::{OnChange, Periodic};
+        vec![
+            (&self.live_config, OnChange),
+            (&self.topics, OnChange),
+            (&self.static_topics, OnChange),
+            (&self.groups, OnChange),
+            (&self.request_modes, OnChange),
+            (&self.locks, OnChange),
+            (&self.offsets, Periodic),
+            (&self.delay_offsets, Periodic),
+            (&self.consumer_filters.table, Periodic),
+            (&stats.half_messages, Periodic),
+            (&stats.timers.metrics, Periodic),
+        ]
+    }
+
+    /// The current settings.
+    pub fn config(&self) -> Guard<Arc<BrokerConfig>> {
+        self.live_config.get()
+    }
+
+    /// Records where the broker listens. The first call counts.
+    pub(crate) fn advertise(&self, local: SocketAddr) {
+        self.advertised.get_or_init(|| Advertised::new(&self.config(), local));
+    }
+
+    /// How clients and records name this broker. A request that arrives right after the bind waits here.
+    pub fn advertised(&self) -> &Advertised {
+        self.advertised.wait()
+    }
+
+    /// A queue of this broker.
+    pub fn queue_key(&self, topic: &str, queue_id: i32) -> MessageQueueKey {
+        MessageQueueKey(MessageQueue {
+            topic: topic.to_owned(),
+            broker_name: self.config().broker_name.clone(),
+            queue_id,
+        })
+    }
+}

@@ -1,0 +1,105 @@
+//! One topic: its configuration, queue handles and counters.
+
+use std::borrow::Cow;
+use std::sync::{Arc, OnceLock};
+
+use rocketmq_codec::body::TopicConfig;
+use rocketmq_store::{MessageStore, QueueHandle, StoreError};
+
+use crate::stats::topic::TopicStats;
+
+/// Most queues of a topic whose handles are kept with it. How many a topic has is whatever a client or a file says, up to
+/// `i32::MAX`, and must not become memory.
+const KEPT_QUEUES: usize = 1024;
+
+/// How many of them, those with the lowest ids, lie in the topic itself: where there are so many topics that none is in a cache,
+/// each access to memory counts that has to wait for the one before.
+const INLINE_QUEUES: usize = 4;
+
+/// One version of a topic's configuration with handles of its queues. A change of the configuration makes a new one.
+#[derive(Debug)]
+pub struct Topic {
+    pub(super) config: TopicConfig,
+    /// Version of the table that the topic came with: once it is written a restart knows the topic.
+    pub(super) since: u64,
+    /// Those with the lowest ids, from the first use on.
+    queues: [OnceLock<QueueHandle>; INLINE_QUEUES],
+    /// Those behind.
+    more_queues: OnceLock<Box<[OnceLock<QueueHandle>]>>,
+    /// From the first use on. All versions share them.
+    stats: OnceLock<Arc<TopicStats>>,
+    is_system: bool,
+}
+
+impl Topic {
+    pub(super) fn new(config: TopicConfig, since: u64, is_system: bool) -> Self {
+        let (queues, more_queues, stats) = Default::default();
+        Self { config, since, queues, more_queues, stats, is_system }
+    }
+
+    /// The next version.
+    pub(super) fn with(&self, config: TopicConfig) -> Self {
+        Self { stats: Arc::clone(self.stats()).into(), ..Self::new(config, self.since, self.is_system) }
+    }
+
+    /// The configuration.
+    pub fn config(&self) -> &TopicConfig {
+        &self.config
+    }
+
+    /// The topic's name.
+    pub fn name(&self) -> &str {
+        &self.config.topic_name
+    }
+
+    /// A queue's handle. The caller has checked the id against the queue counts.
+    pub fn queue(&self, store: &MessageStore, queue_id: i32) -> Result<Cow<'_, QueueHandle>, StoreError> {
+        let index = usize::try_from(queue_id).unwrap_or(usize::MAX);
+        if let Some(queue) = self.kept_queue(index) {
+            return Ok(Cow::Borrowed(queue));
+        }
+        let count = usize::try_from(self.config.read_queue_nums.max(self.config.write_queue_nums)).unwrap_or_default();
+        let queue = store.queue(&self.config.topic_name, queue_id)?;
+        let slot = self.queues.get(index).or_else(|| {
+            let more = || (INLINE_QUEUES..count.min(KEPT_QUEUES)).map(|_| OnceLock::new()).collect();
+            self.more_queues.get_or_init(more).get(index - INLINE_QUEUES)
+        });
+        Ok(match slot {
+            Some(slot) => Cow::Borrowed(slot.get_or_init(|| queue)),
+            None => Cow::Owned(queue),
+        })
+    }
+
+    /// What was counted of it, if anything was.
+    pub(crate) fn known_stats(&self) -> Option<&TopicStats> {
+        self.stats.get().map(|stats| &**stats)
+    }
+
+    /// What is counted of it.
+    pub fn stats(&self) -> &Arc<TopicStats> {
+        self.stats.get_or_init(|| Arc::new(TopicStats::new(self.is_system)))
+    }
+
+    /// Tells the CPU that a message is on its way to a queue.
+    pub fn prefetch_queue(&self, queue_id: i32) {
+        self.stats().prefetch(queue_id);
+        if let Some(queue) = usize::try_from(queue_id).ok().and_then(|index| self.kept_queue(index)) {
+            queue.prefetch();
+        }
+    }
+
+    fn kept_queue(&self, index: usize) -> Option<&QueueHandle> {
+        match self.queues.get(index) {
+            Some(slot) => slot.get(),
+            None => self.more_queues.get()?.get(index - INLINE_QUEUES)?.get(),
+        }
+    }
+}
+
+/// Bits of `topicSysFlag` (`common/sysflag/TopicSysFlag.java`).
+pub mod topic_sys_flag {
+    /// A unit topic.
+    pub(crate) const UNIT: i32 = 1;
+    /// Has unit subscribers.
+    pub(crate) const UNIT_SUB: i32 = 2;
+}

@@ -1,0 +1,502 @@
+//! The topic table (`broker/topic/TopicConfigManager.java`).
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+
+use parking_lot::{Mutex, RwLock};
+use rocketmq_codec::body::{DataVersion, TopicConfig, TopicConfigSerializeWrapper, perm};
+use rocketmq_codec::{Refusal, json, response_code};
+use rocketmq_env::prefetch_bytes;
+use serde::Serialize;
+use smol_str::SmolStr;
+
+use super::attributes;
+use super::routes::RouteUpdates;
+use super::system_topics::{auto_create_template, plain, system_topics};
+use super::topic::Topic;
+use crate::config::BrokerConfig;
+use crate::error::BrokerError;
+use crate::persist::table_file::{PendingWrite, TableFile};
+use crate::persist::{Table, Written};
+use crate::{limits, names};
+
+/// All topics of the broker, in memory and in `config/topics.json`.
+#[derive(Debug)]
+pub struct TopicConfigManager {
+    /// Names stand in the table itself, unless they are long.
+    table: RwLock<HashMap<SmolStr, Arc<Topic>>>,
+    /// Advances with every change of the table; lets a connection keep a topic without asking again.
+    generation: AtomicU64,
+    data_version: Mutex<DataVersion>,
+    /// Held over check and change.
+    changes: Mutex<()>,
+    /// Names of what is new or changed since name servers were told; `None` when they must be told everything.
+    unpublished: Mutex<Option<BTreeSet<SmolStr>>>,
+    file: TableFile,
+    auto_create_topic_enable: AtomicBool,
+    own_system_topics: Vec<String>,
+    /// An upper bound of the table's size as JSON.
+    bytes: AtomicUsize,
+    /// Deleted topics whose queues still exist.
+    deleting: Mutex<Vec<String>>,
+    routes: RouteUpdates,
+}
+
+/// `config/topics.json`, as [`TableFile`] wants it; it is read as a [`TopicConfigSerializeWrapper`].
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct TopicsFile<'a> {
+    topic_config_table: BTreeMap<&'a str, &'a TopicConfig>,
+    data_version: DataVersion,
+}
+
+/// What name servers have to know, see [`TopicConfigManager::take_changes`].
+#[derive(Debug)]
+pub struct TopicChanges {
+    /// The version of the table.
+    pub data_version: DataVersion,
+    /// What is new or changed since the news before; `None` when that is not all: at first, and after a topic went.
+    pub changed: Option<BTreeMap<String, TopicConfig>>,
+    /// All topics, when asked for or when the changes are not all.
+    pub all: Option<BTreeMap<String, TopicConfig>>,
+}
+
+impl TopicConfigManager {
+    /// The system topics, and over them what `config/topics.json` holds.
+    pub(crate) fn load(config: &BrokerConfig, file: TableFile, routes: RouteUpdates) -> Result<Self, BrokerError> {
+        let system = system_topics(config);
+        let own_system_topics = system.iter().map(|topic| topic.topic_name.clone()).collect();
+        let mut table: HashMap<SmolStr, Arc<Topic>> = HashMap::new();
+        for topic in system {
+            table.insert(SmolStr::from(&topic.topic_name), Arc::new(Topic::new(topic, 0, true)));
+        }
+        let mut data_version = DataVersion { timestamp: file.file().now_ms(), ..DataVersion::default() };
+        if let Some(stored) = file.file().load::<TopicConfigSerializeWrapper>()? {
+            for (topic_name, topic) in stored.topic_config_table {
+                let topic = TopicConfig { topic_name, ..topic };
+                let is_system = table.contains_key(&*topic.topic_name) || names::is_system_topic(&topic.topic_name);
+                table.insert(SmolStr::from(&topic.topic_name), Arc::new(Topic::new(topic, 0, is_system)));
+            }
+            data_version = stored.data_version;
+        }
+        Ok(Self {
+            bytes: AtomicUsize::new(table.values().map(|topic| json_bytes(&topic.config)).sum()),
+            deleting: Mutex::default(),
+            routes,
+            table: RwLock::new(table),
+            generation: AtomicU64::new(1),
+            data_version: Mutex::new(data_version),
+            changes: Mutex::new(()),
+            unpublished: Mutex::new(None),
+            file,
+            auto_create_topic_enable: AtomicBool::new(config.auto_create_topic_enable),
+            own_system_topics,
+        })
+    }
+
+    /// The topic's current version.
+    pub fn select(&self, topic: &str) -> Option<Arc<Topic>> {
+        let table = self.table.read();
+        let found = table.get(topic)?;
+        // All of it at once, not line by line as it is used.
+        prefetch_bytes(Arc::as_ptr(found).cast(), size_of::<Topic>());
+        Some(Arc::clone(found))
+    }
+
+    /// Whether the topic exists.
+    pub fn contains(&self, topic: &str) -> bool {
+        self.table.read().contains_key(topic)
+    }
+
+    /// Changes whenever any topic changes.
+    pub fn generation(&self) -> u64 {
+        self.generation.load(Ordering::Acquire)
+    }
+
+    /// Whether the topic is marked as ordered.
+    pub fn is_order_topic(&self, topic: &str) -> bool {
+        self.table.read().get(topic).is_some_and(|topic| topic.config.order)
+    }
+
+    /// Whether the name is a system topic of this broker (`TopicValidator#isSystemTopic`).
+    pub fn is_system_topic(&self, topic: &str) -> bool {
+        names::is_system_topic(topic) || self.own_system_topics.iter().any(|own| own == topic)
+    }
+
+    /// The names of all system topics of this broker.
+    pub fn system_topics(&self) -> impl Iterator<Item = &str> {
+        names::SYSTEM_TOPICS.into_iter().chain(self.own_system_topics.iter().map(String::as_str))
+    }
+
+    /// All topics.
+    pub fn all(&self) -> Vec<Arc<Topic>> {
+        self.table.read().values().cloned().collect()
+    }
+
+    /// All configurations with the version they belong to.
+    pub fn snapshot(&self) -> (BTreeMap<String, TopicConfig>, DataVersion) {
+        let (topics, data_version) = {
+            let _unchanged = self.changes.lock();
+            (self.table.read().values().cloned().collect::<Vec<_>>(), self.data_version())
+        };
+        (configs(&topics), data_version)
+    }
+
+    /// What name servers are to be told now.
+    pub fn take_changes(&self, everything: bool) -> TopicChanges {
+        let (changed, all, data_version) = {
+            let _unchanged = self.changes.lock();
+            let table = self.table.read();
+            let changed = self.unpublished.lock().replace(BTreeSet::new());
+            let changed =
+                changed.map(|names| names.iter().filter_map(|name| table.get(name).cloned()).collect::<Vec<_>>());
+            let all = (everything || changed.is_none()).then(|| table.values().cloned().collect::<Vec<_>>());
+            (changed, all, self.data_version())
+        };
+        TopicChanges { data_version, changed: changed.as_deref().map(configs), all: all.as_deref().map(configs) }
+    }
+
+    /// The version of the table.
+    pub fn data_version(&self) -> DataVersion {
+        self.data_version.lock().clone()
+    }
+
+    /// Whether a restart knows the topic.
+    pub fn is_on_disk(&self, topic: &Topic) -> bool {
+        self.file.is_written(topic.since)
+    }
+
+    /// Runs `then` when all changes so far are in the file or could not be written, see [`TableFile::when_written`].
+    pub fn when_written(&self, then: Written) {
+        self.file.when_written(then);
+    }
+
+    /// Makes the topic after a template that may be inherited from, as a producer's first send to it does
+    /// (`#createTopicInSendMessageMethod`). `None` when the template does not allow it.
+    pub fn create_in_send_message(
+        &self,
+        topic: &str,
+        default_topic: &str,
+        client_default_topic_queue_nums: i32,
+        topic_sys_flag: i32,
+    ) -> Option<Result<Arc<Topic>, Refusal>> {
+        let _changing = self.changes.lock();
+        if let Some(topic) = self.select(topic) {
+            return Some(Ok(topic));
+        }
+        if default_topic == names::AUTO_CREATE_TOPIC_KEY_TOPIC && !self.auto_create_topic_enable.load(Ordering::Relaxed)
+        {
+            return None;
+        }
+        let template = self.select(default_topic)?;
+        if template.config.perm & perm::INHERIT == 0 {
+            return None;
+        }
+        let queue_nums = client_default_topic_queue_nums.min(template.config.write_queue_nums).max(0);
+        let config = TopicConfig {
+            read_queue_nums: queue_nums,
+            write_queue_nums: queue_nums,
+            perm: template.config.perm & !perm::INHERIT,
+            topic_sys_flag,
+            topic_filter_type: template.config.topic_filter_type,
+            ..plain(topic, queue_nums, perm::READ | perm::WRITE)
+        };
+        Some(self.create(config, 0))
+    }
+
+    /// A retry, dead letter or system topic, created if it is missing (`#createTopicInSendMessageBackMethod`).
+    pub(crate) fn ensure(
+        &self,
+        topic: &str,
+        queue_nums: i32,
+        order: bool,
+        topic_sys_flag: i32,
+    ) -> Result<Arc<Topic>, Refusal> {
+        if let Some(existing) = self.select(topic).filter(|existing| existing.config.order == order) {
+            return Ok(existing);
+        }
+        let _changing = self.changes.lock();
+        match self.select(topic) {
+            Some(existing) => Ok(self.put(TopicConfig { order, ..existing.config.clone() })),
+            None => {
+                let config =
+                    TopicConfig { order, topic_sys_flag, ..plain(topic, queue_nums, perm::READ | perm::WRITE) };
+                self.create(config, limits::INTERNAL_TOPIC_RESERVE_BYTES)
+            }
+        }
+    }
+
+    /// Adds a topic that no administrator asked for, and publishes it; `changes` is held.
+    fn create(&self, config: TopicConfig, reserve: usize) -> Result<Arc<Topic>, Refusal> {
+        self.check_not_deleting(&config.topic_name)?;
+        self.check_room(std::slice::from_ref(&config), reserve)?;
+        let topic = self.put(config);
+        self.routes.publish(None);
+        Ok(topic)
+    }
+
+    /// Refuses new topics that would make the table too large to register; `reserve` is added to the limit.
+    pub(crate) fn check_room(&self, configs: &[TopicConfig], reserve: usize) -> Result<(), Refusal> {
+        let added: usize = configs.iter().filter(|config| !self.contains(&config.topic_name)).map(json_bytes).sum();
+        if added == 0 {
+            return Ok(());
+        }
+        let what = "bytes of the topic table (delete unused topics, or add a broker)";
+        limits::check(self.bytes.load(Ordering::Relaxed) + added, limits::MAX_TOPIC_TABLE_BYTES + reserve, what)
+    }
+
+    /// Refuses to recreate a topic whose queues are about to be deleted: its new messages would go with them.
+    pub(crate) fn check_not_deleting(&self, topic: &str) -> Result<(), Refusal> {
+        if self.deleting.lock().iter().any(|deleting| deleting == topic) {
+            let remark = format!("topic {topic} is being deleted; retry in a moment to create it again");
+            return Err(Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark));
+        }
+        Ok(())
+    }
+
+    /// Creates a topic or changes one. `config.attributes` are changes (`+key` sets, `-key` deletes) against those it has;
+    /// `has_messages_from` tells whether there are any in its queues from that number on. Returns whether anything changed;
+    /// the error is Apache's remark.
+    ///
+    /// Messages in a queue that is taken away can be read no more, and `createTopic` of clients, which services call at each
+    /// start, asks for the same as `mqadmin updateTopic` (`MQClientAPIImpl#createTopic`). So as many queues to read as to write
+    /// are a least number. Two different numbers, which only an administrator asks for, are taken as they are: fewer queues to
+    /// write than to read are the first step to take queues away, and once those are empty equal numbers are the second.
+    pub fn update(&self, mut config: TopicConfig, has_messages_from: impl Fn(i32) -> bool) -> Result<bool, String> {
+        let _changing = self.changes.lock();
+        self.check_not_deleting(&config.topic_name).map_err(|refusal| refusal.remark)?;
+        let current = self.select(&config.topic_name);
+        let current = current.as_ref().map(|current| &current.config);
+        if let Some(current) = current
+            && config.read_queue_nums == config.write_queue_nums
+        {
+            config.write_queue_nums = config.write_queue_nums.max(current.write_queue_nums);
+            let goes_on = current.read_queue_nums > current.write_queue_nums;
+            let least =
+                if goes_on && !has_messages_from(config.write_queue_nums) { 0 } else { current.read_queue_nums };
+            config.read_queue_nums = config.write_queue_nums.max(least);
+        }
+        let attributes = current.map(|current| current.attributes.clone());
+        config.attributes = attributes::alter_topic_attributes(attributes, &config.attributes)?;
+        let changes = current != Some(&config);
+        if changes {
+            self.put(config);
+        }
+        Ok(changes)
+    }
+
+    /// Whether [`TopicConfigManager::update`] would take the attributes; the error is Apache's remark.
+    pub fn check_attributes(&self, config: &TopicConfig) -> Result<(), String> {
+        let current = self.select(&config.topic_name).map(|current| current.config.attributes.clone());
+        attributes::alter_topic_attributes(current, &config.attributes).map(drop)
+    }
+
+    /// Whether a send to an unknown topic creates it from now on.
+    pub fn set_auto_create(&self, config: &BrokerConfig) {
+        self.auto_create_topic_enable.store(config.auto_create_topic_enable, Ordering::Relaxed);
+        let _changing = self.changes.lock();
+        if config.auto_create_topic_enable && !self.contains(names::AUTO_CREATE_TOPIC_KEY_TOPIC) {
+            self.put(auto_create_template(config));
+        }
+    }
+
+    /// Has name servers told of all topics again, as something new: what the broker permits has changed.
+    pub fn republish_all(&self) {
+        let _changing = self.changes.lock();
+        *self.unpublished.lock() = None;
+        self.changed();
+    }
+
+    /// Gives up the handles of a topic's queues: those of queues that were deleted take no messages any more.
+    pub fn forget_queues(&self, topic: &str) {
+        let _changing = self.changes.lock();
+        if let Some(topic) = self.table.write().get_mut(topic) {
+            *topic = Arc::new(topic.with(topic.config.clone()));
+        }
+        self.generation.fetch_add(1, Ordering::Release);
+    }
+
+    /// Removes a topic (`#deleteTopicConfig`). It cannot be created again until [`end_deletion`](Self::end_deletion).
+    pub(crate) fn begin_deletion(&self, topic: &str) {
+        let _changing = self.changes.lock();
+        self.deleting.lock().push(topic.to_owned());
+        let removed = self.table.write().remove(topic);
+        if let Some(removed) = removed {
+            self.bytes.fetch_sub(json_bytes(&removed.config), Ordering::Relaxed);
+            *self.unpublished.lock() = None;
+            self.file.changed(topic, false);
+            self.changed();
+        }
+    }
+
+    /// As [`begin_deletion`](Self::begin_deletion), unless the topic is in the table.
+    pub(crate) fn begin_deletion_if_unused(&self, topic: &str) -> bool {
+        let _changing = self.changes.lock();
+        let is_unused = !self.contains(topic);
+        self.deleting.lock().extend(is_unused.then(|| topic.to_owned()));
+        is_unused
+    }
+
+    /// Allows the topic to be created again.
+    pub(crate) fn end_deletion(&self, topic: &str) {
+        let mut deleting = self.deleting.lock();
+        if let Some(index) = deleting.iter().position(|deleting| deleting == topic) {
+            deleting.swap_remove(index);
+        }
+    }
+
+    /// Marks topics as ordered that a name server says are (`#updateOrderTopicConfig`).
+    pub fn mark_order_topics<'a>(&self, topics: impl Iterator<Item = &'a str>) {
+        let _changing = self.changes.lock();
+        for topic in topics {
+            if let Some(existing) = self.select(topic).filter(|existing| !existing.config.order) {
+                self.put(TopicConfig { order: true, ..existing.config.clone() });
+            }
+        }
+    }
+
+    /// Puts a configuration into the table; `changes` is held.
+    fn put(&self, config: TopicConfig) -> Arc<Topic> {
+        // Before the topic can be seen: who sends to it must not take an older version for the one that has it.
+        let existing = self.select(&config.topic_name);
+        let version = self.file.changed(&config.topic_name, existing.is_none());
+        self.bytes.fetch_add(json_bytes(&config), Ordering::Relaxed);
+        self.bytes.fetch_sub(existing.as_ref().map_or(0, |existing| json_bytes(&existing.config)), Ordering::Relaxed);
+        let topic = Arc::new(match existing {
+            Some(existing) => existing.with(config),
+            None => {
+                let is_system = self.is_system_topic(&config.topic_name);
+                Topic::new(config, version, is_system)
+            }
+        });
+        self.table.write().insert(SmolStr::from(topic.name()), Arc::clone(&topic));
+        if let Some(unpublished) = &mut *self.unpublished.lock() {
+            unpublished.insert(SmolStr::from(topic.name()));
+        }
+        self.changed();
+        topic
+    }
+
+    fn changed(&self) {
+        self.data_version.lock().next(0, self.file.file().now_ms());
+        self.generation.fetch_add(1, Ordering::Release);
+    }
+
+    fn due(&self) -> (PendingWrite, Vec<Arc<Topic>>, DataVersion) {
+        let _unchanged = self.changes.lock();
+        let due = self.file.due();
+        let table = self.table.read();
+        let topics = match &due.added {
+            Some(names) => names.iter().filter_map(|name| table.get(name.as_str()).cloned()).collect(),
+            None => table.values().cloned().collect(),
+        };
+        (due, topics, self.data_version())
+    }
+}
+
+impl Table for TopicConfigManager {
+    fn persist(&self) -> bool {
+        self.file.write(|| {
+            let (due, topics, data_version) = self.due();
+            let topic_config_table = topics.iter().map(|topic| (topic.name(), &topic.config)).collect();
+            (due, json::to_vec_pretty(&TopicsFile { topic_config_table, data_version }))
+        })
+    }
+
+    fn unsaved_changes(&self) -> Option<String> {
+        self.file.unsaved_changes("topics")
+    }
+}
+
+fn configs(topics: &[Arc<Topic>]) -> BTreeMap<String, TopicConfig> {
+    topics.iter().map(|topic| (topic.name().to_owned(), topic.config.clone())).collect()
+}
+
+/// An upper bound of a topic's entry in the table as JSON, where its name appears twice.
+fn json_bytes(config: &TopicConfig) -> usize {
+    let attributes: usize = config.attributes.iter().map(|(key, value)| key.len() + value.len() + 6).sum();
+    155 + 2 * config.topic_name.len() + attributes
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use rocketmq_codec::body::TopicConfigSerializeWrapper;
+    use rocketmq_env::{Clock, FaultFs, Fs, Parker, SystemClock};
+
+    use super::*;
+    use crate::config::BrokerConfig;
+    use crate::event::EventSink;
+    use crate::persist::config_file::ConfigFile;
+
+    /// The topics of a process started now.
+    fn topics(fs: &Arc<dyn Fs>, clock: &Arc<dyn Clock>) -> TopicConfigManager {
+        let config = BrokerConfig::new("/store");
+        let file = ConfigFile::new(fs, clock, &EventSink::default(), &config.store.root, "topics.json");
+        TopicConfigManager::load(
+            &config,
+            TableFile::new(file, Parker::new(clock).unparker()),
+            RouteUpdates::channel().0,
+        )
+        .unwrap()
+    }
+
+    #[test]
+    fn wherever_the_power_goes_off_every_topic_that_was_written_is_there_with_its_settings() {
+        let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
+        let mut ends = 0;
+        for call in 1..100 {
+            let mut ended = false;
+            for seed in 0..20 {
+                let fs = FaultFs::new();
+                let process = topics(&fs.process(), &clock);
+                assert!(process.persist());
+                let mut written = Vec::new();
+                fs.power_off_at(fs.calls() + call);
+                for number in 0..4 {
+                    let name = format!("T{number}");
+                    process.create_in_send_message(&name, "TBW102", 4, 0).unwrap().unwrap();
+                    if !process.persist() {
+                        ended = true;
+                        break;
+                    }
+                    written.push(name);
+                }
+                fs.power_cut(seed);
+                let next = topics(&fs.process(), &clock);
+                let known = next.snapshot().0;
+                assert!(written.iter().all(|name| known.contains_key(name)), "call {call} seed {seed}: {written:?}");
+                for (name, topic) in &known {
+                    assert_eq!(
+                        Some(topic),
+                        process.select(name).map(|topic| topic.config().clone()).as_ref(),
+                        "{name}"
+                    );
+                }
+            }
+            if !ended {
+                break;
+            }
+            ends = call;
+        }
+        assert!((16..90).contains(&ends), "{ends} places");
+    }
+
+    #[test]
+    fn what_was_added_can_be_read_by_any_reader_of_json_and_has_the_newest_version() {
+        let (fs, clock): (_, Arc<dyn Clock>) = (FaultFs::new(), Arc::new(SystemClock::new()));
+        let process = topics(&fs.process(), &clock);
+        assert!(process.persist());
+        for name in ["A", "B"] {
+            process.create_in_send_message(name, "TBW102", 4, 0).unwrap().unwrap();
+            assert!(process.persist());
+        }
+        let bytes = fs.read("/store/config/topics.json".as_ref(), 1 << 20).unwrap();
+        let file: TopicConfigSerializeWrapper = serde_json::from_slice(&bytes).unwrap();
+        assert_eq!((file.topic_config_table, file.data_version), process.snapshot());
+        let text = String::from_utf8(bytes).unwrap();
+        assert!(text.contains("\n\t\t},\n\t\t\"B\":{\n\t\t\t\"attributes\":{},\n"), "{text}");
+    }
+}

@@ -1,0 +1,92 @@
+//! How far groups are behind (`broker/metrics/ConsumerLagCalculator.java`).
+
+use std::collections::BTreeSet;
+
+use crate::context::Core;
+use crate::names;
+use crate::stats::page::{Kind, Page, flag};
+
+/// A group on a topic.
+struct Lag {
+    group: String,
+    topic: String,
+    /// Messages that it has not consumed.
+    lag: i64,
+    /// For how many milliseconds the first of them has waited.
+    lag_ms: i64,
+    /// Messages that it has pulled and not consumed.
+    inflight: i64,
+    /// Messages that it has not pulled, and for how long the first of them has waited.
+    ready: i64,
+    queueing_ms: i64,
+    /// Messages between its offset and the start of the queue.
+    expired: i64,
+}
+
+/// Name of a metric, what it is, and its value.
+type Gauge = (&'static str, &'static str, fn(&Lag) -> i64);
+
+pub(super) fn write_lags(core: &Core, page: &mut Page) {
+    let mut pairs: BTreeSet<(String, String)> = core.meta.offsets.pairs().collect();
+    for (group, view) in core.clients.consumers.views() {
+        pairs.extend(view.subscriptions.into_keys().map(|topic| (group.clone(), topic)));
+    }
+    let lags: Vec<Lag> = pairs
+        .into_iter()
+        // Broadcasting members keep their offsets to themselves, so their lag is unknown here.
+        .filter(|(group, _)| !core.clients.consumers.is_broadcasting(group))
+        // What cannot be read now is left out.
+        .filter_map(|(group, topic)| lag(core, group, topic))
+        .collect();
+    let gauges: [Gauge; 6] = [
+        ("rocketmq_consumer_expired_messages", "Unconsumed messages that retention has deleted", |lag| lag.expired),
+        ("rocketmq_consumer_lag_messages", "Messages that are not consumed", |lag| lag.lag),
+        ("rocketmq_consumer_lag_latency_milliseconds", "Time since the oldest of them was stored", |lag| lag.lag_ms),
+        ("rocketmq_consumer_inflight_messages", "Messages that consumers have", |lag| lag.inflight),
+        ("rocketmq_consumer_ready_messages", "Messages that wait for consumers", |lag| lag.ready),
+        ("rocketmq_consumer_queueing_latency_milliseconds", "Time since the oldest of them was stored", |lag| {
+            lag.queueing_ms
+        }),
+    ];
+    for (name, help, value) in gauges {
+        let mut metric = page.metric(name, Kind::Gauge, help);
+        for lag in &lags {
+            let is_system = names::is_system_topic(&lag.topic) || names::is_system_group(&lag.group);
+            let labels = [
+                ("consumer_group", lag.group.as_str()),
+                ("topic", &lag.topic),
+                ("is_retry", flag(lag.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX))),
+                ("is_system", flag(is_system)),
+            ];
+            metric.add(&labels, value(lag) as f64);
+        }
+    }
+}
+
+fn lag(core: &Core, group: String, topic: String) -> Option<Lag> {
+    let known = core.meta.topics.select(&topic)?;
+    let committed = core.meta.offsets.on_topic(&group, &topic);
+    let now_ms = core.clock.now_ms();
+    let mut all = Lag { group, topic, lag: 0, lag_ms: 0, inflight: 0, ready: 0, queueing_ms: 0, expired: 0 };
+    for queue in core.store.queues_of(&all.topic) {
+        let queue_id = queue.queue_id();
+        if queue_id >= known.config().read_queue_nums {
+            continue;
+        }
+        let (min, max) = core.store.offsets(&queue);
+        let offset = committed.get(&queue_id).copied().filter(|offset| *offset >= 0).unwrap_or(min);
+        all.expired += (min - offset).max(0);
+        let consumed = offset.clamp(min, max);
+        let pulled = known.known_stats().map_or(-1, |stats| stats.pulled_to(&all.group, queue_id)).clamp(consumed, max);
+        let waits_ms = |offset| match core.store.store_timestamp_at(&all.topic, queue_id, offset) {
+            Ok(Some(stored_ms)) if offset < max => now_ms - stored_ms,
+            _ => 0,
+        };
+        all.lag_ms = all.lag_ms.max(waits_ms(consumed));
+        all.queueing_ms = all.queueing_ms.max(waits_ms(pulled));
+        all.lag += max - consumed;
+        all.inflight += pulled - consumed;
+        all.ready += max - pulled;
+    }
+    Some(all)
+}

@@ -1,0 +1,34 @@
+//! Rare administrative work that waits for the disk, off the event loops.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use rocketmq_log::with_causes;
+
+use crate::context::Core;
+use crate::persist::{Table, Written};
+use crate::services::runner::Attempt;
+
+/// Runs `work` on a thread of its own and passes its result to `then`.
+pub(super) fn in_background(core: &Arc<Core>, work: impl FnOnce(&Core) -> Attempt + Send + 'static, then: Written) {
+    let (core, then) = (Arc::clone(core), Arc::new(Mutex::new(Some(then))));
+    let finish = move |outcome| {
+        if let Some(then) = then.lock().take() {
+            then(outcome);
+        }
+    };
+    let in_thread = finish.clone();
+    let run = move || in_thread(work(&core).map_err(|error| with_causes(&*error)));
+    if let Err(error) = std::thread::Builder::new().name("rocketmq-admin".to_owned()).spawn(run) {
+        finish(Err(format!("cannot start a thread: {error}")));
+    }
+}
+
+/// Writes the consumer offsets now. Blocks.
+pub(super) fn save_offsets(core: &Core) -> Attempt {
+    if core.meta.offsets.persist() {
+        Ok(())
+    } else {
+        Err(core.meta.offsets.unsaved_changes().unwrap_or_default().into())
+    }
+}

@@ -1,0 +1,110 @@
+//! Deleting topics and queues (`broker/processor/AdminBrokerProcessor.java`).
+
+use std::sync::Arc;
+
+use rocketmq_codec::Refusal;
+
+use super::background::{in_background, save_offsets};
+use super::topics::{invalid, refuse_system_topic};
+use crate::context::Core;
+use crate::names;
+use crate::persist::Written;
+use crate::services::runner::Attempt;
+
+/// Deletes a topic with its offsets, queues, waiting messages and POP retry topics (`#deleteTopic`). Calls `then` when the name servers know.
+pub fn topic(core: &Arc<Core>, topic: &str, then: Written) -> Result<(), Refusal> {
+    if topic.trim().is_empty() {
+        return Err(invalid("The specified topic is blank.".to_owned()));
+    }
+    refuse_system_topic(core, topic)?;
+    let mut topics = vec![topic.to_owned()];
+    if core.meta.config().clear_retry_topic_when_delete_topic {
+        let groups = core.meta.offsets.groups_of(topic);
+        // Both names that pop retry topics have had (`KeyBuilder#buildPopRetryTopic`).
+        let retry_topics = groups.iter().flat_map(|group| {
+            ['+', '_'].map(|separator| format!("{}{group}{separator}{topic}", names::RETRY_GROUP_TOPIC_PREFIX))
+        });
+        topics.extend(retry_topics.filter(|topic| core.meta.topics.contains(topic)));
+    }
+    for topic in &topics {
+        core.meta.static_topics.delete(topic);
+        core.meta.topics.begin_deletion(topic);
+        core.meta.offsets.clean_topic(topic);
+        // A member that misses the deletion would take its offsets into a new topic of this name.
+        for group in core.clients.consumers.groups_subscribing(topic) {
+            for queue in core.store.queues_of(topic) {
+                core.meta.offsets.redirect(&group, topic, queue.queue_id(), 0);
+            }
+        }
+    }
+    // Waiting consumers learn that their queues are gone, so that they start over in a new topic of the same name.
+    core.waiters.wake_if(|interest| topics.contains(&interest.subscription.data.topic));
+    delete_when_written(core, topics, then);
+    Ok(())
+}
+
+/// Deletes the queues once the topic table is on disk without the topics, or a restart would bring them back empty. `then` gets the result of
+/// the first attempt.
+fn delete_when_written(core: &Arc<Core>, topics: Vec<String>, then: Written) {
+    let weak = Arc::downgrade(core);
+    core.meta.topics.when_written(Box::new(move |written| {
+        let Some(core) = weak.upgrade() else { return };
+        if written.is_err() {
+            then(written);
+            let log = |deleted: Result<(), String>| {
+                deleted.unwrap_or_else(|cause| {
+                    tracing::error!(cause, "the queues of a deleted topic remain; delete it again")
+                })
+            };
+            return delete_when_written(&core, topics, Box::new(log));
+        }
+        let (meta, fenced, then) = (Arc::clone(&core.meta), topics.clone(), core.meta.routes.publish_before(then));
+        let finish = move |deleted| {
+            fenced.iter().for_each(|topic| meta.topics.end_deletion(topic));
+            then(deleted);
+        };
+        let delete = move |core: &Core| {
+            // After a crash, old offsets would skip the first messages of a new topic of this name.
+            save_offsets(core)?;
+            // The store records a deletion only for a topic with queues, and waiting messages go by that record.
+            for topic in topics
+                .iter()
+                .filter(|topic| names::validate_topic(topic).is_ok() && core.store.find_queue(topic, 0).is_ok())
+            {
+                core.store.queue(topic, 0)?;
+            }
+            delete_queues(core, &topics)
+        };
+        in_background(&core, delete, Box::new(finish));
+    }));
+}
+
+/// Deletes the queues of topics that are not in the topic table (`#cleanUnusedTopic`).
+pub fn unused_topics(core: &Arc<Core>, then: Written) {
+    let delete = |core: &Core| {
+        let topics = &core.meta.topics;
+        let mut unused: Vec<String> = core.store.queues().iter().map(|queue| queue.topic().to_owned()).collect();
+        unused.dedup();
+        unused.retain(|topic| !topics.is_system_topic(topic) && topics.begin_deletion_if_unused(topic));
+        let deleted = delete_queues(core, &unused);
+        unused.iter().for_each(|topic| topics.end_deletion(topic));
+        deleted
+    };
+    in_background(core, delete, then);
+}
+
+/// Deletes the queues that have no message left in the commit log (`#cleanExpiredConsumeQueue`). Those of a topic with offsets stay: a new
+/// queue starts at 0, and the offsets would skip its messages.
+pub fn expired_queues(core: &Arc<Core>, then: Written) {
+    let delete = |Core { store, meta, .. }: &Core| {
+        let is_kept = |topic: &str| meta.topics.is_system_topic(topic) || !meta.offsets.groups_of(topic).is_empty();
+        store.clean_expired_queues(is_kept)?.iter().for_each(|topic| meta.topics.forget_queues(topic));
+        Ok(())
+    };
+    in_background(core, delete, then);
+}
+
+fn delete_queues(core: &Core, topics: &[String]) -> Attempt {
+    core.store.delete_topics(&topics.iter().map(String::as_str).collect::<Vec<_>>())?;
+    Ok(())
+}

@@ -1,0 +1,59 @@
+//! Administering consumer groups (`broker/processor/AdminBrokerProcessor.java`). Each operation calls `then` when its change is on disk.
+
+use rocketmq_codec::body::{MessageRequestMode, SubscriptionGroupConfig};
+use rocketmq_codec::{Refusal, response_code};
+
+use crate::context::Core;
+use crate::event::BrokerEvent;
+use crate::meta::request_modes::RequestMode;
+use crate::persist::Written;
+use crate::stats::measures::{Created, Creation};
+use crate::{limits, names};
+
+/// Creates or changes all of the groups, or none.
+pub fn update(core: &Core, configs: Vec<SubscriptionGroupConfig>, then: Written) -> Result<(), Refusal> {
+    let creation = Creation::begin(core.stats.measures.as_ref(), Created::Groups);
+    for config in &configs {
+        names::validate_group(&config.group_name)
+            .map_err(|remark| Refusal::new(response_code::INVALID_PARAMETER, remark))?;
+        limits::check_queues(&names::retry_topic(&config.group_name), config.retry_queue_nums.max(0))?;
+        core.meta.groups.check_attributes(config).map_err(Refusal::system_error)?;
+    }
+    for config in configs {
+        core.meta.groups.update(config).map_err(Refusal::system_error)?;
+    }
+    core.meta.groups.when_written(creation.until(then));
+    Ok(())
+}
+
+/// Deletes a group, and its offsets if `clean_offsets`.
+pub fn delete(core: &Core, group: &str, clean_offsets: bool, then: Written) {
+    core.meta.groups.delete(group);
+    core.meta.topics.all().iter().filter_map(|topic| topic.known_stats()).for_each(|stats| stats.forget_group(group));
+    if clean_offsets {
+        core.meta.offsets.clean_group(group);
+    }
+    core.meta.groups.when_written(then);
+}
+
+/// Sets whether a group pulls or pops a topic (`QueryAssignmentProcessor#setMessageRequestMode`).
+pub fn set_request_mode(core: &Core, asked: RequestMode, then: Written) -> Result<(), Refusal> {
+    if asked.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX) {
+        return Err(Refusal::new(response_code::NO_PERMISSION, "retry topic is not allowed to set mode"));
+    }
+    if !core.meta.topics.contains(&asked.topic) {
+        let remark = format!("topic[{}] not exist", asked.topic);
+        return Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark));
+    }
+    if core.meta.groups.find(&asked.consumer_group).is_none() {
+        let remark = "subscription group does not exist";
+        return Err(Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, remark));
+    }
+    if asked.mode == MessageRequestMode::Pop {
+        let (topic, group) = (asked.topic.clone(), asked.consumer_group.clone());
+        core.meta.config().events.emit(BrokerEvent::PullsInsteadOfPop { topic, group });
+    }
+    core.meta.request_modes.set(asked);
+    core.meta.request_modes.when_written(then);
+    Ok(())
+}

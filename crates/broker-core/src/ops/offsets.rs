@@ -1,0 +1,81 @@
+//! Committed offsets (`broker/processor/ConsumerManageProcessor.java`).
+
+use std::sync::LazyLock;
+
+use rocketmq_codec::header::{QueryConsumerOffsetRequestHeader, UpdateConsumerOffsetRequestHeader};
+use rocketmq_codec::{Refusal, response_code};
+use rocketmq_store::QueueEntry;
+
+use crate::context::Core;
+use crate::pipeline::delivery::store_error;
+
+/// The newest messages count as being in memory up to 40 % of it (`accessMessageInMemoryMaxRatio`); all of them if its size is unknown.
+static MEMORY_FOR_MESSAGES: LazyLock<Option<i64>> = LazyLock::new(|| physical_bytes().map(|bytes| bytes / 5 * 2));
+
+/// Where a group continues in a queue. Without an offset the consumer decides, unless the queue is empty or young.
+pub fn query(core: &Core, asked: &QueryConsumerOffsetRequestHeader<'_>) -> Result<i64, Refusal> {
+    let (group, topic) = (&*asked.consumer_group, &*asked.topic);
+    let not_found = |remark: &str| Err(Refusal::new(response_code::QUERY_NOT_FOUND, remark));
+    if let Some(offset) = core.meta.offsets.query(group, topic, asked.queue_id) {
+        return Ok(offset);
+    }
+    if asked.set_zero_if_not_found == Some(false) {
+        return not_found("Not found, do not set to zero, maybe this group boot first");
+    }
+    let queue = core.store.find_queue(topic, asked.queue_id).map_err(store_error)?;
+    let (min, max) = queue.map_or((0, 0), |queue| core.store.offsets(&queue));
+    // The consumer would ask for the end next, and skip a message that arrives in between.
+    if min == max && core.meta.topics.contains(topic) {
+        return Ok(max);
+    }
+    // `DefaultMessageStore#checkInMemByConsumeOffset`
+    let is_in_memory = |first: &QueueEntry| {
+        MEMORY_FOR_MESSAGES.is_none_or(|memory| core.store.max_physical_offset() - first.physical_offset <= memory)
+    };
+    let first = core.store.entries(topic, asked.queue_id, 0, 1).map_err(store_error)?;
+    if min == 0 && first.iter().any(is_in_memory) && !core.clients.consumers.starts_at_timestamp(group) {
+        return Ok(0);
+    }
+    not_found("Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first")
+}
+
+/// Stores an offset. Returns false, and stores nothing, while a reset of the queue is pending.
+pub fn commit(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>) -> Result<bool, Refusal> {
+    if core.meta.groups.get(&commit.consumer_group).is_none() {
+        let remark = format!("Group {} not exist!", commit.consumer_group);
+        return Err(Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, remark));
+    }
+    if !core.meta.topics.contains(&commit.topic) {
+        let remark = format!("Topic {} not exist!", commit.topic);
+        return Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark));
+    }
+    let needed = |what| {
+        let remark = format!("{what} is null, topic is {}", commit.topic);
+        Refusal::new(response_code::INVALID_PARAMETER, remark)
+    };
+    let queue_id = commit.queue_id.ok_or_else(|| needed("QueueId"))?;
+    let offset = commit.commit_offset.ok_or_else(|| needed("Offset"))?;
+    Ok(core.meta.offsets.commit(&commit.consumer_group, &commit.topic, queue_id, offset))
+}
+
+/// A group goes on where another one is, with a topic or with all that the other one has. (`#cloneGroupOffset`)
+pub fn clone_group(core: &Core, source: &str, target: &str, topic: Option<&str>, is_offline: bool) {
+    let topics = topic.map_or_else(|| core.meta.offsets.topics_of(source), |topic| vec![topic.to_owned()]);
+    for topic in topics.iter().filter(|topic| core.meta.topics.contains(topic)) {
+        if is_offline || !core.clients.consumers.subscribes_only_to_others(source, topic) {
+            for (queue_id, offset) in core.meta.offsets.on_topic(source, topic) {
+                if !core.meta.offsets.commit(target, topic, queue_id, offset) {
+                    // It replaces the reset that is pending.
+                    core.meta.offsets.reset(target, topic, queue_id, offset);
+                }
+            }
+        }
+    }
+}
+
+/// Bytes of physical memory; `None` where that cannot be told.
+fn physical_bytes() -> Option<i64> {
+    let text = std::fs::read_to_string("/proc/meminfo").ok()?;
+    let line = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
+    line.trim().strip_suffix(" kB")?.trim().parse::<i64>().ok()?.checked_mul(1024)
+}

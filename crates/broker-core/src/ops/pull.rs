@@ -1,0 +1,147 @@
+//! Pulling (`broker/processor/PullMessageProcessor.java`, `DefaultPullMessageResultHandler.java`).
+
+use std::borrow::Cow;
+use std::net::SocketAddr;
+
+use rocketmq_codec::body::MASTER_ID;
+use rocketmq_codec::header::{PullMessageRequestHeader, PullMessageResponseHeader, pull_sys_flag};
+use rocketmq_codec::{Refusal, response_code};
+use rocketmq_store::{GetResult, GetStatus};
+
+use super::pull_check::{Permitted, check_pull};
+use crate::context::Core;
+use crate::event::BrokerEvent;
+use crate::pipeline::delivery::store_error;
+
+/// A pull.
+#[derive(Debug)]
+pub struct PullRequest<'a> {
+    /// Queue, offset, subscription and flags.
+    pub header: PullMessageRequestHeader<'a>,
+    /// It comes from a lite pull consumer.
+    pub is_lite: bool,
+    /// The consumer's address.
+    pub peer: SocketAddr,
+}
+
+impl PullRequest<'_> {
+    pub(super) fn has_flag(&self, flag: i32) -> bool {
+        self.header.sys_flag & flag != 0
+    }
+
+    pub(super) fn into_owned(self) -> PullRequest<'static> {
+        fn own(text: Cow<'_, str>) -> Cow<'static, str> {
+            Cow::Owned(text.into_owned())
+        }
+        let header = self.header;
+        PullRequest {
+            is_lite: self.is_lite,
+            peer: self.peer,
+            header: PullMessageRequestHeader {
+                consumer_group: own(header.consumer_group),
+                topic: own(header.topic),
+                lite_topic: header.lite_topic.map(own),
+                queue_id: header.queue_id,
+                queue_offset: header.queue_offset,
+                max_msg_nums: header.max_msg_nums,
+                sys_flag: header.sys_flag,
+                commit_offset: header.commit_offset,
+                suspend_timeout_millis: header.suspend_timeout_millis,
+                subscription: header.subscription.map(own),
+                sub_version: header.sub_version,
+                expression_type: header.expression_type.map(own),
+                max_msg_bytes: header.max_msg_bytes,
+                request_source: header.request_source,
+                proxy_froward_client_id: header.proxy_froward_client_id.map(own),
+            },
+        }
+    }
+}
+
+/// The result of a pull. Its records are in the caller's buffer.
+#[derive(Debug)]
+pub struct Pulled {
+    /// The response code.
+    pub code: i32,
+    /// Apache's name of the status.
+    pub status: &'static str,
+    /// Offsets and flags.
+    pub header: PullMessageResponseHeader,
+}
+
+/// Reads once. Only the first attempt of a pull commits its offset.
+pub(super) fn read_queue(
+    core: &Core,
+    pull: &PullRequest<'_>,
+    is_first: bool,
+    max_bytes: usize,
+    records: &mut Vec<u8>,
+) -> Result<(Pulled, Permitted), Refusal> {
+    let (asked, offsets) = (&pull.header, &core.meta.offsets);
+    let permitted = check_pull(core, asked, pull.is_lite, pull.peer)?;
+    let (group, topic, queue_id, offset) = (&*asked.consumer_group, &*asked.topic, asked.queue_id, asked.queue_offset);
+    let (max_count, filter) = (
+        usize::try_from(asked.max_msg_nums).unwrap_or_default(),
+        permitted.subscription.filter().map(|filter| filter as _),
+    );
+    let began_ms = core.clock.now_ms();
+    records.clear();
+    let mut result =
+        core.store.get(topic, queue_id, offset, max_count, max_bytes, filter, records).map_err(store_error)?;
+    let reset = if is_first {
+        offsets.take_reset(group, topic, queue_id, offset)
+    } else {
+        offsets.announce_reset(group, topic, queue_id)
+    };
+    let (code, status) = if let Some(reset) = reset {
+        records.clear();
+        result.next_begin_offset = reset;
+        (response_code::PULL_OFFSET_MOVED, "OFFSET_RESET")
+    } else {
+        // A pull of at most one byte is a consumer's probe for resets and consumes nothing.
+        if asked.max_msg_bytes != Some(1) {
+            core.stats.got(permitted.topic.stats(), group, queue_id, &result, began_ms);
+            if result.status == GetStatus::OffsetTooSmall
+                && offsets.query(group, topic, queue_id).is_some_and(|stored| stored <= offset)
+            {
+                let (topic, group, count) = (topic.to_owned(), group.to_owned(), result.min_offset - offset);
+                core.meta.config().events.emit(BrokerEvent::MessagesExpired { topic, group, count });
+            }
+        }
+        if is_first
+            && pull.has_flag(pull_sys_flag::COMMIT_OFFSET)
+            && let Some(commit) = asked.commit_offset
+        {
+            offsets.commit(group, topic, queue_id, commit);
+        }
+        outcome(&result, offset)
+    };
+    let header = PullMessageResponseHeader {
+        suggest_which_broker_id: MASTER_ID,
+        next_begin_offset: result.next_begin_offset,
+        min_offset: result.min_offset,
+        max_offset: result.max_offset,
+        offset_delta: None,
+        topic_sys_flag: Some(permitted.topic.config().topic_sys_flag),
+        group_sys_flag: Some(permitted.group_sys_flag),
+        forbidden_type: None,
+    };
+    Ok((Pulled { code, status, header }, permitted))
+}
+
+/// Response code and remark of a get (`PullMessageProcessor#composeResponseHeader`).
+fn outcome(result: &GetResult, asked_offset: i64) -> (i32, &'static str) {
+    let moved_unless_zero =
+        if asked_offset == 0 { response_code::PULL_NOT_FOUND } else { response_code::PULL_OFFSET_MOVED };
+    match result.status {
+        GetStatus::Found => (response_code::SUCCESS, "FOUND"),
+        GetStatus::NoMatchedMessage => (response_code::PULL_RETRY_IMMEDIATELY, "NO_MATCHED_MESSAGE"),
+        GetStatus::MessageWasRemoving => (response_code::PULL_RETRY_IMMEDIATELY, "MESSAGE_WAS_REMOVING"),
+        GetStatus::OffsetFoundNull => (response_code::PULL_NOT_FOUND, "OFFSET_FOUND_NULL"),
+        GetStatus::OffsetOverflowOne => (response_code::PULL_NOT_FOUND, "OFFSET_OVERFLOW_ONE"),
+        GetStatus::OffsetOverflowBadly => (response_code::PULL_OFFSET_MOVED, "OFFSET_OVERFLOW_BADLY"),
+        GetStatus::OffsetTooSmall => (response_code::PULL_OFFSET_MOVED, "OFFSET_TOO_SMALL"),
+        GetStatus::NoMatchedLogicQueue => (moved_unless_zero, "NO_MATCHED_LOGIC_QUEUE"),
+        GetStatus::NoMessageInQueue => (moved_unless_zero, "NO_MESSAGE_IN_QUEUE"),
+    }
+}

@@ -1,0 +1,142 @@
+//! Recalling timer messages (`broker/processor/RecallMessageProcessor.java`).
+
+use std::borrow::Cow;
+use std::net::SocketAddr;
+
+use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use base64::{Engine, alphabet};
+use rocketmq_codec::header::RecallMessageRequestHeader;
+use rocketmq_codec::message::properties;
+use rocketmq_codec::message::properties::name;
+use rocketmq_codec::{Refusal, response_code};
+
+use crate::config::BrokerConfig;
+use crate::context::Core;
+use crate::names;
+use crate::pipeline::batch::InnerMessage;
+use crate::pipeline::delivery::Delivery;
+use crate::pipeline::parsed_properties::push;
+use crate::pipeline::writer::Ticket;
+
+/// Java's `Base64.getUrlEncoder` and `getUrlDecoder`.
+const URL_SAFE: GeneralPurpose = GeneralPurpose::new(
+    &alphabet::URL_SAFE,
+    GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
+);
+
+/// Stores a marker that is due together with the recalled message, and returns the id of that one.
+pub fn recall_timer(
+    core: &Core,
+    recall: &RecallMessageRequestHeader<'_>,
+    peer: SocketAddr,
+) -> Result<(String, Ticket), Refusal> {
+    let illegal = |remark: &str| Refusal::new(response_code::ILLEGAL_OPERATION, remark);
+    if !core.meta.config().recall_message_enable {
+        let remark = "recall failed, operation is forbidden (recallMessageEnable is false)";
+        return Err(Refusal::new(response_code::NO_PERMISSION, remark));
+    }
+    if core.meta.topics.select(&recall.topic).is_none() {
+        let remark = format!("recall failed, the topic[{}] not exist", recall.topic);
+        return Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark));
+    }
+    let handle = RecallHandle::decode(&recall.recall_handle).ok_or_else(|| illegal("recall handle is invalid"))?;
+    if handle.topic != recall.topic {
+        return Err(illegal("recall failed, topic not match"));
+    }
+    if handle.broker_name != core.meta.config().broker_name {
+        return Err(illegal("recall failed, broker service not available"));
+    }
+    let now_ms = core.clock.now_ms();
+    let left_ms = handle.deliver_ms.saturating_sub(now_ms);
+    if left_ms <= 0 || left_ms >= core.meta.config().timer_max_delay_sec.saturating_mul(1_000) {
+        return Err(illegal("recall failed, timestamp invalid"));
+    }
+    core.writer.acks.check_capacity()?;
+    let mut text = String::new();
+    for (name, value) in [
+        (name::TAGS, "_RECALL_TAG_"),
+        (name::TIMER_DEL_UNIQKEY, &*delete_key(&core.meta.config(), &handle.topic, &handle.message_id)),
+        (name::UNIQ_KEY, &handle.message_id),
+        (name::TIMER_DELIVER_MS, &handle.deliver_ms.to_string()),
+        (name::BORN_TIMESTAMP, &now_ms.to_string()),
+    ] {
+        push(&mut text, name, value);
+    }
+    if let Some(group) = recall.producer_group.as_deref().filter(|group| !group.is_empty()) {
+        properties::append(&mut text, name::PRODUCER_GROUP, group);
+    }
+    let marker = InnerMessage::new(&handle.topic, b"0", text, core.meta.advertised().store_host, now_ms);
+    let mut delivery = Delivery::new(&core.writer);
+    delivery.schedule(InnerMessage { born_host: peer.into(), ..marker })?;
+    let ticket = delivery.commit()?;
+    Ok((handle.message_id, ticket))
+}
+
+/// The key by which a marker names the recalled message (`TimerMessageStore#buildDeleteKey`).
+pub(crate) fn delete_key<'k>(config: &BrokerConfig, topic: &str, unique_key: &'k str) -> Cow<'k, str> {
+    if config.append_topic_for_timer_delete_key { format!("{topic}+{unique_key}").into() } else { unique_key.into() }
+}
+
+/// What a producer is given to recall a timer message with (`common/producer/RecallMessageHandle.java`).
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct RecallHandle {
+    pub(crate) topic: String,
+    pub(crate) broker_name: String,
+    pub(crate) deliver_ms: i64,
+    pub(crate) message_id: String,
+}
+
+impl RecallHandle {
+    /// The handle of a message that waits for its time, by its properties (`SendMessageProcessor#attachRecallHandle`).
+    pub(crate) fn text_for(broker_name: &str, properties: &str) -> Option<String> {
+        let names = [name::REAL_TOPIC, name::TIMER_OUT_MS, name::UNIQ_KEY];
+        let [Some(topic), Some(due_ms), Some(message_id)] = properties::get_each(properties, names) else {
+            return None;
+        };
+        if topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX) {
+            return None;
+        }
+        // The begin of a slot would be taken for the end of the one before.
+        let deliver_ms = due_ms.parse::<i64>().ok()? + 1;
+        Some(URL_SAFE.encode(format!("v1 {topic} {broker_name} {deliver_ms} {message_id}")))
+    }
+
+    /// What a handle says; `None` if it is none.
+    pub(crate) fn decode(text: &str) -> Option<Self> {
+        let text = String::from_utf8(URL_SAFE.decode(text).ok()?).ok()?;
+        let mut parts = text.split(' ');
+        let (Some("v1"), Some(topic), Some(broker_name), Some(deliver_ms), Some(message_id)) =
+            (parts.next(), parts.next(), parts.next(), parts.next(), parts.next())
+        else {
+            return None;
+        };
+        Some(Self {
+            topic: topic.to_owned(),
+            broker_name: broker_name.to_owned(),
+            // What is no number is a time that is past, as there.
+            deliver_ms: deliver_ms.parse().unwrap_or(-1),
+            message_id: message_id.to_owned(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_handle_names_message_broker_and_time() {
+        let properties = "UNIQ_KEY\u{1}ID\u{2}TIMER_OUT_MS\u{1}5000\u{2}REAL_TOPIC\u{1}T\u{2}";
+        let text = RecallHandle::text_for("b", properties).unwrap();
+        assert_eq!(text, "djEgVCBiIDUwMDEgSUQ=");
+        let [topic, broker_name, message_id] = ["T", "b", "ID"].map(str::to_owned);
+        let handle = RecallHandle { topic, broker_name, deliver_ms: 5_001, message_id };
+        assert_eq!(RecallHandle::decode(&text), Some(handle));
+        // Java's decoder does without the padding as well.
+        assert!(RecallHandle::decode(text.trim_end_matches('=')).is_some());
+        for bad in ["", "v1 T b 5001 ID", "djEgVCBi", "\u{e9}"] {
+            assert_eq!(RecallHandle::decode(bad), None, "{bad}");
+        }
+        assert_eq!(RecallHandle::text_for("b", &properties.replace("\u{1}T\u{2}", "\u{1}%RETRY%G\u{2}")), None);
+    }
+}

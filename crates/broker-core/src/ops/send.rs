@@ -1,0 +1,341 @@
+//! Sending (`broker/processor/SendMessageProcessor.java`). A front end adds the sends of one socket read to a [`SendBatch`] and stores them
+//! with one append.
+
+use std::borrow::Cow;
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::sync::Arc;
+
+use rocketmq_codec::body::TopicFilterType;
+use rocketmq_codec::header::SendMessageRequestHeaderV2;
+use rocketmq_codec::message::{batch, properties, sys_flag};
+use rocketmq_codec::{Refusal, response_code};
+use rocketmq_store::{PutMessage, PutOutcome, QueueHandle};
+
+use super::recall::RecallHandle;
+use super::send_check::{check_send, dead_letter_topic, queue_of_sent, refuse_unsupported};
+use crate::context::Core;
+use crate::meta::topic::Topic;
+use crate::names;
+use crate::pipeline::batch::Batch;
+use crate::pipeline::delivery::store_error;
+use crate::pipeline::parsed_properties::{PRIORITY, push};
+use crate::pipeline::writer::Ticket;
+
+/// A batch that has grown to this size should be stored before more is added.
+const MAX_BATCH_BYTES: usize = 4 * 1024 * 1024;
+
+/// A message, or a batch of them, as a producer sent it.
+#[derive(Debug)]
+pub struct SendRequest<'a> {
+    /// Destination, flags and properties.
+    pub header: SendMessageRequestHeaderV2<'a>,
+    /// The body, or the encoded messages of a batch.
+    pub body: &'a [u8],
+    /// The producer's address.
+    pub peer: SocketAddr,
+}
+
+/// Sends that are stored together. A connection keeps one and reuses its memory.
+#[derive(Debug, Default)]
+pub struct SendBatch {
+    batch: Batch,
+    requests: usize,
+    /// Unique ids of the added sends.
+    uniq_keys: String,
+    /// The topic of the last send, with the topic table's generation before it was looked up.
+    topic: Option<(u64, Arc<Topic>)>,
+    /// Properties of the current message, as they are stored.
+    properties: String,
+    /// Round robin for sends that name no queue.
+    next_queue: u32,
+}
+
+/// A send in a [`SendBatch`].
+#[derive(Debug)]
+pub struct AddedSend {
+    /// The queue that it is for.
+    pub queue_id: i32,
+    /// What recalls it, if it is a timer message.
+    pub recall_handle: Option<String>,
+    no_wait: bool,
+    awaits_topic: bool,
+    messages: Range<usize>,
+    uniq_key: Range<usize>,
+}
+
+impl AddedSend {
+    /// Its own ticket, from that of the batch.
+    pub fn ticket(&self, batch: Ticket) -> Ticket {
+        batch.of_request(self.no_wait, self.awaits_topic)
+    }
+}
+
+impl SendBatch {
+    /// Checks and encodes a send.
+    pub fn add(&mut self, core: &Core, request: &SendRequest<'_>) -> Result<AddedSend, Refusal> {
+        let generation = core.meta.topics.generation();
+        let (topic, queue_id) = self.target(core, request, generation)?;
+        if request.body.is_empty() {
+            return Err(core.writer.message_illegal());
+        }
+        let added = if request.header.batch == Some(true) {
+            self.add_batch(core, request, &topic, queue_id)?
+        } else {
+            self.add_single(core, request, &topic, queue_id)?
+        };
+        self.topic = Some((generation, topic));
+        self.requests += 1;
+        Ok(added)
+    }
+
+    /// Whether it should be stored before more is added.
+    pub fn is_full(&self) -> bool {
+        self.batch.records.byte_len() > MAX_BATCH_BYTES
+    }
+
+    /// Stores all sends or none. After responding, the caller clears the batch and wakes the queue waiters.
+    pub fn store(&mut self, core: &Core) -> Result<Ticket, Refusal> {
+        core.writer.append(&mut self.batch).inspect_err(|_| core.stats.refused(self.requests))
+    }
+
+    /// Where the messages of a stored send went.
+    pub fn outcomes(&self, send: &AddedSend) -> impl Iterator<Item = PutOutcome> {
+        send.messages.clone().filter_map(|index| self.batch.records.outcome(index))
+    }
+
+    /// The unique id of a send.
+    pub fn uniq_key(&self, send: &AddedSend) -> Option<&str> {
+        self.uniq_keys.get(send.uniq_key.clone()).filter(|key| !key.is_empty())
+    }
+
+    /// The topic that a send is stored in.
+    pub fn topic(&self, send: &AddedSend) -> String {
+        self.batch.records.topic(send.messages.start)
+    }
+
+    /// Forgets the sends.
+    pub fn clear(&mut self) {
+        self.batch.clear();
+        self.uniq_keys.clear();
+        self.requests = 0;
+    }
+
+    /// Checks the reply to a request and stores it at once, if replies are stored (`ReplyMessageProcessor.java`). Returns its queue and where it
+    /// went. A reply that cannot be stored must still reach its client, so that is no refusal.
+    pub fn store_reply(
+        &mut self,
+        core: &Core,
+        request: &SendRequest<'_>,
+    ) -> Result<(i32, Option<(PutOutcome, Ticket)>), Refusal> {
+        let (topic, queue_id) = self.target(core, request, core.meta.topics.generation())?;
+        if !core.meta.config().store_reply_message_enable {
+            return Ok((queue_id, None));
+        }
+        let stored = topic.queue(&core.store, queue_id).map_err(store_error).and_then(|queue| {
+            let properties = request.header.properties.as_deref().unwrap_or_default();
+            let mut batch = Batch::default();
+            let message = PutMessage { properties, ..message_to(core, &queue, request, &topic) };
+            batch.records.push(&core.store, &message).map_err(|error| core.writer.put_refused(error))?;
+            batch.puts.add(topic.stats(), &queue, 1, batch.records.byte_len());
+            let ticket = core.writer.append(&mut batch)?;
+            Ok(batch.records.outcome(0).zip(Some(ticket)))
+        });
+        let stored =
+            stored.inspect_err(|cause| tracing::debug!(topic = topic.name(), %cause, "a reply was not stored"));
+        Ok((queue_id, stored.unwrap_or_default()))
+    }
+
+    fn target(
+        &mut self,
+        core: &Core,
+        request: &SendRequest<'_>,
+        generation: u64,
+    ) -> Result<(Arc<Topic>, i32), Refusal> {
+        core.writer.acks.check_capacity()?;
+        let cached = self.topic.take().and_then(|(cached, topic)| (cached == generation).then_some(topic));
+        let topic = check_send(core, request.peer, cached, &request.header)?;
+        if request.header.queue_id >= 0 {
+            return Ok((topic, request.header.queue_id));
+        }
+        self.next_queue = self.next_queue.wrapping_add(1);
+        let queue_id = self.next_queue.checked_rem(topic.config().write_queue_nums.max(0).cast_unsigned());
+        Ok((topic, queue_id.ok_or_else(|| Refusal::system_error("the topic has no queue to write to"))?.cast_signed()))
+    }
+
+    /// `SendMessageProcessor#sendMessage`.
+    fn add_single(
+        &mut self,
+        core: &Core,
+        request: &SendRequest<'_>,
+        topic: &Arc<Topic>,
+        mut queue_id: i32,
+    ) -> Result<AddedSend, Refusal> {
+        let header = &request.header;
+        let dead_letters;
+        let mut topic = topic;
+        let source = header.properties.as_deref().unwrap_or_default();
+        let mut parsed = core.broker_properties.edit(source, &mut self.properties);
+        if header.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX)
+            && let Some(found) = dead_letter_topic(core, topic, header)?
+        {
+            let group = header.topic.trim_start_matches(names::RETRY_GROUP_TOPIC_PREFIX);
+            if let Some(origin) = properties::get(source, properties::name::RETRY_TOPIC)
+                .and_then(|origin| core.meta.topics.select(origin))
+            {
+                origin.stats().count_group(group, |group| group.dead_letters.add(1, 1, 0));
+            }
+            dead_letters = found;
+            topic = &dead_letters;
+            queue_id = 0;
+            parsed.delay_level = 0;
+            properties::set(&mut self.properties, properties::name::DELAY, "-1");
+            parsed.uniq_key = None;
+        }
+        refuse_unsupported(&parsed)?;
+        if let Some(priority) = parsed.priority {
+            if parsed.is_ordered {
+                properties::remove(&mut self.properties, PRIORITY);
+                parsed.uniq_key = None;
+            } else {
+                queue_id = priority.min(topic.config().write_queue_nums - 1);
+            }
+        }
+        let uniq_key = self.keep_uniq_key(core, parsed.uniq_key.take());
+        let waits_in = queue_of_sent(core, &parsed, header, topic.name(), queue_id, &mut self.properties)?;
+        let queue = match waits_in {
+            Some((topic, queue_id)) => core.store.queue(topic, queue_id).map(Cow::Owned),
+            None => topic.queue(&core.store, queue_id),
+        };
+        let (queue, properties) = (queue.map_err(store_error)?, self.properties.as_str());
+        let message = PutMessage { properties, ..message_to(core, &queue, request, topic) };
+        let stored_before = self.batch.records.byte_len();
+        let index = self.batch.records.push(&core.store, &message).map_err(|error| core.writer.put_refused(error))?;
+        let bytes = self.batch.records.byte_len() - stored_before;
+        let counted_in = waits_in.and_then(|(topic, _)| core.meta.topics.select(topic));
+        self.batch.puts.add(counted_in.as_ref().unwrap_or(topic).stats(), &queue, 1, bytes);
+        self.batch.puts.sent_to(topic.name(), queue_id, matches!(waits_in, Some((names::TRANS_HALF_TOPIC, _))));
+        let recall_handle =
+            parsed.is_timer.then(|| RecallHandle::text_for(&core.meta.config().broker_name, properties));
+        let (no_wait, awaits_topic) = (parsed.no_wait, !core.meta.topics.is_on_disk(topic));
+        Ok(AddedSend {
+            queue_id,
+            recall_handle: recall_handle.flatten(),
+            no_wait,
+            awaits_topic,
+            messages: index..index + 1,
+            uniq_key,
+        })
+    }
+
+    /// Copies the message's unique id to where its response finds it; a message without one gets one.
+    fn keep_uniq_key(&mut self, core: &Core, known: Option<Range<usize>>) -> Range<usize> {
+        let start = self.uniq_keys.len();
+        let known = known.and_then(|range| self.properties.get(range)).map(Cow::Borrowed).or_else(|| {
+            properties::get(&self.properties, properties::name::UNIQ_KEY).map(|value| Cow::Owned(value.to_owned()))
+        });
+        match known {
+            Some(value) => self.uniq_keys.push_str(&value),
+            None => {
+                let id = core.unique_ids.next(core.clock.now_ms());
+                push(&mut self.properties, properties::name::UNIQ_KEY, &id);
+                self.uniq_keys.push_str(&id);
+            }
+        }
+        start..self.uniq_keys.len()
+    }
+
+    /// `SendMessageProcessor#sendBatchMessage`: each message is stored with exactly the properties that it brings.
+    fn add_batch(
+        &mut self,
+        core: &Core,
+        request: &SendRequest<'_>,
+        topic: &Arc<Topic>,
+        queue_id: i32,
+    ) -> Result<AddedSend, Refusal> {
+        let header = &request.header;
+        if topic.name().len() > 127 {
+            let remark = format!("message topic length too long {}", topic.name().len());
+            return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
+        }
+        if topic.name().starts_with(names::RETRY_GROUP_TOPIC_PREFIX) {
+            let remark = format!("batch request does not support retry group {}", topic.name());
+            return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
+        }
+        if request.body.len() > core.store.config().max_message_bytes {
+            return Err(core.writer.message_illegal());
+        }
+        let outer = header.properties.as_deref().unwrap_or_default();
+        let parsed = core.broker_properties.edit(outer, &mut self.properties);
+        let uniq_key_start = self.uniq_keys.len();
+        if let Some(value) = parsed.uniq_key.clone().and_then(|range| self.properties.get(range)) {
+            self.uniq_keys.push_str(value);
+        }
+        let uniq_key = uniq_key_start..self.uniq_keys.len();
+        let is_illegal = parsed.delay_level > 0 || parsed.is_timer || parsed.has_inner_num || parsed.is_half;
+        if is_illegal || header.sys_flag & sys_flag::TRANSACTION_ROLLBACK != 0 {
+            return Err(core.writer.message_illegal());
+        }
+        refuse_unsupported(&parsed)?;
+        let queue = topic.queue(&core.store, queue_id).map_err(store_error)?;
+        let (first, stored_before) = (self.batch.records.len(), self.batch.records.byte_len());
+        let common = message_to(core, &queue, request, topic);
+        for element in batch::iter(request.body) {
+            let pushed = element.map_err(|_malformed| core.writer.message_illegal()).and_then(|element| {
+                let message =
+                    PutMessage { flag: element.flag, body: element.body, properties: &element.properties, ..common };
+                let pushed = if self.batch.records.len() == first {
+                    self.batch.records.push(&core.store, &message)
+                } else {
+                    self.batch.records.push_joined(&core.store, &message)
+                };
+                pushed.map_err(|error| core.writer.put_refused(error))
+            });
+            if let Err(refusal) = pushed {
+                self.batch.records.truncate(first);
+                return Err(refusal);
+            }
+        }
+        let (messages, bytes) = (self.batch.records.len() - first, self.batch.records.byte_len() - stored_before);
+        self.batch.puts.add(topic.stats(), &queue, messages, bytes);
+        self.batch.puts.sent_to(topic.name(), queue_id, false);
+        let (no_wait, awaits_topic) = (parsed.no_wait, !core.meta.topics.is_on_disk(topic));
+        Ok(AddedSend {
+            queue_id,
+            recall_handle: None,
+            no_wait,
+            awaits_topic,
+            messages: first..first + messages,
+            uniq_key,
+        })
+    }
+}
+
+/// What the header of a send says of its message or messages, without properties.
+fn message_to<'q>(
+    core: &Core,
+    queue: &'q QueueHandle,
+    SendRequest { header, body, peer }: &SendRequest<'q>,
+    topic: &Topic,
+) -> PutMessage<'q> {
+    PutMessage {
+        queue,
+        flag: header.flag,
+        // Half messages are told by where they are (`TransactionalMessageBridge#parseHalfMessageInner`).
+        sys_flag: with_multi_tags(sys_flag::with_transaction_type(header.sys_flag, 0), topic),
+        born_timestamp: header.born_timestamp,
+        born_host: (*peer).into(),
+        store_host: core.meta.advertised().store_host,
+        reconsume_times: header.reconsume_times.unwrap_or_default(),
+        prepared_transaction_offset: 0,
+        body,
+        properties: "",
+    }
+}
+
+fn with_multi_tags(flags: i32, topic: &Topic) -> i32 {
+    match topic.config().topic_filter_type {
+        Some(TopicFilterType::MultiTag) => flags | sys_flag::MULTI_TAGS,
+        _ => flags,
+    }
+}

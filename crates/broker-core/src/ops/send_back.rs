@@ -1,0 +1,105 @@
+//! Sending a message back for a retry (`AbstractSendMessageProcessor#consumerSendMsgBack`).
+
+use std::sync::Arc;
+
+use rocketmq_codec::body::perm;
+use rocketmq_codec::header::ConsumerSendMsgBackRequestHeader;
+use rocketmq_codec::message::properties;
+use rocketmq_codec::message::properties::name;
+use rocketmq_codec::{Refusal, response_code};
+
+use super::send_check::{DLQ_NUMS_PER_GROUP, no_such_group};
+use crate::context::Core;
+use crate::meta::topic::topic_sys_flag;
+use crate::names;
+use crate::pipeline::batch::InnerMessage;
+use crate::pipeline::delivery::{Delivery, NotAdded, read_record};
+use crate::pipeline::writer::Ticket;
+
+/// The delay level of the first retry (`DefaultMQPushConsumer`: 10 s).
+const FIRST_RETRY_LEVEL: i32 = 3;
+
+/// Stores a copy of a failed message for the group's retry topic, or as a dead letter if it has no attempts left.
+pub fn send_back(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Result<Ticket, Refusal> {
+    let meta = &core.meta;
+    let group = meta.groups.find(&back.group).ok_or_else(|| no_such_group(&back.group))?;
+    if meta.config().broker_permission & perm::WRITE == 0 {
+        let remark = format!("the broker[{}] sending message is forbidden", meta.advertised().host);
+        return Err(Refusal::new(response_code::NO_PERMISSION, remark));
+    }
+    core.writer.acks.check_capacity()?;
+    let flags = if back.unit_mode { topic_sys_flag::UNIT_SUB } else { 0 };
+    let retry_topic =
+        meta.topics.ensure(&names::retry_topic(&back.group), group.retry_queue_nums.max(0), false, flags)?;
+    if retry_topic.config().perm & perm::WRITE == 0 {
+        let remark = format!("the topic[{}] sending message is forbidden", retry_topic.name());
+        return Err(Refusal::new(response_code::NO_PERMISSION, remark));
+    }
+    let mut buffer = Vec::new();
+    let Some(message) = read_record(&core.store, back.offset, &mut buffer)? else {
+        return Err(Refusal::system_error(format_args!("look message by offset failed, {}", back.offset)));
+    };
+    let origin = properties::get(&message.properties, name::RETRY_TOPIC).unwrap_or(&message.topic);
+    let copy = |topic, queue_id, delay_level: i32| {
+        let mut text = message.properties.to_string();
+        properties::set(&mut text, name::RETRY_TOPIC, origin);
+        properties::set(&mut text, name::WAIT, "false");
+        properties::set(&mut text, name::DELAY, &delay_level.to_string());
+        if properties::get(&text, name::ORIGIN_MESSAGE_ID).is_none() {
+            properties::append(&mut text, name::ORIGIN_MESSAGE_ID, &message.offset_message_id());
+        }
+        InnerMessage {
+            is_counted: false,
+            store_host: meta.advertised().store_host,
+            reconsume_times: message.reconsume_times.saturating_add(1),
+            ..InnerMessage::of(&message, topic, queue_id, text)
+        }
+    };
+
+    // Apache's broker discards the message of a group without retry queues; here it becomes a dead letter.
+    let queues = group.retry_queue_nums.min(retry_topic.config().read_queue_nums);
+    let has_attempts = message.reconsume_times < back.max_reconsume_times.unwrap_or(group.retry_max_times);
+    let level = if back.delay_level == 0 {
+        message.reconsume_times.saturating_add(FIRST_RETRY_LEVEL)
+    } else {
+        back.delay_level
+    };
+    let mut delivery = Delivery::new(&core.writer);
+    let is_retried = has_attempts
+        && queues > 0
+        && level > 0
+        && match delivery.schedule(copy(retry_topic.name(), (message.queue_offset % i64::from(queues)) as i32, level)) {
+            Err(NotAdded::Transient(refusal)) => return Err(refusal),
+            added => added.is_ok(),
+        };
+    let dlq = names::dlq_topic(&back.group);
+    let topic =
+        if is_retried { Arc::clone(&retry_topic) } else { meta.topics.ensure(&dlq, DLQ_NUMS_PER_GROUP, false, 0)? };
+    if !is_retried && delivery.add(copy(&dlq, 0, 0)).is_err() {
+        // Its properties may leave no room for more.
+        delivery.add(InnerMessage { properties: message.properties.to_string(), ..copy(&dlq, 0, 0) })?;
+    }
+    delivery.batch.has_new_topic = !meta.topics.is_on_disk(&topic);
+    let ticket = delivery.commit()?;
+    count_send_back(core, &back.group, origin, if is_retried { level } else { 0 }, delivery.batch.records.byte_len());
+    Ok(ticket)
+}
+
+/// Counts a message of a topic that a group sent back, and that waits in a delay level or is a dead letter. Where it waits is
+/// counted as well, a dead letter is not counted as a message of its topic, and neither as one that came to the broker
+/// (`AbstractSendMessageProcessor#consumerSendMsgBack`).
+fn count_send_back(core: &Core, group: &str, topic: &str, delay_level: i32, bytes: usize) {
+    if let Some(topic) = core.meta.topics.select(topic) {
+        topic.stats().count_group(group, |group| {
+            group.send_backs.add(1, 1, 0);
+            if delay_level <= 0 {
+                group.dead_letters.add(1, 1, 0);
+            }
+        });
+    }
+    if let Some(waits_in) = core.meta.topics.select(names::RMQ_SYS_SCHEDULE_TOPIC).filter(|_| delay_level > 0) {
+        let levels = i32::try_from(core.store.config().message_delay_levels.len()).unwrap_or(i32::MAX);
+        waits_in.stats().puts.add(1, 1, bytes as u64);
+        waits_in.stats().add_level_puts(delay_level.min(levels) - 1, 1, 1, bytes as u64);
+    }
+}

@@ -1,0 +1,93 @@
+//! Creating and changing topics (`broker/processor/AdminBrokerProcessor.java`).
+
+use std::sync::Arc;
+
+use rocketmq_codec::body::{TopicConfig, TopicQueueMappingDetail};
+use rocketmq_codec::{Refusal, response_code};
+
+use crate::context::Core;
+use crate::event::BrokerEvent;
+use crate::meta::static_topics::is_served;
+use crate::persist::Written;
+use crate::stats::measures::{Created, Creation};
+use crate::{limits, names};
+
+/// Creates or changes all of the topics, or none. Calls `then` when they are on disk and published, so that the caller finds their routes.
+pub fn update(core: &Core, configs: Vec<TopicConfig>, then: Written) -> Result<(), Refusal> {
+    let topics = &core.meta.topics;
+    let is_system = configs.iter().any(|config| topics.is_system_topic(&config.topic_name));
+    let creation = Creation::begin(core.stats.measures.as_ref(), Created::Topics { is_system });
+    check_topics(core, &configs)?;
+    let mut is_changed = false;
+    for config in configs {
+        let (name, asked) = (config.topic_name.clone(), config.read_queue_nums);
+        let has_messages_from = |first| {
+            let queues = core.store.queues_of(&name).into_iter().filter(|queue| queue.queue_id() >= first);
+            queues.map(|queue| core.store.offsets(&queue)).any(|(min, max)| min < max)
+        };
+        is_changed |= topics.update(config, has_messages_from).map_err(Refusal::system_error)?;
+        if topics.select(&name).is_some_and(|topic| topic.config().read_queue_nums > asked) {
+            core.meta.config().events.emit(BrokerEvent::QueuesKept { topic: name, asked });
+        }
+    }
+    let then = creation.until(then);
+    topics.when_written(if is_changed { core.meta.routes.publish_before(then) } else { then });
+    Ok(())
+}
+
+/// As [`update`], for a static topic.
+pub fn update_static(
+    core: &Core,
+    config: TopicConfig,
+    mapping: TopicQueueMappingDetail,
+    then: Written,
+) -> Result<(), Refusal> {
+    check_topics(core, std::slice::from_ref(&config))?;
+    let (meta, topic) = (Arc::clone(&core.meta), &config.topic_name);
+    if mapping.topic != *topic || !is_served(&mapping, &meta.config().broker_name) {
+        return Err(invalid(format!(
+            "{topic}: this broker takes static topics that have all their queues on it, each from its first message on"
+        )));
+    }
+    let known = meta.static_topics.mapping(topic);
+    if known.is_some_and(|known| known.epoch > mapping.epoch || known.total_queues > mapping.total_queues) {
+        return Err(invalid(format!("{topic}: there is a newer mapping of its queues, or one with more of them")));
+    }
+    meta.topics.update(config, |_| true).map_err(Refusal::system_error)?;
+    meta.static_topics.set(mapping);
+    // A topic that already existed is published again, with its mapping.
+    meta.topics.republish_all();
+    let then = meta.routes.publish_before(then);
+    core.meta.static_topics.when_written(Box::new(move |written| match written {
+        Ok(()) => meta.topics.when_written(then),
+        failed => then(failed),
+    }));
+    Ok(())
+}
+
+fn check_topics(core: &Core, configs: &[TopicConfig]) -> Result<(), Refusal> {
+    for config in configs {
+        let topic = &config.topic_name;
+        names::validate_topic(topic).map_err(invalid)?;
+        refuse_system_topic(core, topic)?;
+        core.meta.topics.check_not_deleting(topic)?;
+        if config.attributes.get("+message.type").is_some_and(|kind| kind == "MIXED") {
+            return Err(invalid("MIXED message type is not supported.".to_owned()));
+        }
+        limits::check_queues(topic, config.read_queue_nums)?;
+        limits::check_queues(topic, config.write_queue_nums)?;
+        core.meta.topics.check_attributes(config).map_err(Refusal::system_error)?;
+    }
+    core.meta.topics.check_room(configs, 0)
+}
+
+pub(super) fn refuse_system_topic(core: &Core, topic: &str) -> Result<(), Refusal> {
+    if core.meta.config().validate_system_topic_when_update_topic && core.meta.topics.is_system_topic(topic) {
+        return Err(invalid(format!("The topic[{topic}] is conflict with system topic.")));
+    }
+    Ok(())
+}
+
+pub(super) fn invalid(remark: String) -> Refusal {
+    Refusal::new(response_code::INVALID_PARAMETER, remark)
+}

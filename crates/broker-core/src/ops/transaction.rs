@@ -1,0 +1,119 @@
+//! Ending transactions (`broker/processor/EndTransactionProcessor.java`).
+
+use rocketmq_codec::header::EndTransactionRequestHeader;
+use rocketmq_codec::message::message_id::decode_offset_id;
+use rocketmq_codec::message::properties::name;
+use rocketmq_codec::message::{MessageRecord, properties, sys_flag};
+use rocketmq_codec::{Refusal, response_code};
+
+use crate::context::Core;
+use crate::names;
+use crate::pipeline::batch::InnerMessage;
+use crate::pipeline::delivery::{Delivery, read_record};
+use crate::pipeline::half_message::{immunity_ms, origin, prepared_ms};
+use crate::pipeline::routing::destination;
+use crate::pipeline::writer::Ticket;
+
+/// Delivers a half message, or discards it. The op message that ends it is stored in the same append, behind the delivered message.
+pub fn end(core: &Core, end: &EndTransactionRequestHeader<'_>) -> Result<Ticket, Refusal> {
+    let is_commit = match end.commit_or_rollback {
+        sys_flag::TRANSACTION_COMMIT => true,
+        sys_flag::TRANSACTION_ROLLBACK => false,
+        // The producer does not know yet; the broker will ask.
+        _ => return Ok(Ticket::default()),
+    };
+    let mut buffer = Vec::new();
+    let half = read_record(&core.store, end.commit_log_offset, &mut buffer)?;
+    let half = half.filter(|record| record.topic == names::TRANS_HALF_TOPIC);
+    let found = half.as_ref().and_then(|half| Some((half, destination(&half.properties)?)));
+    let (half, (topic, _)) = found.ok_or_else(|| Refusal::system_error("Find prepared transaction message failed"))?;
+    check_end(core, end, half)?;
+    match core.latest_ends.note(half, end.commit_or_rollback) {
+        None => {}
+        Some(known) if known == end.commit_or_rollback => {
+            return Ok(core.writer.ticket(core.store.max_physical_offset()));
+        }
+        Some(_) => {
+            let done = if is_commit { "rolled back" } else { "committed" };
+            let remark = format!("the transaction was {done} already");
+            return Err(Refusal::new(response_code::ILLEGAL_OPERATION, remark));
+        }
+    }
+    let stored = store_end(core, half, is_commit);
+    let ticket = stored.inspect_err(|_refusal| core.latest_ends.forget(half))?;
+    core.stats.half_messages.lock().add(topic, -1, core.clock.now_ms());
+    if let Some(topic) = core.meta.topics.select(topic) {
+        let ends = if is_commit { &topic.stats().commits } else { &topic.stats().rollbacks };
+        ends.add(1, 1, 0);
+    }
+    if let Some(measures) = core.stats.measures.as_ref().filter(|_| is_commit) {
+        let age_ms = core.clock.now_ms() - half.born_timestamp;
+        measures.commits.add(topic, (age_ms / 1_000) as f64);
+    }
+    Ok(ticket)
+}
+
+fn store_end(core: &Core, half: &MessageRecord<'_>, is_commit: bool) -> Result<Ticket, Refusal> {
+    let mut delivery = Delivery::new(&core.writer);
+    if is_commit && let Some((topic, queue_id)) = delivery.destination(half) {
+        let mut text = half.properties.to_string();
+        // TRAN_MSG stays: Java removes it only after it has encoded the properties. So a consumer that forwards the message creates a new
+        // half message, which must not have this one's offset.
+        for waited in [name::REAL_TOPIC, name::REAL_QUEUE_ID, name::TRANSACTION_PREPARED_QUEUE_OFFSET] {
+            properties::remove(&mut text, waited);
+        }
+        delivery.schedule(InnerMessage {
+            sys_flag: sys_flag::with_transaction_type(half.sys_flag, sys_flag::TRANSACTION_COMMIT),
+            prepared_transaction_offset: half.physical_offset,
+            ..InnerMessage::of(half, topic, queue_id, text)
+        })?;
+    }
+    let mut ended = format!("{},", half.queue_offset);
+    if origin(half) != half.queue_offset {
+        ended.push_str(&format!("{},", origin(half)));
+    }
+    // `TransactionalMessageUtil#REMOVE_TAG`
+    let (tag, host) = ("TAGS\u{1}d\u{2}".to_owned(), core.meta.advertised().store_host);
+    let op = InnerMessage::new(names::TRANS_OP_TOPIC, ended.as_bytes(), tag, host, core.clock.now_ms());
+    delivery.add(InnerMessage { queue_id: half.queue_id, is_counted: false, ..op })?;
+    delivery.commit()
+}
+
+/// `#rejectCommitOrRollback`, `#checkPrepareMessage`.
+fn check_end(core: &Core, end: &EndTransactionRequestHeader<'_>, half: &MessageRecord<'_>) -> Result<(), Refusal> {
+    let (config, group) = (core.meta.config(), properties::get(&half.properties, name::PRODUCER_GROUP));
+    if let Some(immunity_ms) = immunity_ms(&config, half).filter(|_| !end.from_transaction_check) {
+        let asked_from = config.transaction_time_out.max(immunity_ms);
+        if core.clock.now_ms() - prepared_ms(&core.writer, half)? > asked_from {
+            let remark = format!("the transaction is older than {asked_from} ms: the broker asks how it ended");
+            return Err(Refusal::new(response_code::ILLEGAL_OPERATION, remark));
+        }
+    }
+    let wrong = if group != Some(&*end.producer_group) {
+        "The producer group wrong"
+    } else if half.queue_offset != end.tran_state_table_offset {
+        "The transaction state table offset wrong"
+    } else {
+        return Ok(());
+    };
+    Err(Refusal::system_error(wrong))
+}
+
+/// Has a half message that was given up checked again, by its offset message id (`AdminBrokerProcessor#resumeCheckHalfMessage`).
+pub fn resume_check(core: &Core, id: &str) -> Result<Ticket, Refusal> {
+    let (_, offset) = decode_offset_id(id).map_err(Refusal::system_error)?;
+    let mut bytes = Vec::new();
+    let half = read_record(&core.store, offset, &mut bytes)?;
+    let half = half.filter(|half| [names::TRANS_HALF_TOPIC, names::TRANS_CHECK_MAX_TIME_TOPIC].contains(&&*half.topic));
+    let Some((half, (topic, _))) = half.as_ref().and_then(|half| Some((half, destination(&half.properties)?))) else {
+        return Err(Refusal::system_error(format_args!("no half message of a transaction has the id {id}")));
+    };
+    let mut text = half.properties.clone().into_owned();
+    properties::remove(&mut text, name::TRANSACTION_PREPARED_QUEUE_OFFSET);
+    properties::set(&mut text, name::TRANSACTION_CHECK_TIMES, "0");
+    let mut delivery = Delivery::new(&core.writer);
+    delivery.add(InnerMessage::of(half, names::TRANS_HALF_TOPIC, 0, text))?;
+    let ticket = delivery.commit()?;
+    core.stats.half_messages.lock().add(topic, 1, core.clock.now_ms());
+    Ok(ticket)
+}

@@ -1,0 +1,103 @@
+//! Acknowledgements that wait for the disk, bounded in time and in bytes (`CommitLog.GroupCommitService`).
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rocketmq_codec::{Refusal, response_code};
+use tokio::sync::Notify;
+
+use crate::config::BrokerConfig;
+
+/// Called once: the write may be acknowledged, or the client gets this refusal instead.
+pub type OnAck = Box<dyn FnOnce(Result<(), Refusal>) + Send>;
+
+/// One waiting acknowledgement; completed by whichever comes first, the disk or the timeout.
+pub(super) struct PendingAck {
+    then: Mutex<Option<OnAck>>,
+    deadline: Duration,
+    bytes: usize,
+    total: Arc<Total>,
+}
+
+#[derive(Default)]
+struct Total {
+    bytes: AtomicUsize,
+    emptied: Notify,
+}
+
+impl PendingAck {
+    pub(super) fn complete(&self, outcome: Result<(), Refusal>) {
+        let Some(then) = self.then.lock().take() else { return };
+        then(outcome);
+        if self.total.bytes.fetch_sub(self.bytes, Ordering::AcqRel) == self.bytes {
+            self.total.emptied.notify_waiters();
+        }
+    }
+}
+
+/// All waiting acknowledgements.
+pub(crate) struct PendingAcks {
+    timeout: Duration,
+    max_bytes: usize,
+    total: Arc<Total>,
+    /// In the order of their deadlines.
+    pending: Mutex<VecDeque<Arc<PendingAck>>>,
+}
+
+impl PendingAcks {
+    pub(super) fn new(config: &BrokerConfig) -> Self {
+        let (timeout, max_bytes) =
+            (Duration::from_millis(config.sync_flush_timeout.max(1)), config.max_deferred_reply_bytes);
+        Self { timeout, max_bytes, total: Arc::default(), pending: Mutex::default() }
+    }
+
+    /// Refuses new writes while too many responses wait.
+    pub(crate) fn check_capacity(&self) -> Result<(), Refusal> {
+        if self.total.bytes.load(Ordering::Relaxed) >= self.max_bytes {
+            return Err(Refusal::new(
+                response_code::SYSTEM_BUSY,
+                "[OVERLOAD]system busy, start flow control for a while",
+            ));
+        }
+        Ok(())
+    }
+
+    pub(super) fn add(&self, now: Duration, bytes: usize, then: OnAck) -> Arc<PendingAck> {
+        self.total.bytes.fetch_add(bytes, Ordering::AcqRel);
+        let (then, total) = (Mutex::new(Some(then)), Arc::clone(&self.total));
+        let ack = Arc::new(PendingAck { then, deadline: now + self.timeout, bytes, total });
+        let mut pending = self.pending.lock();
+        while pending.front().is_some_and(|ack| ack.then.lock().is_none()) {
+            pending.pop_front();
+        }
+        pending.push_back(Arc::clone(&ack));
+        ack
+    }
+
+    /// Fails those that have waited too long, and returns the time until the next one can.
+    pub(crate) fn expire(&self, now: Duration) -> Duration {
+        let mut pending = self.pending.lock();
+        let count = pending.iter().take_while(|ack| ack.deadline <= now).count();
+        let expired: Vec<_> = pending.drain(..count).collect();
+        let next = pending.front().map_or(self.timeout, |ack| ack.deadline - now);
+        drop(pending);
+        for ack in expired {
+            ack.complete(Err(Refusal::new(response_code::FLUSH_DISK_TIMEOUT, "")));
+        }
+        next
+    }
+
+    /// Waits until none is left.
+    pub(crate) async fn drained(&self) {
+        loop {
+            let emptied = self.total.emptied.notified();
+            if self.total.bytes.load(Ordering::Acquire) == 0 {
+                return;
+            }
+            emptied.await;
+        }
+    }
+}

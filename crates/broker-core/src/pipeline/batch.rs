@@ -1,0 +1,132 @@
+//! Messages that are appended together, from a producer or from the broker itself.
+
+use rocketmq_codec::message::properties::name;
+use rocketmq_codec::message::{HostAddr, MAX_PROPERTIES_BYTES, MessageRecord, properties};
+use rocketmq_store::{MessageStore, PutBatch, PutError, PutMessage, QueueHandle};
+
+use crate::meta::topic::Topic;
+use crate::stats::puts::Puts;
+
+/// A batch that held more than this frees its memory when it is cleared.
+const KEEP_BYTES: usize = 1024 * 1024;
+/// Properties that only inform. They are left out, in this order, if the broker's copy of a message would not fit otherwise.
+const OPTIONAL: [&str; 7] = [
+    name::TIMER_ENQUEUE_MS,
+    name::TIMER_DEQUEUE_MS,
+    name::WAIT,
+    name::CLUSTER,
+    name::MSG_REGION,
+    name::TRACE_SWITCH,
+    name::ORIGIN_MESSAGE_ID,
+];
+
+/// A message that the broker itself stores.
+#[derive(Debug)]
+pub(crate) struct InnerMessage<'a> {
+    /// Where it goes, unless it has to wait.
+    pub(crate) topic: &'a str,
+    pub(crate) queue_id: i32,
+    pub(crate) flag: i32,
+    pub(crate) sys_flag: i32,
+    pub(crate) born_timestamp: i64,
+    pub(crate) born_host: HostAddr,
+    pub(crate) store_host: HostAddr,
+    pub(crate) reconsume_times: i32,
+    pub(crate) prepared_transaction_offset: i64,
+    pub(crate) body: &'a [u8],
+    pub(crate) properties: String,
+    /// Whether it is counted as a message of its topic: what the broker writes for itself alone is not.
+    pub(crate) is_counted: bool,
+}
+
+impl<'a> InnerMessage<'a> {
+    /// A message that the broker creates at `now_ms`, in queue 0.
+    pub(crate) fn new(topic: &'a str, body: &'a [u8], properties: String, host: HostAddr, now_ms: i64) -> Self {
+        Self {
+            topic,
+            queue_id: 0,
+            flag: 0,
+            sys_flag: 0,
+            born_timestamp: now_ms,
+            born_host: host,
+            store_host: host,
+            reconsume_times: 0,
+            prepared_transaction_offset: 0,
+            body,
+            properties,
+            is_counted: true,
+        }
+    }
+
+    /// A stored message on its way to another queue.
+    pub(crate) fn of(record: &MessageRecord<'a>, topic: &'a str, queue_id: i32, properties: String) -> Self {
+        Self {
+            topic,
+            queue_id,
+            flag: record.flag,
+            sys_flag: record.sys_flag,
+            born_timestamp: record.born_timestamp,
+            born_host: record.born_host,
+            store_host: record.store_host,
+            reconsume_times: record.reconsume_times,
+            prepared_transaction_offset: 0,
+            body: record.body,
+            properties,
+            is_counted: true,
+        }
+    }
+}
+
+/// Encoded records with what they are counted as. Its memory is reused.
+#[derive(Debug, Default)]
+pub(crate) struct Batch {
+    pub(crate) records: PutBatch,
+    pub(crate) puts: Puts,
+    /// One of its topics is not on disk yet.
+    pub(crate) has_new_topic: bool,
+}
+
+impl Batch {
+    /// Adds a message of the broker's own to `queue` of `topic`.
+    pub(crate) fn push(
+        &mut self,
+        store: &MessageStore,
+        topic: Option<&Topic>,
+        queue: &QueueHandle,
+        mut message: InnerMessage<'_>,
+    ) -> Result<(), PutError> {
+        for optional in OPTIONAL {
+            if message.properties.len() > MAX_PROPERTIES_BYTES {
+                properties::remove(&mut message.properties, optional);
+            }
+        }
+        let put = PutMessage {
+            queue,
+            flag: message.flag,
+            sys_flag: message.sys_flag,
+            born_timestamp: message.born_timestamp,
+            born_host: message.born_host,
+            store_host: message.store_host,
+            reconsume_times: message.reconsume_times,
+            prepared_transaction_offset: message.prepared_transaction_offset,
+            body: message.body,
+            properties: &message.properties,
+        };
+        let before = self.records.byte_len();
+        self.records.push_copy(store, &put)?;
+        if let Some(topic) = topic.filter(|_| message.is_counted) {
+            self.puts.add(topic.stats(), queue, 1, self.records.byte_len() - before);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn clear(&mut self) {
+        if self.records.byte_len() > KEEP_BYTES {
+            self.records = PutBatch::new();
+        } else {
+            self.records.clear();
+        }
+        self.puts.clear();
+        self.has_new_topic = false;
+    }
+}

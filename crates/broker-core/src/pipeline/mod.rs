@@ -1,0 +1,11 @@
+//! The path of messages into the store, and from there to whoever waits for them.
+
+pub(crate) mod acks;
+pub(crate) mod batch;
+pub(crate) mod delivery;
+pub(crate) mod half_message;
+pub(crate) mod parsed_properties;
+pub(crate) mod routing;
+pub(crate) mod store_times;
+pub mod waiters;
+pub mod writer;

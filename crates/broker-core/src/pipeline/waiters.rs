@@ -1,0 +1,162 @@
+//! Whoever waits for a message to arrive in a queue (`broker/longpolling/PullRequestHoldService.java`).
+
+use std::collections::HashMap;
+use std::mem;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering, fence};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rocketmq_store::{Arrival, MessageFilter, MessageStore, Queue, QueueHandle};
+use smol_str::SmolStr;
+
+use crate::clients::channel::ClientChannel;
+use crate::subscription::Subscription;
+
+/// What a waiter waits for.
+#[derive(Debug)]
+pub struct Interest {
+    /// The client.
+    pub channel: Arc<dyn ClientChannel>,
+    /// Its group.
+    pub group: SmolStr,
+    /// The topic, and which of its messages wake it.
+    pub subscription: Arc<Subscription>,
+    /// Messages before this queue offset do not wake it.
+    pub offset: i64,
+    /// The uptime at which it is woken anyway.
+    pub deadline: Duration,
+}
+
+/// A request that waits for a queue.
+pub(crate) trait Waiter: Send {
+    fn interest(&self) -> &Interest;
+    /// Called once, outside all locks. `buffer` is memory to reuse.
+    fn wake(self: Box<Self>, buffer: &mut Vec<u8>);
+}
+
+/// Why a waiter was not added.
+pub(crate) enum NotWaiting {
+    /// The queue has grown since it looked.
+    Arrived,
+    /// Too many wait.
+    Full,
+}
+
+type Queues = HashMap<i32, Vec<Box<dyn Waiter>>>;
+
+/// All waiters by topic and queue, and the arrivals that have not been matched against them yet.
+#[derive(Default)]
+pub struct QueueWaiters {
+    topics: Mutex<HashMap<SmolStr, Queues>>,
+    count: AtomicUsize,
+    limit: usize,
+    arrivals: Mutex<Vec<PendingArrival>>,
+    has_arrivals: AtomicBool,
+}
+
+/// Messages with the same tags that arrived in one queue.
+#[derive(Debug)]
+struct PendingArrival {
+    queue: Arc<Queue>,
+    tags_code: i64,
+    max_queue_offset: i64,
+}
+
+impl QueueWaiters {
+    pub(crate) fn new(limit: usize) -> Self {
+        Self { limit, ..Self::default() }
+    }
+
+    /// Adds a waiter, or returns it with the reason.
+    pub(crate) fn wait<W: Waiter + 'static>(
+        &self,
+        store: &MessageStore,
+        queue: &QueueHandle,
+        waiter: Box<W>,
+    ) -> Result<(), (Box<W>, NotWaiting)> {
+        let is_full = self.count.fetch_add(1, Ordering::SeqCst) >= self.limit;
+        fence(Ordering::SeqCst);
+        let mut topics = self.topics.lock();
+        // Under the lock, so that a later arrival finds the waiter.
+        if is_full || store.offsets(queue).1 > waiter.interest().offset {
+            self.count.fetch_sub(1, Ordering::SeqCst);
+            return Err((waiter, if is_full { NotWaiting::Full } else { NotWaiting::Arrived }));
+        }
+        topics.entry(queue.topic().into()).or_default().entry(queue.queue_id()).or_default().push(waiter);
+        Ok(())
+    }
+
+    /// Notes what arrived. Called on the path of every put, so it does next to nothing while no waiter waits.
+    pub(crate) fn note_arrivals<'q, 'a>(&self, arrivals: impl Iterator<Item = (&'q Arc<Queue>, &'a Arrival)>) {
+        // With the fence in `wait`: either this sees the waiter, or the waiter sees the queue's new end.
+        fence(Ordering::SeqCst);
+        if self.count.load(Ordering::SeqCst) == 0 {
+            return;
+        }
+        let mut pending = self.arrivals.lock();
+        for (queue, arrival) in arrivals {
+            // A burst has few queues and tags as a rule; past a few the search would cost more than a longer list.
+            let known = pending
+                .iter_mut()
+                .rev()
+                .take(64)
+                .find(|known| known.tags_code == arrival.tags_code && Arc::ptr_eq(&known.queue, queue));
+            match known {
+                Some(known) => known.max_queue_offset = known.max_queue_offset.max(arrival.queue_offset),
+                None => pending.push(PendingArrival {
+                    queue: Arc::clone(queue),
+                    tags_code: arrival.tags_code,
+                    max_queue_offset: arrival.queue_offset,
+                }),
+            }
+        }
+        self.has_arrivals.store(true, Ordering::Release);
+    }
+
+    /// Wakes the waiters for which messages have arrived. Whoever appended calls it, after responding to its own client.
+    pub fn wake_arrived(&self, buffer: &mut Vec<u8>) {
+        if !self.has_arrivals.load(Ordering::Acquire) {
+            return;
+        }
+        let arrivals = {
+            let mut arrivals = self.arrivals.lock();
+            self.has_arrivals.store(false, Ordering::Release);
+            mem::take(&mut *arrivals)
+        };
+        let mut woken = Vec::new();
+        let mut topics = self.topics.lock();
+        for PendingArrival { queue, tags_code, max_queue_offset } in arrivals {
+            let Some(waiters) = topics.get_mut(queue.topic()).and_then(|queues| queues.get_mut(&queue.queue_id()))
+            else {
+                continue;
+            };
+            woken.extend(waiters.extract_if(.., |waiter| {
+                let Interest { offset, subscription, .. } = waiter.interest();
+                max_queue_offset >= *offset && subscription.filter().is_none_or(|filter| filter.matches(tags_code))
+            }));
+        }
+        drop(topics);
+        self.wake(woken, buffer);
+    }
+
+    /// Wakes the selected waiters although nothing has arrived, and returns how many they were.
+    pub fn wake_if(&self, is_selected: impl Fn(&Interest) -> bool) -> usize {
+        let mut woken = Vec::new();
+        self.topics.lock().retain(|_, queues| {
+            queues.retain(|_, waiters| {
+                woken.extend(waiters.extract_if(.., |waiter| is_selected(waiter.interest())));
+                !waiters.is_empty()
+            });
+            !queues.is_empty()
+        });
+        self.wake(woken, &mut Vec::new())
+    }
+
+    fn wake(&self, woken: Vec<Box<dyn Waiter>>, buffer: &mut Vec<u8>) -> usize {
+        let count = woken.len();
+        self.count.fetch_sub(count, Ordering::SeqCst);
+        woken.into_iter().for_each(|waiter| waiter.wake(buffer));
+        count
+    }
+}

@@ -1,0 +1,182 @@
+//! The one write path, and the one rule for when a write may be acknowledged.
+
+use std::collections::BTreeSet;
+use std::mem;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::{Mutex, RwLock};
+use rocketmq_codec::{Refusal, response_code};
+use rocketmq_env::Clock;
+use rocketmq_log::with_causes;
+use rocketmq_store::{FlushDiskType, MessageStore, PutError, StoreError};
+
+use super::acks::{OnAck, PendingAcks};
+use super::batch::Batch;
+use super::store_times::StoreTimes;
+use super::waiters::QueueWaiters;
+use crate::event::BrokerEvent;
+use crate::meta::Meta;
+use crate::stats::BrokerStats;
+
+/// Proof of a write, with what its acknowledgement still has to wait for.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+
+pub struct Ticket {
+    /// End of the write in the commit log.
+    end: i64,
+    awaits_flush: bool,
+    /// A restart would not know the topic yet (`TopicConfigManager#createTopicInSendMessageMethod` writes it first).
+    awaits_topic: bool,
+}
+
+impl Ticket {
+    /// Whether it may be acknowledged now; if not, pass it to [`Writer::acknowledge`].
+    pub fn is_ready(&self) -> bool {
+        !self.awaits_flush && !self.awaits_topic
+    }
+
+    /// The ticket of one request in a batch. `no_wait` is its property WAIT=false.
+    pub(crate) fn of_request(self, no_wait: bool, awaits_topic: bool) -> Self {
+        Self { awaits_flush: self.awaits_flush && (!no_wait || awaits_topic), awaits_topic, ..self }
+    }
+}
+
+/// Appends messages to the store, whoever they come from.
+pub struct Writer {
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) store: Arc<MessageStore>,
+    pub(crate) meta: Arc<Meta>,
+    pub(crate) stats: Arc<BrokerStats>,
+    pub(crate) waiters: Arc<QueueWaiters>,
+    pub(crate) acks: PendingAcks,
+    pub(crate) store_times: StoreTimes,
+    /// Timer slots that take no more messages, as time / precision.
+    pub(crate) congested_slots: Mutex<BTreeSet<i64>>,
+    /// Read-locked during an append, so that none is in flight once this is set to false.
+    writable: RwLock<bool>,
+    store_failed: AtomicBool,
+}
+
+impl Writer {
+    pub(crate) fn new(
+        clock: Arc<dyn Clock>,
+        store: Arc<MessageStore>,
+        meta: Arc<Meta>,
+        stats: Arc<BrokerStats>,
+        waiters: Arc<QueueWaiters>,
+    ) -> Self {
+        let acks = PendingAcks::new(&meta.config());
+        let (store_times, congested_slots, writable, store_failed) = Default::default();
+        Self { clock, store, meta, stats, waiters, acks, store_times, congested_slots, writable, store_failed }
+    }
+
+    /// Allows or fences writes; waits for the appends in flight.
+    pub(crate) fn set_writable(&self, writable: bool) {
+        *self.writable.write() = writable;
+    }
+
+    /// Stores all messages of a batch, or none. The caller wakes the queue waiters afterwards.
+    pub(crate) fn append(&self, batch: &mut Batch) -> Result<Ticket, Refusal> {
+        let began_ms = self.clock.now_ms();
+        let writable = self.writable.read();
+        if !*writable {
+            let remark = format!("broker {} is read-only now", self.meta.config().broker_name);
+            return Err(Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark));
+        }
+        let stored = self.store.put(&mut batch.records).map_err(|error| self.store_refused(&error))?;
+        drop(writable);
+        if self.store_failed.load(Ordering::Relaxed) {
+            self.store_failed.store(false, Ordering::Relaxed);
+        }
+        if stored.store_timestamp > began_ms {
+            self.store_times.observe(&self.store, &*self.clock);
+        }
+        let ticket = Ticket { awaits_topic: batch.has_new_topic, ..self.ticket(stored.end) };
+        self.stats.stored(&batch.records);
+        if ticket.awaits_flush && batch.puts.has_sends() {
+            // A producer's put latency includes the flush.
+            let (stats, puts) = (Arc::clone(&self.stats), mem::take(&mut batch.puts));
+            self.store.when_flushed(
+                ticket.end,
+                Box::new(move |flushed| {
+                    if flushed.is_ok() {
+                        stats.count(&puts, began_ms);
+                    }
+                }),
+            );
+        } else {
+            self.stats.count(&batch.puts, began_ms);
+        }
+        Ok(ticket)
+    }
+
+    /// The ticket for everything that was written before `end`.
+    pub(crate) fn ticket(&self, end: i64) -> Ticket {
+        Ticket {
+            end,
+            awaits_flush: self.meta.config().store.flush_disk_type == FlushDiskType::SyncFlush,
+            awaits_topic: false,
+        }
+    }
+
+    /// Calls `then` when the ticket may be acknowledged, or when that has failed or timed out. `bytes` is the memory that it holds.
+    pub fn acknowledge(&self, ticket: Ticket, bytes: usize, then: OnAck) {
+        if ticket.is_ready() {
+            return then(Ok(()));
+        }
+        let ack = self.acks.add(self.clock.uptime(), bytes, then);
+        let store = Arc::clone(&self.store);
+        let unavailable = |remark| Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark);
+        let after_topic = move |written: Result<(), String>| match written {
+            Err(cause) => ack.complete(Err(unavailable(format!("the topic is not on disk yet: {cause}")))),
+            Ok(()) if !ticket.awaits_flush => ack.complete(Ok(())),
+            Ok(()) => store.when_flushed(
+                ticket.end,
+                Box::new(move |flushed| ack.complete(flushed.map_err(|error| unavailable(error.to_string())))),
+            ),
+        };
+        if ticket.awaits_topic { self.meta.topics.when_written(Box::new(after_topic)) } else { after_topic(Ok(())) }
+    }
+
+    /// The refusal for a failed put. The first of a series is also an event.
+    pub(crate) fn store_refused(&self, error: &StoreError) -> Refusal {
+        if matches!(error, StoreError::BatchTooLarge { .. }) {
+            return self.message_illegal();
+        }
+        if let StoreError::TopicDeleted { topic } = error {
+            // A client that sends again, as clients do, sends to the new queue.
+            self.meta.topics.forget_queues(topic);
+            return Refusal::new(response_code::SERVICE_NOT_AVAILABLE, error.to_string());
+        }
+        let cause = with_causes(error);
+        // Apache's guess, where it is right.
+        let guess = if error.is_storage_full() {
+            "It may be caused by one of the following reasons: the broker's disk is full, messages are put to the slave, \
+             message store has been shut down, etc. "
+        } else {
+            ""
+        };
+        let remark = format!("service not available now. {guess}[{cause}]");
+        if !self.store_failed.swap(true, Ordering::Relaxed) {
+            self.meta.config().events.emit(BrokerEvent::StoreFailed { cause });
+        }
+        Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark)
+    }
+
+    /// MESSAGE_ILLEGAL with Apache's remark.
+    pub(crate) fn message_illegal(&self) -> Refusal {
+        let limit = self.store.config().max_message_bytes;
+        let remark = format!(
+            "the message is illegal, maybe msg body or properties length not matched. msg body length limit {limit}B, msg \
+             properties length limit 32KB."
+        );
+        Refusal::new(response_code::MESSAGE_ILLEGAL, remark)
+    }
+
+    pub(crate) fn put_refused(&self, error: PutError) -> Refusal {
+        let mut refusal = self.message_illegal();
+        refusal.remark = format!("{} ({error})", refusal.remark);
+        refusal
+    }
+}

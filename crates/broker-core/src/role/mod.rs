@@ -1,0 +1,113 @@
+//! The life of the core: opened, writable or read-only, closed.
+
+mod left_over;
+mod open;
+mod reconcile;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use parking_lot::Mutex;
+use rocketmq_env::{Clock, Fs, Parker, Worker};
+
+use crate::config::BrokerConfig;
+use crate::context::Core;
+use crate::error::BrokerError;
+use crate::meta::routes::RouteUpdates;
+use crate::services::runner::start_service;
+use crate::services::transaction_check::TransactionCheck;
+use crate::services::{delay_levels, housekeeping};
+use open::open_core;
+
+/// A core with its background services. Dropping it stops them, but only [`close`](Self::close) saves everything.
+pub struct Runtime {
+    core: Arc<Core>,
+    /// The services that write messages; empty while the broker is read-only.
+    writing: Mutex<Vec<Worker>>,
+    housekeeping: Vec<Worker>,
+}
+
+impl Runtime {
+    /// Opens the store and the tables, read-only until [`start`](Self::start). Blocks while the store recovers.
+    pub fn open(
+        config: BrokerConfig,
+        fs: &Arc<dyn Fs>,
+        clock: &Arc<dyn Clock>,
+        routes: RouteUpdates,
+    ) -> Result<Self, BrokerError> {
+        let table_writer = Parker::new(clock);
+        let core = Arc::new(open_core(config, fs, clock, &table_writer.unparker(), routes)?);
+        let Core { meta, stats, writer, clients, .. } = &*core;
+        let offsets = housekeeping::write_offsets(clock.clone(), meta.clone(), stats.clone(), clients.clone());
+        let counters = housekeeping::sample_counters(clock.clone(), meta.clone(), stats.clone());
+        let housekeeping = vec![
+            start_service("expiry", Parker::new(clock), stats, housekeeping::expire(writer.clone(), clients.clone()))?,
+            start_service("stats", Parker::new(clock), stats, counters)?,
+            start_service("offsets", Parker::new(clock), stats, offsets)?,
+            start_service("config", table_writer, stats, housekeeping::write_changes(meta.clone(), stats.clone()))?,
+        ];
+        Ok(Self { core, writing: Mutex::default(), housekeeping })
+    }
+
+    /// What operations work with.
+    pub fn core(&self) -> &Arc<Core> {
+        &self.core
+    }
+
+    /// Makes the broker writable, now that it is known where it listens.
+    pub fn start(&self, local: SocketAddr) -> Result<(), BrokerError> {
+        let started = self.set_writable(true);
+        self.core.meta.advertise(local);
+        started
+    }
+
+    /// Makes the broker writable or read-only. A read-only broker serves pulls, refuses writes, and keeps delayed messages, timers and
+    /// transactions waiting. Blocks until the services have stopped and no write is in flight.
+    pub fn set_writable(&self, writable: bool) -> Result<(), BrokerError> {
+        let Core { clock, stats, writer, clients, timers, .. } = &*self.core;
+        let mut writing = self.writing.lock();
+        writing.clear();
+        writer.set_writable(writable);
+        if writable {
+            writing.push(start_service("delays", Parker::new(clock), stats, delay_levels::service(writer.clone()))?);
+            let mut check = TransactionCheck::new(writer.clone(), clients.clone());
+            writing.push(start_service("transactions", Parker::new(clock), stats, move |last| check.round(last))?);
+            if let Some(timers) = timers.clone() {
+                writing
+                    .push(start_service("timers", Parker::new(clock), stats, move |last| timers.lock().round(last))?);
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until no acknowledgement waits for the disk.
+    pub async fn drained(&self) {
+        self.core.writer.acks.drained().await;
+    }
+
+    /// Stops the services, writes the tables and closes the store. Blocks.
+    ///
+    /// # Errors
+    /// The store's, after which unflushed messages may be missing; or [`BrokerError::NotPersisted`], with what is missing.
+    pub fn close(&self) -> Result<(), BrokerError> {
+        self.set_writable(false)?;
+        for worker in &self.housekeeping {
+            worker.stop();
+        }
+        let tables = self.core.meta.tables(&self.core.stats);
+        let unsaved: Vec<_> = tables
+            .iter()
+            .filter(|(table, _)| !table.persist())
+            .filter_map(|(table, _)| table.unsaved_changes())
+            .collect();
+        self.core.store.close()?;
+        if unsaved.is_empty() { Ok(()) } else { Err(BrokerError::NotPersisted(unsaved.join("; "))) }
+    }
+}
+
+impl Drop for Runtime {
+    fn drop(&mut self) {
+        self.core.stopping.store(true, Ordering::Release);
+    }
+}

@@ -1,0 +1,129 @@
+//! Opens a broker's directory and assembles the core.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rocketmq_codec::message::message_id::UniqueIdGenerator;
+use rocketmq_env::{Clock, Fs, Unparker};
+use rocketmq_store::MessageStore;
+
+use super::left_over;
+use super::reconcile::reconcile_offsets;
+use crate::config::BrokerConfig;
+use crate::context::Core;
+use crate::error::BrokerError;
+use crate::event::BrokerEvent;
+use crate::meta::Meta;
+use crate::meta::live_config::LiveConfig;
+use crate::meta::routes::RouteUpdates;
+use crate::names;
+use crate::persist::config_file::ConfigFile;
+use crate::persist::table_file::TableFile;
+use crate::pipeline::half_message::LatestEnds;
+use crate::pipeline::parsed_properties::BrokerProperties;
+use crate::pipeline::waiters::QueueWaiters;
+use crate::pipeline::writer::Writer;
+use crate::services::timer::Timers;
+use crate::services::{delay_levels, transaction_check};
+use crate::stats::BrokerStats;
+
+/// How long retention waits for a busy timer service before it leaves a file for its next round.
+const TIMER_LOCK_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// Blocks while the store recovers. `table_writer` is woken when a table has changed.
+pub(super) fn open_core(
+    config: BrokerConfig,
+    fs: &Arc<dyn Fs>,
+    clock: &Arc<dyn Clock>,
+    table_writer: &Unparker,
+    routes: RouteUpdates,
+) -> Result<Core, BrokerError> {
+    check_names(&config)?;
+    let (events, root) = (config.events.clone(), config.store.root.clone());
+    let file = |name| ConfigFile::new(fs, clock, &events, &root, name);
+    let live_config = LiveConfig::load(config, TableFile::new(file("updatedSettings.json"), table_writer.clone()))?;
+    let store = MessageStore::open(live_config.get().store.clone(), Arc::clone(fs), Arc::clone(clock))?;
+    // Nothing is deleted before it is known which messages wait.
+    store.set_retention_guard(|_| Ok(true));
+    if let Some(cause) = store.deleted_topics_fallback() {
+        events.emit(BrokerEvent::PreviousVersionLoaded { file: "deletedTopics.json", cause: cause.to_owned() });
+    }
+    if !store.stray_files().is_empty() {
+        events.emit(BrokerEvent::StrayFiles { files: store.stray_files().to_owned() });
+    }
+    let stats = BrokerStats::load(&live_config.get(), clock, file);
+    Meta::load(live_config, &store, clock, file, table_writer, routes)
+        .and_then(|meta| assemble(fs, Arc::clone(clock), Arc::clone(&store), Arc::new(meta), Arc::new(stats)))
+        .inspect_err(|_| {
+            // The first error is the one to report; what the store cannot write now it recovers from its log.
+            let _ = store.close();
+        })
+}
+
+fn assemble(
+    fs: &Arc<dyn Fs>,
+    clock: Arc<dyn Clock>,
+    store: Arc<MessageStore>,
+    meta: Arc<Meta>,
+    stats: Arc<BrokerStats>,
+) -> Result<Core, BrokerError> {
+    let (config, started_ms) = (meta.config(), clock.now_ms());
+    let waiters = Arc::new(QueueWaiters::new(config.max_held_pulls));
+    let listener = Arc::clone(&waiters);
+    store.set_arrival_listener(Arc::new(move |arrivals| listener.note_arrivals(arrivals)));
+    let writer = Arc::new(Writer::new(clock.clone(), store.clone(), meta.clone(), stats.clone(), waiters.clone()));
+    writer.store_times.observe(&store, &*clock);
+    let timers = config.timer_wheel_enable.then(|| Timers::load(Arc::clone(&writer), fs)).transpose()?;
+    let timers = timers.map(|timers| Arc::new(Mutex::new(timers)));
+    guard_waiting_messages(&writer, timers.as_ref());
+    reconcile_offsets(&store, &meta, started_ms)?;
+    left_over::report(&store, &meta.offsets, &**fs, &config);
+    for (table, _) in meta.tables(&stats) {
+        table.persist();
+    }
+    if let Err(error) = store.writable() {
+        // Started on a full disk: reported although nobody has sent anything.
+        writer.store_refused(&error);
+    }
+    let loader = std::process::id().cast_signed() ^ (started_ms & 0x7FFF_FFFF) as i32;
+    Ok(Core {
+        clock,
+        store,
+        meta,
+        clients: Arc::default(),
+        stats,
+        writer,
+        waiters,
+        stopping: AtomicBool::new(false),
+        timers,
+        latest_ends: LatestEnds::default(),
+        broker_properties: BrokerProperties::new(&config.region_id, config.trace_on, &config.broker_cluster_name),
+        unique_ids: UniqueIdGenerator::new(config.bind_address, std::process::id(), loader),
+        started_ms,
+    })
+}
+
+/// Keeps retention from deleting a file in which a message still waits. The services then carry those messages forward.
+fn guard_waiting_messages(writer: &Arc<Writer>, timers: Option<&Arc<Mutex<Timers>>>) {
+    let (weak_writer, timers) = (Arc::downgrade(writer), timers.map(Arc::downgrade));
+    writer.store.set_retention_guard(move |end| {
+        let Some(writer) = weak_writer.upgrade() else { return Ok(true) };
+        if delay_levels::waits_before(&writer, end)? || transaction_check::waits_before(&writer, end)? {
+            return Ok(true);
+        }
+        let Some(timers) = &timers else { return Ok(false) };
+        let waits =
+            timers.upgrade().and_then(|timers| Some(timers.try_lock_for(TIMER_LOCK_TIMEOUT)?.waits_before(end)));
+        waits.unwrap_or(Ok(true))
+    });
+}
+
+fn check_names(config: &BrokerConfig) -> Result<(), BrokerError> {
+    let named = [("brokerName", &config.broker_name), ("brokerClusterName", &config.broker_cluster_name)];
+    for (key, value) in named {
+        names::validate_own(value).map_err(|remark| BrokerError::BadName { key, value: value.clone(), remark })?;
+    }
+    Ok(())
+}

@@ -1,0 +1,123 @@
+//! Delay levels: a message waits in the queue of its level, where messages are due in order
+//! (`broker/schedule/ScheduleMessageService.java`).
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rocketmq_codec::Refusal;
+use rocketmq_codec::message::properties::name;
+use rocketmq_codec::message::{MessageRecord, properties};
+use rocketmq_store::{MessageStore, StoreError};
+
+use super::runner::Attempt;
+use crate::config::BrokerConfig;
+use crate::names;
+use crate::names::RMQ_SYS_SCHEDULE_TOPIC as TOPIC;
+use crate::pipeline::batch::InnerMessage;
+use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded};
+use crate::pipeline::routing::slot_start_ms;
+use crate::pipeline::writer::Writer;
+
+/// The group that deliveries are counted for (`MixAll.java`).
+const GROUP: &str = "SCHEDULE_CONSUMER";
+/// No level that waits at all is shorter, so a new message is seen before it is due.
+const POLL: Duration = Duration::from_secs(1);
+
+/// The levels that can have messages: those configured now, and those of earlier settings.
+pub(crate) fn levels(store: &MessageStore) -> BTreeSet<i32> {
+    let stored = store.queues_of(TOPIC).into_iter().map(|queue| queue.queue_id() + 1);
+    (1..).take(store.config().message_delay_levels.len()).chain(stored).collect()
+}
+
+/// Whether an undelivered message lies before this position of the commit log.
+pub(crate) fn waits_before(writer: &Writer, position: i64) -> Result<bool, StoreError> {
+    for level in levels(&writer.store) {
+        let offset = writer.meta.delay_offsets.lock().get(level);
+        if writer.store.entries(TOPIC, level - 1, offset, 1)?.iter().any(|entry| entry.physical_offset < position) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// The service. A level that fails does not hold up the others.
+pub(crate) fn service(writer: Arc<Writer>) -> impl FnMut(bool) -> Attempt<Duration> {
+    let levels = levels(&writer.store);
+    move |is_last| {
+        writer.store_times.observe(&writer.store, &*writer.clock);
+        let outcomes: Vec<_> = levels.iter().filter(|_| !is_last).map(|level| deliver(&writer, *level)).collect();
+        outcomes.into_iter().try_fold(POLL, |pause, next| Ok(pause.min(next?)))
+    }
+}
+
+/// Delivers one batch of a level, and returns the time until its next message is due.
+fn deliver(writer: &Writer, level: i32) -> Attempt<Duration> {
+    let Writer { store, meta, .. } = writer;
+    let offset = meta.delay_offsets.lock().get(level);
+    let entries = store.entries(TOPIC, level - 1, offset, CHUNK)?;
+    let now_ms = writer.clock.now_ms();
+    let configured = store.config().message_delay_levels.get(level as usize - 1);
+    let mut next = if entries.len() == CHUNK { Duration::ZERO } else { POLL };
+    let (mut delivery, mut buffer, mut done) = (Delivery::new(writer), Vec::new(), None);
+    for entry in entries {
+        if delivery.is_full() {
+            next = Duration::ZERO;
+            break;
+        }
+        if let Some(message) = delivery.read(TOPIC, entry.physical_offset, &mut buffer)?
+            && let Some((topic, queue_id)) = delivery.destination(&message)
+        {
+            let delay_ms = meta.delay_offsets.lock().delay_ms(level, entry.physical_offset);
+            let delay_ms = delay_ms.unwrap_or(entry.tags_code.saturating_sub(message.store_timestamp));
+            let due_ms = writer.store_times.of(&message).saturating_add(delay_ms);
+            if due_ms <= now_ms {
+                // Consumers see the level: Java removes DELAY only after it has encoded the properties.
+                delivery.deliver(InnerMessage::of(&message, topic, queue_id, message.properties.to_string()))?;
+            } else {
+                let wait = Duration::from_millis(due_ms.abs_diff(now_ms));
+                let blocks_level = configured.is_some_and(|delay| wait > *delay + POLL);
+                let blocks_retention = entry.physical_offset < store.wanted_log_start();
+                if !((blocks_level || blocks_retention)
+                    && move_to_timers(&meta.config(), &mut delivery, &message, due_ms)?)
+                {
+                    next = wait;
+                    break;
+                }
+            }
+        }
+        done = Some(entry.queue_offset + 1);
+    }
+    let Some(done) = done else { return Ok(next) };
+    delivery.commit()?;
+    meta.delay_offsets.lock().set(level, done, now_ms);
+    let (messages, bytes) = (delivery.batch.records.len() as u64, delivery.batch.records.byte_len() as u64);
+    if let Some(topic) = meta.topics.select(TOPIC) {
+        topic.stats().count_queue(GROUP, level - 1, |group, queue| {
+            group.gets.add(messages, messages, bytes);
+            queue.taken.add(messages, messages, bytes);
+        });
+    }
+    Ok(next)
+}
+
+/// Lets a message wait for the rest of its delay as a timer, if it can: it is in the way of retention, or of the newer messages of a level
+/// that was shortened.
+fn move_to_timers(
+    config: &BrokerConfig,
+    delivery: &mut Delivery<'_>,
+    message: &MessageRecord<'_>,
+    due_ms: i64,
+) -> Result<bool, Refusal> {
+    if !config.timer_wheel_enable {
+        return Ok(false);
+    }
+    let mut text = message.properties.to_string();
+    properties::remove(&mut text, name::DELAY);
+    properties::set(&mut text, name::TIMER_DELIVER_MS, &due_ms.to_string());
+    properties::set(&mut text, name::TIMER_OUT_MS, &slot_start_ms(config, due_ms).to_string());
+    match delivery.add(InnerMessage::of(message, names::TIMER_TOPIC, 0, text)) {
+        Err(NotAdded::Transient(refusal)) => Err(refusal),
+        added => Ok(added.is_ok()),
+    }
+}

@@ -1,0 +1,7 @@
+//! Background services. Each has a thread of its own, gets only what it uses, and can be stopped and started again.
+
+pub(crate) mod delay_levels;
+pub(crate) mod housekeeping;
+pub(crate) mod runner;
+pub(crate) mod timer;
+pub(crate) mod transaction_check;

@@ -1,0 +1,72 @@
+//! `config/timercheck`: how far the timer topic was read, and up to when messages were delivered (`store/timer/TimerCheckpoint.java`).
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use rocketmq_codec::body::DataVersion;
+use rocketmq_env::{Fs, OpenMode};
+
+/// Apache maps a page.
+const FILE_BYTES: usize = 4_096;
+
+/// What the file says.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Checkpoint {
+    /// Messages due before this time, milliseconds since the epoch, were delivered.
+    pub(super) read_ms: i64,
+    /// Up to here the log is on disk.
+    pub(super) log_end: i64,
+    /// The next message of the timer topic to enter in the wheel.
+    pub(super) queue_offset: i64,
+    pub(super) version: DataVersion,
+    /// How many slots the wheel has. An extension, which counts only while the version beside it is current: Apache's broker leaves it stale.
+    pub(super) slots: Option<i64>,
+}
+
+/// The file.
+#[derive(Debug)]
+pub(super) struct CheckpointFile {
+    pub(super) fs: Arc<dyn Fs>,
+    pub(super) path: PathBuf,
+}
+
+impl CheckpointFile {
+    /// What it says; zeros if it is missing.
+    pub(super) fn load(&self) -> io::Result<Checkpoint> {
+        let bytes = match self.fs.read(&self.path, 1024 * 1024) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+            bytes => bytes?,
+        };
+        let (numbers, _) = bytes.as_chunks::<8>();
+        let number = |index: usize| numbers.get(index).map_or(0, |bytes| i64::from_be_bytes(*bytes));
+        let version = DataVersion { state_version: number(4), timestamp: number(5), counter: number(6) };
+        let slots = (version.counter > 0 && [number(7), number(8)] == [number(0), version.counter]).then(|| number(9));
+        Ok(Checkpoint { slots, read_ms: number(0), log_end: number(1), queue_offset: number(2), version })
+    }
+
+    /// Replaces what it says, durably. It fits into one block of any disk, so that no half of it is ever there.
+    pub(super) fn write(&self, checkpoint: &Checkpoint) -> io::Result<()> {
+        let Checkpoint { read_ms, log_end, queue_offset, version, slots } = checkpoint;
+        let slots = &slots.unwrap_or_default();
+        let DataVersion { state_version, timestamp, counter } = version;
+        // A master has read as far as the master has.
+        let numbers =
+            [read_ms, log_end, queue_offset, queue_offset, state_version, timestamp, counter, read_ms, counter, slots]
+                .map(|n| n.to_be_bytes());
+        let file = match self.fs.open(&self.path, OpenMode::ReadWrite) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                if let Some(directory) = self.path.parent() {
+                    self.fs.create_dir_all_durably(directory)?;
+                }
+                let file = self.fs.open(&self.path, OpenMode::CreateNew)?;
+                file.set_len(FILE_BYTES as u64)?;
+                self.path.parent().map_or(Ok(()), |directory| self.fs.sync_dir(directory))?;
+                file
+            }
+            file => file?,
+        };
+        file.write_all_at(numbers.as_flattened(), 0)?;
+        file.sync_all()
+    }
+}

@@ -1,0 +1,190 @@
+//! The way out of the wheel (`TimerMessageStore#dequeue`).
+
+use std::collections::{HashSet, VecDeque};
+use std::mem;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rocketmq_codec::message::properties::name;
+use rocketmq_codec::message::{MessageRecord, properties};
+use rocketmq_store::{IndexKey, MessageStore};
+
+use super::Timers;
+use super::log::{Unit, magic, unit_at};
+use super::recover::DAMAGED_LOG;
+use crate::names;
+use crate::pipeline::batch::InnerMessage;
+use crate::pipeline::delivery::{CHUNK, Delivery, read_record};
+use crate::pipeline::routing::asked_ms;
+use crate::services::runner::Attempt;
+use crate::stats::timers::Counts;
+
+/// The values of `timerPrecisionMs`, widest first. A message may have been stored under another one than the current.
+const PRECISIONS_MS: [i64; 4] = [1_000, 500, 200, 100];
+
+/// A slot that is being dequeued. Apache's broker delivers a slot when it has passed; here each message leaves at its own time.
+#[derive(Debug, Default)]
+pub(super) struct OpenSlot {
+    /// Position of the last unit that was loaded.
+    last: Option<i64>,
+    /// What is left, by due time and position.
+    waiting: VecDeque<(i64, i64, Unit)>,
+    /// The messages that were recalled, as `topic+id`.
+    recalled: HashSet<String>,
+}
+
+impl Timers {
+    /// Takes one batch of what is due by `until_ms` out of a slot, and removes the slot when it is empty. A message that is not due at `now_ms`
+    /// is rolled: stored in the timer topic again. Returns whether anything changed.
+    pub(super) fn dequeue(&mut self, time: i64, now_ms: i64, until_ms: i64) -> Attempt<bool> {
+        let Some(&slot) = self.wheel.get(time) else { return Ok(false) };
+        if !self.load_slot(time, slot.last, now_ms)? {
+            return Ok(self.damaged());
+        }
+        let writer = Arc::clone(&self.writer);
+        let open = self.open.entry(time).or_default();
+        let (mut delivery, mut buffer, mut counts, mut handled) =
+            (Delivery::new(&writer), Vec::new(), Counts::default(), 0);
+        for (_, _, unit) in open.waiting.iter().take(CHUNK).take_while(|(due_ms, ..)| *due_ms <= until_ms) {
+            if delivery.is_full() {
+                break;
+            }
+            handled += 1;
+            let Some(message) = delivery.read(names::TIMER_TOPIC, unit.physical_offset, &mut buffer)? else {
+                // The unit may be what is damaged. If it is the record, the rebuild reports that.
+                if unit.physical_offset >= writer.store.min_physical_offset() {
+                    return Ok(self.damaged());
+                }
+                continue;
+            };
+            let [topic, key] = properties::get_each(&message.properties, [name::REAL_TOPIC, name::UNIQ_KEY])
+                .map(Option::unwrap_or_default);
+            counts.add(topic, -unit.count());
+            let rolls = unit.magic & magic::ROLL != 0 || due_ms(&message) > now_ms;
+            let is_recalled = !open.recalled.is_empty() && open.recalled.contains(&format!("{topic}+{key}"));
+            let is_done = !rolls && (is_recalled || unit.magic & magic::DELETE != 0);
+            if is_done || time <= self.maybe_delivered && has_successor(&writer.store, &message, topic, key)? {
+                continue;
+            }
+            let Some(mut to) = delivery.destination(&message) else { continue };
+            let mut text = message.properties.to_string();
+            properties::set(&mut text, name::TIMER_ENQUEUE_MS, &unit.written_ms.to_string());
+            properties::set(&mut text, name::TIMER_DEQUEUE_MS, &now_ms.to_string());
+            if rolls {
+                properties::set(&mut text, name::TIMER_ROLL_TIMES, &(roll_times(&message) + 1).to_string());
+                to = (names::TIMER_TOPIC, 0);
+            }
+            delivery.deliver(InnerMessage::of(&message, to.0, to.1, text))?;
+        }
+        delivery.commit()?;
+        open.waiting.drain(..handled);
+        writer.stats.timers.add(counts, now_ms);
+        if open.waiting.is_empty() && until_ms >= (time + 1) * self.precision_ms {
+            self.open.remove(&time);
+            self.wheel.remove(time);
+            writer.congested_slots.lock().remove(&time);
+            self.checkpoint_due = Some(Duration::ZERO);
+            return Ok(true);
+        }
+        Ok(handled > 0)
+    }
+
+    fn damaged(&mut self) -> bool {
+        self.damage = Some(DAMAGED_LOG);
+        true
+    }
+
+    /// Loads the units that came into a slot since the last time; false if their chain is broken.
+    fn load_slot(&mut self, time: i64, last: i64, now_ms: i64) -> Attempt<bool> {
+        let open = self.open.entry(time).or_default();
+        let slot_is_due = now_ms >= time * self.precision_ms + PRECISIONS_MS[0];
+        let (mut at, mut reader, mut buffer, mut loaded) = (last, self.log.reader(), Vec::new(), Vec::new());
+        while at > open.last.unwrap_or(-1) {
+            let Some(unit) = unit_at(&mut reader, at)?.filter(|unit| unit.before < at) else { return Ok(false) };
+            let (is_recall, mut due) = (unit.magic & magic::DELETE != 0, i64::MIN);
+            if unit.magic & magic::ROLL == 0 && (is_recall || !slot_is_due) {
+                match read_record(&self.writer.store, unit.physical_offset, &mut buffer)? {
+                    Some(message) => {
+                        open.recalled.extend(recalled_by(&message));
+                        // A recall leaves last: a restart must still find it.
+                        let latest = time * self.precision_ms + PRECISIONS_MS[0];
+                        due = if is_recall { slot_end_ms(&message) } else { due_ms(&message) }.min(latest);
+                    }
+                    None if unit.physical_offset >= self.writer.store.min_physical_offset() => return Ok(false),
+                    None => {}
+                }
+            }
+            loaded.push((due, at, unit));
+            at = unit.before;
+        }
+        if !loaded.is_empty() {
+            open.waiting.extend(loaded);
+            open.waiting.make_contiguous().sort_by_key(|(due, position, unit)| (*due, unit.count() < 0, *position));
+        }
+        open.last = Some(last);
+        Ok(true)
+    }
+
+    /// Replaces each open slot by what is left of it, for whichever broker continues.
+    pub(super) fn close_open_slots(&mut self) {
+        for (time, mut open) in mem::take(&mut self.open) {
+            if self.wheel.get(time).map(|slot| slot.last) != open.last {
+                self.maybe_delivered = self.maybe_delivered.max(time);
+                continue;
+            }
+            self.wheel.remove(time);
+            open.waiting.make_contiguous().sort_unstable_by_key(|(_, position, _)| *position);
+            for (_, _, unit) in open.waiting {
+                self.enter(Unit { magic: unit.magic | magic::REST, ..unit });
+            }
+        }
+    }
+}
+
+/// What a marker recalls, as `topic+id`: only a message of its own topic, whatever `appendTopicForTimerDeleteKey` was.
+fn recalled_by(marker: &MessageRecord<'_>) -> Option<String> {
+    let [topic, key] = properties::get_each(&marker.properties, [name::REAL_TOPIC, name::TIMER_DEL_UNIQKEY]);
+    let prefix = format!("{}+", topic?);
+    Some(format!("{prefix}{}", key?.trim_start_matches(&prefix)))
+}
+
+/// The latest end that the slot can have had when the message was sent.
+pub(super) fn slot_end_ms(message: &MessageRecord<'_>) -> i64 {
+    let out_ms: i64 =
+        properties::get(&message.properties, name::TIMER_OUT_MS).and_then(|ms| ms.parse().ok()).unwrap_or(0);
+    out_ms.saturating_add(PRECISIONS_MS.into_iter().find(|precision| out_ms % precision == 0).unwrap_or(0))
+}
+
+/// When a message may be delivered. The end of its slot bounds a delay that would be counted from the store time of a rolled copy.
+fn due_ms(message: &MessageRecord<'_>) -> i64 {
+    asked_ms(&message.properties, message.store_timestamp).unwrap_or(i64::MAX).min(slot_end_ms(message))
+}
+
+pub(super) fn roll_times(message: &MessageRecord<'_>) -> i64 {
+    let times =
+        properties::get(&message.properties, name::TIMER_ROLL_TIMES).and_then(|times| times.parse::<i32>().ok());
+    times.map_or(0, i64::from)
+}
+
+/// What all copies of a timer message have in common.
+pub(super) fn identity(message: &MessageRecord<'_>) -> String {
+    let names = [name::UNIQ_KEY, name::TIMER_OUT_MS, name::TIMER_DEL_UNIQKEY];
+    format!("{:?} {} {}", properties::get_each(&message.properties, names), message.born_timestamp, message.body_crc)
+}
+
+/// Whether the key index shows that a message was already delivered or rolled.
+fn has_successor(store: &MessageStore, message: &MessageRecord<'_>, topic: &str, key: &str) -> Attempt<bool> {
+    let mut buffer = Vec::new();
+    for topic in [topic, names::TIMER_TOPIC] {
+        let found = store.query(topic, IndexKey::Unique(key), 8, message.store_timestamp, i64::MAX)?;
+        for position in found.physical_offsets.into_iter().filter(|position| *position > message.physical_offset) {
+            let Some(other) = read_record(store, position, &mut buffer)? else { continue };
+            if identity(&other) == identity(message)
+                && (topic != names::TIMER_TOPIC || roll_times(&other) > roll_times(message))
+            {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
+}

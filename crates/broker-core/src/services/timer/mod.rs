@@ -1,0 +1,216 @@
+//! Timer messages: each waits in one topic, and is indexed by a wheel with a slot for each second until it is due
+//! (`store/timer/TimerMessageStore.java`). The topic is the truth: wheel and log are rebuilt from it if they cannot be trusted.
+
+mod checkpoint;
+mod dequeue;
+mod enqueue;
+mod log;
+mod recover;
+mod wheel;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rocketmq_env::Fs;
+use rocketmq_log::LogError;
+use rocketmq_store::StoreError;
+
+use super::runner::Attempt;
+use crate::error::BrokerError;
+use crate::names;
+use crate::pipeline::writer::Writer;
+use checkpoint::{Checkpoint, CheckpointFile};
+use dequeue::OpenSlot;
+use log::{TimerLog, unit_at};
+use wheel::Wheel;
+
+/// Smallest file of the log; useful only in tests.
+const MIN_FILE_BYTES: u64 = 1024;
+/// How often the checkpoint is written while messages arrive (`timerFlushIntervalMs`).
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
+/// A round ends after so many batches, so that a backlog delays neither a stop nor the checkpoint.
+const BATCHES_PER_ROUND: usize = 256;
+
+/// The timer service and its files.
+pub(crate) struct Timers {
+    writer: Arc<Writer>,
+    precision_ms: i64,
+    wheel: Wheel,
+    log: TimerLog,
+    /// The next message of the timer topic to enqueue.
+    queue_offset: i64,
+    /// Slots of which a part has left the wheel, by time.
+    open: BTreeMap<i64, OpenSlot>,
+    /// Up to this slot, messages in the wheel may have been delivered by a process that died before its checkpoint.
+    maybe_delivered: i64,
+    /// Why wheel and log have to be rebuilt before anything is delivered.
+    damage: Option<&'static str>,
+    /// No slot has a record before this position of the commit log, except the slots in `to_carry`.
+    carried_to: i64,
+    to_carry: Vec<i64>,
+    /// The uptime at which the checkpoint has to be written; `None` while it is up to date.
+    checkpoint_due: Option<Duration>,
+    checkpointed: Duration,
+    checkpoint: Checkpoint,
+    checkpoint_file: CheckpointFile,
+}
+
+impl Timers {
+    /// Reads the files and checks them against each other and the timer topic.
+    pub(crate) fn load(writer: Arc<Writer>, fs: &Arc<dyn Fs>) -> Result<Self, BrokerError> {
+        let config = writer.meta.config();
+        let (root, file_bytes) = (&config.store.root, config.mapped_file_size_timer_log);
+        if file_bytes < MIN_FILE_BYTES {
+            let why = "a file of the timer log has at least 1024 bytes";
+            return Err(StoreError::Config { name: "mappedFileSizeTimerLog", value: file_bytes, why }.into());
+        }
+        let failed = |path: PathBuf| move |source| BrokerError::ConfigFile { path, source };
+        let checkpoint_file = CheckpointFile { fs: Arc::clone(fs), path: root.join("config").join("timercheck") };
+        let checkpoint = checkpoint_file.load().map_err(failed(checkpoint_file.path.clone()))?;
+        let precision_ms = config.timer_precision_ms;
+        let path = root.join("timerwheel");
+        let wheel =
+            Wheel::load(Arc::clone(fs), path.clone(), checkpoint.read_ms / precision_ms).map_err(failed(path))?;
+        let log = TimerLog::open(Arc::clone(fs), root.join("timerlog"), file_bytes);
+        let mut timers = Self {
+            precision_ms,
+            wheel,
+            log: log.map_err(StoreError::from)?,
+            queue_offset: checkpoint.queue_offset,
+            open: BTreeMap::new(),
+            maybe_delivered: writer.store.last_store_timestamp() / precision_ms,
+            damage: None,
+            carried_to: 0,
+            to_carry: Vec::new(),
+            checkpoint_due: None,
+            checkpointed: Duration::ZERO,
+            checkpoint,
+            checkpoint_file,
+            writer,
+        };
+        timers.damage = timers.recover()?;
+        let congested = timers.wheel.slots().iter().filter(|(_, slot)| slot.count > config.timer_congest_num_each_slot);
+        timers.writer.congested_slots.lock().extend(congested.map(|(time, _)| *time));
+        timers.writer.stats.timers.progress.lock().queue_offset = timers.queue_offset;
+        Ok(timers)
+    }
+
+    /// How many messages are overdue, and how many are due within each bound (seconds from now) and not within the one before.
+    pub(crate) fn waits<const N: usize>(&self, now_ms: i64, bounds: &[i64; N]) -> (i64, [i64; N]) {
+        let (mut overdue, mut counts) = (0, [0; N]);
+        for (time, slot) in self.wheel.slots() {
+            let left_ms = time.saturating_mul(self.precision_ms) - now_ms;
+            let class = bounds.iter().position(|bound| left_ms < bound * 1_000);
+            let count = if left_ms < 0 { Some(&mut overdue) } else { class.and_then(|class| counts.get_mut(class)) };
+            if let Some(count) = count {
+                *count += i64::from(slot.count.max(0));
+            }
+        }
+        (overdue, counts)
+    }
+
+    /// Whether an undelivered message may lie before this position of the commit log.
+    pub(crate) fn waits_before(&self, position: i64) -> Result<bool, StoreError> {
+        let unread = self.writer.store.entries(names::TIMER_TOPIC, 0, self.queue_offset, 1)?;
+        let is_unread = unread.iter().any(|entry| entry.physical_offset < position);
+        Ok(self.damage.is_some() || is_unread || !self.slots_before(position)?.is_empty())
+    }
+
+    /// The slots with a record before this position. A slot's first unit is its oldest.
+    fn slots_before(&self, position: i64) -> Result<Vec<i64>, LogError> {
+        let (mut reader, mut times) = (self.log.reader(), Vec::new());
+        for (time, slot) in self.wheel.slots() {
+            if unit_at(&mut reader, slot.first)?.is_none_or(|unit| unit.physical_offset < position) {
+                times.push(*time);
+            }
+        }
+        Ok(times)
+    }
+
+    /// Delivers what is due and returns the pause until there may be more. The last round only writes the checkpoint.
+    pub(crate) fn round(&mut self, is_last: bool) -> Attempt<Duration> {
+        let period_ms = self.precision_ms / 10;
+        let pause =
+            Duration::from_millis((period_ms - self.writer.clock.now_ms().rem_euclid(period_ms)).unsigned_abs());
+        let has_more = if is_last { Ok(false) } else { self.advance() };
+        if self.damage.is_none() {
+            if self.checkpoint_due.is_some_and(|due| is_last || due <= self.writer.clock.uptime()) {
+                self.write_checkpoint()?;
+            }
+            if is_last && !self.open.is_empty() {
+                self.close_open_slots();
+                self.write_checkpoint()?;
+            }
+        }
+        Ok(if has_more? { Duration::ZERO } else { pause })
+    }
+
+    /// Returns whether there is more to do at once.
+    fn advance(&mut self) -> Attempt<bool> {
+        for _ in 0..BATCHES_PER_ROUND {
+            if let Some(cause) = self.damage {
+                self.rebuild(cause)?;
+            }
+            let now_ms = self.writer.clock.now_ms();
+            // A slot is dequeued only when every recall and every rolled message for it is in the wheel.
+            if !self.enqueue()? {
+                continue;
+            }
+            if !self.dequeue_due(now_ms)? && !self.carry_forward(now_ms)? {
+                self.writer.stats.timers.progress.lock().delivered_ms = now_ms;
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Handles a batch of the earliest slot; false if nothing is due.
+    fn dequeue_due(&mut self, now_ms: i64) -> Attempt<bool> {
+        match self.wheel.first() {
+            Some((time, _)) if time * self.precision_ms <= now_ms => self.dequeue(time, now_ms, now_ms),
+            _ => Ok(false),
+        }
+    }
+
+    /// Stores the messages of a slot again whose files retention wants to delete; false if there is none.
+    fn carry_forward(&mut self, now_ms: i64) -> Attempt<bool> {
+        let wanted = self.writer.store.wanted_log_start();
+        if wanted > self.carried_to {
+            (self.to_carry, self.carried_to) = (self.slots_before(wanted)?, wanted);
+        }
+        let Some(&time) = self.to_carry.last() else { return Ok(false) };
+        // The whole slot moves, which keeps its order. One that is due leaves by itself.
+        while time * self.precision_ms > now_ms && self.damage.is_none() && self.dequeue(time, now_ms, i64::MAX)? {}
+        self.to_carry.pop();
+        Ok(true)
+    }
+
+    fn changed(&mut self) {
+        self.checkpoint_due.get_or_insert(self.checkpointed + CHECKPOINT_INTERVAL);
+    }
+
+    /// Makes everything durable, and then the checkpoint that says so (`TimerFlushService`).
+    fn write_checkpoint(&mut self) -> Attempt {
+        // First the deliveries: a slot that has left the wheel is not delivered again after a power cut.
+        self.writer.store.flush()?;
+        self.log.write_out()?;
+        self.log.sync(self.checkpoint.log_end)?;
+        self.wheel.flush()?;
+        let now_ms = self.writer.clock.now_ms();
+        let first_ms = self.wheel.first().map_or(now_ms, |(time, _)| time * self.precision_ms);
+        let mut checkpoint = Checkpoint {
+            read_ms: first_ms.min(now_ms - now_ms.rem_euclid(self.precision_ms)),
+            log_end: self.log.end(),
+            queue_offset: self.queue_offset,
+            version: self.checkpoint.version.clone(),
+            slots: Some(self.wheel.slots().len() as i64),
+        };
+        checkpoint.version.next(0, now_ms);
+        self.checkpoint_file.write(&checkpoint).map_err(|error| format!("cannot write config/timercheck: {error}"))?;
+        (self.checkpoint, self.checkpoint_due, self.checkpointed) = (checkpoint, None, self.writer.clock.uptime());
+        let in_use = || self.wheel.slots().values().map(|slot| slot.first).min().unwrap_or(i64::MAX);
+        Ok(self.log.remove_expired(self.writer.store.min_physical_offset(), in_use)?)
+    }
+}

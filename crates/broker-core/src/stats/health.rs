@@ -1,0 +1,83 @@
+//! What went wrong in the background, where no response can report it.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use crate::event::{BrokerEvent, EventSink};
+
+/// A service whose round takes longer counts as stalled. Real time: a virtual clock jumps during a round.
+const HANGS_AFTER: Duration = Duration::from_secs(60);
+
+/// Dropped messages and stalled services, for events, metrics and `doctor`.
+#[derive(Debug, Default)]
+pub struct Health {
+    events: EventSink,
+    dropped: Mutex<Dropped>,
+    services: Mutex<BTreeMap<&'static str, ServiceState>>,
+}
+
+/// Waiting messages that were dropped since the start.
+#[derive(Debug, Default, Clone)]
+pub struct Dropped {
+    /// How many, by topic.
+    pub counts: BTreeMap<String, u64>,
+    /// Topic and cause of the latest; empty if there was none.
+    pub last_reason: String,
+}
+
+#[derive(Debug, Default)]
+struct ServiceState {
+    busy_since: Option<Instant>,
+    stall: Option<String>,
+}
+
+impl Health {
+    pub(crate) fn new(events: EventSink) -> Self {
+        Self { events, ..Self::default() }
+    }
+
+    pub(crate) fn report_dropped(&self, topic: &str, count: u64, cause: &str) {
+        let mut dropped = self.dropped.lock();
+        *dropped.counts.entry(topic.to_owned()).or_default() += count;
+        dropped.last_reason = format!("topic {topic}: {cause}");
+        drop(dropped);
+        self.events.emit(BrokerEvent::MessagesDropped { topic: topic.to_owned(), count, cause: cause.to_owned() });
+    }
+
+    /// What was dropped so far.
+    pub fn dropped(&self) -> Dropped {
+        self.dropped.lock().clone()
+    }
+
+    /// Each service, with the cause if it is stalled.
+    pub fn services(&self) -> Vec<(&'static str, Option<String>)> {
+        self.services.lock().iter().map(|(service, state)| (*service, state.stall.clone())).collect()
+    }
+
+    pub(crate) fn round_started(&self, service: &'static str) {
+        self.services.lock().entry(service).or_default().busy_since = Some(Instant::now());
+    }
+
+    /// Records how a service's round ended. Only the beginning and the end of a stall are events.
+    pub fn round_ended(&self, service: &'static str, stall: Option<String>) {
+        let before = self.services.lock().insert(service, ServiceState { busy_since: None, stall: stall.clone() });
+        match (before.and_then(|before| before.stall), stall) {
+            (None, Some(cause)) => self.events.emit(BrokerEvent::ServiceStalled { service, cause }),
+            (Some(_), None) => self.events.emit(BrokerEvent::ServiceRecovered { service }),
+            _ => {}
+        }
+    }
+
+    /// Reports the services whose round does not end.
+    pub(crate) fn report_hanging(&self) {
+        for (service, state) in self.services.lock().iter_mut() {
+            if state.stall.is_none() && state.busy_since.is_some_and(|since| since.elapsed() > HANGS_AFTER) {
+                let cause = format!("one round has taken over {} s; check the disk", HANGS_AFTER.as_secs());
+                state.stall = Some(cause.clone());
+                self.events.emit(BrokerEvent::ServiceStalled { service, cause });
+            }
+        }
+    }
+}

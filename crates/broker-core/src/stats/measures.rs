@@ -1,0 +1,207 @@
+//! What is measured while somebody reads the metrics: how long things took, in Apache's classes.
+
+use std::borrow::{Borrow, Cow};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rocketmq_codec::{request_code, response_code};
+use rocketmq_env::Clock;
+
+use super::page::{Kind, PLACE, Page, flag};
+use crate::persist::Written;
+
+/// Requests by code, by what they were answered, and how.
+pub type Served = (i32, i32, ResponseMode);
+
+/// How a request is answered.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ResponseMode {
+    /// In the read that brought it.
+    AtOnce,
+    /// It is a pull that waited for messages.
+    Held,
+    /// No response is wanted.
+    Oneway,
+}
+
+/// All that is measured.
+#[derive(Debug)]
+pub struct Measures {
+    clock: Arc<dyn Clock>,
+    /// Requests, in milliseconds (`remoting/metrics/RemotingMetricsManager.java`).
+    requests: Histogram<Served>,
+    /// The making of topics and of groups, in milliseconds: by whether it succeeded, and whether the topic is one of the system.
+    topic_creations: Histogram<(bool, bool)>,
+    group_creations: Histogram<bool>,
+    /// By topic, for how many seconds timer messages are to wait from their birth on.
+    pub(crate) delays: Histogram<String>,
+    /// By topic, how many seconds after its birth a half message was committed.
+    pub(crate) commits: Histogram<String>,
+}
+
+/// How often which values came, by what they belong to.
+#[derive(Debug)]
+pub(crate) struct Histogram<K> {
+    bounds: &'static [f64],
+    all: Mutex<BTreeMap<K, Spread>>,
+}
+
+/// How many values are in each class, those above all bounds in the last, and their sum.
+#[derive(Debug, Clone)]
+struct Spread {
+    counts: Vec<u64>,
+    sum: f64,
+}
+
+impl<K: Ord + Clone> Histogram<K> {
+    fn new(bounds: &'static [f64]) -> Self {
+        Self { bounds, all: Mutex::default() }
+    }
+
+    /// Counts a value.
+    pub fn add<Q: Ord + ToOwned<Owned = K> + ?Sized>(&self, key: &Q, value: f64)
+    where
+        K: Borrow<Q>,
+    {
+        self.add_to_each([key], value);
+    }
+
+    fn add_to_each<'q, Q: Ord + ToOwned<Owned = K> + ?Sized + 'q>(
+        &self,
+        keys: impl IntoIterator<Item = &'q Q>,
+        value: f64,
+    ) where
+        K: Borrow<Q>,
+    {
+        let class = self.bounds.iter().take_while(|bound| value > **bound).count();
+        let mut all = self.all.lock();
+        for key in keys {
+            if !all.contains_key(key) {
+                all.insert(key.to_owned(), Spread { counts: vec![0; self.bounds.len() + 1], sum: 0.0 });
+            }
+            let Some(spread) = all.get_mut(key) else { continue };
+            spread.sum += value;
+            spread.counts.iter_mut().skip(class).take(1).for_each(|count| *count += 1);
+        }
+    }
+
+    fn write(
+        &self,
+        page: &mut Page,
+        (name, help): (&'static str, &str),
+        labels: impl Fn(&K) -> Vec<(&'static str, Cow<'_, str>)>,
+    ) {
+        let all = self.all.lock().clone();
+        let mut metric = page.metric(name, Kind::Histogram, help);
+        for (key, spread) in &all {
+            let labels = labels(key);
+            let labels: Vec<_> = labels.iter().map(|(name, value)| (*name, &**value)).collect();
+            metric.add_histogram(&labels, self.bounds, &spread.counts, spread.sum);
+        }
+    }
+}
+
+impl Measures {
+    pub(crate) fn new(clock: &Arc<dyn Clock>) -> Self {
+        const CREATIONS: &[f64] = &[10.0, 100.0, 1_000.0, 3_000.0, 5_000.0];
+        Self {
+            clock: Arc::clone(clock),
+            requests: Histogram::new(&[1.0, 3.0, 5.0, 7.0, 10.0, 100.0, 1_000.0, 2_000.0, 3_000.0]),
+            topic_creations: Histogram::new(CREATIONS),
+            group_creations: Histogram::new(CREATIONS),
+            delays: Histogram::new(&[60.0, 600.0, 3_600.0, 43_200.0, 86_400.0, 259_200.0]),
+            commits: Histogram::new(&[5.0, 60.0, 600.0, 3_600.0, 43_200.0, 86_400.0]),
+        }
+    }
+
+    /// Counts the requests that one read brought, which are answered together.
+    pub fn served(&self, served: &[Served], took: Duration) {
+        self.requests.add_to_each(served, milliseconds(took));
+    }
+
+    pub(crate) fn write(&self, page: &mut Page) {
+        let name = |name: Option<&str>, code: i32| name.map_or_else(|| code.to_string(), str::to_ascii_lowercase);
+        let about = ("rocketmq_rpc_latency_milliseconds", "Rpc latency");
+        self.requests.write(page, about, |(request, response, way)| {
+            let mut labels = vec![
+                ("protocol_type", "remoting".into()),
+                ("request_code", name(request_code::name(*request), *request).into()),
+                ("response_code", name(response_code::name(*response), *response).into()),
+                ("result", if *way == ResponseMode::Oneway { "oneway" } else { "success" }.into()),
+            ];
+            if *way != ResponseMode::Oneway {
+                labels.push(("is_long_polling", if *way == ResponseMode::Held { "true" } else { "false" }.into()));
+            }
+            labels
+        });
+        let about = ("rocketmq_topic_create_execution_time_milliseconds", "Time that it took to make topics");
+        self.topic_creations.write(page, about, |(succeeded, is_system)| {
+            vec![("invocation_status", status(*succeeded).into()), ("is_system", flag(*is_system).into())]
+        });
+        let about = ("rocketmq_consumer_group_create_execution_time_milliseconds", "Time that it took to make groups");
+        self.group_creations.write(page, about, |succeeded| vec![("invocation_status", status(*succeeded).into())]);
+        let about = ("rocketmq_delay_message_latency_seconds", "Time that timer messages are to wait");
+        self.delays.write(page, about, |topic| {
+            let place = PLACE.map(|(name, value)| (name, value.into()));
+            place.into_iter().chain([("topic", topic.into())]).collect()
+        });
+        let about =
+            ("rocketmq_finish_message_latency_milliseconds", "Time from half messages to their commit, in seconds");
+        self.commits.write(page, about, |topic| vec![("topic", topic.into())]);
+    }
+}
+
+/// What is being made.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Created {
+    Topics { is_system: bool },
+    Groups,
+}
+
+/// The making of topics or groups: measured until it is dropped, and failed unless it is heard that it succeeded.
+#[derive(Debug)]
+pub(crate) struct Creation {
+    measures: Option<Arc<Measures>>,
+    made: Created,
+    began: Duration,
+    succeeded: bool,
+}
+
+impl Creation {
+    /// It begins; nobody measures it without `measures`.
+    pub fn begin(measures: Option<&Arc<Measures>>, made: Created) -> Self {
+        let began = measures.map_or(Duration::ZERO, |measures| measures.clock.uptime());
+        Self { measures: measures.cloned(), made, began, succeeded: false }
+    }
+
+    /// It ends when `then` is told how.
+    pub fn until(mut self, then: Written) -> Written {
+        Box::new(move |written| {
+            self.succeeded = written.is_ok();
+            drop(self);
+            then(written);
+        })
+    }
+}
+
+impl Drop for Creation {
+    fn drop(&mut self) {
+        let Some(measures) = &self.measures else { return };
+        let took = milliseconds(measures.clock.uptime() - self.began);
+        match self.made {
+            Created::Topics { is_system } => measures.topic_creations.add(&(self.succeeded, is_system), took),
+            Created::Groups => measures.group_creations.add(&self.succeeded, took),
+        }
+    }
+}
+
+/// `InvocationStatus.java`.
+fn status(succeeded: bool) -> &'static str {
+    if succeeded { "success" } else { "failure" }
+}
+
+fn milliseconds(time: Duration) -> f64 {
+    time.as_secs_f64() * 1_000.0
+}

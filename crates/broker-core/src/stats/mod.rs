@@ -1,0 +1,258 @@
+//! What the broker counts, under the names of Apache's (`store/stats/BrokerStatsManager.java`, `store/StoreStatsService.java`).
+//! Requests add to counters that they find with their topic; a thread looks at these now and then, and so knows how they grow.
+
+pub(crate) mod half_messages;
+pub mod health;
+pub mod history;
+pub(crate) mod item;
+pub mod measures;
+pub(crate) mod page;
+pub(crate) mod put_times;
+pub(crate) mod puts;
+pub mod timers;
+pub(crate) mod topic;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use rocketmq_env::Clock;
+use rocketmq_store::{GetResult, GetStatus, PutBatch};
+
+use crate::config::{BrokerConfig, MetricsExporterType};
+use crate::persist::config_file::ConfigFile;
+use crate::persist::snapshot::Snapshot;
+use half_messages::HalfMessages;
+use health::Health;
+use history::{History, Totals};
+use item::{Sample, Sampler, StatsItem};
+use measures::Measures;
+use put_times::PutTimes;
+use puts::Puts;
+use timers::TimerStats;
+use topic::TopicStats;
+
+/// What is counted of the broker as a whole; the counters of topics and groups are in [`topic::TopicStats`].
+#[derive(Debug)]
+pub struct BrokerStats {
+    clock: Arc<dyn Clock>,
+    store: StoreCounters,
+    /// Counters of the whole broker.
+    pub broker: BrokerItems,
+    /// How long puts took.
+    pub(crate) put_times: PutTimes,
+    pub(crate) half_messages: Snapshot<HalfMessages>,
+    /// Counters of timer messages.
+    pub timers: TimerStats,
+    /// Dropped messages and stalled services.
+    pub health: Health,
+    /// Histograms; kept only while metrics are served.
+    pub measures: Option<Arc<Measures>>,
+    /// When the counters were sampled.
+    pub sampler: Mutex<Sampler>,
+    /// Totals over time.
+    pub(crate) history: History,
+}
+
+/// What the store was asked for, whoever asked.
+#[derive(Debug, Default)]
+struct StoreCounters {
+    messages_put: AtomicU64,
+    bytes_put: AtomicU64,
+    failed_puts: AtomicU64,
+    messages_got: AtomicU64,
+    gets_found: AtomicU64,
+    gets_missed: AtomicU64,
+    longest_get_ms: AtomicU64,
+}
+
+/// Counters of which there is one a broker.
+#[derive(Debug, Default)]
+pub struct BrokerItems {
+    /// Messages that came, but for some that the broker writes for itself.
+    pub puts: StatsItem,
+    /// The same without those in topics of the system.
+    pub(crate) user_puts: StatsItem,
+    /// Messages that consumers got.
+    pub gets: StatsItem,
+    /// The same without those in topics of the system.
+    pub(crate) user_gets: StatsItem,
+    /// How many milliseconds it took to register consumers.
+    pub(crate) consumer_registrations: StatsItem,
+    /// How many milliseconds it took to register producers.
+    pub(crate) producer_registrations: StatsItem,
+    /// Connections that were made, that ended, and of these the ones that failed or said nothing for too long.
+    pub connects: StatsItem,
+    pub(crate) closes: StatsItem,
+    pub(crate) exceptions: StatsItem,
+    pub(crate) idles: StatsItem,
+}
+
+impl BrokerStats {
+    pub(crate) fn load(
+        config: &BrokerConfig,
+        clock: &Arc<dyn Clock>,
+        file: impl Fn(&'static str) -> ConfigFile,
+    ) -> Self {
+        let halves = file("transactionMetrics");
+        Self {
+            clock: Arc::clone(clock),
+            store: StoreCounters::default(),
+            broker: BrokerItems::default(),
+            put_times: PutTimes::default(),
+            half_messages: Snapshot::new(halves.load_or_reset(), halves, None),
+            timers: TimerStats::load(file("timermetrics")),
+            health: Health::new(config.events.clone()),
+            measures: (config.metrics_exporter_type == MetricsExporterType::Prom)
+                .then(|| Arc::new(Measures::new(clock))),
+            sampler: Mutex::new(Sampler::new(uptime_ms(&**clock))),
+            history: History::new(&**clock),
+        }
+    }
+
+    /// Counts messages that are in the commit log.
+    pub(crate) fn stored(&self, batch: &PutBatch) {
+        self.store.messages_put.fetch_add(batch.len() as u64, Ordering::Relaxed);
+        self.store.bytes_put.fetch_add(batch.byte_len() as u64, Ordering::Relaxed);
+    }
+
+    /// Counts requests whose messages could not be stored.
+    pub(crate) fn refused(&self, requests: usize) {
+        self.store.failed_puts.fetch_add(requests as u64, Ordering::Relaxed);
+    }
+
+    /// Counts puts that succeeded. They began at `began_ms`, since the epoch, and whoever waits is about to hear of it.
+    pub(crate) fn count(&self, puts: &Puts, began_ms: i64) {
+        let took_ms = self.since(began_ms);
+        let (mut requests, mut messages, mut user_messages) = (0, 0, 0);
+        let mut queue_ids = puts.queue_ids.iter();
+        for run in &puts.runs {
+            let topic = &run.topic;
+            topic.puts.add(run.requests as u64, run.messages, run.bytes);
+            topic.add_sizes(&run.sizes);
+            for queue_id in queue_ids.by_ref().take(run.requests) {
+                topic.add_put_latency(*queue_id, took_ms);
+            }
+            if let Some(queue_id) = run.level_queue {
+                topic.add_level_puts(queue_id, run.requests as u64, run.messages, run.bytes);
+            }
+            requests += run.requests;
+            messages += run.messages;
+            user_messages += if topic.is_system { 0 } else { run.messages };
+        }
+        self.broker.puts.add(0, messages, 0);
+        self.broker.user_puts.add(0, user_messages, 0);
+        self.put_times.add(took_ms, requests);
+        for topic in &puts.halves {
+            self.half_messages.lock().add(topic, 1, self.clock.now_ms());
+        }
+    }
+
+    /// Counts a get of a group, which began at `began_ms`, since the epoch.
+    pub(crate) fn got(&self, topic: &TopicStats, group: &str, queue_id: i32, result: &GetResult, began_ms: i64) {
+        let took_ms = self.since(began_ms);
+        if took_ms > self.store.longest_get_ms.load(Ordering::Relaxed) {
+            self.store.longest_get_ms.fetch_max(took_ms, Ordering::Relaxed);
+        }
+        let is_found = result.status == GetStatus::Found;
+        let (messages, bytes) = (result.count as u64, result.bytes as u64);
+        // A request for a queue that never had a message takes no memory.
+        if result.max_offset > 0 {
+            topic.count_queue(group, queue_id, |group, queue| {
+                queue.note_pulled_to(result.next_begin_offset);
+                if is_found {
+                    group.gets.add(1, messages, bytes);
+                    queue.get_latency.add(1, took_ms, 0);
+                }
+            });
+        }
+        if !is_found {
+            self.store.gets_missed.fetch_add(1, Ordering::Relaxed);
+            return;
+        }
+        self.store.gets_found.fetch_add(1, Ordering::Relaxed);
+        self.store.messages_got.fetch_add(messages, Ordering::Relaxed);
+        self.broker.gets.add(0, messages, 0);
+        if !topic.is_system {
+            self.broker.user_gets.add(0, messages, 0);
+        }
+    }
+
+    /// Milliseconds since a time, as Apache's broker counts them: from one reading of the wall clock to the next. Of many short
+    /// times some have one millisecond, so that the average is right.
+    pub fn since(&self, began_ms: i64) -> u64 {
+        u64::try_from(self.clock.now_ms() - began_ms).unwrap_or(0)
+    }
+
+    /// All that was counted since the start.
+    pub fn totals(&self) -> Totals {
+        let timers = self.timers.progress.lock();
+        let total = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+        Totals {
+            messages_put: total(&self.store.messages_put),
+            messages_got: total(&self.store.messages_got),
+            gets_found: total(&self.store.gets_found),
+            gets_missed: total(&self.store.gets_missed),
+            user_messages_put: self.broker.user_puts.total(),
+            user_messages_got: self.broker.user_gets.total(),
+            timers_entered: timers.entered,
+            timers_left: timers.left,
+        }
+    }
+
+    /// Bytes of the messages stored.
+    pub(crate) fn bytes_put(&self) -> u64 {
+        self.store.bytes_put.load(Ordering::Relaxed)
+    }
+
+    /// Requests whose messages could not be stored.
+    pub(crate) fn failed_puts(&self) -> u64 {
+        self.store.failed_puts.load(Ordering::Relaxed)
+    }
+
+    /// The longest time that a get took, in milliseconds.
+    pub(crate) fn longest_get_ms(&self) -> u64 {
+        self.store.longest_get_ms.load(Ordering::Relaxed)
+    }
+
+    /// A look at the counters, if it is time for one. The caller passes it on to the counters of the topics.
+    pub(crate) fn sample(&self) -> Option<Sample> {
+        let sample = self.sampler.lock().next(uptime_ms(&*self.clock))?;
+        self.broker.items().iter().for_each(|item| item.sample(&sample));
+        Some(sample)
+    }
+}
+
+impl BrokerItems {
+    /// Counts the end of a connection (`ClientHousekeepingService.java`).
+    pub fn disconnected(&self, was_idle: bool, has_failed: bool) {
+        self.closes.add(1, 1, 0);
+        if was_idle {
+            self.idles.add(1, 1, 0);
+        }
+        if has_failed {
+            self.exceptions.add(1, 1, 0);
+        }
+    }
+
+    fn items(&self) -> [&StatsItem; 10] {
+        let Self { puts, user_puts, gets, user_gets, consumer_registrations, producer_registrations, .. } = self;
+        let Self { connects, closes, exceptions, idles, .. } = self;
+        [
+            puts,
+            user_puts,
+            gets,
+            user_gets,
+            consumer_registrations,
+            producer_registrations,
+            connects,
+            closes,
+            exceptions,
+            idles,
+        ]
+    }
+}
+
+fn uptime_ms(clock: &dyn Clock) -> i64 {
+    i64::try_from(clock.uptime().as_millis()).unwrap_or(i64::MAX)
+}

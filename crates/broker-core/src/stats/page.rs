@@ -1,0 +1,148 @@
+//! The text format of Prometheus.
+
+use std::fmt::Write;
+
+/// What a metric is.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Kind {
+    Counter,
+    Gauge,
+    Histogram,
+    Summary,
+}
+
+/// Metrics one behind the other, all with the labels of the broker.
+#[derive(Debug)]
+pub(crate) struct Page {
+    text: String,
+    /// `cluster="...",node_id="...",...`
+    common: String,
+}
+
+impl Page {
+    pub(crate) fn new(common: &[(&str, &str)]) -> Self {
+        let mut page = Self { text: String::new(), common: String::new() };
+        for (name, value) in common {
+            let comma = if page.common.is_empty() { "" } else { "," };
+            page.common.push_str(comma);
+            write_label(&mut page.common, name, value);
+        }
+        page
+    }
+
+    /// Begins a metric; its samples follow.
+    pub(crate) fn metric(&mut self, name: &'static str, kind: Kind, help: &str) -> Metric<'_> {
+        let kind = match kind {
+            Kind::Counter => "counter",
+            Kind::Gauge => "gauge",
+            Kind::Histogram => "histogram",
+            Kind::Summary => "summary",
+        };
+        // A string takes whatever is written.
+        let _ = writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}");
+        Metric { page: self, name }
+    }
+
+    /// A metric with one value.
+    pub(crate) fn gauge(&mut self, name: &'static str, help: &str, value: impl Into<f64>) {
+        self.metric(name, Kind::Gauge, help).add(&[], value);
+    }
+
+    pub(crate) fn into_text(self) -> String {
+        self.text
+    }
+}
+
+/// A metric whose samples are added.
+#[derive(Debug)]
+pub(crate) struct Metric<'p> {
+    page: &'p mut Page,
+    name: &'static str,
+}
+
+impl Metric<'_> {
+    /// A sample with these labels.
+    pub(crate) fn add(&mut self, labels: &[(&str, &str)], value: impl Into<f64>) {
+        self.sample("", labels, value.into());
+    }
+
+    /// All samples of a histogram: `counts` are those up to each of the `bounds`, and the last one those above.
+    pub(crate) fn add_histogram(&mut self, labels: &[(&str, &str)], bounds: &[f64], counts: &[u64], sum: f64) {
+        let mut total = 0;
+        for (index, count) in counts.iter().enumerate() {
+            total += count;
+            let bound = bounds.get(index).map_or_else(|| "+Inf".to_owned(), |bound| format!("{bound:?}"));
+            let labels: Vec<_> = labels.iter().copied().chain([("le", bound.as_str())]).collect();
+            self.sample("_bucket", &labels, total as f64);
+        }
+        self.add_summary(labels, total, sum);
+    }
+
+    /// How many there were, and their sum.
+    pub(crate) fn add_summary(&mut self, labels: &[(&str, &str)], count: u64, sum: f64) {
+        self.sample("_count", labels, count as f64);
+        self.sample("_sum", labels, sum);
+    }
+
+    fn sample(&mut self, suffix: &str, labels: &[(&str, &str)], value: f64) {
+        let Page { text, common } = &mut *self.page;
+        text.push_str(self.name);
+        text.push_str(suffix);
+        text.push('{');
+        text.push_str(common);
+        for (name, value) in labels {
+            text.push(',');
+            write_label(text, name, value);
+        }
+        let _ = writeln!(text, "}} {value}");
+    }
+}
+
+fn write_label(text: &mut String, name: &str, value: &str) {
+    text.push_str(name);
+    text.push_str("=\"");
+    for character in value.chars() {
+        match character {
+            '"' | '\\' => text.extend(['\\', character]),
+            '\n' => text.push_str("\\n"),
+            _ => text.push(character),
+        }
+    }
+    text.push('"');
+}
+
+/// Labels of the store's metrics.
+pub(crate) const PLACE: [(&str, &str); 2] = [("storage_type", "local"), ("storage_medium", "disk")];
+
+pub(crate) fn flag(value: bool) -> &'static str {
+    if value { "true" } else { "false" }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn samples_look_as_prometheus_reads_them() {
+        let mut page = Page::new(&[("cluster", "C")]);
+        page.metric("size", Kind::Histogram, "Sizes").add_histogram(
+            &[("topic", "a\"b\\")],
+            &[1.0, 2.5],
+            &[1, 0, 2],
+            9.0,
+        );
+        page.gauge("topics", "Topics", 3);
+        let expected = r#"# HELP size Sizes
+# TYPE size histogram
+size_bucket{cluster="C",topic="a\"b\\",le="1.0"} 1
+size_bucket{cluster="C",topic="a\"b\\",le="2.5"} 1
+size_bucket{cluster="C",topic="a\"b\\",le="+Inf"} 3
+size_count{cluster="C",topic="a\"b\\"} 3
+size_sum{cluster="C",topic="a\"b\\"} 9
+# HELP topics Topics
+# TYPE topics gauge
+topics{cluster="C"} 3
+"#;
+        assert_eq!(page.into_text(), expected);
+    }
+}

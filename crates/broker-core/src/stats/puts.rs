@@ -1,0 +1,76 @@
+//! What a batch of messages is counted as once it is stored.
+
+use std::sync::Arc;
+
+use rocketmq_store::QueueHandle;
+use smol_str::SmolStr;
+
+use super::topic::{SIZE_BOUNDS, Sizes, TopicStats};
+use crate::names;
+
+/// The puts of a batch, by topic.
+#[derive(Debug, Default)]
+pub(crate) struct Puts {
+    pub(super) runs: Vec<Run>,
+    /// The queue that each request of a producer named.
+    pub(super) queue_ids: Vec<i32>,
+    /// The topics that half messages are for.
+    pub(super) halves: Vec<SmolStr>,
+}
+
+/// Puts to the same topic that follow each other.
+#[derive(Debug)]
+pub(super) struct Run {
+    pub(super) topic: Arc<TopicStats>,
+    /// The queue, if it is that of a delay level.
+    pub(super) level_queue: Option<i32>,
+    pub(super) requests: usize,
+    pub(super) messages: u64,
+    pub(super) bytes: u64,
+    pub(super) sizes: Sizes,
+}
+
+impl Puts {
+    /// Adds a request that puts messages to a queue of a topic.
+    pub(crate) fn add(&mut self, topic: &Arc<TopicStats>, queue: &QueueHandle, messages: usize, bytes: usize) {
+        let level_queue = (queue.topic() == names::RMQ_SYS_SCHEDULE_TOPIC).then(|| queue.queue_id());
+        let (messages, bytes) = (messages as u64, bytes as u64);
+        match self.runs.last_mut() {
+            Some(run) if Arc::ptr_eq(&run.topic, topic) && run.level_queue == level_queue => {
+                run.requests += 1;
+                run.messages += messages;
+                run.bytes += bytes;
+            }
+            _ => {
+                let topic = Arc::clone(topic);
+                self.runs.push(Run { topic, level_queue, requests: 1, messages, bytes, sizes: Sizes::default() });
+            }
+        }
+        // Those of a batch count as equally long.
+        let size = bytes / messages.max(1);
+        let class = SIZE_BOUNDS.iter().take_while(|bound| size > **bound).count();
+        if let Some(count) = self.runs.last_mut().and_then(|run| run.sizes.get_mut(class)) {
+            *count += messages;
+        }
+    }
+
+    /// Records the queue that a producer named for the request added last; its messages may wait in another one.
+    pub(crate) fn sent_to(&mut self, topic: &str, queue_id: i32, is_half: bool) {
+        if is_half {
+            self.halves.push(topic.into());
+        }
+        self.queue_ids.push(queue_id);
+    }
+
+    /// Whether any of them came from a producer.
+    pub(crate) fn has_sends(&self) -> bool {
+        !self.queue_ids.is_empty()
+    }
+
+    /// Forgets them.
+    pub(crate) fn clear(&mut self) {
+        self.runs.clear();
+        self.queue_ids.clear();
+        self.halves.clear();
+    }
+}

@@ -1,0 +1,93 @@
+//! `config/timermetrics`: by topic, how many messages are in the wheel (`store/timer/TimerMetrics.java`).
+
+use std::collections::BTreeMap;
+
+use parking_lot::Mutex;
+use rocketmq_codec::body::DataVersion;
+use serde::{Deserialize, Serialize};
+
+use crate::persist::config_file::ConfigFile;
+use crate::persist::snapshot::Snapshot;
+
+/// What the file says.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct TimerMetrics {
+    data_version: DataVersion,
+    /// By destination topic.
+    pub(crate) timing_count: BTreeMap<String, Metric>,
+}
+
+/// Messages for a topic.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Metric {
+    /// How many wait.
+    pub(crate) count: i64,
+    /// When that changed last, milliseconds since the epoch.
+    time_stamp: i64,
+}
+
+/// How far the timer service is.
+#[derive(Debug, Default)]
+pub struct Progress {
+    /// The next message of the timer topic to be read.
+    pub(crate) queue_offset: i64,
+    /// What was due by then, in milliseconds since the epoch, is delivered.
+    pub(crate) delivered_ms: i64,
+    /// Messages that came into the wheel, and that left it, since the start.
+    pub(crate) entered: u64,
+    pub(crate) left: u64,
+    /// The same by topic.
+    pub(crate) moved: BTreeMap<String, [u64; 2]>,
+}
+
+/// Changes of the counts, by topic.
+#[derive(Debug, Default)]
+pub(crate) struct Counts(BTreeMap<String, i64>);
+
+impl Counts {
+    pub(crate) fn add(&mut self, topic: &str, count: i32) {
+        match self.0.get_mut(topic) {
+            Some(sum) => *sum += i64::from(count),
+            None => _ = self.0.insert(topic.to_owned(), count.into()),
+        }
+    }
+}
+
+impl Metric {
+    /// Counts messages that came, or below 0 messages that went.
+    pub(crate) fn add(&mut self, change: i64, now_ms: i64) {
+        self.count += change;
+        self.time_stamp = now_ms;
+    }
+}
+
+/// Counters of timer messages.
+#[derive(Debug)]
+pub struct TimerStats {
+    /// The messages that wait.
+    pub metrics: Snapshot<TimerMetrics>,
+    /// How far the service is.
+    pub progress: Mutex<Progress>,
+}
+
+impl TimerStats {
+    pub(crate) fn load(file: ConfigFile) -> Self {
+        let progress = Mutex::new(Progress { delivered_ms: file.now_ms(), ..Progress::default() });
+        Self { metrics: Snapshot::new(file.load_or_reset(), file, None), progress }
+    }
+
+    pub(crate) fn add(&self, counts: Counts, now_ms: i64) {
+        let (mut progress, mut metrics) = (self.progress.lock(), self.metrics.lock());
+        for (topic, count) in counts.0 {
+            let [entered, left] = if count > 0 { [count.unsigned_abs(), 0] } else { [0, count.unsigned_abs()] };
+            progress.entered += entered;
+            progress.left += left;
+            let moved = progress.moved.entry(topic.clone()).or_default();
+            *moved = [moved[0] + entered, moved[1] + left];
+            metrics.timing_count.entry(topic).or_default().add(count, now_ms);
+            metrics.data_version.next(0, now_ms);
+        }
+    }
+}

@@ -1,0 +1,201 @@
+//! What is counted of a topic and of the groups that read it. It is kept with the topic, and goes with it.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+
+use parking_lot::RwLock;
+use rocketmq_env::prefetch;
+use smol_str::SmolStr;
+
+use super::item::{Sample, StatsItem};
+
+/// So many queues, those with the lowest ids, are counted without a lock.
+const INLINE_QUEUES: usize = 4;
+
+/// Bounds of the classes of sizes that messages are counted in, in bytes (`BrokerMetricsManager#initMetricsView`).
+pub(crate) const SIZE_BOUNDS: [u64; 6] = [1 << 10, 4 << 10, 512 << 10, 1 << 20, 2 << 20, 4 << 20];
+
+/// How many messages are in each class; those in the last are larger than all bounds.
+pub(crate) type Sizes = [u64; SIZE_BOUNDS.len() + 1];
+
+/// The counters of a topic.
+#[derive(Debug, Default)]
+pub struct TopicStats {
+    /// Messages that were put, and their bytes.
+    pub puts: StatsItem,
+    sizes: [AtomicU64; SIZE_BOUNDS.len() + 1],
+    /// Transactions for it that were committed, and those that were rolled back.
+    pub(crate) commits: StatsItem,
+    pub(crate) rollbacks: StatsItem,
+    /// How many milliseconds the puts to a queue took.
+    put_latencies: [StatsItem; INLINE_QUEUES],
+    more_put_latencies: RwLock<BTreeMap<i32, Box<StatsItem>>>,
+    /// Messages that were put to the queue of a delay level, and their bytes.
+    level_puts: RwLock<BTreeMap<i32, Box<StatsItem>>>,
+    groups: RwLock<HashMap<SmolStr, GroupStats>>,
+    /// Whether it is one of the system's own (`TopicValidator#isSystemTopic`).
+    pub(crate) is_system: bool,
+}
+
+/// The counters of a group on a topic.
+#[derive(Debug, Default)]
+pub struct GroupStats {
+    /// Messages that it got, and their bytes.
+    pub gets: StatsItem,
+    /// Messages that it sent back.
+    pub(crate) send_backs: StatsItem,
+    /// Those that became dead letters.
+    pub(crate) dead_letters: StatsItem,
+    queues: BTreeMap<i32, Box<QueueStats>>,
+}
+
+/// The counters of a group on a queue.
+#[derive(Debug, Default)]
+pub(crate) struct QueueStats {
+    /// How many milliseconds it took to get messages.
+    pub(crate) get_latency: StatsItem,
+    /// Messages that a service of the broker took out of it, and their bytes.
+    pub taken: StatsItem,
+    /// Where the next pull goes on.
+    pulled_to: AtomicI64,
+}
+
+impl TopicStats {
+    pub(crate) fn new(is_system: bool) -> Self {
+        Self { is_system, ..Self::default() }
+    }
+
+    /// Tells the CPU that a message for a queue is about to be counted.
+    pub(crate) fn prefetch(&self, queue_id: i32) {
+        prefetch(std::ptr::from_ref(&self.puts).cast());
+        if let Some(latency) = usize::try_from(queue_id).ok().and_then(|index| self.put_latencies.get(index)) {
+            prefetch(std::ptr::from_ref(latency).cast());
+        }
+    }
+
+    /// Counts messages by their sizes.
+    pub(crate) fn add_sizes(&self, sizes: &Sizes) {
+        for (total, count) in self.sizes.iter().zip(sizes).filter(|(_, count)| **count > 0) {
+            total.fetch_add(*count, Ordering::Relaxed);
+        }
+    }
+
+    /// How many messages were put of each class of sizes.
+    pub(crate) fn sizes(&self) -> Sizes {
+        self.sizes.each_ref().map(|total| total.load(Ordering::Relaxed))
+    }
+
+    /// Shows the counters of all groups.
+    pub(crate) fn each_group(&self, mut see: impl FnMut(&str, &GroupStats)) {
+        self.groups.read().iter().for_each(|(group, counters)| see(group, counters));
+    }
+
+    /// Counts how long a put to a queue took.
+    pub(crate) fn add_put_latency(&self, queue_id: i32, took_ms: u64) {
+        match usize::try_from(queue_id).ok().and_then(|index| self.put_latencies.get(index)) {
+            Some(latency) => latency.add(1, took_ms, 0),
+            None => add_to(&self.more_put_latencies, queue_id, 1, took_ms, 0),
+        }
+    }
+
+    /// Counts messages that wait in the queue of a delay level.
+    pub(crate) fn add_level_puts(&self, queue_id: i32, requests: u64, messages: u64, bytes: u64) {
+        add_to(&self.level_puts, queue_id, requests, messages, bytes);
+    }
+
+    /// Counts what a group does, for which `count` is shown its counters.
+    pub(crate) fn count_group(&self, group: &str, count: impl Fn(&GroupStats)) {
+        if let Some(known) = self.groups.read().get(group) {
+            return count(known);
+        }
+        count(self.groups.write().entry(group.into()).or_default());
+    }
+
+    /// As [`count_group`](Self::count_group), with the counters of one queue.
+    pub(crate) fn count_queue(&self, group: &str, queue_id: i32, count: impl Fn(&GroupStats, &QueueStats)) {
+        {
+            let groups = self.groups.read();
+            if let Some(known) = groups.get(group)
+                && let Some(queue) = known.queues.get(&queue_id)
+            {
+                return count(known, queue);
+            }
+        }
+        let mut groups = self.groups.write();
+        let known = groups.entry(group.into()).or_default();
+        known.queues.entry(queue_id).or_default();
+        if let Some(queue) = known.queues.get(&queue_id) {
+            count(known, queue);
+        }
+    }
+
+    /// Up to where a group has pulled a queue, whether it has consumed that or not (`ConsumerOffsetManager#queryPullOffset`).
+    pub fn pulled_to(&self, group: &str, queue_id: i32) -> i64 {
+        let pulled_to = |group: &GroupStats| Some(group.queues.get(&queue_id)?.pulled_to());
+        self.with_group(group, pulled_to).unwrap_or(-1)
+    }
+
+    /// Sampler at the counters of a group.
+    pub fn with_group<T>(&self, group: &str, see: impl FnOnce(&GroupStats) -> Option<T>) -> Option<T> {
+        see(self.groups.read().get(group)?)
+    }
+
+    /// Sampler at how long puts to a queue took.
+    pub(crate) fn with_put_latency<T>(&self, queue_id: i32, see: impl FnOnce(&StatsItem) -> Option<T>) -> Option<T> {
+        match usize::try_from(queue_id).ok().and_then(|index| self.put_latencies.get(index)) {
+            Some(latency) => see(latency),
+            None => see(self.more_put_latencies.read().get(&queue_id)?),
+        }
+    }
+
+    /// Sampler at what was put to the queue of a delay level.
+    pub(crate) fn with_level_puts<T>(&self, queue_id: i32, see: impl FnOnce(&StatsItem) -> Option<T>) -> Option<T> {
+        see(self.level_puts.read().get(&queue_id)?)
+    }
+
+    /// Forgets a group (`BrokerStatsManager#onGroupDeleted`).
+    pub(crate) fn forget_group(&self, group: &str) {
+        self.groups.write().remove(group);
+    }
+
+    /// Remembers what all counters say.
+    pub(crate) fn sample(&self, sample: &Sample) {
+        self.puts.sample(sample);
+        self.put_latencies.iter().for_each(|latency| latency.sample(sample));
+        for by_queue in [&self.more_put_latencies, &self.level_puts] {
+            by_queue.read().values().for_each(|item| item.sample(sample));
+        }
+        for group in self.groups.read().values() {
+            [&group.gets, &group.send_backs, &group.dead_letters].iter().for_each(|item| item.sample(sample));
+            for queue in group.queues.values() {
+                queue.get_latency.sample(sample);
+                queue.taken.sample(sample);
+            }
+        }
+    }
+}
+
+impl GroupStats {
+    /// The counters of a queue.
+    pub(crate) fn queue(&self, queue_id: i32) -> Option<&QueueStats> {
+        self.queues.get(&queue_id).map(|queue| &**queue)
+    }
+}
+
+impl QueueStats {
+    /// Notes where the next pull goes on.
+    pub(crate) fn note_pulled_to(&self, offset: i64) {
+        self.pulled_to.store(offset, Ordering::Relaxed);
+    }
+
+    fn pulled_to(&self) -> i64 {
+        self.pulled_to.load(Ordering::Relaxed)
+    }
+}
+
+fn add_to(items: &RwLock<BTreeMap<i32, Box<StatsItem>>>, queue_id: i32, times: u64, sum: u64, bytes: u64) {
+    if let Some(item) = items.read().get(&queue_id) {
+        return item.add(times, sum, bytes);
+    }
+    items.write().entry(queue_id).or_default().add(times, sum, bytes);
+}

@@ -1,0 +1,130 @@
+//! What a consumer wants of a topic (`remoting/protocol/filter/FilterAPI.java`, `broker/filter/ExpressionMessageFilter.java`).
+
+use rocketmq_codec::Refusal;
+use rocketmq_codec::body::SubscriptionData;
+use rocketmq_codec::message::{RecordParts, properties};
+use rocketmq_filter::Expression;
+use rocketmq_store::{MessageFilter, TagFilter};
+
+use crate::limits;
+
+/// Filters by an expression over the properties of messages (`common/filter/ExpressionType.java`).
+const SQL92: &str = "SQL92";
+
+/// A subscription with its filter made ready.
+#[derive(Debug)]
+pub struct Subscription {
+    /// As the consumer sent it.
+    pub data: SubscriptionData,
+    /// `None` lets everything through; the error says what is wrong with the expression.
+    pub filter: Result<Option<Filter>, String>,
+}
+
+/// Which messages a subscription is for.
+#[derive(Debug)]
+pub enum Filter {
+    /// Those with certain tags.
+    Tags(TagFilter),
+    /// Those whose properties an SQL92 expression is true of.
+    Properties(Expression),
+}
+
+impl MessageFilter for Filter {
+    /// Of properties a tags code says nothing.
+    fn matches(&self, tags_code: i64) -> bool {
+        match self {
+            Self::Tags(tags) => tags.matches(tags_code),
+            Self::Properties(_) => true,
+        }
+    }
+
+    fn matches_record(&self, record: &[u8]) -> bool {
+        match self {
+            Self::Tags(tags) => tags.matches_record(record),
+            Self::Properties(expression) => RecordParts::of(record).is_ok_and(|parts| {
+                let text = String::from_utf8_lossy(parts.properties);
+                expression.matches(|name| properties::get(&text, name))
+            }),
+        }
+    }
+}
+
+impl Subscription {
+    /// Makes the filter of a subscription from a heartbeat.
+    pub fn new(data: SubscriptionData) -> Self {
+        let filter = filter_of(&data);
+        Self { data, filter }
+    }
+
+    /// The subscription of a pull that brings its own expression (`FilterAPI#build`).
+    ///
+    /// # Errors
+    ///
+    /// What is wrong with the expression.
+    pub fn parse(topic: &str, expression: &str, expression_type: Option<&str>) -> Result<Self, String> {
+        check_size(expression, 0).map_err(|refusal| refusal.remark)?;
+        let parsed = match expression_type {
+            Some(other) if !is_tag_type(other) => Some(SubscriptionData {
+                topic: topic.to_owned(),
+                sub_string: expression.to_owned(),
+                expression_type: other.to_owned(),
+                ..SubscriptionData::default()
+            }),
+            _ => SubscriptionData::by_tags(topic, expression, 0),
+        };
+        let subscription = parsed.map(Self::new).ok_or_else(|| format!("{expression:?} names no tag"))?;
+        match subscription.filter {
+            Err(error) => Err(error),
+            Ok(_) => Ok(subscription),
+        }
+    }
+
+    /// Which messages it is for; `None` for all. One whose expression is wrong gets none, as no pull is answered with it.
+    pub fn filter(&self) -> Option<&Filter> {
+        self.filter.as_ref().ok()?.as_ref()
+    }
+}
+
+fn filter_of(data: &SubscriptionData) -> Result<Option<Filter>, String> {
+    if data.class_filter_mode || is_tag_type(&data.expression_type) && data.sub_string == SubscriptionData::SUB_ALL {
+        return Ok(None);
+    }
+    check_size(&data.sub_string, data.code_set.len()).map_err(|refusal| refusal.remark)?;
+    match &*data.expression_type {
+        tags if is_tag_type(tags) => Ok(Some(Filter::Tags(TagFilter::new(data.code_set.iter().copied())))),
+        SQL92 => {
+            Expression::parse(&data.sub_string).map(Filter::Properties).map(Some).map_err(|error| error.to_string())
+        }
+        other => Err(format!("there are no filters of type {other}, only TAG and {SQL92}")),
+    }
+}
+
+fn check_size(expression: &str, tags: usize) -> Result<(), Refusal> {
+    limits::check(expression.len(), limits::MAX_FILTER_BYTES, "bytes of a filter expression")?;
+    limits::check(tags, limits::MAX_FILTER_TAGS, "tags of a subscription")?;
+    let outside_strings = expression.split('\'').step_by(2);
+    let words = outside_strings.flat_map(|part| part.split(|character: char| !character.is_ascii_alphabetic()));
+    let operators = words.filter(|word| word.eq_ignore_ascii_case("or") || word.eq_ignore_ascii_case("and")).count();
+    limits::check(operators, limits::MAX_FILTER_OPERATORS, "AND and OR operators (use IN for a list of values)")
+}
+
+/// `common/filter/ExpressionType.java#isTagType`.
+pub fn is_tag_type(expression_type: &str) -> bool {
+    expression_type.is_empty() || expression_type == SubscriptionData::TAG
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tag_expression_becomes_the_hash_codes_of_its_tags() {
+        let subscription = Subscription::parse("T", "TagA || TagB", None).unwrap();
+        assert!(subscription.data.tags_set.iter().eq(["TagA", "TagB"]));
+        let filter = subscription.filter().unwrap();
+        assert!(filter.matches(2_598_919), "String.hashCode of TagA");
+        assert!(!filter.matches(0));
+        assert!(Subscription::parse("T", "*", Some("TAG")).unwrap().filter().is_none());
+        assert!(Subscription::parse("T", "||", None).is_err());
+    }
+}

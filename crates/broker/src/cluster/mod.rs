@@ -1,0 +1,3 @@
+//! The broker among other servers.
+
+pub(crate) mod registration;

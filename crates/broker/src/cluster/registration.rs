@@ -1,0 +1,261 @@
+//! Registration with the name servers (`BrokerController#registerBrokerAll`, `broker/out/BrokerOuterAPI.java`).
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use rocketmq_broker_core::event::BrokerEvent;
+use rocketmq_broker_core::meta::Meta;
+use rocketmq_broker_core::meta::routes::RouteRequests;
+use rocketmq_broker_core::meta::topics::TopicChanges;
+use rocketmq_codec::body::{DataVersion, KVTable, RegisterBrokerBody, TopicConfig, TopicConfigSerializeWrapper, perm};
+use rocketmq_codec::header::{
+    QueryDataVersionRequestHeader, RegisterBrokerRequestHeader, UnRegisterBrokerRequestHeader,
+};
+use rocketmq_codec::message::body_crc;
+use rocketmq_codec::{EncodeHeader, json, request_code, response_code};
+use rocketmq_env::{Clock, sleep};
+use rocketmq_remoting::{Client, OwnedCommand};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+/// How long a response waits for the name servers to learn of a change. Clients time out after 3 s.
+const ROUND_PATIENCE: Duration = Duration::from_secs(2);
+/// How long a name server has to answer the unregistration.
+const UNREGISTER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// What a round of registrations tells.
+struct Round {
+    number: u64,
+    data_version: DataVersion,
+    /// The body with all topics, made when it is needed.
+    whole: OnceLock<Vec<u8>>,
+    /// `None` when a topic went: what is left out of a registration stays as it is. Nor needs one what is told anyway.
+    increment: Option<Increment>,
+    /// The whole is told in any case: behind the increment, with whose version it changes nothing that is known.
+    everything: bool,
+}
+
+/// The topics that changed since the round before. A name server takes over every topic of a registration with a new
+/// version, so that one that brings all topics undoes `wipeWritePerm` for all of them
+/// (`BrokerController#registerIncrementBrokerData`, `RouteInfoManager#registerBroker`).
+struct Increment {
+    /// The version of the round before; for a name server that has another one this is not enough.
+    since: DataVersion,
+    body: Vec<u8>,
+}
+
+/// Registers the broker with every name server. Each has a task of its own, so that one that hangs delays no other.
+pub(crate) struct Registrar {
+    meta: Arc<Meta>,
+    broker_addr: String,
+    client: Arc<Client>,
+    clock: Arc<dyn Clock>,
+    /// For each name server, the number of the last round that it has answered or failed.
+    finished: watch::Sender<Vec<u64>>,
+}
+
+impl Registrar {
+    pub(crate) fn new(meta: Arc<Meta>, client: Arc<Client>, clock: Arc<dyn Clock>) -> Arc<Self> {
+        let finished = watch::Sender::new(vec![0; meta.config().namesrv_addrs.len()]);
+        Arc::new(Self { broker_addr: meta.advertised().address(), meta, client, clock, finished })
+    }
+
+    /// Waits for the first round: for one name server as long as it takes, and for the others a little longer.
+    pub(crate) async fn first_round(&self) {
+        self.until(|finished| finished.is_empty() || finished.iter().any(|number| *number > 0)).await;
+        self.round_finished(1).await;
+    }
+
+    /// Waits a limited time for the name servers that are not still busy with an earlier round.
+    async fn round_finished(&self, number: u64) {
+        tokio::select! {
+            () = self.until(|finished| !finished.contains(&(number - 1))) => {}
+            () = sleep(&self.clock, ROUND_PATIENCE) => {}
+        }
+    }
+
+    async fn until(&self, condition: impl FnMut(&Vec<u64>) -> bool) {
+        // It cannot fail while `self` holds the sender.
+        let _ = self.finished.subscribe().wait_for(condition).await;
+    }
+
+    /// Sends the latest round to one name server, again and again. Only changes of the outcome are events.
+    async fn serve(self: Arc<Self>, index: usize, address: String, mut rounds: watch::Receiver<Option<Arc<Round>>>) {
+        let mut worked = None;
+        while rounds.changed().await.is_ok() {
+            let Some(round) = rounds.borrow_and_update().clone() else { continue };
+            let outcome = self.publish(&address, &round).await;
+            if worked.replace(outcome.is_ok()) != Some(outcome.is_ok()) {
+                let namesrv_addr = address.clone();
+                self.meta.config().events.emit(match outcome {
+                    Ok(()) => BrokerEvent::Registered { namesrv_addr },
+                    Err(cause) => BrokerEvent::RegistrationFailed { namesrv_addr, cause },
+                });
+            }
+            self.finished.send_modify(|finished| finished[index] = round.number);
+        }
+    }
+
+    /// Registers with everything at once and every `registerNameServerPeriod`, whatever is asked for in between: what a name
+    /// server lost comes back (`BrokerController#start`, `forceRegister`). Runs until dropped.
+    pub(crate) async fn run(self: Arc<Self>, mut requests: RouteRequests) {
+        let (rounds, mut tasks) = (watch::Sender::new(None), JoinSet::new());
+        for (index, address) in self.meta.config().namesrv_addrs.iter().enumerate() {
+            tasks.spawn(Arc::clone(&self).serve(index, address.clone(), rounds.subscribe()));
+        }
+        let mut waiting = Vec::new();
+        let mut previous = None;
+        let mut everything_due = self.clock.uptime();
+        for number in 1.. {
+            // What was asked for meanwhile is in the tables already, so one round does for all.
+            while let Ok(then) = requests.try_recv() {
+                waiting.extend(then);
+            }
+            let now = self.clock.uptime();
+            let everything = everything_due <= now;
+            if everything {
+                let period_ms = self.meta.config().register_name_server_period.clamp(10_000, 60_000);
+                everything_due = now + Duration::from_millis(period_ms);
+            }
+            if !tasks.is_empty() {
+                let round = self.round(number, previous, everything);
+                previous = Some(round.data_version.clone());
+                rounds.send_replace(Some(Arc::new(round)));
+                self.round_finished(number).await;
+            }
+            for then in waiting.drain(..) {
+                then();
+            }
+            tokio::select! {
+                () = sleep(&self.clock, everything_due.saturating_sub(self.clock.uptime())) => {}
+                asked = requests.recv() => match asked {
+                    Some(then) => waiting.extend(then),
+                    None => return,
+                },
+            }
+        }
+    }
+
+    /// The next round; `previous` is the version of the one before.
+    fn round(&self, number: u64, previous: Option<DataVersion>, everything: bool) -> Round {
+        let TopicChanges { data_version, changed, all } = self.meta.topics.take_changes(everything);
+        let increment = previous.zip(changed.filter(|changed| !everything || !changed.is_empty()));
+        let increment = increment.map(|(since, changed)| Increment { since, body: self.body(&data_version, changed) });
+        let whole = all.map(|all| self.body(&data_version, all).into()).unwrap_or_default();
+        Round { number, data_version, whole, increment, everything }
+    }
+
+    fn body(&self, data_version: &DataVersion, mut topics: BTreeMap<String, TopicConfig>) -> Vec<u8> {
+        let permission = self.meta.config().broker_permission;
+        if permission & (perm::READ | perm::WRITE) != perm::READ | perm::WRITE {
+            for topic in topics.values_mut() {
+                topic.perm &= permission;
+            }
+        }
+        json::to_vec(&RegisterBrokerBody {
+            filter_server_list: Vec::new(),
+            topic_config_serialize_wrapper: TopicConfigSerializeWrapper {
+                data_version: data_version.clone(),
+                mapping_data_version: Some(Default::default()),
+                topic_config_table: topics,
+                topic_queue_mapping_detail_map: Some(Default::default()),
+                topic_queue_mapping_info_map: Some(self.meta.static_topics.infos(&self.meta.config().broker_name)),
+            },
+        })
+    }
+
+    async fn publish(&self, address: &str, round: &Round) -> Result<(), String> {
+        if let Some(increment) = &round.increment
+            && self.has_version(address, &increment.since).await?
+        {
+            self.register(address, &increment.body, false).await?;
+            if !round.everything {
+                return Ok(());
+            }
+        }
+        // For one that missed the round before; the topics may be newer by now.
+        let whole = || {
+            let (topics, data_version) = self.meta.topics.snapshot();
+            self.body(&data_version, topics)
+        };
+        self.register(address, round.whole.get_or_init(whole), true).await
+    }
+
+    /// Whether the name server took the table of this version and still has it: not one that missed a round, that was
+    /// started anew or that forgot this broker. (`BrokerOuterAPI#needRegister`)
+    async fn has_version(&self, address: &str, version: &DataVersion) -> Result<bool, String> {
+        let config = Arc::clone(&self.meta.config());
+        let header = QueryDataVersionRequestHeader {
+            broker_name: config.broker_name.as_str().into(),
+            broker_addr: self.broker_addr.as_str().into(),
+            cluster_name: config.broker_cluster_name.as_str().into(),
+            broker_id: config.broker_id,
+        };
+        let answer = self.call(address, request_code::QUERY_DATA_VERSION, &header, &json::to_vec(version)).await?;
+        Ok(answer.code == response_code::SUCCESS && answer.ext_field("changed") == Some("false"))
+    }
+
+    async fn register(&self, address: &str, body: &[u8], all_topics: bool) -> Result<(), String> {
+        let config = Arc::clone(&self.meta.config());
+        let header = RegisterBrokerRequestHeader {
+            broker_name: config.broker_name.as_str().into(),
+            broker_addr: self.broker_addr.as_str().into(),
+            cluster_name: config.broker_cluster_name.as_str().into(),
+            // Nothing listens for slaves.
+            ha_server_addr: "".into(),
+            broker_id: config.broker_id,
+            heartbeat_timeout_millis: None,
+            enable_acting_master: Some(false),
+            compressed: false,
+            body_crc32: body_crc(body),
+            zone_name: None,
+            all_topics: Some(all_topics),
+        };
+        let answer = self.call(address, request_code::REGISTER_BROKER, &header, body).await?;
+        if answer.code != response_code::SUCCESS {
+            return Err(format!("code {}: {}", answer.code, answer.remark.unwrap_or_default()));
+        }
+        if !answer.body.is_empty() {
+            let order: KVTable = json::from_slice(&answer.body).map_err(|error| error.to_string())?;
+            self.meta.topics.mark_order_topics(order.table.keys().map(String::as_str));
+        }
+        Ok(())
+    }
+
+    async fn call(
+        &self,
+        address: &str,
+        code: i32,
+        header: &impl EncodeHeader,
+        body: &[u8],
+    ) -> Result<OwnedCommand, String> {
+        let timeout = Duration::from_millis(self.meta.config().register_broker_timeout_mills);
+        self.client.invoke(address, code, header, body, timeout).await.map_err(|failure| failure.to_string())
+    }
+
+    /// Unregisters from every name server. Returns how many responded.
+    pub(crate) async fn unregister_all(self: &Arc<Self>) -> usize {
+        let mut requests = JoinSet::new();
+        for address in self.meta.config().namesrv_addrs.clone() {
+            let this = Arc::clone(self);
+            requests.spawn(async move {
+                let config = Arc::clone(&this.meta.config());
+                let header = UnRegisterBrokerRequestHeader {
+                    broker_name: config.broker_name.as_str().into(),
+                    broker_addr: this.broker_addr.as_str().into(),
+                    cluster_name: config.broker_cluster_name.as_str().into(),
+                    broker_id: config.broker_id,
+                };
+                let code = request_code::UNREGISTER_BROKER;
+                this.client.invoke(&address, code, &header, &[], UNREGISTER_TIMEOUT).await.is_ok()
+            });
+        }
+        let mut taken = 0;
+        while let Some(response) = requests.join_next().await {
+            taken += usize::from(matches!(response, Ok(true)));
+        }
+        self.client.close();
+        taken
+    }
+}

@@ -1,0 +1,79 @@
+//! Consumer groups for administrators: 200, 201, 207, 225, 352, 353, 401, 402 (`broker/processor/AdminBrokerProcessor.java`).
+
+use rocketmq_broker_core::ops;
+use rocketmq_codec::body::SubscriptionGroupConfig;
+use rocketmq_codec::{Refusal, json, response_code};
+use rocketmq_remoting::reply::{Handled, field, json_body, succeed, succeed_when_filled, succeed_with_json};
+use serde::{Deserialize, Serialize};
+
+use super::context::Call;
+use super::deferred::respond_when_written;
+
+/// `SubscriptionGroupList.java`.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct SubscriptionGroupList {
+    group_config_list: Vec<SubscriptionGroupConfig>,
+}
+
+/// `GroupForbidden.java`.
+#[derive(Serialize)]
+struct GroupForbidden<'a> {
+    group: &'a str,
+    readable: bool,
+    topic: &'a str,
+}
+
+pub(super) fn update_and_create_subscription_group(Call { core, connection, request, .. }: Call<'_>) -> Handled {
+    ops::groups::update(core, vec![json_body(request)?], respond_when_written(connection, request))
+}
+
+pub(super) fn update_and_create_subscription_group_list(Call { core, connection, request, .. }: Call<'_>) -> Handled {
+    let asked: SubscriptionGroupList = json_body(request)?;
+    ops::groups::update(core, asked.group_config_list, respond_when_written(connection, request))
+}
+
+pub(super) fn delete_subscription_group(Call { core, connection, request, .. }: Call<'_>) -> Handled {
+    let clean_offsets = request.ext.get("cleanOffset").is_some_and(|clean| clean.eq_ignore_ascii_case("true"));
+    ops::groups::delete(core, field(request, "groupName")?, clean_offsets, respond_when_written(connection, request));
+    Ok(())
+}
+
+pub(super) fn get_all_subscription_group_config(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    let body = core.meta.groups.wrapper();
+    succeed(request, out, |frame| {
+        frame.ext_i64("totalGroupNum", body.subscription_group_table.len() as i64);
+        frame.begin_body().extend_from_slice(&json::to_vec(&body));
+    })
+}
+
+/// A group that is not there is made, where that is allowed (`#getSubscriptionGroup`).
+pub(super) fn get_subscription_group_config(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    let group = field(request, "group")?;
+    let Some(config) = core.meta.groups.find(group) else {
+        let remark = format!("No group in this broker. group: {group}");
+        return Err(Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, remark));
+    };
+    succeed_with_json(request, out, &*config)
+}
+
+/// Tells whether a group may read a topic, after changing that if asked to.
+pub(super) fn update_and_get_group_forbidden(Call { core, connection, request, .. }: Call<'_>) -> Handled {
+    let (group, topic) = (field(request, "group")?, field(request, "topic")?);
+    if let Some(readable) = request.ext.get("readable") {
+        core.meta.groups.forbid_reading(group, topic, !readable.eq_ignore_ascii_case("true"));
+    }
+    let body = GroupForbidden { group, readable: !core.meta.groups.is_read_forbidden(group, topic), topic };
+    let fill = |frame: &mut rocketmq_codec::FrameWriter<'_>| {
+        frame.begin_body().extend_from_slice(&json::to_vec(&body));
+    };
+    succeed_when_filled(|then| core.meta.groups.when_written(then), connection, request, fill)
+}
+
+pub(super) fn set_message_request_mode(Call { core, connection, request, .. }: Call<'_>) -> Handled {
+    ops::groups::set_request_mode(core, json_body(request)?, respond_when_written(connection, request))
+}
+
+pub(super) fn get_all_message_request_mode(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    succeed_with_json(request, out, &core.meta.request_modes.snapshot())
+}

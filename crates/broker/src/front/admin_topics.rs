@@ -1,0 +1,125 @@
+//! Topics for administrators: 17, 18, 21, 215, 305, 306, 316, 329, 351, 513 (`broker/processor/AdminBrokerProcessor.java`).
+
+use std::collections::BTreeMap;
+
+use rocketmq_broker_core::meta::attributes;
+use rocketmq_broker_core::ops;
+use rocketmq_codec::body::{
+    TopicConfig, TopicConfigSerializeWrapper, TopicFilterType, TopicList, TopicQueueMappingDetail,
+};
+use rocketmq_codec::header::{CreateTopicRequestHeader, GetTopicConfigRequestHeader};
+use rocketmq_codec::{Command, Refusal, json, response_code};
+use rocketmq_remoting::reply::{Handled, header, json_body, succeed, succeed_empty, succeed_with_json};
+use serde::{Deserialize, Serialize};
+
+use super::context::Call;
+use super::deferred::respond_when_written;
+
+/// `CreateTopicListRequestBody.java`.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct CreateTopicListRequestBody {
+    topic_config_list: Vec<TopicConfig>,
+}
+
+/// `TopicConfigAndQueueMapping.java`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct TopicConfigAndQueueMapping<'a> {
+    #[serde(flatten)]
+    config: &'a TopicConfig,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mapping_detail: Option<TopicQueueMappingDetail>,
+}
+
+fn topic_config(request: &Command<'_>) -> Result<TopicConfig, Refusal> {
+    let asked: CreateTopicRequestHeader<'_> = header(request)?;
+
+    let text = asked.attributes.as_deref().unwrap_or_default();
+    let attributes = attributes::parse(text).map_err(Refusal::system_error)?;
+    let topic_filter_type = match &*asked.topic_filter_type {
+        "SINGLE_TAG" => TopicFilterType::SingleTag,
+        "MULTI_TAG" => TopicFilterType::MultiTag,
+        other => return Err(Refusal::system_error(format_args!("No enum constant TopicFilterType.{other}"))),
+    };
+    Ok(TopicConfig {
+        attributes,
+        order: asked.order,
+        perm: asked.perm,
+        read_queue_nums: asked.read_queue_nums,
+        topic_filter_type: Some(topic_filter_type),
+        topic_name: asked.topic.clone().into_owned(),
+        topic_sys_flag: asked.topic_sys_flag.unwrap_or_default(),
+        write_queue_nums: asked.write_queue_nums,
+    })
+}
+
+pub(super) fn update_and_create_topic(Call { core, connection, request, .. }: Call<'_>) -> Handled {
+    ops::topics::update(core, vec![topic_config(request)?], respond_when_written(connection, request))
+}
+
+pub(super) fn update_and_create_static_topic(Call { core, connection, request, .. }: Call<'_>) -> Handled {
+    ops::topics::update_static(
+        core,
+        topic_config(request)?,
+        json_body(request)?,
+        respond_when_written(connection, request),
+    )
+}
+
+pub(super) fn update_and_create_topic_list(Call { core, connection, request, .. }: Call<'_>) -> Handled {
+    let asked: CreateTopicListRequestBody = json_body(request)?;
+    ops::topics::update(core, asked.topic_config_list, respond_when_written(connection, request))
+}
+
+pub(super) fn get_all_topic_config(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    let (topic_config_table, data_version) = core.meta.topics.snapshot();
+    let count = topic_config_table.len();
+    let body = TopicConfigSerializeWrapper {
+        data_version,
+        mapping_data_version: Some(Default::default()),
+        topic_config_table,
+        topic_queue_mapping_detail_map: Some(BTreeMap::new()),
+        topic_queue_mapping_info_map: Some(BTreeMap::new()),
+    };
+    succeed(request, out, |frame| {
+        frame.ext_i64("totalTopicNum", count as i64);
+        frame.begin_body().extend_from_slice(&json::to_vec(&body));
+    })
+}
+
+pub(super) fn get_topic_config(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    let asked: GetTopicConfigRequestHeader<'_> = header(request)?;
+    let Some(topic) = core.meta.topics.select(&asked.topic) else {
+        let remark = format!("No topic in this broker. topic: {}", asked.topic);
+        return Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark));
+    };
+    let wants_mapping = request.ext.get("lo") == Some("true");
+    let mapping_detail = wants_mapping.then(|| core.meta.static_topics.mapping(&asked.topic)).flatten();
+    succeed_with_json(request, out, &TopicConfigAndQueueMapping { config: topic.config(), mapping_detail })
+}
+
+pub(super) fn get_system_topic_list(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    let topic_list = core.meta.topics.system_topics().map(str::to_owned).collect();
+    succeed_with_json(request, out, &TopicList { broker_addr: None, topic_list })
+}
+
+pub(super) fn delete_topic(Call { core, connection, request, .. }: Call<'_>) -> Handled {
+    ops::delete::topic(core, request.ext.get("topic").unwrap_or_default(), respond_when_written(connection, request))
+}
+
+pub(super) fn clean_unused_topic(Call { core, connection, request, .. }: Call<'_>) -> Handled {
+    ops::delete::unused_topics(core, respond_when_written(connection, request));
+    Ok(())
+}
+
+pub(super) fn clean_expired_consume_queue(Call { core, connection, request, .. }: Call<'_>) -> Handled {
+    ops::delete::expired_queues(core, respond_when_written(connection, request));
+    Ok(())
+}
+
+/// Expired commit log files go in the next rounds, whatever the hour. (`#deleteExpiredCommitLog`)
+pub(super) fn delete_expired_commit_log(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    core.store.delete_expired_files();
+    succeed_empty(request, out)
+}

@@ -1,0 +1,144 @@
+//! What administrators ask of a consumer through its broker: 223, 307, 309 (`broker/processor/AdminBrokerProcessor.java#callConsumer`,
+//! `broker/client/net/Broker2Client.java#getConsumeStatus`).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rocketmq_broker_core::clients::channel::refuse_older_than;
+use rocketmq_broker_core::context::Core;
+use rocketmq_codec::body::MessageQueueKey;
+use rocketmq_codec::header::GetConsumerStatusRequestHeader;
+use rocketmq_codec::message::message_id::decode_offset_id;
+use rocketmq_codec::{Command, FrameWriter, Refusal, json, request_code, response_code};
+use rocketmq_remoting::Connection;
+use rocketmq_remoting::reply::{Asker, Handled, field, header};
+use serde::{Deserialize, Serialize};
+
+use super::client_calls::{CALL_TIMEOUT, CallError, ClientCalls};
+use super::context::Call;
+
+/// How long a client may take to tell its offsets.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
+/// From these versions on clients answer 221 (V3_0_7_SNAPSHOT), and 307 and 309 (V3_1_8_SNAPSHOT).
+const VERSION_STATUS: i32 = 28;
+const VERSION_CALLS: i32 = 62;
+
+type Offsets = BTreeMap<MessageQueueKey, i64>;
+
+/// Body of the responses to 221 and 223 (`GetConsumerStatusBody.java`).
+#[derive(Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct GetConsumerStatusBody {
+    /// By client id, in the response to 223.
+    consumer_table: BTreeMap<String, Offsets>,
+    /// In the response to 221.
+    message_queue_table: Offsets,
+}
+
+/// Asks the members of a group, or one of them, how far they are with a topic.
+pub(super) fn get_consumer_status(Call { front, core, connection, request, .. }: Call<'_>) -> Handled {
+    let asked: GetConsumerStatusRequestHeader<'_> = header(request)?;
+    let members = core.clients.consumers.members(&asked.group);
+    if members.is_empty() {
+        let remark = format!("No Any Consumer online in the consumer group: [{}]", asked.group);
+        return Err(Refusal::new(response_code::SYSTEM_ERROR, remark));
+    }
+    refuse_older_than(VERSION_STATUS, &members)?;
+    let only = asked.client_addr.as_deref().filter(|client_id| !client_id.trim().is_empty());
+    let to_client = GetConsumerStatusRequestHeader { client_addr: None, ..asked.clone() };
+    let calls: Vec<_> = members
+        .into_iter()
+        .filter(|member| only.is_none_or(|client_id| client_id == member.client_id))
+        .filter_map(|member| {
+            let code = request_code::GET_CONSUMER_STATUS_FROM_CLIENT;
+            let call =
+                front.client_calls.call(&*member.connection, STATUS_TIMEOUT, code, |frame| frame.header(&to_client));
+            Some((member.client_id, call.ok()?))
+        })
+        .collect();
+    let asker = Asker::of(connection, request);
+    tokio::spawn(async move {
+        let mut body = GetConsumerStatusBody::default();
+        // All were asked at once. Those that do not answer are left out, as there.
+        for (client_id, call) in calls {
+            if let Ok(answer) = call.answer().await
+                && answer.code == response_code::SUCCESS
+                && let Ok(told) = json::from_slice::<GetConsumerStatusBody>(&answer.body)
+            {
+                body.consumer_table.insert(client_id, told.message_queue_table);
+            }
+        }
+        let fill = |frame: &mut FrameWriter<'_>| frame.begin_body().extend_from_slice(&json::to_vec(&body));
+        asker.send(&asker.frame(response_code::SUCCESS, None, fill));
+    });
+    Ok(())
+}
+
+/// What a consumer does at the moment.
+pub(super) fn get_consumer_running_info(Call { front, core, connection, request, .. }: Call<'_>) -> Handled {
+    call_consumer(core, &front.client_calls, connection, request, &[], &[])
+}
+
+/// Has a consumer consume one stored message, whatever its offsets are.
+pub(super) fn consume_message_directly(Call { front, core, connection, request, .. }: Call<'_>) -> Handled {
+    let msg_id = field(request, "msgId")?;
+    let (_, offset) = decode_offset_id(msg_id).map_err(Refusal::system_error)?;
+    let mut record = Vec::new();
+    if !core.store.record_at(offset, &mut record).map_err(Refusal::system_error)? {
+        return Err(Refusal::system_error(format_args!("this broker has no message {msg_id}")));
+    }
+    let mut more = vec![("brokerName", core.meta.config().broker_name.clone())];
+    if let Some(topic) = request.ext.get("topic").and_then(|topic| core.meta.topics.select(topic)) {
+        more.push(("topicSysFlag", topic.config().topic_sys_flag.to_string()));
+    }
+    if let Some(group) = core.meta.groups.find(field(request, "consumerGroup")?) {
+        more.push(("groupSysFlag", group.group_sys_flag.to_string()));
+    }
+    call_consumer(core, &front.client_calls, connection, request, &more, &record)
+}
+
+/// Passes a request on to the consumer that it names, with `more` fields, and what that answers back.
+fn call_consumer(
+    core: &Core,
+    calls: &Arc<ClientCalls>,
+    connection: &Arc<Connection>,
+    request: &Command<'_>,
+    more: &[(&str, String)],
+    body: &[u8],
+) -> Handled {
+    let (group, client_id) = (field(request, "consumerGroup")?, field(request, "clientId")?);
+    let mut members = core.clients.consumers.members(group);
+    members.retain(|member| member.client_id == client_id);
+    let Some(consumer) = members.first() else {
+        let remark = format!("The Consumer <{group}> <{client_id}> not online");
+        return Err(Refusal::new(response_code::SYSTEM_ERROR, remark));
+    };
+    refuse_older_than(VERSION_CALLS, &members)?;
+    let name = format!("consumer <{group}> <{client_id}>");
+    let failed = move |error: CallError| match error {
+        CallError::TimedOut(_) => Refusal::new(response_code::CONSUME_MSG_TIMEOUT, format!("{name} Timeout: {error}")),
+        _ => Refusal::new(response_code::SYSTEM_ERROR, format!("invoke {name} Exception: {error}")),
+    };
+    let call = calls.call(&*consumer.connection, CALL_TIMEOUT, request.code, |frame| {
+        let asked = request.ext.iter().filter(|(key, _)| more.iter().all(|(name, _)| name != key));
+        for (key, value) in asked.chain(more.iter().map(|(key, value)| (*key, value.as_str()))) {
+            frame.ext_str(key, value);
+        }
+        frame.begin_body().extend_from_slice(body);
+    });
+    let call = call.map_err(&failed)?;
+    let asker = Asker::of(connection, request);
+    tokio::spawn(async move {
+        match call.answer().await {
+            Ok(answer) => asker.send(&asker.frame(answer.code, answer.remark.as_deref(), |frame| {
+                for (key, value) in &answer.ext {
+                    frame.ext_str(key, value);
+                }
+                frame.begin_body().extend_from_slice(&answer.body);
+            })),
+            Err(error) => asker.refuse(&failed(error)),
+        }
+    });
+    Ok(())
+}

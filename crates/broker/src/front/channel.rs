@@ -1,0 +1,120 @@
+//! A remoting connection as the core sees it (`broker/client/net/Broker2Client.java`).
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI32, Ordering};
+
+use rocketmq_broker_core::clients::channel::{ClientChannel, Notification};
+use rocketmq_codec::body::MessageQueueKey;
+use rocketmq_codec::header::{NotifyConsumerIdsChangedRequestHeader, ResetOffsetRequestHeader};
+use rocketmq_codec::{EncodeHeader, FLAG_ONEWAY, FrameWriter, Head, SerializeType, json, request_code};
+use rocketmq_remoting::Connection;
+use serde::Serialize;
+
+/// The core's handle of a connection.
+#[derive(Debug)]
+pub(crate) struct RemotingChannel(Arc<Connection>);
+
+impl RemotingChannel {
+    pub(super) fn of(connection: &Arc<Connection>) -> Arc<dyn ClientChannel> {
+        Arc::new(Self(Arc::clone(connection)))
+    }
+
+    /// `None` for a channel of another front end.
+    pub(super) fn connection_of(channel: &dyn ClientChannel) -> Option<&Connection> {
+        Some(&(channel as &dyn std::any::Any).downcast_ref::<Self>()?.0)
+    }
+
+    fn send_oneway(&self, code: i32, header: &impl EncodeHeader, body: &[u8]) {
+        let mut request = Vec::with_capacity(256 + body.len());
+        let head = Head { flag: FLAG_ONEWAY, ..Head::request(code, next_opaque()) };
+        let mut frame = FrameWriter::begin(&mut request, SerializeType::Json, head);
+        frame.header(header);
+        frame.begin_body().extend_from_slice(body);
+        match frame.finish() {
+            Ok(()) => self.0.send(&request),
+            Err(error) => {
+                tracing::warn!(code, peer = %self.0.peer(), %error, "a request to a client cannot be encoded")
+            }
+        }
+    }
+}
+
+impl ClientChannel for RemotingChannel {
+    fn id(&self) -> u64 {
+        self.0.id()
+    }
+
+    fn peer(&self) -> SocketAddr {
+        self.0.peer()
+    }
+
+    fn is_open(&self) -> bool {
+        self.0.is_open()
+    }
+
+    fn outbound_bytes(&self) -> usize {
+        self.0.outbound_bytes()
+    }
+
+    fn close(&self, reason: &str) {
+        self.0.close(reason);
+    }
+
+    fn notify(&self, notification: &Notification<'_>) {
+        match *notification {
+            Notification::MembersChanged(group) => {
+                let header = NotifyConsumerIdsChangedRequestHeader { consumer_group: group.into() };
+                self.send_oneway(request_code::NOTIFY_CONSUMER_IDS_CHANGED, &header, &[]);
+            }
+            Notification::CheckTransaction(ref header, record) => {
+                self.send_oneway(request_code::CHECK_TRANSACTION_STATE, header, record)
+            }
+            Notification::ResetOffsets { reset, offsets, for_cpp } => {
+                let body = if for_cpp {
+                    let entries = offsets.iter().map(|(MessageQueueKey(queue), &offset)| MessageQueueForC {
+                        broker_name: &queue.broker_name,
+                        offset,
+                        queue_id: queue.queue_id,
+                        topic: &queue.topic,
+                    });
+                    json::to_vec(&ResetOffsetBodyForC { offset_table: entries.collect() })
+                } else {
+                    json::to_vec(&ResetOffsetBody { offset_table: offsets })
+                };
+                let header = ResetOffsetRequestHeader { queue_id: -1, offset: None, is_force: false, ..reset.clone() };
+                self.send_oneway(request_code::RESET_CONSUMER_CLIENT_OFFSET, &header, &body);
+            }
+        }
+    }
+}
+
+/// The number of the next request to a client.
+pub(super) fn next_opaque() -> i32 {
+    static NEXT: AtomicI32 = AtomicI32::new(0);
+    NEXT.fetch_add(1, Ordering::Relaxed) & i32::MAX
+}
+
+/// Body of 220 and of the response to 222 (`ResetOffsetBody.java`).
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ResetOffsetBody<'a> {
+    pub(super) offset_table: &'a BTreeMap<MessageQueueKey, i64>,
+}
+
+/// The same as clients in C++ read it (`ResetOffsetBodyForC.java`).
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ResetOffsetBodyForC<'a> {
+    offset_table: Vec<MessageQueueForC<'a>>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct MessageQueueForC<'a> {
+    broker_name: &'a str,
+    offset: i64,
+    queue_id: i32,
+    topic: &'a str,
+}

@@ -1,0 +1,144 @@
+//! Calls to clients that are answered (`broker/client/net/Broker2Client.java#callClient`). A caller goes on when the response is there; no
+//! thread waits for it.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rocketmq_broker_core::clients::channel::ClientChannel;
+use rocketmq_codec::{Command, FrameError, FrameWriter, Head, SerializeType};
+use rocketmq_env::{Clock, Sleep, sleep};
+use rocketmq_remoting::Connection;
+use tokio::sync::oneshot;
+
+use super::channel::{RemotingChannel, next_opaque};
+
+/// How long a client may take.
+pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// No more calls wait at the same time.
+const MAX_CALLS: usize = 65_536;
+
+/// What a client answered.
+#[derive(Debug)]
+pub(crate) struct ClientResponse {
+    pub(crate) code: i32,
+    pub(crate) remark: Option<String>,
+    pub(crate) ext: Vec<(String, String)>,
+    pub(crate) body: Vec<u8>,
+}
+
+/// Why there is no response.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CallError {
+    #[error("the client did not answer within {} ms", .0.as_millis())]
+    TimedOut(Duration),
+    #[error("the connection of the client ended")]
+    Disconnected,
+    #[error("the client does not read what it is sent, or too many calls wait for clients")]
+    Overload,
+    #[error("the call cannot be sent: {0}")]
+    NotSent(#[from] FrameError),
+}
+
+#[derive(Debug)]
+struct Waiting {
+    connection_id: u64,
+    answer: oneshot::Sender<ClientResponse>,
+}
+
+/// The calls that wait, by their opaque.
+#[derive(Debug)]
+pub(crate) struct ClientCalls {
+    waiting: Mutex<HashMap<i32, Waiting>>,
+    clock: Arc<dyn Clock>,
+}
+
+impl ClientCalls {
+    pub(crate) fn new(clock: &Arc<dyn Clock>) -> Self {
+        Self { waiting: Mutex::default(), clock: Arc::clone(clock) }
+    }
+
+    /// Gives a response to whoever waits for it. A late one is dropped.
+    pub(crate) fn answered(&self, connection: &Connection, answer: &Command<'_>) {
+        let mut calls = self.waiting.lock();
+        if calls.get(&answer.opaque).is_none_or(|call| call.connection_id != connection.id()) {
+            return;
+        }
+        let waiting = calls.remove(&answer.opaque);
+        drop(calls);
+        if let Some(waiting) = waiting {
+            // The caller may have given up just now.
+            let _ = waiting.answer.send(ClientResponse {
+                code: answer.code,
+                remark: answer.remark.as_deref().map(str::to_owned),
+                ext: answer.ext.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+                body: answer.body.to_vec(),
+            });
+        }
+    }
+
+    /// Ends the calls to a connection that is gone.
+    pub(crate) fn disconnected(&self, connection: &Connection) {
+        self.waiting.lock().retain(|_, call| call.connection_id != connection.id());
+    }
+}
+
+/// A call that was sent.
+#[derive(Debug)]
+pub(crate) struct ClientCall {
+    calls: Arc<ClientCalls>,
+    opaque: i32,
+    answer: oneshot::Receiver<ClientResponse>,
+    limit: Duration,
+    timeout: Sleep,
+}
+
+impl ClientCall {
+    /// Waits for the response.
+    pub(crate) async fn answer(mut self) -> Result<ClientResponse, CallError> {
+        tokio::select! {
+            // A response that is here counts, however late somebody looks.
+            biased;
+            answer = &mut self.answer => answer.map_err(|_dropped| CallError::Disconnected),
+            () = &mut self.timeout => Err(CallError::TimedOut(self.limit)),
+        }
+    }
+}
+
+impl Drop for ClientCall {
+    fn drop(&mut self) {
+        self.calls.waiting.lock().remove(&self.opaque);
+    }
+}
+
+impl ClientCalls {
+    /// Sends a request to a client, with what `fill` adds. It has to answer within `limit`.
+    pub(crate) fn call(
+        self: &Arc<Self>,
+        client: &dyn ClientChannel,
+        limit: Duration,
+        code: i32,
+        fill: impl FnOnce(&mut FrameWriter<'_>),
+    ) -> Result<ClientCall, CallError> {
+        let connection = RemotingChannel::connection_of(client).ok_or(CallError::Disconnected)?;
+        let opaque = next_opaque();
+        let mut request = Vec::new();
+        let mut frame = FrameWriter::begin(&mut request, SerializeType::Json, Head::request(code, opaque));
+        fill(&mut frame);
+        frame.finish()?;
+        let (sender, answer) = oneshot::channel();
+        {
+            let mut calls = self.waiting.lock();
+            if calls.len() >= MAX_CALLS || client.is_congested() {
+                return Err(CallError::Overload);
+            }
+            calls.insert(opaque, Waiting { connection_id: client.id(), answer: sender });
+        }
+        let timeout = sleep(&self.clock, limit);
+        let call = ClientCall { calls: Arc::clone(self), opaque, answer, limit, timeout };
+        connection.send(&request);
+        // One that ended before the call was noted tells nobody of its end any more.
+        if client.is_open() { Ok(call) } else { Err(CallError::Disconnected) }
+    }
+}

@@ -1,0 +1,71 @@
+//! Clients: 34, 35, 46 (`broker/processor/ClientManageProcessor.java`), 38 (`ConsumerManageProcessor.java`), 41 and 42
+//! (`AdminBrokerProcessor.java`).
+
+use rocketmq_broker_core::clients::channel::ClientChannelInfo;
+use rocketmq_broker_core::ops;
+use rocketmq_codec::body::{
+    CheckClientRequestBody, GetConsumerListByGroupResponseBody, HeartbeatData, LockBatchRequestBody,
+    LockBatchResponseBody,
+};
+use rocketmq_codec::header::{GetConsumerListByGroupRequestHeader, HeartbeatResponseHeader};
+use rocketmq_codec::{Refusal, json, response_code};
+use rocketmq_remoting::reply::{
+    Handled, Written, header, json_body, succeed_empty, succeed_when_filled, succeed_with_header, succeed_with_json,
+};
+
+use super::channel::RemotingChannel;
+use super::context::Call;
+
+pub(super) fn heart_beat(Call { core, connection, request, out, .. }: Call<'_>) -> Handled {
+    let heartbeat: HeartbeatData = json_body(request)?;
+    let client = ClientChannelInfo {
+        connection: RemotingChannel::of(connection),
+        client_id: heartbeat.client_id.clone(),
+        language: request.language,
+        version: request.version,
+        last_update_ms: core.clock.now_ms(),
+    };
+    let sub_change = Some(ops::heartbeat::register(core, &client, &heartbeat)?);
+    succeed_with_header(request, out, &HeartbeatResponseHeader { support_heartbeat_v2: Some(true), sub_change })
+}
+
+pub(super) fn unregister_client(Call { core, connection, request, out, .. }: Call<'_>) -> Handled {
+    ops::heartbeat::unregister(core, &*RemotingChannel::of(connection), &header(request)?);
+    succeed_empty(request, out)
+}
+
+pub(super) fn get_consumer_list_by_group(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    let asked: GetConsumerListByGroupRequestHeader<'_> = header(request)?;
+    let consumer_id_list = core.clients.consumers.client_ids(&asked.consumer_group);
+    if consumer_id_list.is_empty() {
+        let remark = format!("no consumer for this group, {}", asked.consumer_group);
+        return Err(Refusal::new(response_code::SYSTEM_ERROR, remark));
+    }
+    succeed_with_json(request, out, &GetConsumerListByGroupResponseBody { consumer_id_list })
+}
+
+pub(super) fn check_client_config(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    if request.body.is_empty() {
+        return succeed_empty(request, out);
+    }
+    let asked: CheckClientRequestBody = json_body(request)?;
+    if let Some(data) = asked.subscription_data {
+        ops::heartbeat::check_filter(core, data)?;
+    }
+    succeed_empty(request, out)
+}
+
+pub(super) fn lock_batch_mq(Call { core, connection, request, .. }: Call<'_>) -> Handled {
+    let asked: LockBatchRequestBody = json_body(request)?;
+    let lock_ok_mq_set = core.meta.locks.try_lock_batch(&asked.consumer_group, asked.mq_set, &asked.client_id);
+    let body = json::to_vec(&LockBatchResponseBody { lock_ok_mq_set });
+    // Granted even if it cannot be written, which is an event: consumers must keep going on a full disk.
+    let when = |then: Written| core.meta.locks.when_written(Box::new(|_| then(Ok(()))));
+    succeed_when_filled(when, connection, request, |frame| frame.begin_body().extend_from_slice(&body))
+}
+
+pub(super) fn unlock_batch_mq(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    let asked: LockBatchRequestBody = json_body(request)?;
+    core.meta.locks.unlock_batch(&asked.consumer_group, &asked.mq_set, &asked.client_id);
+    succeed_empty(request, out)
+}

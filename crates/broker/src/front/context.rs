@@ -1,0 +1,63 @@
+//! What a handler gets.
+
+use std::sync::{Arc, Weak};
+
+use rocketmq_broker_core::clients::channel::ClientChannel;
+use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::ops::send::{AddedSend, SendBatch};
+use rocketmq_broker_core::stats::measures::Served;
+use rocketmq_codec::{Command, SerializeType};
+use rocketmq_remoting::{Client, Connection};
+
+use super::client_calls::ClientCalls;
+use super::oneways::RefusedOneways;
+
+/// The remoting front end's own state.
+pub(crate) struct Front {
+    pub(super) core: Arc<Core>,
+    pub(super) client_calls: Arc<ClientCalls>,
+    pub(crate) refused_oneways: RefusedOneways,
+    /// Weak, because it owns the event loops whose connections own this front end.
+    pub(super) name_server_client: Weak<Client>,
+}
+
+impl Front {
+    pub(crate) fn new(core: Arc<Core>, name_server_client: Weak<Client>) -> Self {
+        let client_calls = Arc::new(ClientCalls::new(&core.clock));
+        let refused_oneways = RefusedOneways::new(core.meta.config().events.clone());
+        Self { core, client_calls, refused_oneways, name_server_client }
+    }
+}
+
+/// One request that has passed the gate.
+pub(super) struct Call<'a> {
+    pub(super) front: &'a Front,
+    pub(super) core: &'a Arc<Core>,
+    pub(super) connection: &'a Arc<Connection>,
+    pub(super) session: &'a mut Session,
+    pub(super) request: &'a Command<'a>,
+    /// Responses to the current socket read.
+    pub(super) out: &'a mut Vec<u8>,
+}
+
+/// State of one connection, used only by its event loop.
+#[derive(Debug, Default)]
+pub(crate) struct Session {
+    /// The sends of the current read, and how to respond to each.
+    pub(super) batch: SendBatch,
+    pub(super) pending_sends: Vec<PendingSend>,
+    /// Records of the current pull.
+    pub(super) records: Vec<u8>,
+    pub(super) channel: Option<Arc<dyn ClientChannel>>,
+    /// Requests of the current read, while their latency is measured.
+    pub(super) served: Vec<Served>,
+}
+
+/// A send whose response waits for the batch to be stored.
+#[derive(Debug)]
+pub(super) struct PendingSend {
+    pub(super) opaque: i32,
+    pub(super) serialize_type: SerializeType,
+    pub(super) is_oneway: bool,
+    pub(super) added: AddedSend,
+}

@@ -1,0 +1,66 @@
+//! Responses that are sent when something is on disk.
+
+use std::sync::Arc;
+
+use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::pipeline::writer::Ticket;
+use rocketmq_codec::{Command, FrameWriter, Head, MAX_FRAME_BYTES, Refusal, frame_length, response_code};
+use rocketmq_remoting::Connection;
+use rocketmq_remoting::reply::{Asker, Handled, Written, succeed};
+
+use super::context::Call;
+
+/// Responds SUCCESS, or SYSTEM_ERROR, when it is called.
+pub(super) fn respond_when_written(connection: &Arc<Connection>, request: &Command<'_>) -> Written {
+    let asker = Asker::of(connection, request);
+    Box::new(move |written| match written {
+        Ok(()) => asker.send(&asker.frame(response_code::SUCCESS, None, |_| {})),
+        Err(remark) => asker.refuse(&Refusal::system_error(remark)),
+    })
+}
+
+/// Responds SUCCESS, with whatever `fill` adds, when the ticket allows it.
+pub(super) fn acknowledge(
+    Call { core, connection, request, out, .. }: Call<'_>,
+    ticket: Ticket,
+    fill: impl FnOnce(&mut FrameWriter<'_>),
+) -> Handled {
+    if ticket.is_ready() || request.is_oneway() {
+        return succeed(request, out, fill);
+    }
+    let mut frame = Vec::new();
+    succeed(request, &mut frame, fill)?;
+    send_when_acknowledged(core, connection, ticket, frame);
+    Ok(())
+}
+
+/// Sends encoded SUCCESS responses when the ticket allows it, or the same fields with the code of the failure.
+pub(super) fn send_when_acknowledged(core: &Core, connection: &Arc<Connection>, ticket: Ticket, frames: Vec<u8>) {
+    let (connection, bytes) = (Arc::clone(connection), frames.len());
+    let send = move |outcome| match outcome {
+        Ok(()) => connection.send(&frames),
+        Err(Refusal { code, remark, .. }) => {
+            connection.send(&with_code(&frames, code, Some(&*remark).filter(|remark| !remark.is_empty())))
+        }
+    };
+    core.writer.acknowledge(ticket, bytes, Box::new(send));
+}
+
+/// The same responses with another code.
+fn with_code(mut frames: &[u8], code: i32, remark: Option<&str>) -> Vec<u8> {
+    let mut out = Vec::with_capacity(frames.len());
+    while let Ok(Some(total)) = frame_length(frames, MAX_FRAME_BYTES) {
+        let Some((frame, rest)) = frames.split_at_checked(total) else { break };
+        frames = rest;
+        if let Ok(command) = Command::decode(frame) {
+            let head = Head { remark, ..Head::response(code, command.opaque) };
+            let mut writer = FrameWriter::begin(&mut out, command.serialize_type, head);
+            for (key, value) in command.ext.iter() {
+                writer.ext_str(key, value);
+            }
+            // It was within the limits before.
+            let _ = writer.finish();
+        }
+    }
+    out
+}

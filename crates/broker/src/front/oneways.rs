@@ -1,0 +1,85 @@
+//! One-way requests that were refused. No response can tell of them, so the operator is notified of them: the first of a kind at once,
+//! then how many there were, at intervals.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rocketmq_broker_core::event::{BrokerEvent, EventSink};
+use rocketmq_codec::{Command, Refusal};
+
+/// How often [`RefusedOneways::report_counts`] is to be called.
+pub(crate) const COUNTING: Duration = Duration::from_secs(10);
+/// Topics are whatever strangers send: those beyond so many kinds are counted together.
+const MAX_KINDS: usize = 64;
+const FURTHER_TOPICS: &str = "(further ones)";
+/// More of a text from a request is not repeated.
+const MAX_CHARS: usize = 300;
+
+/// Topic and response code.
+type Kind = (String, i32);
+
+/// What was refused lately and not told yet, by kind.
+#[derive(Debug)]
+pub(crate) struct RefusedOneways {
+    events: EventSink,
+    kinds: Mutex<HashMap<Kind, Unreported>>,
+}
+
+#[derive(Debug)]
+struct Unreported {
+    cause: String,
+    count: u64,
+}
+
+impl RefusedOneways {
+    pub(crate) fn new(events: EventSink) -> Self {
+        Self { events, kinds: Mutex::default() }
+    }
+
+    /// Records a refused request.
+    pub(crate) fn note_request(&self, request: &Command<'_>, refusal: &Refusal) {
+        // The first is that of a send (`SendMessageRequestHeaderV2.java`), the last that of a message sent back.
+        let topic = ["b", "topic", "originTopic"].iter().find_map(|name| request.ext.get(name));
+        self.note(topic.unwrap_or_default(), refusal);
+    }
+
+    /// The same by topic.
+    pub(crate) fn note(&self, topic: &str, refusal: &Refusal) {
+        let mut kinds = self.kinds.lock();
+        let mut kind = (one_line(topic), refusal.code);
+        if kinds.len() >= MAX_KINDS && !kinds.contains_key(&kind) {
+            FURTHER_TOPICS.clone_into(&mut kind.0);
+        }
+        if let Some(known) = kinds.get_mut(&kind) {
+            known.count += 1;
+            return;
+        }
+        let cause = one_line(&refusal.remark);
+        kinds.insert(kind.clone(), Unreported { cause: cause.clone(), count: 0 });
+        drop(kinds);
+        self.events.emit(BrokerEvent::OnewaysRefused { topic: kind.0, cause, count: 1 });
+    }
+
+    /// Tells how many followed. A kind of which none did is forgotten, so that the next is told of at once.
+    pub(crate) fn report_counts(&self) {
+        let mut due = Vec::new();
+        self.kinds.lock().retain(|(topic, _), unreported| {
+            let count = std::mem::take(&mut unreported.count);
+            if count > 0 {
+                due.push(BrokerEvent::OnewaysRefused { topic: topic.clone(), cause: unreported.cause.clone(), count });
+            }
+            count > 0
+        });
+        due.into_iter().for_each(|event| self.events.emit(event));
+    }
+}
+
+/// The beginning of a text that came with a request, as far as it suits a line.
+fn one_line(text: &str) -> String {
+    text.chars()
+        .take_while(|character| *character != '\n')
+        .filter(|character| !character.is_control())
+        .take(MAX_CHARS)
+        .collect()
+}

@@ -1,0 +1,63 @@
+//! Pulling: 11 and 361.
+
+use std::sync::Arc;
+
+use rocketmq_broker_core::ops::pull::{PullRequest, Pulled};
+use rocketmq_broker_core::ops::pull_hold::{OnPulled, pull_or_hold};
+use rocketmq_broker_core::stats::measures::ResponseMode;
+use rocketmq_codec::{Command, FrameWriter, Head, Refusal, SerializeType, request_code};
+use rocketmq_remoting::reply::{Handled, header};
+
+use super::channel::RemotingChannel;
+use super::context::Call;
+
+/// Once the responses to one read of a connection have so many bytes, further pulls get no more than
+/// [`CROWDED_TRANSFER_BYTES`] each, so that a burst of pulls cannot grow the heap.
+const CROWDED_REPLY_BYTES: usize = 32 * 1024 * 1024;
+
+/// What Apache's broker gives at most for messages on disk (`maxTransferBytesOnMessageInDisk`).
+const CROWDED_TRANSFER_BYTES: usize = 65_536;
+
+pub(super) fn pull_message(Call { core, connection, session, request, out, .. }: Call<'_>) -> Handled {
+    let Command { code, serialize_type, opaque, .. } = *request;
+    let pull = PullRequest {
+        header: header(request)?,
+        is_lite: code == request_code::LITE_PULL_MESSAGE,
+        peer: connection.peer(),
+    };
+    let max_bytes = if out.len() > CROWDED_REPLY_BYTES { CROWDED_TRANSFER_BYTES } else { usize::MAX };
+    let later = || -> OnPulled {
+        let connection = Arc::clone(connection);
+        let measured = core.stats.measures.clone().map(|measures| (measures, core.clock.clone(), core.clock.uptime()));
+        Box::new(move |result, records| {
+            if let Some((measures, clock, since)) = measured {
+                let response = result.as_ref().map_or_else(|refusal| refusal.code, |pulled| pulled.code);
+                measures.served(&[(code, response, ResponseMode::Held)], clock.uptime() - since);
+            }
+            let mut frame = Vec::with_capacity(records.len() + 512);
+            if let Err(refusal) =
+                result.and_then(|pulled| write_pulled(&pulled, records, serialize_type, opaque, &mut frame))
+            {
+                refusal.write(&mut frame, serialize_type, opaque);
+            }
+            connection.send(&frame);
+        })
+    };
+    let channel = session.channel.get_or_insert_with(|| RemotingChannel::of(connection));
+    let pulled = pull_or_hold(core, channel, pull, max_bytes, &mut session.records, later)?;
+    pulled.map_or(Ok(()), |pulled| write_pulled(&pulled, &session.records, serialize_type, opaque, out))
+}
+
+fn write_pulled(
+    pulled: &Pulled,
+    records: &[u8],
+    serialize_type: SerializeType,
+    opaque: i32,
+    out: &mut Vec<u8>,
+) -> Handled {
+    let head = Head { remark: Some(pulled.status), ..Head::response(pulled.code, opaque) };
+    let mut frame = FrameWriter::begin(out, serialize_type, head);
+    frame.header(&pulled.header);
+    frame.begin_body().extend_from_slice(records);
+    frame.finish().map_err(Refusal::system_error)
+}

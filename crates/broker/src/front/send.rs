@@ -1,0 +1,155 @@
+//! Requests that store messages: 10, 310 and 320, which are batched per socket read, and 36, 37, 323 and 370.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use rocketmq_broker_core::config::BrokerConfig;
+use rocketmq_broker_core::ops;
+use rocketmq_broker_core::ops::recall::recall_timer;
+use rocketmq_broker_core::ops::send::{SendBatch, SendRequest};
+use rocketmq_broker_core::ops::send_back::send_back;
+use rocketmq_broker_core::pipeline::writer::Ticket;
+use rocketmq_codec::header::{
+    ConsumerSendMsgBackRequestHeader, RecallMessageResponseHeader, SendMessageRequestHeader,
+    SendMessageRequestHeaderV2, SendMessageResponseHeader,
+};
+use rocketmq_codec::message::HostAddr;
+use rocketmq_codec::message::message_id::offset_id;
+use rocketmq_codec::{Command, FrameWriter, Head, Refusal, SerializeType, request_code, response_code};
+use rocketmq_remoting::Connection;
+use rocketmq_remoting::reply::{Handled, answer, field, header};
+
+use super::context::{Call, Front, PendingSend, Session};
+use super::deferred::{acknowledge, send_when_acknowledged};
+
+/// From this version on the client may set maxReconsumeTimes itself (V3_4_9).
+const VERSION_MAX_RECONSUME_TIMES: i32 = 121;
+
+pub(super) fn send_request<'a>(connection: &Connection, request: &'a Command<'_>) -> Result<SendRequest<'a>, Refusal> {
+    let mut fields: SendMessageRequestHeaderV2<'_> = match request.code {
+        request_code::SEND_MESSAGE | request_code::SEND_REPLY_MESSAGE => {
+            header::<SendMessageRequestHeader<'_>>(request)?.into()
+        }
+        _ => header(request)?,
+    };
+    fields.max_reconsume_times.take_if(|_| request.version < VERSION_MAX_RECONSUME_TIMES);
+    Ok(SendRequest { header: fields, body: request.body, peer: connection.peer() })
+}
+
+pub(super) fn send_message(Call { core, connection, session, request, .. }: Call<'_>) -> Handled {
+    let added = session.batch.add(core, &send_request(connection, request)?)?;
+    let (opaque, serialize_type, is_oneway) = (request.opaque, request.serialize_type, request.is_oneway());
+    session.pending_sends.push(PendingSend { opaque, serialize_type, is_oneway, added });
+    Ok(())
+}
+
+/// Stores the session's batch and responds to its sends: into `out`, or later if their tickets say so.
+pub(super) fn store_batch(front: &Front, connection: &Arc<Connection>, session: &mut Session, out: &mut Vec<u8>) {
+    if session.pending_sends.is_empty() {
+        return;
+    }
+    let (core, batch) = (&*front.core, &mut session.batch);
+    let (stored, config) = (batch.store(core), core.meta.config());
+    let mut deferred: BTreeMap<Ticket, Vec<u8>> = BTreeMap::new();
+    for send in session.pending_sends.drain(..) {
+        match &stored {
+            Ok(_) if send.is_oneway => {}
+            Ok(ticket) => {
+                let ticket = send.added.ticket(*ticket);
+                let target = if ticket.is_ready() { &mut *out } else { deferred.entry(ticket).or_default() };
+                write_send_reply(&config, &core.meta.advertised().store_host, batch, &send, target);
+            }
+            Err(refusal) if send.is_oneway => front.refused_oneways.note(&batch.topic(&send.added), refusal),
+            Err(refusal) => write_send_refusal(&config, refusal, send.serialize_type, send.opaque, out),
+        }
+    }
+    for (ticket, frames) in deferred {
+        send_when_acknowledged(core, connection, ticket, frames);
+    }
+    batch.clear();
+}
+
+fn write_send_reply(config: &BrokerConfig, host: &HostAddr, batch: &SendBatch, send: &PendingSend, out: &mut Vec<u8>) {
+    let mut outcomes = batch.outcomes(&send.added).peekable();
+    let Some(first) = outcomes.next() else {
+        let refusal = Refusal::system_error("store putMessage return null");
+        return write_send_refusal(config, &refusal, send.serialize_type, send.opaque, out);
+    };
+    let first_id = offset_id(host, first.physical_offset);
+    let mut ids = String::new();
+    if outcomes.peek().is_some() {
+        ids.reserve((outcomes.size_hint().1.unwrap_or(0) + 1) * (first_id.len() + 1));
+        ids.push_str(&first_id);
+        for outcome in outcomes {
+            ids.push(',');
+            ids.push_str(&offset_id(host, outcome.physical_offset));
+        }
+    }
+    let uniq_key = batch.uniq_key(&send.added);
+    let mut frame = FrameWriter::begin(out, send.serialize_type, Head::response(response_code::SUCCESS, send.opaque));
+    frame.header(&SendMessageResponseHeader {
+        msg_id: if ids.is_empty() { first_id.as_str().into() } else { ids.as_str().into() },
+        queue_id: send.added.queue_id,
+        queue_offset: first.queue_offset,
+        transaction_id: uniq_key.map(Into::into),
+        batch_uniq_id: None,
+        recall_handle: send.added.recall_handle.as_deref().map(Into::into),
+    });
+    write_broker_fields(config, &mut frame);
+    if let Err(error) = frame.finish() {
+        // The ids of a batch of some 500,000 messages; it is stored, but nobody can be told where.
+        write_send_refusal(config, &Refusal::system_error(error), send.serialize_type, send.opaque, out);
+    }
+}
+
+/// A refusal of a send; its response carries the broker's fields like every other.
+pub(super) fn write_send_refusal(
+    config: &BrokerConfig,
+    refusal: &Refusal,
+    serialize_type: SerializeType,
+    opaque: i32,
+    out: &mut Vec<u8>,
+) {
+    let head = Head { remark: Some(&refusal.remark), ..Head::response(refusal.code, opaque) };
+    let mut frame = FrameWriter::begin(out, serialize_type, head);
+    write_broker_fields(config, &mut frame);
+    // A remark is far below the frame limit, so there is nothing that could fail.
+    let _ = frame.finish();
+}
+
+pub(super) fn write_broker_fields(config: &BrokerConfig, frame: &mut FrameWriter<'_>) {
+    frame.ext_str("MSG_REGION", &config.region_id);
+    frame.ext_bool("TRACE_ON", config.trace_on);
+}
+
+pub(super) fn consumer_send_msg_back(call: Call<'_>) -> Handled {
+    let mut back: ConsumerSendMsgBackRequestHeader<'_> = header(call.request)?;
+    back.max_reconsume_times.take_if(|_| call.request.version < VERSION_MAX_RECONSUME_TIMES);
+    let ticket = send_back(call.core, &back)?;
+    acknowledge(call, ticket, |_| {})
+}
+
+pub(super) fn end_transaction(call: Call<'_>) -> Handled {
+    let ticket = ops::transaction::end(call.core, &header(call.request)?)?;
+    acknowledge(call, ticket, |_| {})
+}
+
+pub(super) fn resume_check_half_message(call: Call<'_>) -> Handled {
+    let ticket = ops::transaction::resume_check(call.core, field(call.request, "msgId")?)?;
+    acknowledge(call, ticket, |_| {})
+}
+
+/// Refusals name the region too: Java's producer traces no recall without it (`DefaultRecallMessageTraceHook.java`).
+pub(super) fn recall_message(call: Call<'_>) -> Handled {
+    let Call { core, connection, request, .. } = call;
+    let region = |frame: &mut FrameWriter<'_>| frame.ext_str("MSG_REGION", &core.meta.config().region_id);
+    match header(request).and_then(|recall| recall_timer(core, &recall, connection.peer())) {
+        Ok((msg_id, ticket)) => acknowledge(call, ticket, |frame| {
+            frame.header(&RecallMessageResponseHeader { msg_id: msg_id.into() });
+            region(frame);
+        }),
+        Err(Refusal { code, remark, .. }) => {
+            answer(request, call.out, Head { remark: Some(&remark), ..Head::response(code, request.opaque) }, region)
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Serves the requests of a connection: table, gate, handler.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::event::BrokerEvent;
+use rocketmq_broker_core::ops::heartbeat::forget_clients;
+use rocketmq_broker_core::stats::measures::{ResponseMode, Served};
+use rocketmq_codec::{Command, Refusal, request_code, response_code};
+use rocketmq_remoting::reply::Handled;
+use rocketmq_remoting::{Acceptance, Burst, CloseKind, Connection, Service};
+
+use super::channel::RemotingChannel;
+use super::context::{Call, Front, Session};
+use super::send::{store_batch, write_send_refusal};
+use super::table::{Class, Row, row_of};
+
+/// The one check that every request passes before its handler.
+fn gate(core: &Core, row: &Row) -> Handled {
+    if row.class != Class::Control && core.stopping.load(Ordering::Acquire) {
+        return Err(Refusal::new(response_code::SERVICE_NOT_AVAILABLE, "the broker is shutting down"));
+    }
+    Ok(())
+}
+
+impl Service for Front {
+    type Session = Session;
+
+    fn serve(&self, connection: &Arc<Connection>, session: &mut Session, burst: &mut Burst<'_>) {
+        let core = &self.core;
+        let measured = core.stats.measures.as_ref().map(|measures| (measures, core.clock.uptime()));
+        while let Some(request) = &burst.next_command() {
+            if request.is_response() {
+                self.client_calls.answered(connection, request);
+                continue;
+            }
+            let row = row_of(request.code);
+            let is_send = row.as_ref().is_some_and(|row| row.class == Class::Send);
+            // Any other request sees what was sent before it.
+            if !is_send || session.batch.is_full() {
+                store_batch(self, connection, session, burst.reply);
+            }
+            let before = burst.reply.len();
+            let handled = row.ok_or_else(|| Refusal::not_supported(request.code)).and_then(|row| {
+                gate(core, &row)?;
+                (row.handler)(Call { front: self, core, connection, session, request, out: burst.reply })
+            });
+            if handled.is_err() || request.is_oneway() {
+                burst.reply.truncate(before);
+            }
+            if let Err(refusal) = &handled {
+                tracing::debug!(request = request.code, peer = %connection.peer(), code = refusal.code, "request refused");
+                if request.is_oneway() {
+                    self.refused_oneways.note_request(request, refusal);
+                } else if is_send {
+                    write_send_refusal(
+                        &core.meta.config(),
+                        refusal,
+                        request.serialize_type,
+                        request.opaque,
+                        burst.reply,
+                    );
+                } else {
+                    refusal.write(burst.reply, request.serialize_type, request.opaque);
+                }
+            }
+            if measured.is_some() {
+                session.served.extend(served(request, &handled, burst.reply.get(before..).unwrap_or_default()));
+            }
+        }
+        store_batch(self, connection, session, burst.reply);
+        if let Some((measures, began)) = measured {
+            measures.served(&session.served, core.clock.uptime() - began);
+            session.served.clear();
+        }
+    }
+
+    fn after_burst(&self, _: &Arc<Connection>, session: &mut Session) {
+        self.core.waiters.wake_arrived(&mut session.records);
+    }
+
+    fn acceptance(&self, change: Acceptance) {
+        self.core.meta.config().events.emit(match change {
+            Acceptance::Refused { cause } => BrokerEvent::ConnectionsRefused { cause },
+            Acceptance::Resumed => BrokerEvent::ConnectionsResumed,
+        });
+    }
+
+    fn connected(&self, connection: &Arc<Connection>) {
+        tracing::debug!(peer = %connection.peer(), "connection opened");
+        self.core.stats.broker.connects.add(1, 1, 0);
+    }
+
+    fn disconnected(&self, connection: &Arc<Connection>, reason: &str) {
+        let (peer, kind) = (connection.peer(), connection.close_kind());
+        tracing::debug!(%peer, reason, "connection closed");
+        self.core
+            .stats
+            .broker
+            .disconnected(kind == CloseKind::Idle, matches!(kind, CloseKind::IoError | CloseKind::MalformedFrame));
+        self.client_calls.disconnected(connection);
+        forget_clients(&self.core, &*RemotingChannel::of(connection));
+        if kind == CloseKind::MalformedFrame {
+            self.core
+                .meta
+                .config()
+                .events
+                .emit(BrokerEvent::ConnectionRefused { peer: peer.to_string(), cause: reason.to_owned() });
+        }
+    }
+}
+
+/// What a request counts as that was dealt with, and what it wrote. A pull that is held counts when it is answered.
+fn served(request: &Command<'_>, handled: &Handled, answer: &[u8]) -> Option<Served> {
+    let is_pull = matches!(request.code, request_code::PULL_MESSAGE | request_code::LITE_PULL_MESSAGE);
+    let code = match handled {
+        Err(refusal) => refusal.code,
+        Ok(()) if is_pull && answer.is_empty() => return None,
+        // Others that wrote nothing are answered when something is on disk, or a client has answered.
+        Ok(()) => Command::decode(answer).map_or(response_code::SUCCESS, |answer| answer.code),
+    };
+    Some((request.code, code, if request.is_oneway() { ResponseMode::Oneway } else { ResponseMode::AtOnce }))
+}

@@ -1,0 +1,35 @@
+//! Background tasks on the event loops.
+
+use std::sync::Arc;
+
+use rocketmq_broker_core::stats::BrokerStats;
+use rocketmq_remoting::EventLoops;
+use tokio::sync::watch;
+
+/// Runs tasks until it is stopped or dropped, and reports one that panics.
+pub(crate) struct Tasks {
+    loops: Arc<EventLoops>,
+    stats: Arc<BrokerStats>,
+    stop: watch::Sender<bool>,
+}
+
+impl Tasks {
+    pub(crate) fn new(loops: Arc<EventLoops>, stats: Arc<BrokerStats>) -> Self {
+        Self { loops, stats, stop: watch::Sender::new(false) }
+    }
+
+    pub(crate) fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        let (mut stopped, stats) = (self.stop.subscribe(), Arc::clone(&self.stats));
+        self.loops.spawn(async move {
+            let mut task = tokio::spawn(task);
+            tokio::select! {
+                Err(panic) = &mut task => stats.health.round_ended(name, Some(format!("{panic}; restart the broker"))),
+                _ = stopped.wait_for(|stop| *stop) => task.abort(),
+            }
+        });
+    }
+
+    pub(crate) fn stop(&self) {
+        self.stop.send_replace(true);
+    }
+}

@@ -1,0 +1,30 @@
+//! The broker over its sockets. One binary, because each one takes seconds to link.
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on fails")]
+
+mod administration;
+mod client_calls;
+mod clients;
+mod counters;
+mod delays;
+mod deletion;
+mod documented_settings;
+mod faults;
+mod left_over;
+mod limits;
+mod long_polling;
+mod needed_fields;
+mod old_clients;
+mod oneways;
+mod query;
+mod read_only;
+mod registration;
+mod replies;
+mod restart;
+mod send_and_pull;
+mod settings;
+mod sql_filters;
+mod statistics;
+mod support;
+mod timers;
+mod transactions;
+mod waiting;

@@ -1,0 +1,343 @@
+//! Messages of transactions: they wait out of sight until their producer has told, or was asked, how the transaction ended.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::support::{Peer, Received, TestBroker, send_fields, until};
+use rocketmq_broker::BrokerConfig;
+use rocketmq_codec::message::message_id::{decode_offset_id, offset_id};
+use rocketmq_codec::message::{properties, sys_flag};
+use rocketmq_codec::{request_code, response_code};
+use rocketmq_env::{OsFs, VirtualClock};
+use rocketmq_store::FlushDiskType;
+use tempfile::TempDir;
+
+const START_MS: i64 = 1_700_000_000_000;
+const CHECK_INTERVAL: Duration = Duration::from_secs(30);
+const GIVEN_UP: &str = "TRANS_CHECK_MAX_TIME_TOPIC";
+
+fn start(settings: impl FnOnce(&mut BrokerConfig)) -> (Arc<VirtualClock>, TestBroker) {
+    let clock = Arc::new(VirtualClock::new(START_MS));
+    (Arc::clone(&clock), TestBroker::start_with(clock, settings))
+}
+
+/// Where a half message is.
+#[derive(Clone)]
+struct Half {
+    queue_offset: String,
+    physical_offset: String,
+}
+
+impl Half {
+    /// Sends one to queue 1 of T, born at the clock's time.
+    fn send(peer: &mut Peer, clock: &VirtualClock, body: &str, more: &str) -> Self {
+        let text = format!("TRAN_MSG\u{1}true\u{2}PGROUP\u{1}PG\u{2}UNIQ_KEY\u{1}id of {body}\u{2}{more}");
+        let born = rocketmq_env::Clock::now_ms(clock).to_string();
+        let mut fields = send_fields("T", "1", &text);
+        for (name, value) in &mut fields {
+            match *name {
+                "f" => *value = "4",
+                "g" => *value = &born,
+                _ => {}
+            }
+        }
+        let sent = peer.call(request_code::SEND_MESSAGE_V2, &fields, body.as_bytes());
+        assert_eq!(sent.code, response_code::SUCCESS, "{sent:?}");
+        assert_eq!((sent.number("queueId"), sent.field("transactionId")), (1, &*format!("id of {body}")));
+        let (_, physical_offset) = decode_offset_id(sent.field("msgId")).unwrap();
+        Self { queue_offset: sent.field("queueOffset").to_owned(), physical_offset: physical_offset.to_string() }
+    }
+
+    /// Where it is as the broker asks how its transaction ended.
+    fn asked_for(question: &Received) -> Self {
+        Self {
+            queue_offset: question.field("tranStateTableOffset").to_owned(),
+            physical_offset: question.field("commitLogOffset").to_owned(),
+        }
+    }
+
+    fn end(&self, peer: &mut Peer, how: i32) -> Received {
+        self.end_for(peer, how, "PG")
+    }
+
+    fn end_for(&self, peer: &mut Peer, how: i32, group: &str) -> Received {
+        let how = how.to_string();
+        let fields = [
+            ("producerGroup", group),
+            ("tranStateTableOffset", &*self.queue_offset),
+            ("commitLogOffset", &*self.physical_offset),
+            ("commitOrRollback", &*how),
+        ];
+        peer.call(request_code::END_TRANSACTION, &fields, &[])
+    }
+
+    fn commit(&self, peer: &mut Peer) {
+        assert_eq!(self.end(peer, sys_flag::TRANSACTION_COMMIT).code, response_code::SUCCESS);
+    }
+
+    fn roll_back(&self, peer: &mut Peer) {
+        assert_eq!(self.end(peer, sys_flag::TRANSACTION_ROLLBACK).code, response_code::SUCCESS);
+    }
+}
+
+/// The bodies of the messages in a queue.
+fn bodies(peer: &mut Peer, topic: &str, queue_id: i32) -> Vec<String> {
+    let pulled = peer.pull(topic, queue_id, 0, "*");
+    pulled.records().iter().map(|record| String::from_utf8(record.body.to_vec()).unwrap()).collect()
+}
+
+/// The next question after the time between two looks at the half messages.
+fn next_question(peer: &mut Peer, clock: &VirtualClock) -> Received {
+    peer.heartbeat("c1", "CG", "T");
+    clock.advance(CHECK_INTERVAL);
+    loop {
+        let received = peer.receive();
+        // Others are told that consumers came.
+        if received.code == request_code::CHECK_TRANSACTION_STATE {
+            return received;
+        }
+    }
+}
+
+#[test]
+fn a_message_is_delivered_when_its_transaction_commits() {
+    let (clock, server) = start(|_| {});
+    let mut peer = server.connect();
+    let half = Half::send(&mut peer, &clock, "x", "TAGS\u{1}A\u{2}");
+    assert_eq!(bodies(&mut peer, "T", 1), [""; 0]);
+    half.commit(&mut peer);
+    let pulled = peer.pull("T", 1, 0, "A");
+    let records = pulled.records();
+    let record = &records[0];
+    assert_eq!((record.body, &*record.topic, record.queue_id), (&b"x"[..], "T", 1));
+    assert_eq!(sys_flag::transaction_type(record.sys_flag), sys_flag::TRANSACTION_COMMIT);
+    assert_eq!(record.prepared_transaction_offset.to_string(), half.physical_offset);
+    let property = |name| properties::get(&record.properties, name);
+    assert_eq!((property("TRAN_MSG"), property("REAL_TOPIC"), property("REAL_QID")), (Some("true"), None, None));
+    assert_eq!((property("UNIQ_KEY"), property("__transactionId__")), (Some("id of x"), Some("id of x")));
+}
+
+#[test]
+fn a_message_rolled_back_is_neither_delivered_nor_asked_for() {
+    let (clock, server) = start(|_| {});
+    let mut peer = server.connect();
+    Half::send(&mut peer, &clock, "rolled back", "").roll_back(&mut peer);
+    Half::send(&mut peer, &clock, "committed", "").commit(&mut peer);
+    Half::send(&mut peer, &clock, "open", "");
+    let question = next_question(&mut peer, &clock);
+    assert_eq!(question.field("transactionId"), "id of open");
+    assert_eq!(bodies(&mut peer, "T", 1), ["committed"]);
+}
+
+#[test]
+fn a_producer_is_asked_until_it_knows() {
+    let (clock, server) = start(|_| {});
+    let mut peer = server.connect();
+    let sent = Half::send(&mut peer, &clock, "x", "KEYS\u{1}k\u{2}");
+    assert_eq!(sent.end(&mut peer, 0).code, response_code::SUCCESS);
+    for times in ["1", "2", "3"] {
+        let question = next_question(&mut peer, &clock);
+        assert_eq!(question.flag, 2, "one way");
+        let asked = Half::asked_for(&question);
+        let records = question.records();
+        let record = &records[0];
+        assert_eq!((record.body, &*record.topic, record.queue_id), (&b"x"[..], "T", 1));
+        assert_eq!(record.queue_offset.to_string(), asked.queue_offset);
+        let property = |name| properties::get(&record.properties, name);
+        assert_eq!((property("KEYS"), property("TRANSACTION_CHECK_TIMES")), (Some("k"), Some(times)));
+        if times == "3" {
+            asked.commit(&mut peer);
+        }
+    }
+    assert_eq!(bodies(&mut peer, "T", 1), ["x"]);
+    Half::send(&mut peer, &clock, "next", "");
+    assert_eq!(next_question(&mut peer, &clock).field("transactionId"), "id of next");
+}
+
+#[test]
+fn a_producer_that_ends_its_transaction_after_it_was_asked_is_not_asked_again() {
+    let (clock, server) = start(|_| {});
+    let mut peer = server.connect();
+    let slow = Half::send(&mut peer, &clock, "slow", "");
+    next_question(&mut peer, &clock);
+    slow.commit(&mut peer);
+    Half::send(&mut peer, &clock, "next", "");
+    assert_eq!(next_question(&mut peer, &clock).field("transactionId"), "id of next");
+    assert_eq!(bodies(&mut peer, "T", 1), ["slow"]);
+}
+
+#[test]
+fn a_transaction_ends_once() {
+    let (clock, server) = start(|_| {});
+    let mut peer = server.connect();
+    let committed = Half::send(&mut peer, &clock, "committed", "");
+    let asked = Half::asked_for(&next_question(&mut peer, &clock));
+    asked.commit(&mut peer);
+    committed.commit(&mut peer);
+    assert_eq!(committed.end(&mut peer, sys_flag::TRANSACTION_ROLLBACK).code, response_code::ILLEGAL_OPERATION);
+    let rolled_back = Half::send(&mut peer, &clock, "rolled back", "");
+    rolled_back.roll_back(&mut peer);
+    assert_eq!(rolled_back.end(&mut peer, sys_flag::TRANSACTION_COMMIT).code, response_code::ILLEGAL_OPERATION);
+    assert_eq!(bodies(&mut peer, "T", 1), ["committed"]);
+}
+
+#[test]
+fn a_message_committed_after_a_question_does_not_name_its_half_message() {
+    let (clock, server) = start(|_| {});
+    let mut peer = server.connect();
+    Half::send(&mut peer, &clock, "x", "");
+    Half::asked_for(&next_question(&mut peer, &clock)).commit(&mut peer);
+    let pulled = peer.pull("T", 1, 0, "*");
+    assert_eq!(properties::get(&pulled.records()[0].properties, "TRAN_PREPARED_QUEUE_OFFSET"), None);
+}
+
+#[test]
+fn a_delay_begins_when_the_transaction_commits() {
+    let (clock, server) = start(|_| {});
+    let mut peer = server.connect();
+    let half = Half::send(&mut peer, &clock, "x", "DELAY\u{1}2\u{2}");
+    clock.advance(Duration::from_secs(5));
+    half.commit(&mut peer);
+    assert_eq!(bodies(&mut peer, "T", 1), [""; 0]);
+    until("the message is delivered", || {
+        clock.advance(Duration::from_secs(1));
+        !bodies(&mut peer, "T", 1).is_empty()
+    });
+    let pulled = peer.pull("T", 1, 0, "*");
+    assert!(pulled.records()[0].store_timestamp >= START_MS + 10_000);
+}
+
+#[test]
+fn a_message_is_given_up_after_so_many_questions() {
+    let (clock, server) = start(|config| config.transaction_check_max = 2);
+    let mut peer = server.connect();
+    Half::send(&mut peer, &clock, "x", "");
+    next_question(&mut peer, &clock);
+    next_question(&mut peer, &clock);
+    clock.advance(CHECK_INTERVAL);
+    until("it is where operators find it", || bodies(&mut peer, GIVEN_UP, 0) == ["x"]);
+    assert_eq!(bodies(&mut peer, "T", 1), [""; 0]);
+}
+
+#[test]
+fn each_look_at_a_message_asks_once_however_far_the_clock_moves_at_once() {
+    let (clock, server) = start(|config| config.channel_expired_timeout = i64::MAX);
+    let mut peer = server.connect();
+    peer.heartbeat("c1", "CG", "T");
+    Half::send(&mut peer, &clock, "x", "");
+    let mut checks: Vec<usize> = Vec::new();
+    until("it was checked twelve times", || {
+        clock.advance(3 * CHECK_INTERVAL);
+        let pulled = peer.pull("RMQ_SYS_TRANS_HALF_TOPIC", 0, 0, "*");
+        let count =
+            |properties: &str| properties::get(properties, "TRANSACTION_CHECK_TIMES").map_or(0, |n| n.parse().unwrap());
+        checks = pulled.records().iter().map(|record| count(&record.properties)).collect();
+        checks.len() >= 12
+    });
+    assert_eq!(checks, (0..checks.len()).collect::<Vec<_>>());
+}
+
+#[test]
+fn a_message_that_was_given_up_is_asked_for_again_when_an_administrator_wants_that() {
+    let (clock, server) = start(|config| config.transaction_check_max = 1);
+    let mut peer = server.connect();
+    Half::send(&mut peer, &clock, "x", "");
+    next_question(&mut peer, &clock);
+    clock.advance(CHECK_INTERVAL);
+    until("it is given up", || bodies(&mut peer, GIVEN_UP, 0) == ["x"]);
+    let given_up = peer.pull(GIVEN_UP, 0, 0, "*");
+    let record = &given_up.records()[0];
+    let id = offset_id(&record.store_host, record.physical_offset);
+    let resumed = peer.call(request_code::RESUME_CHECK_HALF_MESSAGE, &[("msgId", &id)], &[]);
+    assert_eq!(resumed.code, response_code::SUCCESS, "{resumed:?}");
+    let question = next_question(&mut peer, &clock);
+    Half::asked_for(&question).commit(&mut peer);
+    assert_eq!(bodies(&mut peer, "T", 1), ["x"]);
+}
+
+#[test]
+fn nobody_is_asked_in_the_time_that_a_message_brings() {
+    let (clock, server) = start(|config| config.transaction_check_max = 1);
+    let mut peer = server.connect();
+    let in_time = Half::send(&mut peer, &clock, "in time", "CHECK_IMMUNITY_TIME_IN_SECONDS\u{1}100\u{2}");
+    let late = Half::send(&mut peer, &clock, "late", "CHECK_IMMUNITY_TIME_IN_SECONDS\u{1}100\u{2}");
+    for round in 0..3 {
+        let other = format!("other {round}");
+        Half::send(&mut peer, &clock, &other, "");
+        assert_eq!(next_question(&mut peer, &clock).field("transactionId"), format!("id of {other}"));
+    }
+    in_time.commit(&mut peer);
+    // At 120 s those without a time of their own are given up.
+    assert_eq!(next_question(&mut peer, &clock).field("transactionId"), "id of late");
+    assert_eq!(late.end(&mut peer, sys_flag::TRANSACTION_COMMIT).code, response_code::ILLEGAL_OPERATION);
+    assert_eq!(bodies(&mut peer, "T", 1), ["in time"]);
+}
+
+#[test]
+fn ends_that_do_not_fit_the_message_are_refused() {
+    let (clock, server) = start(|_| {});
+    let mut peer = server.connect();
+    let half = Half::send(&mut peer, &clock, "x", "");
+    let plain = peer.send("T", 0, b"plain", "PGROUP\u{1}PG\u{2}");
+    let (_, plain) = decode_offset_id(plain.field("msgId")).unwrap();
+    let commit = sys_flag::TRANSACTION_COMMIT;
+    let remarks = [
+        half.end_for(&mut peer, commit, "other"),
+        Half { queue_offset: "7".to_owned(), ..half.clone() }.end(&mut peer, commit),
+        Half { physical_offset: "1".to_owned(), ..half.clone() }.end(&mut peer, commit),
+        Half { physical_offset: plain.to_string(), ..half }.end(&mut peer, commit),
+    ]
+    .map(|answer| (answer.code, answer.remark));
+    let not_found = "Find prepared transaction message failed";
+    let expected = ["The producer group wrong", "The transaction state table offset wrong", not_found, not_found];
+    assert_eq!(remarks, expected.map(|remark| (response_code::SYSTEM_ERROR, remark.to_owned())));
+    assert_eq!(bodies(&mut peer, "T", 1), [""; 0]);
+}
+
+#[test]
+fn a_broker_that_takes_no_transactions_says_so() {
+    let (_, server) = start(|config| config.reject_transaction_message = true);
+    let refused = server.connect().send("T", 0, b"x", "TRAN_MSG\u{1}true\u{2}PGROUP\u{1}PG\u{2}");
+    assert_eq!(refused.code, response_code::NO_PERMISSION);
+}
+
+#[test]
+fn a_message_that_only_its_flags_call_half_is_refused() {
+    let (_, server) = start(|_| {});
+    let mut peer = server.connect();
+    let fields =
+        send_fields("T", "0", "").into_iter().map(|(name, value)| (name, if name == "f" { "4" } else { value }));
+    let refused = peer.call(request_code::SEND_MESSAGE_V2, &fields.collect::<Vec<_>>(), b"x");
+    assert_eq!(refused.code, response_code::MESSAGE_ILLEGAL);
+    assert!(refused.remark.contains("TRAN_MSG=true"), "{}", refused.remark);
+}
+
+#[test]
+fn a_crash_loses_no_commit_and_delivers_nothing_that_was_rolled_back() {
+    let (clock, server) = start(|config| config.store.flush_disk_type = FlushDiskType::SyncFlush);
+    let mut peer = server.connect();
+    Half::send(&mut peer, &clock, "committed", "").commit(&mut peer);
+    Half::send(&mut peer, &clock, "rolled back", "").roll_back(&mut peer);
+    Half::send(&mut peer, &clock, "open", "");
+    // What a process leaves that is killed here.
+    let left = Arc::new(TempDir::new().unwrap());
+    copy(server.directory.path(), left.path());
+    let server = TestBroker::start_in(left, Arc::new(OsFs), Arc::clone(&clock) as _, |_| {});
+    let mut peer = server.connect();
+    let question = next_question(&mut peer, &clock);
+    assert_eq!(question.field("transactionId"), "id of open");
+    Half::asked_for(&question).commit(&mut peer);
+    assert_eq!(bodies(&mut peer, "T", 1), ["committed", "open"]);
+}
+
+fn copy(from: &std::path::Path, to: &std::path::Path) {
+    std::fs::create_dir_all(to).unwrap();
+    for entry in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
+        let target = to.join(entry.file_name());
+        if entry.file_type().unwrap().is_dir() {
+            copy(&entry.path(), &target);
+        } else {
+            std::fs::copy(entry.path(), target).unwrap();
+        }
+    }
+}
