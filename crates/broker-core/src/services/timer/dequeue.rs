@@ -10,8 +10,8 @@ use rocketmq_codec::message::{MessageRecord, properties};
 use rocketmq_store::{IndexKey, MessageStore};
 
 use super::Timers;
-use super::log::{Unit, magic, unit_at};
-use super::recover::DAMAGED_LOG;
+use super::log::{DAMAGED_LOG, Unit, magic, unit_at};
+
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::{CHUNK, Delivery, read_record};

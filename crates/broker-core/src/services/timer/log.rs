@@ -12,6 +12,7 @@ use std::sync::Arc;
 use rocketmq_env::Fs;
 use rocketmq_log::{Appender, Cursor, LogError, Segments, Space};
 
+pub(super) const DAMAGED_LOG: &str = "the timer log is damaged";
 pub(super) const UNIT_BYTES: usize = 52;
 const BLANK_BYTES: usize = 16;
 /// Magic of what fills the end of a file.

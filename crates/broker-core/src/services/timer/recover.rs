@@ -9,14 +9,13 @@ use smol_str::SmolStr;
 
 use super::Timers;
 use super::dequeue::{identity, roll_times};
-use super::log::{UNIT_BYTES, Unit, magic, unit_at};
+use super::log::{DAMAGED_LOG, UNIT_BYTES, Unit, magic, unit_at};
 use crate::event::BrokerEvent;
 use crate::names;
 use crate::pipeline::delivery::{CHUNK, Delivery};
 use crate::services::runner::Attempt;
 use crate::stats::timers::Counts;
 
-pub(super) const DAMAGED_LOG: &str = "the timer log is damaged";
 const OTHER_PRECISION: &str = "timerPrecisionMs has changed, or the wheel is damaged";
 
 impl Timers {
