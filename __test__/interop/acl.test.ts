@@ -281,7 +281,7 @@ describe("our client on Apache's broker with ACL 2.0", () => {
   it('a topic without permission is refused, and the error names user, topic and remedy', async () => {
     const error = await refusal(ALICE, 'NotForAlice')
     assert.match(error.message, /User:alice has no permission to access Topic:NotForAlice from 127\.0\.0\.1/)
-    assert.match(error.message, /mqadmin createAcl or updateAcl grants it with action Pub .* on Topic:NotForAlice/)
+    assert.match(error.message, /grant it action Pub on Topic:NotForAlice, with .*mqadmin createAcl/)
   })
 
   it('a consumer without permission hears of it through onError, and receives nothing', async () => {

@@ -91,9 +91,7 @@ export class AsyncTraceDispatcher {
   /** Sends all that waits. */
   flush(): void {
     timers.clearTimeout(this.#timer)
-    clearImmediate(this.#immediate)
     this.#timer = undefined
-    this.#immediate = undefined
     while (this.#waiting.length > 0) this.#sendBatch()
   }
 
