@@ -59,7 +59,7 @@ export class AsyncTraceDispatcher {
   #dropped = 0
   #lastFlushMs = timers.now()
   #timer: NodeJS.Timeout | undefined
-  #immediate: NodeJS.Immediate | undefined
+  #isSendScheduled = false
   #running = false
 
   constructor(options: TraceDispatcherOptions, sender: TraceSender, report: ErrorReporter) {
@@ -117,16 +117,17 @@ export class AsyncTraceDispatcher {
   }
 
   #schedule(): void {
-    if (this.#waiting.length >= this.#batchNum) this.#immediate ??= timers.setImmediate(() => this.#sendFullBatches())
-    else
-      this.#timer ??= timers.setTimeout(
-        () => this.flush(),
-        Math.max(0, this.#lastFlushMs + FLUSH_INTERVAL_MS - timers.now())
-      )
+    if (this.#waiting.length < this.#batchNum) {
+      const delayMs = Math.max(0, this.#lastFlushMs + FLUSH_INTERVAL_MS - timers.now())
+      this.#timer ??= timers.setTimeout(() => this.flush(), delayMs)
+    } else if (!this.#isSendScheduled) {
+      this.#isSendScheduled = true
+      timers.setImmediate(() => this.#sendFullBatches())
+    }
   }
 
   #sendFullBatches(): void {
-    this.#immediate = undefined
+    this.#isSendScheduled = false
     while (this.#waiting.length >= this.#batchNum && this.#sending < MAX_SENDING) this.#sendBatch()
     this.#rearm()
   }
