@@ -8,6 +8,7 @@
 
 mod client;
 mod client_call;
+mod controller;
 mod namesrv;
 mod offset;
 mod pull;
@@ -20,6 +21,7 @@ use std::borrow::Cow;
 
 pub use client::*;
 pub use client_call::*;
+pub use controller::*;
 pub use namesrv::*;
 pub use offset::*;
 pub use pull::*;
