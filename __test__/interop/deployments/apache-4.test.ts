@@ -10,6 +10,7 @@ import { TemporaryDirectory } from '../helpers/owned.js'
 import { writeFileSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Deployment, PATIENT, QUICK_BROKER, createTopic, itSendsAndConsumes } from './messaging.js'
+import { consumerGuarantees } from '../../integration/helpers/consumer-guarantees.js'
 
 describe('Apache RocketMQ 4.9', { concurrency: true }, () => {
   const home = new TemporaryDirectory()
@@ -36,6 +37,7 @@ describe('Apache RocketMQ 4.9', { concurrency: true }, () => {
   })
 
   itSendsAndConsumes('Old', () => at)
+  describe('consumers', () => consumerGuarantees(() => at))
 
   it('refuses every kind of timer, and stores nothing', async () => {
     const topic = await createTopic(at, 'Timers')
