@@ -18,7 +18,7 @@ if (files.length === 0) {
   console.error(`no tests in ${directories.join(', ')}`)
   process.exit(1)
 }
-// A file that hangs fails by name instead of holding everything up; the slowest takes four minutes.
+// A file that hangs fails by name instead of holding everything up.
 const [major, minor] = process.versions.node.split('.').map(Number)
 if (major > 20 || minor >= 11) options.push(`--test-timeout=${15 * 60_000}`)
 // Most files wait more than they compute, and Node's default leaves a core idle. A given option comes later and wins.

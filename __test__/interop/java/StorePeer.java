@@ -98,7 +98,7 @@ public class StorePeer {
   private static void awaitDispatch(DefaultMessageStore store) throws Exception {
     while (store.dispatchBehindBytes() > 0) {
       // The store offers nothing to wait for: this is asked again and again.
-      Thread.yield();
+      Thread.sleep(1);
     }
   }
 

@@ -399,6 +399,7 @@ fn nothing_acknowledged_is_lost_at_ten_thousand_crash_points() {
     run_seeds(SEEDS);
 }
 
+#[expect(clippy::print_stdout, reason = "the tally shows what the seeds covered")]
 fn run_seeds(default_seeds: u64) {
     let first = number("POWER_CUT_FIRST_SEED", 0);
     let seeds = number("POWER_CUT_SEEDS", default_seeds);

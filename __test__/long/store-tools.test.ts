@@ -1,0 +1,4 @@
+import { describe } from 'node:test'
+import { storeToolsMatrix } from '../interop/helpers/store-tools.js'
+
+describe("the store commands on a directory of Apache's", { concurrency: 2 }, () => storeToolsMatrix('rest'))
