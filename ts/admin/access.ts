@@ -2,7 +2,9 @@ import { InvalidArgumentError, toError } from '../errors.js'
 import { parseFastJson } from '../route/fast-json.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { Answer } from './answer.js'
-import type { AdminCallOptions, AdminRequests, BrokerChoice, Question } from './requests.js'
+import { brokerProblems, isNativeBroker } from './runtime-info.js'
+import type { BrokerAdmin } from './brokers.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice, Question } from './requests.js'
 import { isAnswer } from './requests.js'
 
 /** A user as brokers tell of one (`remoting/protocol/body/UserInfo.java`). */
@@ -41,14 +43,16 @@ export interface AccessRules {
 }
 
 /**
- * Users and policies of brokers with ACL 2.0; `admin.access`. They are not replicated, so a change goes to every master and slave of
+ * Users and policies of brokers with ACL 2.0; `admin.access`. Apache's are not replicated, so a change goes to every master and slave of
  * the cluster, or of the chosen brokers. If it fails on some, the error names them. Reads go to the first master.
  */
 export class AccessAdmin {
   readonly #requests: AdminRequests
+  readonly #brokers: BrokerAdmin
 
-  constructor(requests: AdminRequests) {
+  constructor(requests: AdminRequests, brokers: BrokerAdmin) {
     this.#requests = requests
+    this.#brokers = brokers
   }
 
   /** Creates a user. @throws BrokerError when there is one of that name */
@@ -126,17 +130,39 @@ export class AccessAdmin {
   }
 
   async #change(code: number, question: Question, where: BrokerChoice): Promise<void> {
-    const addresses = [...new Set((await this.#requests.chosenWithSlaves(where)).map(({ address }) => address))]
+    const brokers = await this.#requests.chosenWithSlaves(where)
+    const copying = await Promise.all(brokers.map(broker => this.#copiesFromMaster(broker, brokers, where)))
     const results = await Promise.allSettled(
-      addresses.map(address => this.#requests.ask(address, code, question, where))
+      brokers.map(({ address }) => this.#requests.ask(address, code, question, where))
     )
-    const failure = results.find(result => result.status === 'rejected')
-    if (failure === undefined) return
-    const error = toError(failure.reason)
-    const failed = addresses.filter((_address, at) => results[at]!.status === 'rejected')
-    if (failed.length < addresses.length)
-      error.message += `; the change is made on all brokers but ${failed.join(', ')}`
+    const failures = results.flatMap((result, at) =>
+      result.status === 'rejected' && !copying[at]
+        ? [{ address: brokers[at]!.address, error: toError(result.reason) }]
+        : []
+    )
+    if (failures.length === 0) return
+    const { error } = failures[0]!
+    if (results.some(({ status }) => status === 'fulfilled')) {
+      error.message += `; the change is made on all brokers but ${failures.map(({ address }) => address).join(', ')}`
+    }
     throw error
+  }
+
+  /** Our slave copies users from our master, so it may refuse a change because it has it already. */
+  async #copiesFromMaster(
+    broker: BrokerAt,
+    mastersFirst: readonly BrokerAt[],
+    options: AdminCallOptions
+  ): Promise<boolean> {
+    const master = mastersFirst.find(({ brokerName }) => brokerName === broker.brokerName)!
+    if (master === broker) return false
+    const runtimes = await Promise.allSettled(
+      [master, broker].map(({ address }) => this.#brokers.runtime(address, options))
+    )
+    return runtimes.every(
+      each =>
+        each.status === 'fulfilled' && isNativeBroker(each.value) && brokerProblems(each.value).stalled === undefined
+    )
   }
 
   async #list(code: number, fields: Question['fields'], where: BrokerChoice & AdminCallOptions): Promise<Answer[]> {

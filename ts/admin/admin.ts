@@ -85,7 +85,7 @@ export class Admin {
     this.offsets = new OffsetAdmin(requests, this.topics, this.groups, this.brokers)
     this.clients = new ClientAdmin(requests)
     this.messages = new MessageAdmin(requests, this.topics, this.groups, this.offsets, this.clients)
-    this.access = new AccessAdmin(requests)
+    this.access = new AccessAdmin(requests, this.brokers)
   }
 
   /** Where it is in its life. */

@@ -8,6 +8,7 @@ import type { LongLike } from '../message/record.js'
 import { toLong } from '../message/record.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { Answer } from './answer.js'
+import { isNativeBroker } from './runtime-info.js'
 import type { BrokerAdmin } from './brokers.js'
 import type { GroupMembers } from './group-members.js'
 import { readMembers } from './group-members.js'
@@ -216,7 +217,7 @@ export class OffsetAdmin {
   ): Promise<void> {
     if (members?.messageModel !== 'BROADCASTING' || members.connections.length < 2) return
     for (const { brokerName, address } of brokers) {
-      const isOurs = 'droppedMessages' in (await this.#brokers.runtime(address, options))
+      const isOurs = isNativeBroker(await this.#brokers.runtime(address, options))
       if (isOurs || !(await this.#resetsItself(address, options))) continue
       throw new NotSupportedError(
         `group ${group} broadcasts, and broker ${brokerName} would reset only one of its ${members.connections.length} members: set useServerSideResetOffset=false there and reset to a time`

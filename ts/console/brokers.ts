@@ -1,5 +1,5 @@
 import type { Admin } from '../admin/admin.js'
-import { brokerProblems } from '../admin/broker-problems.js'
+import { brokerProblems } from '../admin/runtime-info.js'
 import type { AdminCallOptions } from '../admin/requests.js'
 import { orFailed } from './pages.js'
 import type { BrokerRow, BrokerRuntime } from './types.js'

@@ -33,11 +33,13 @@ describe('an admin client with a master and a slave', () => {
     await assert.rejects(max, /broker b has no master/)
   })
 
-  it('names the broker that missed a change of users', async () => {
+  it('names the broker that missed a change of users, unless it copies them', async () => {
     const remoting = new FakeRemoting()
     await using admin = await started(remoting)
     remoting.answers.set(RequestCode.AUTH_DELETE_USER, ({ address }) => ({ code: address === 'two:2' ? 1 : 0 }))
     await assert.rejects(admin.access.deleteUser('alice'), /on all brokers but two:2/)
+    remoting.answers.set(RequestCode.GET_BROKER_RUNTIME_INFO, () => json({ table: { droppedMessages: '0' } }))
+    await admin.access.deleteUser('alice')
   })
 
   it('updates a group on the master, without repeating its attributes', async () => {

@@ -1,5 +1,5 @@
 import type { Admin } from '../../admin/admin.js'
-import { brokerProblems } from '../../admin/broker-problems.js'
+import { brokerProblems } from '../../admin/runtime-info.js'
 import { ProxyAddressError } from '../../admin/name-servers.js'
 import { BrokerError, NotSupportedError, toError } from '../../errors.js'
 import type { BrokerData } from '../../route/topic-route-data.js'

@@ -8,3 +8,8 @@ export function brokerProblems(runtime: Readonly<Record<string, string>>): { sta
     })
   }
 }
+
+/** Whether runtime information comes from this package's broker. Its version reads like Apache's. */
+export function isNativeBroker(runtime: Readonly<Record<string, string>>): boolean {
+  return 'droppedMessages' in runtime
+}
