@@ -17,6 +17,10 @@ export declare class NativeBroker {
   get advertisedAddress(): string
   /** `host:port` where Prometheus finds its metrics, if they are served. */
   get metricsAddress(): string | null
+  /** Which connections it accepts. */
+  get tlsMode(): 'disabled' | 'permissive' | 'enforcing'
+  /** Whether authentication is enabled. */
+  get requiresCredentials(): boolean
   /** What in its configuration is unknown or has no effect. */
   get warnings(): Array<string>
   /** Ends it in good order. */
@@ -103,6 +107,8 @@ export declare class NativeMessageStore {
 export declare class NativeNameServer {
   /** `host:port` it listens on. */
   get address(): string
+  /** Settings without effect, and what is left unprotected. */
+  get warnings(): Array<string>
   /** Ends it; resolves to the number of connections closed. */
   shutdown(): Promise<number>
 }
@@ -115,6 +121,9 @@ export declare function compressAsync(kind: string, level: number, body: Buffer)
 
 /** The CRC of a message body: CRC-32 without its top bit. */
 export declare function crc32(bytes: Uint8Array): number
+
+/** Creates a self-signed certificate for these host names and IP addresses. */
+export declare function createSelfSigned(names: Array<string>): NativeCertificate
 
 /** Decodes exactly one frame. */
 export declare function decodeFrame(bytes: Uint8Array): NativeFrame
@@ -145,6 +154,14 @@ export interface NativeBrokerConf {
   storePathRootDir: string
   /** `host:port` of each name server to register with. */
   namesrvAddrs: Array<string>
+  /** Whether it names a certificate or a `tls.properties`. */
+  hasTlsFiles: boolean
+}
+
+/** A certificate and its private key, in PEM. */
+export interface NativeCertificate {
+  certificate: string
+  key: string
 }
 
 /** Limits of a client's channels, and how they connect. */
@@ -335,10 +352,13 @@ export declare function readBrokerConf(conf: string, file?: string | undefined |
 export declare function rebuildStore(directory: string, onProgress: (arg: Array<number>) => void): Promise<NativeVerifyReport>
 
 /** Starts a broker from a configuration in the form of Apache's broker.conf, on the real time unless another clock is given. */
-export declare function startBroker(conf: string, onEvent: (arg: string) => void, onRecovery: (arg: NativeRecoveryProgress) => void, clock?: NativeClock | undefined | null): Promise<NativeBroker>
+export declare function startBroker(conf: string, onEvent: (arg: string) => void, onRecovery: (arg: NativeRecoveryProgress) => void, clock?: NativeClock | undefined | null, ownNameServer?: NativeNameServer | undefined | null): Promise<NativeBroker>
 
-/** Starts a name server, on the real time unless another clock is given. What administrators give it to keep lies in `data_dir`. */
-export declare function startNameServer(host: string, port: number, dataDir: string | undefined | null, onEvent: (arg: string) => void, clock?: NativeClock | undefined | null): Promise<NativeNameServer>
+/**
+ * Starts a name server, on the real time unless another clock is given. What administrators give it to keep lies in `data_dir`.
+ * `conf` has its security settings, or with `is_embedded` all settings of the broker in this process.
+ */
+export declare function startNameServer(host: string, port: number, dataDir: string | undefined | null, onEvent: (arg: string) => void, clock?: NativeClock | undefined | null, conf?: string | undefined | null, isEmbedded?: boolean | undefined | null): Promise<NativeNameServer>
 
 /** Checks a stopped store; `on_progress` hears of the bytes done and of all bytes. */
 export declare function verifyStore(directory: string, onProgress: (arg: Array<number>) => void): Promise<NativeVerifyReport>

@@ -843,6 +843,7 @@ module.exports.NativeNameServer = nativeBinding.NativeNameServer
 module.exports.compress = nativeBinding.compress
 module.exports.compressAsync = nativeBinding.compressAsync
 module.exports.crc32 = nativeBinding.crc32
+module.exports.createSelfSigned = nativeBinding.createSelfSigned
 module.exports.decodeFrame = nativeBinding.decodeFrame
 module.exports.decodePulledBody = nativeBinding.decodePulledBody
 module.exports.decodeRecordBytes = nativeBinding.decodeRecordBytes

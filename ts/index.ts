@@ -158,7 +158,7 @@ export { PermName } from './route/topic-route-data.js'
 export type { BrokerData, QueueData, TopicRouteData } from './route/topic-route-data.js'
 
 export { Broker } from './server/broker.js'
-export type { ShutdownSummary } from './server/broker.js'
+export type { ServerSecurity, ShutdownSummary } from './server/broker.js'
 export { NameServer } from './server/name-server.js'
 export type {
   BrokerOptions,
@@ -167,6 +167,7 @@ export type {
   RecoveryProgress,
   ServerOptions
 } from './server/options.js'
+export type { ServerAuthOptions, ServerCredentials, ServerTlsOptions } from './server/security-options.js'
 export { Server, startServer } from './server/server.js'
 export { VirtualClock } from './server/virtual-clock.js'
 

@@ -9,6 +9,7 @@ export {
   compress,
   compressAsync,
   crc32,
+  createSelfSigned,
   decodeFrame,
   decodePulledBody,
   decodeRecordBytes,

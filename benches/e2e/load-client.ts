@@ -1,7 +1,7 @@
 /**
  * Our client as a load; JavaLoad.java is the same for Apache's. One JSON request a line on stdin, {"id": n, "op":
  * "send" | "fill" | "drain" | "arrivals", ...}, one JSON answer a line on stdout. Requests run one after another; a failure ends
- * the program, as the end of stdin does. Arguments: NAME_SERVER TOPIC BODY_BYTES.
+ * the program, as the end of stdin does. Arguments: NAME_SERVER TOPIC BODY_BYTES [ACCESS_KEY SECRET_KEY].
  */
 import { createInterface } from 'node:readline'
 import type { ArrivalRequest, DrainRequest } from './load.js'
@@ -30,8 +30,13 @@ async function perform(request: Request, producer: LoadProducer, nameServer: str
 }
 
 async function main(): Promise<void> {
-  const [nameServer = '', topic = '', bodyBytes = ''] = process.argv.slice(2)
-  const producer = new LoadProducer(nameServer, topic, Number(bodyBytes))
+  const [nameServer = '', topic = '', bodyBytes = '', accessKey, secretKey = ''] = process.argv.slice(2)
+  const producer = new LoadProducer(
+    nameServer,
+    topic,
+    Number(bodyBytes),
+    accessKey === undefined ? undefined : { accessKey, secretKey }
+  )
   await producer.start()
   for await (const line of createInterface({ input: process.stdin })) {
     const request = JSON.parse(line) as Request

@@ -69,24 +69,39 @@ export class Load implements AsyncDisposable {
     private readonly proxy?: GrpcProxy
   ) {}
 
-  /** The load client of somebody. */
-  static start(client: Client, nameServer: string, topic: string, bodyBytes: number): Promise<Load> {
-    return Load[client](nameServer, topic, bodyBytes)
+  /** Starts a load client. @param keys access key and secret key: it signs its sends and uses TLS */
+  static start(
+    client: Client,
+    nameServer: string,
+    topic: string,
+    bodyBytes: number,
+    keys: string[] = []
+  ): Promise<Load> {
+    return Load[client](nameServer, topic, bodyBytes, keys)
   }
 
   /** Our client: load-client.ts. */
-  private static async ours(nameServer: string, topic: string, bodyBytes: number): Promise<Load> {
+  private static async ours(nameServer: string, topic: string, bodyBytes: number, keys: string[]): Promise<Load> {
     const program = join(__dirname, 'load-client.js')
     return new Load(
-      new LineProcess('our load client', process.execPath, [program, nameServer, topic, String(bodyBytes)])
+      new LineProcess('our load client', process.execPath, [program, nameServer, topic, String(bodyBytes), ...keys])
     )
   }
 
   /** Apache's client: JavaLoad.java. */
-  private static async apache(nameServer: string, topic: string, bodyBytes: number): Promise<Load> {
+  private static async apache(nameServer: string, topic: string, bodyBytes: number, keys: string[]): Promise<Load> {
     const home = new TemporaryDirectory()
     const classPath = await peerClassPath(join(repositoryRoot, 'benches', 'e2e', 'java'))
-    const java = [`-Duser.home=${home.path}`, '-cp', classPath, 'JavaLoad', nameServer, topic, String(bodyBytes)]
+    const java = [
+      `-Duser.home=${home.path}`,
+      '-cp',
+      classPath,
+      'JavaLoad',
+      nameServer,
+      topic,
+      String(bodyBytes),
+      ...keys
+    ]
     return new Load(new LineProcess("Apache's load client", 'java', java), home)
   }
 

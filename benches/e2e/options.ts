@@ -22,6 +22,8 @@ export interface BenchOptions {
   readonly brokers: readonly Side[]
   /** Only the ways of sending with this in their names, without goals; `--sends`, all by default. */
   readonly sends: string
+  /** Compare plain sends with TLS and signatures instead; `--secure`. */
+  readonly secure: boolean
 }
 
 const HELP = `Measures {our client, Apache's} x {our broker, Apache's}, interleaved, and rocketmq-client-nodejs through Apache's proxy
@@ -38,6 +40,7 @@ npm run bench -- [options]
   --clients LIST   of ours, apache and nodejs         (ours,apache,nodejs)
   --brokers LIST   of ours and apache                 (ours,apache)
   --sends TEXT     only ways of sending with this in their names, such as batches
+  --secure         only 64 waiting senders: plain, and with TLS and signatures
 `
 
 const SIDES: readonly Side[] = ['ours', 'apache']
@@ -72,6 +75,7 @@ export function readBenchOptions(): BenchOptions {
       bytes: text,
       idle: text,
       quick: flag,
+      secure: flag,
       clients: text,
       brokers: text,
       sends: text,
@@ -99,6 +103,7 @@ export function readBenchOptions(): BenchOptions {
     idleSeconds: positive('idle', given.idle),
     clients: listed('clients', given.clients, CLIENTS),
     brokers: listed('brokers', given.brokers, SIDES),
-    sends: given.sends
+    sends: given.sends,
+    secure: given.secure === true
   }
 }

@@ -18,10 +18,11 @@ import {
   type Pair
 } from './measures.js'
 import { type BenchOptions, readBenchOptions } from './options.js'
-import { whilePaused } from './paused.js'
+import { alone } from './paused.js'
 import { memoryOf } from './process-usage.js'
 import { report } from './report.js'
 import type { Results } from './results.js'
+import { benchSecure } from './secure.js'
 import {
   apacheStartUpMs,
   type BenchServer,
@@ -94,17 +95,6 @@ async function warmUp(pair: Pair, options: BenchOptions): Promise<void> {
 async function free(server: BenchServer, options: BenchOptions): Promise<void> {
   const bytes = await freeLog(server, options)
   progress(`freed ${Math.round(bytes / 1e6)} MB that the broker of ${server.side} had written`)
-}
-
-/** Measures a pair while all others are stopped. */
-function alone<T>(pair: Pair, pairs: readonly Pair[], work: () => Promise<T>): Promise<T> {
-  const others = new Set(pairs.flatMap(pidsOf))
-  for (const pid of pidsOf(pair)) others.delete(pid)
-  return whilePaused(others, work)
-}
-
-function pidsOf({ load, server }: Pair): number[] {
-  return [...load.pids, ...server.pids]
 }
 
 async function measureRound(pairs: readonly Pair[], options: BenchOptions): Promise<Numbers[]> {
@@ -184,7 +174,9 @@ function write(results: Results): void {
 async function main(): Promise<void> {
   const owned: AsyncDisposable[] = []
   try {
-    write(await bench(readBenchOptions(), owned))
+    const options = readBenchOptions()
+    if (options.secure) process.stdout.write(await benchSecure(options, owned))
+    else write(await bench(options, owned))
   } finally {
     for (const each of owned.toReversed()) await each[Symbol.asyncDispose]()
   }

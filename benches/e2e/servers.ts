@@ -33,7 +33,8 @@ export async function startNative(): Promise<BenchServer> {
   return nativeServer(await NativeServer.start())
 }
 
-function nativeServer(server: NativeServer): BenchServer {
+/** Our server as the driver sees it. */
+export function nativeServer(server: NativeServer): BenchServer {
   return {
     side: 'ours',
     pid: server.process.pid,
@@ -48,7 +49,11 @@ function nativeServer(server: NativeServer): BenchServer {
 /** Apache's broker and name server, with the heaps Apache's own scripts would give on a small machine. */
 export async function startApache(): Promise<BenchServer> {
   const nameServer = await ApacheNameServer.start(['-Xms256m', '-Xmx256m'])
-  const broker = await ApacheBroker.start(apacheOptions(nameServer.port))
+  return apacheServer(nameServer, await ApacheBroker.start(apacheOptions(nameServer.port)))
+}
+
+/** Apache's servers as the driver sees them. */
+export function apacheServer(nameServer: ApacheNameServer, broker: ApacheBroker): BenchServer {
   return {
     side: 'apache',
     pid: broker.process.pid,
@@ -63,7 +68,8 @@ export async function startApache(): Promise<BenchServer> {
   }
 }
 
-function apacheOptions(nameServerPort: number) {
+/** How Apache's broker is started for a measurement. */
+export function apacheOptions(nameServerPort: number) {
   return { nameServerPort, heap: APACHE_BROKER_HEAP, benchmark: true, properties: APACHE_BROKER_PROPERTIES }
 }
 

@@ -3,15 +3,19 @@ import { resolve } from 'node:path'
 import { localAddress } from '../message/local-address.js'
 import type { Console } from '../console/console.js'
 import type { ShutdownSummary } from '../server/broker.js'
+import type { ServerOptions } from '../server/options.js'
 import type { Server } from '../server/server.js'
 import { addresses, port } from './arguments.js'
+import type { SecureSetup } from './broker-secure.js'
+import { type Connection, connectionOf } from './connection.js'
 import type { ConsoleCommandOptions } from './console.js'
 import { addConsoleOptions, startConsole } from './console.js'
 import { RecoveryDisplay } from './recovery-display.js'
+import { type TlsFlags, addSecurityFlags, credentialsFromEnv, tlsOptions } from './server-flags.js'
 import { counted, goOnWithoutReader, grouped, print, printError, stopSignal, untilStopped } from './terminal.js'
 import { VERSION } from './version.js'
 
-interface Options extends ConsoleCommandOptions {
+interface Options extends ConsoleCommandOptions, TlsFlags {
   readonly port?: number
   readonly nameServerPort: number
   readonly metricsPort?: number
@@ -20,10 +24,21 @@ interface Options extends ConsoleCommandOptions {
   readonly data?: string
   readonly nameServer?: readonly string[]
   readonly config?: string
+  readonly secure?: true
+  readonly auth?: true
+  readonly aclFile?: string
+  readonly nameServerCa?: string
 }
 
 /** What Apache has on these ports too; a file given with `-c` may say otherwise. */
 const DEFAULTS = 'listenPort=10911\nstorePathRootDir=rocketmq-data\n'
+
+const SECURITY_FLAGS = {
+  '--secure': 'create an administrator and a certificate, enforce TLS, and print the client options',
+  '--auth': 'require users and permissions; the first user is ROCKETMQ_ACCESS_KEY with ROCKETMQ_SECRET_KEY',
+  '--acl-file <file>': 'require users, and import a plain_acl.yml',
+  '--name-server-ca <file>': 'use TLS to the name servers of -n, with these CAs'
+}
 
 const NOTES = `
 Messages, offsets and topics are kept in the data directory, in Apache's format;
@@ -50,6 +65,7 @@ export function brokerCommand(): Command {
     .option('--data <dir>', 'directory of the data (default: ./rocketmq-data)')
     .option('-n, --name-server <list>', 'join these name servers (host:port;...), start none', addresses)
     .option('-c, --config <file>', "settings in the form of Apache's broker.conf")
+  addSecurityFlags(command, SECURITY_FLAGS)
   return addConsoleOptions(command, 'port of a page that shows the cluster, 0 for any free one (default: no page)')
     .addHelpText('after', NOTES)
     .action(run)
@@ -60,9 +76,11 @@ async function run(options: Options): Promise<void> {
   goOnWithoutReader()
   const { startServer } = await import('../server/server.js')
   const { readConf } = await import('./broker-conf.js')
+  const { SecureSetup } = await import('./broker-secure.js')
   const events = new EventLog()
   const recovery = new RecoveryDisplay(process.stderr)
-  const server = await startServer({
+  const given: ServerOptions = {
+    ...securityOptions(options),
     host: options.host,
     port: options.port,
     nameServerPort: options.nameServerPort,
@@ -73,9 +91,19 @@ async function run(options: Options): Promise<void> {
     configText: DEFAULTS + (options.config === undefined ? '' : await readConf(options.config)),
     onEvent: line => events.add(line),
     onRecovery: recovery.update
-  }).finally(() => recovery.end())
-  const page = await serveConsole(server, options)
-  greet(server, options.advertise, page)
+  }
+  const secure = await SecureSetup.open(given, options.secure === true)
+  const server = await startServer(secure?.apply(given) ?? given).finally(() => recovery.end())
+  const nameServer = server.hasNameServer ? forClients(server, options.advertise) : server.nameServerAddress
+  let page: Console | undefined
+  try {
+    await secure?.writeClientEnv(nameServer)
+    page = await serveConsole(server, options, secure)
+  } catch (error) {
+    await server.shutdown()
+    throw error
+  }
+  greet(server, nameServer, page, secure)
   events.show()
   await untilStopped(stop)
   print(`stopping (${stop.reason}): answering what is under way, flushing`)
@@ -83,16 +111,41 @@ async function run(options: Options): Promise<void> {
   for (const line of farewell(await server.shutdown())) print(line)
 }
 
-/** Starts the console that is asked for. The server does not outlive a console that cannot start. */
-async function serveConsole(server: Server, options: Options): Promise<Console | undefined> {
-  const { consolePort, consoleHost, consoleWrite } = options
-  if (consolePort === undefined && consoleHost === undefined && consoleWrite === undefined) return undefined
-  try {
-    return await startConsole([server.nameServerAddress], options)
-  } catch (error) {
-    await server.shutdown()
-    throw error
+function securityOptions(options: Options): ServerOptions {
+  const { auth, aclFile, nameServerCa } = options
+  return {
+    tls: { ...tlsOptions(options), nameServerCa },
+    auth: auth || aclFile !== undefined ? { admin: auth && credentialsFromEnv('ROCKETMQ'), aclFile } : undefined,
+    nameServerCredentials: credentialsFromEnv('ROCKETMQ_NAMESRV')
   }
+}
+
+/** Starts the console, if a flag asks for it. */
+async function serveConsole(
+  server: Server,
+  options: Options,
+  secure: SecureSetup | undefined
+): Promise<Console | undefined> {
+  if (!Object.keys(options).some(flag => flag.startsWith('console'))) return undefined
+  return startConsole([server.nameServerAddress], options, consoleConnection(server, options, secure))
+}
+
+/** What the environment says, else what reaches this broker. */
+function consoleConnection(
+  { security, hasNameServer }: Server,
+  options: Options,
+  secure: SecureSetup | undefined
+): Connection {
+  const { credentials = secure?.admin, tls } = connectionOf({})
+  if (security.requiresCredentials && (credentials === undefined || options.consoleLogin === undefined)) {
+    throw new Error(
+      credentials === undefined
+        ? 'the console needs a user of this broker in ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY'
+        : `the console acts as ${credentials.accessKey}, so it needs --console-login and ROCKETMQ_CONSOLE_PASSWORD`
+    )
+  }
+  // The server in this process needs no verification.
+  return { credentials, tls: tls ?? (security.tlsMode === 'enforcing' && { rejectUnauthorized: !hasNameServer }) }
 }
 
 /** Prints what the broker tells of itself, but nothing before the greeting. */
@@ -111,9 +164,17 @@ class EventLog {
   }
 }
 
-function greet(server: Server, advertise: string | undefined, page: Console | undefined): void {
-  const nameServer = server.hasNameServer ? forClients(server, advertise) : server.nameServerAddress
-  for (const warning of server.warnings) printError(`warning: ${warning}`)
+/** Apache's broker registers where NAMESRV_ADDR says. Here clients on the same machine set it too, so only -n does that. */
+function ignoredNameServer({ hasNameServer, nameServerAddress }: Server, forOthers: string): string[] {
+  const named = process.env['NAMESRV_ADDR']?.replace('localhost:', '127.0.0.1:')
+  if (!hasNameServer || !named || [nameServerAddress, forOthers].includes(named)) return []
+  return ['NAMESRV_ADDR is ignored, and the broker has its own name server: pass -n "$NAMESRV_ADDR" to register there']
+}
+
+function greet(server: Server, nameServer: string, page: Console | undefined, secure: SecureSetup | undefined): void {
+  const { tlsMode, requiresCredentials } = server.security
+  for (const warning of [...server.warnings, ...ignoredNameServer(server, nameServer)])
+    printError(`warning: ${warning}`)
   print(`rocketmq-native ${VERSION}`)
   print()
   print(`  name server   ${nameServer}${server.hasNameServer ? '' : ' (external)'}`)
@@ -121,8 +182,12 @@ function greet(server: Server, advertise: string | undefined, page: Console | un
   if (server.metricsAddress !== undefined) print(`  metrics       http://${server.metricsAddress}/metrics`)
   print(`  data          ${resolve(server.dataDir)}`)
   if (page !== undefined) print(`  console       ${page.url}`)
-  print(`  clients       namesrvAddr: '${nameServer}'`)
-  print(`  try           npx rocketmq-native send -n '${nameServer}' -t TopicTest hello`)
+  if (requiresCredentials || tlsMode !== 'permissive') {
+    print(`  security      TLS ${tlsMode}, ${requiresCredentials ? '' : 'no '}credentials required`)
+  }
+  print(`  clients       namesrvAddr: '${nameServer}'${secure === undefined ? '' : ','}`)
+  if (secure !== undefined) secure.printClientOptions()
+  else print(`  try           npx rocketmq-native send -n '${nameServer}' -t TopicTest hello`)
   print()
   print(`ready in ${Math.round(performance.now())} ms, Ctrl-C stops`)
 }

@@ -1,40 +1,50 @@
 import { Command } from 'commander'
 import { port } from './arguments.js'
+import { type TlsFlags, addSecurityFlags, credentialsFromEnv, tlsOptions } from './server-flags.js'
 import { counted, goOnWithoutReader, print, printError, stopSignal, untilStopped } from './terminal.js'
 import { VERSION } from './version.js'
 
-interface Options {
+interface Options extends TlsFlags {
   readonly port: number
   readonly host: string
   readonly data?: string
+  readonly config?: string
 }
 
 const NOTES = `
+With ROCKETMQ_NAMESRV_ACCESS_KEY and ROCKETMQ_NAMESRV_SECRET_KEY set, only
+requests signed with them change routes. Give brokers the same variables.
 Ctrl-C, SIGTERM and a terminal that is closed (SIGHUP) let replies go out, then
 stop it. When its output cannot be written any more, it goes on.`
 
 /** `rocketmq-native namesrv` */
 export function namesrvCommand(): Command {
-  return new Command('namesrv')
+  const command = new Command('namesrv')
     .summary('start a name server alone')
     .description('Starts a name server alone, for brokers in other processes to register with.')
     .option('--port <port>', 'port to listen on, 0 for any free one', port, 9876)
     .option('--host <ip>', 'IP address to listen on, 0.0.0.0 for all', '127.0.0.1')
     .option('--data <dir>', 'directory for what mqadmin has it keep (default: none)')
+  return addSecurityFlags(command, { '-c, --config <file>': 'security settings in the form of a broker.conf' })
     .addHelpText('after', NOTES)
     .action(run)
 }
 
-async function run({ host, port: listenPort, data }: Options): Promise<void> {
+async function run({ host, port: listenPort, data, config, ...flags }: Options): Promise<void> {
   const stop = stopSignal()
   goOnWithoutReader()
   const { NameServer } = await import('../server/name-server.js')
+  const { readConf } = await import('./broker-conf.js')
   const nameServer = await NameServer.start({
     host,
     port: listenPort,
     dataDir: data,
+    tls: tlsOptions(flags),
+    credentials: credentialsFromEnv('ROCKETMQ_NAMESRV'),
+    configText: config === undefined ? undefined : await readConf(config),
     onEvent: line => printError(`${new Date().toISOString()} ${line}`)
   })
+  for (const warning of nameServer.warnings) printError(`warning: ${warning}`)
   print(`rocketmq-native ${VERSION}`)
   print()
   print(`  name server   ${nameServer.address}`)

@@ -1,5 +1,11 @@
 import { ConfigError, quoted } from '../errors.js'
-import { type NativeBroker, type NativeShutdownSummary, readBrokerConf, startBroker } from '../native.js'
+import {
+  type NativeBroker,
+  type NativeNameServer,
+  type NativeShutdownSummary,
+  readBrokerConf,
+  startBroker
+} from '../native.js'
 import { readOptions } from '../options.js'
 import { holdProcess } from './hold-process.js'
 import { BROKER_OPTIONS, type BrokerOptions, type ConfigValue } from './options.js'
@@ -7,6 +13,14 @@ import { serverError } from './server-error.js'
 
 /** What a broker did until it stopped. */
 export type ShutdownSummary = NativeShutdownSummary
+
+/** How a broker is protected. */
+export interface ServerSecurity {
+  /** Which connections it accepts. */
+  readonly tlsMode: 'disabled' | 'permissive' | 'enforcing'
+  /** Whether requests must be signed by a known user. */
+  readonly requiresCredentials: boolean
+}
 
 /** A broker with its message store, in this process. */
 export class Broker {
@@ -23,17 +37,28 @@ export class Broker {
    * @throws ConfigError for an option that is unknown or wrong, and for a name server with a password or PEM in a setting
    * @throws ServerError when a setting is wrong, the directory is in use or unwritable, or the port is taken
    */
-  static async start(options: BrokerOptions = {}): Promise<Broker> {
-    const { config, configText, onEvent, onRecovery, clock } = readOptions('Broker', BROKER_OPTIONS, options)
+  static start(options: BrokerOptions = {}): Promise<Broker> {
+    return Broker.startWith(options, undefined)
+  }
+
+  /** @internal */
+  static async startWith(options: BrokerOptions, ownNameServer: NativeNameServer | undefined): Promise<Broker> {
+    const { config, configText, tls, auth, nameServerCredentials, onEvent, onRecovery, clock } = readOptions(
+      'Broker',
+      BROKER_OPTIONS,
+      options
+    )
     try {
-      const conf = configText + brokerConf(config)
+      const conf =
+        configText + brokerConf({ ...tls, ...auth, namesrvCredentials: nameServerCredentials }) + brokerConf(config)
       checkSecrets(conf)
       return new Broker(
         await startBroker(
           conf,
           line => onEvent?.(line),
           progress => onRecovery?.(progress),
-          clock?.native
+          clock?.native,
+          ownNameServer
         )
       )
     } catch (error) {
@@ -51,7 +76,12 @@ export class Broker {
     return this.#native.metricsAddress ?? undefined
   }
 
-  /** A line for each setting that is unknown or has no effect. */
+  /** How it is protected, after all options and files were read. */
+  get security(): ServerSecurity {
+    return { tlsMode: this.#native.tlsMode, requiresCredentials: this.#native.requiresCredentials }
+  }
+
+  /** A line for each setting that is unknown or has no effect, and for what is left unprotected. */
   get warnings(): readonly string[] {
     return this.#native.warnings
   }

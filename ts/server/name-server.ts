@@ -1,5 +1,6 @@
 import { type NativeNameServer, startNameServer } from '../native.js'
 import { readOptions } from '../options.js'
+import { brokerConf } from './broker.js'
 import { holdProcess } from './hold-process.js'
 import { NAME_SERVER_OPTIONS, type NameServerOptions } from './options.js'
 import { serverError } from './server-error.js'
@@ -17,15 +18,37 @@ export class NameServer {
   /**
    * Starts a name server; resolves once it listens.
    * @throws ConfigError for an option that is unknown or wrong
-   * @throws ServerError when the address cannot be listened on, or the directory not be read
+   * @throws ServerError when the address cannot be listened on, or the directory, a setting or a certificate cannot be used
    */
-  static async start(options: NameServerOptions = {}): Promise<NameServer> {
-    const { host, port, dataDir, onEvent, clock } = readOptions('NameServer', NAME_SERVER_OPTIONS, options)
+  static start(options: NameServerOptions = {}): Promise<NameServer> {
+    return NameServer.startWith(options, false)
+  }
+
+  /** With `isEmbedded`, `configText` is that of the broker in this process. @internal */
+  static async startWith(options: NameServerOptions, isEmbedded: boolean): Promise<NameServer> {
+    const { tls, credentials, configText, host, port, dataDir, onEvent, clock } = readOptions(
+      'NameServer',
+      NAME_SERVER_OPTIONS,
+      options
+    )
+    const conf = configText + brokerConf({ ...tls, namesrvCredentials: credentials })
     try {
-      return new NameServer(await startNameServer(host, port, dataDir, line => onEvent?.(line), clock?.native))
+      return new NameServer(
+        await startNameServer(host, port, dataDir, line => onEvent?.(line), clock?.native, conf, isEmbedded)
+      )
     } catch (error) {
       throw serverError(error)
     }
+  }
+
+  /** @internal */
+  get native(): NativeNameServer {
+    return this.#native
+  }
+
+  /** A line for each setting that has no effect, and for what is left unprotected. */
+  get warnings(): readonly string[] {
+    return this.#native.warnings
   }
 
   /** `host:port` of the name server. For port 0 it has the port that was free. */

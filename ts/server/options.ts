@@ -3,6 +3,7 @@ import { parseNameServerList } from '../client/name-server-source.js'
 import { ConfigError, quoted } from '../errors.js'
 import { type NativeRecoveryProgress, readBrokerConf } from '../native.js'
 import { type OptionsInput, custom, int, optionalFunction, optionalInt } from '../options.js'
+import { auth, credentials, tls } from './security-options.js'
 import { serverError } from './server-error.js'
 import { VirtualClock } from './virtual-clock.js'
 
@@ -60,6 +61,16 @@ export const BROKER_OPTIONS = {
     checkConf(given, `option ${key}`)
     return given
   }),
+  /** TLS mode, certificate and client certificates. @default TLS is optional, with a self-signed certificate */
+  tls,
+  /** Requires credentials and a permission for every request. @default none: everyone may do everything */
+  auth,
+  /**
+   * The `{ accessKey, secretKey }` that the broker registers with. A name server that `startServer()` starts requires
+   * credentials then.
+   * @default none
+   */
+  nameServerCredentials: credentials,
   /** The broker calls it with a line for each failure or change that no caller waits for. @default none */
   onEvent: optionalFunction<(line: string) => void>(),
   /**
@@ -86,8 +97,17 @@ export const NAME_SERVER_OPTIONS = {
   host: custom('127.0.0.1', ipAddress),
   /** The port to listen on; 0 takes any free one. @default 9876 */
   port: int(9_876, 0, MAX_PORT),
+  /** TLS mode, certificate and client certificates. @default TLS is optional, with a self-signed certificate */
+  tls,
+  /** The `{ accessKey, secretKey }` that every request but a lookup must be signed with. @default none */
+  credentials,
+  /** Security settings in the form of a broker.conf. The other options win over them. @default none */
+  configText: custom('', (key, given) => {
+    if (typeof given !== 'string') throw new ConfigError(`option ${key} must be a string`)
+    return given
+  }),
   /**
-   * The name server calls it with a line when it begins to refuse new connections, and when it takes them again.
+   * The name server calls it with a line for refused connections and requests, and for administrative changes.
    * @default none
    */
   onEvent: optionalFunction<(line: string) => void>()

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { ClientStateError } from '../errors.js'
 import { type NativeBrokerConf, readBrokerConf } from '../native.js'
 import { type OptionsOf, readOptions } from '../options.js'
-import { Broker, type ShutdownSummary, brokerConf } from './broker.js'
+import { Broker, type ServerSecurity, type ShutdownSummary, brokerConf } from './broker.js'
 import { NameServer } from './name-server.js'
 import { SERVER_OPTIONS, type ServerOptions } from './options.js'
 import { serverError } from './server-error.js'
@@ -28,7 +28,9 @@ export class Server {
   readonly metricsAddress: string | undefined
   /** The directory of the data. */
   readonly dataDir: string
-  /** A line for each setting that is unknown or has no effect. */
+  /** How the broker is protected, after all options and files were read. */
+  readonly security: ServerSecurity
+  /** A line for each setting that is unknown or has no effect, and for what is left unprotected. */
   readonly warnings: readonly string[]
   readonly #broker: Broker
   readonly #nameServer: NameServer | undefined
@@ -52,7 +54,8 @@ export class Server {
     this.dataDir = dataDir
     this.#temporary = temporary
     this.#clock = clock
-    this.warnings = broker.warnings
+    this.warnings = [...new Set([...broker.warnings, ...(nameServer?.warnings ?? [])])]
+    this.security = broker.security
   }
 
   /** See {@link startServer}. */
@@ -67,16 +70,23 @@ export class Server {
     try {
       if (temporary) await makeTemporaryDirectory(temporaryDir)
       if (namesrvAddrs.length === 0) {
-        nameServer = await NameServer.start({
-          host: bindAddress,
-          port: nameServerPort,
-          dataDir: join(storePathRootDir, 'namesrv'),
-          onEvent: line => onEvent?.(`name server: ${line}`),
-          clock
-        })
+        nameServer = await NameServer.startWith(
+          {
+            configText,
+            host: bindAddress,
+            port: nameServerPort,
+            dataDir: join(storePathRootDir, 'namesrv'),
+            onEvent: line => onEvent?.(`name server: ${line}`),
+            clock
+          },
+          true
+        )
       }
       const namesrvAddr = nameServer === undefined ? namesrvAddrs.join(';') : reachable(nameServer.address)
-      const broker = await Broker.start({ configText, config: { namesrvAddr }, onEvent, onRecovery, clock })
+      const broker = await Broker.startWith(
+        { configText, config: { namesrvAddr }, onEvent, onRecovery, clock },
+        nameServer?.native
+      )
       return new Server(broker, nameServer, namesrvAddr, storePathRootDir, temporary, clock)
     } catch (error) {
       await nameServer?.shutdown()
@@ -136,7 +146,8 @@ function mergedConf(options: OptionsOf<typeof SERVER_OPTIONS>, temporaryDir: str
     namesrvAddr: nameServers.length === 0 ? undefined : nameServers.join(';'),
     ...config
   }
-  return brokerConf(defaults) + configText + brokerConf(given)
+  const security = { ...options.tls, ...options.auth, namesrvCredentials: options.nameServerCredentials }
+  return brokerConf(defaults) + configText + brokerConf(security) + brokerConf(given)
 }
 
 function read(configText: string): NativeBrokerConf {

@@ -6,13 +6,16 @@ import java.io.FileOutputStream;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
+import org.apache.rocketmq.acl.common.AclClientRPCHook;
+import org.apache.rocketmq.acl.common.SessionCredentials;
+import org.apache.rocketmq.remoting.RPCHook;
 import org.apache.rocketmq.remoting.protocol.RemotingCommand;
 import org.apache.rocketmq.remoting.protocol.SerializeType;
 
 /**
  * Apache's client as a load; load-client.ts is the same for ours. One JSON request a line on stdin, {"id": n, "op":
  * "send" | "fill" | "drain" | "arrivals", ...}, one JSON answer a line on stdout. Requests run one after another. The program ends
- * when stdin does. Arguments: NAME_SERVER TOPIC BODY_BYTES.
+ * when stdin does. Arguments: NAME_SERVER TOPIC BODY_BYTES [ACCESS_KEY SECRET_KEY].
  */
 public final class JavaLoad {
     private JavaLoad() {
@@ -23,7 +26,8 @@ public final class JavaLoad {
         System.setOut(System.err);
         System.setProperty(RemotingCommand.SERIALIZE_TYPE_PROPERTY, SerializeType.ROCKETMQ.name());
         String nameServer = arguments[0];
-        LoadProducer producer = new LoadProducer(nameServer, arguments[1], Integer.parseInt(arguments[2]));
+        RPCHook signer = arguments.length > 3 ? new AclClientRPCHook(new SessionCredentials(arguments[3], arguments[4])) : null;
+        LoadProducer producer = new LoadProducer(nameServer, arguments[1], Integer.parseInt(arguments[2]), signer);
         BufferedReader lines = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String line = lines.readLine(); line != null; line = lines.readLine()) {
             JSONObject request = JSON.parseObject(line);

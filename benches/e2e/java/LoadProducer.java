@@ -13,17 +13,20 @@ import org.apache.rocketmq.client.producer.SendCallback;
 import org.apache.rocketmq.client.producer.SendResult;
 import org.apache.rocketmq.client.producer.SendStatus;
 import org.apache.rocketmq.common.message.Message;
+import org.apache.rocketmq.remoting.RPCHook;
 
 /** Sends and counts the messages that the broker acknowledged. */
 final class LoadProducer {
     private static final int BATCH_SIZE = 32;
 
-    private final DefaultMQProducer producer = new DefaultMQProducer("load_producer");
-    private final DefaultMQProducer batching = new DefaultMQProducer("load_batching");
+    private final DefaultMQProducer producer;
+    private final DefaultMQProducer batching;
     private final String topic;
     private final byte[] body;
 
-    LoadProducer(String nameServer, String topic, int bodyBytes) throws Exception {
+    LoadProducer(String nameServer, String topic, int bodyBytes, RPCHook signer) throws Exception {
+        producer = new DefaultMQProducer("load_producer", signer);
+        batching = new DefaultMQProducer("load_batching", signer);
         this.topic = topic;
         body = new byte[bodyBytes];
         new Random(7).nextBytes(body);
@@ -31,6 +34,7 @@ final class LoadProducer {
             each.setNamesrvAddr(nameServer);
             each.setSendMsgTimeout(10_000);
             each.setAutoBatch(each == batching);
+            each.setUseTLS(signer != null);
             each.start();
         }
     }

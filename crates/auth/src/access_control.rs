@@ -39,7 +39,7 @@ impl AccessControl {
         let mut file = UserFile::new(Arc::clone(fs), directory.to_owned());
         let users =
             if config.manages_users() { initial_users(&config, &**fs, &mut file, warnings)? } else { Users::default() };
-        if !config.authentication_enabled && file.exists()? {
+        if !config.authentication_enabled && file.exists() == Ok(true) {
             let path = file.path();
             warnings.push(format!("the users in {} are not checked: set authenticationEnabled=true", path.display()));
         }

@@ -43,7 +43,10 @@ impl AuditLog {
 
     /// Logs a line. `text` is not called for one that is suppressed.
     pub fn record(&self, kind: AuditKind, text: impl FnOnce() -> String) {
-        let Some(suppressed) = self.admit(kind) else { return };
+        if !self.admits(kind) {
+            return;
+        }
+        let suppressed = std::mem::take(&mut self.windows[kind as usize].lock().suppressed);
         let mut line = String::new();
         // Names come from the network: a line break in one would forge a log line.
         for character in text().chars().take(MAX_LINE_CHARS) {
@@ -55,7 +58,8 @@ impl AuditLog {
         (self.sink)(kind, line);
     }
 
-    fn admit(&self, kind: AuditKind) -> Option<u64> {
+    /// Counts a line against the rate limit, and returns whether it may be logged.
+    pub fn admits(&self, kind: AuditKind) -> bool {
         let now = self.clock.uptime();
         let mut window = self.windows[kind as usize].lock();
         if now >= window.start + WINDOW {
@@ -63,10 +67,10 @@ impl AuditLog {
         }
         if window.lines == if kind == AuditKind::Change { 1_000 } else { 20 } {
             window.suppressed += 1;
-            return None;
+            return false;
         }
         window.lines += 1;
-        Some(std::mem::take(&mut window.suppressed))
+        true
     }
 }
 

@@ -44,7 +44,8 @@ impl Actions {
         Self(self.0 & !other.0)
     }
 
-    pub(crate) fn intersects(self, other: Self) -> bool {
+    /// Whether the sets have an action in common.
+    pub fn intersects(self, other: Self) -> bool {
         self.0 & other.0 != 0
     }
 
@@ -93,6 +94,11 @@ impl<'a> Resource<'a> {
     /// A cluster.
     pub fn cluster(name: &'a str) -> Self {
         Self { kind: Kind::Cluster, name }
+    }
+
+    /// Its name, without the kind.
+    pub fn name(self) -> &'a str {
+        self.name
     }
 
     /// Whether this is a group, or the retry topic of one.

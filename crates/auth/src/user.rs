@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use rocketmq_codec::Signer;
 use rocketmq_codec::body::{AclInfo, Secret, UserInfo};
+use rocketmq_codec::{Refusal, Signer, response_code};
 
 use crate::config::Credentials;
 use crate::policy::{Decision, Rules};
@@ -44,6 +44,22 @@ pub enum Denied {
         /// Whether a Deny rule decided.
         is_explicit: bool,
     },
+    /// No rule could allow it.
+    #[error("User:{user} has no permission to access {resource}: it is internal, so {actions} needs a super user")]
+    NeedsSuperUser {
+        /// The user's name.
+        user: String,
+        /// Such as `Topic:SCHEDULE_TOPIC_XXXX`.
+        resource: String,
+        /// What the request would do.
+        actions: Actions,
+    },
+}
+
+impl From<Denied> for Refusal {
+    fn from(denied: Denied) -> Self {
+        Self::new(response_code::NO_PERMISSION, denied.to_string())
+    }
 }
 
 /// One version of a user. A change creates a new one.
@@ -100,6 +116,16 @@ impl User {
     /// The access key.
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// Whether it may do everything.
+    pub fn is_super(&self) -> bool {
+        self.is_super
+    }
+
+    /// Whether it may sign in.
+    pub fn is_enabled(&self) -> bool {
+        self.is_enabled
     }
 
     /// Checks that the user may do one of `actions` to `resource` from `address`.

@@ -4,12 +4,16 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use rocketmq_auth::SecurityError;
 use rocketmq_store::StoreError;
 
 /// Why a broker does not start or does not end well.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BrokerError {
+    /// Security settings, certificates or users cannot be used.
+    #[error(transparent)]
+    Security(#[from] SecurityError),
     /// The address cannot be listened on.
     #[error("cannot listen on {address}")]
     Bind {

@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use rocketmq_auth::AuditKind;
+
 /// An event names no more files.
 const SHOWN_FILES: usize = 10;
 
@@ -12,6 +14,13 @@ const SHOWN_FILES: usize = 10;
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub enum BrokerEvent {
+    /// A line of the audit log.
+    Audit {
+        /// What it reports.
+        kind: AuditKind,
+        /// Who, from where, and what.
+        text: String,
+    },
     /// A name server took the registration that failed before, or the first one.
     Registered {
         /// Which name server.
@@ -149,6 +158,7 @@ pub enum BrokerEvent {
 impl fmt::Display for BrokerEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Audit { text, .. } => f.write_str(text),
             Self::Registered { namesrv_addr } => write!(f, "registered at name server {namesrv_addr}"),
             Self::RegistrationFailed { namesrv_addr, cause } => {
                 write!(f, "not registered at name server {namesrv_addr}: {cause}")
@@ -217,6 +227,9 @@ impl BrokerEvent {
     fn log(&self) {
         use tracing::{error, info, warn};
         match self {
+            Self::Audit { kind: AuditKind::Change, .. } => info!(event = "admin_change", "{self}"),
+            Self::Audit { kind: AuditKind::Refusal, .. } => warn!(event = "access_refused", "{self}"),
+            Self::Audit { kind: AuditKind::Failure, .. } => error!(event = "tls_reload_failed", "{self}"),
             Self::Registered { namesrv_addr } => info!(event = "registered", namesrv_addr, "{self}"),
             Self::Persisted { file } => info!(event = "persisted", file, "{self}"),
             Self::ConnectionsResumed => info!(event = "connections_resumed", "{self}"),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use rocketmq_auth::{AccessControl, SecurityConfig};
 use rocketmq_broker_core::config::{BrokerConfig, MetricsExporterType};
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::error::BrokerError;
@@ -19,6 +20,7 @@ use rocketmq_remoting::{ChannelOptions, Client, EventLoops, Server, ServerOption
 use crate::cluster::registration::Registrar;
 use crate::front::context::Front;
 use crate::front::oneways::COUNTING;
+use crate::security::Security;
 use crate::tasks::Tasks;
 
 /// How long a stop waits for replies to be taken by their readers and for messages to reach the disk.
@@ -49,6 +51,7 @@ pub struct Broker {
     servers: Vec<Server>,
     local_address: SocketAddr,
     metrics_address: Option<SocketAddr>,
+    warnings: Vec<String>,
     front: Arc<Front>,
     registrar: Arc<Registrar>,
     tasks: Tasks,
@@ -59,14 +62,15 @@ impl Broker {
     /// Opens the store, binds and serves. Registration with the name servers continues in the background, see [`Broker::registered`].
     /// Blocks while the store recovers.
     pub fn start(
-        config: BrokerConfig,
+        mut config: BrokerConfig,
         loops: &Arc<EventLoops>,
         fs: Arc<dyn Fs>,
         clock: Arc<dyn Clock>,
     ) -> Result<Broker, BrokerError> {
+        let security = Security::load(&mut config, &fs, &clock)?;
         let (routes, route_requests) = RouteUpdates::channel();
         let runtime = Arc::new(Runtime::open(config, &fs, &clock, routes)?);
-        Self::serve(Arc::clone(&runtime), route_requests, loops).inspect_err(|_error| {
+        Self::serve(Arc::clone(&runtime), route_requests, security, &fs, loops).inspect_err(|_error| {
             // The first error is the one to report; what the store cannot write now it recovers from its log.
             let _ = runtime.close();
         })
@@ -75,14 +79,30 @@ impl Broker {
     fn serve(
         runtime: Arc<Runtime>,
         route_requests: RouteRequests,
+        Security { audit, admission, outgoing_tls, mut warnings }: Security,
+        fs: &Arc<dyn Fs>,
         loops: &Arc<EventLoops>,
     ) -> Result<Broker, BrokerError> {
         let core = runtime.core();
         let (config, clock) = (core.meta.config(), Arc::clone(&core.clock));
-        let client = Arc::new(Client::new(Arc::clone(loops), Arc::clone(&clock), ChannelOptions::default()));
-        let front = Arc::new(Front::new(Arc::clone(core), Arc::downgrade(&client)));
-        let listen =
-            |address| Server::bind(address, ServerOptions::default(), Arc::clone(&front), loops, Arc::clone(&clock));
+        // Only now, because the store's lock guards the file of the users too.
+        let SecurityConfig { acl, name_server_credentials, .. } = &config.security;
+        let access = AccessControl::open(acl.clone(), fs, &config.store.root.join("config"), &mut warnings)?;
+        let credentials = name_server_credentials.as_ref().or(acl.inner_credentials.as_ref());
+        let options = ChannelOptions { tls: outgoing_tls, ..Default::default() };
+        let client =
+            Arc::new(Client::new(Arc::clone(loops), Arc::clone(&clock), options).with_credentials(credentials));
+        let front = Arc::new(Front::new(Arc::clone(core), access, audit, Arc::downgrade(&client)));
+        let listen = |address| {
+            Server::bind_with(
+                address,
+                ServerOptions::default(),
+                Some(Arc::clone(&admission)),
+                Arc::clone(&front),
+                loops,
+                Arc::clone(&clock),
+            )
+        };
         let address = SocketAddr::new(config.bind_address, config.listen_port);
         let server = listen(address).map_err(|source| BrokerError::Bind { address, source })?;
         let local_address = server.local_addr();
@@ -109,7 +129,7 @@ impl Broker {
             }
         });
         let metrics_address = serve_metrics(core, &tasks)?;
-        Ok(Broker { servers, local_address, metrics_address, front, registrar, tasks, runtime })
+        Ok(Broker { servers, local_address, metrics_address, warnings, front, registrar, tasks, runtime })
     }
 
     /// Where the broker listens, with the port that was picked for port 0.
@@ -125,6 +145,21 @@ impl Broker {
     /// What clients are told to connect to, `host:port`.
     pub fn advertised_addr(&self) -> String {
         self.runtime.core().meta.advertised().address()
+    }
+
+    /// What its security settings leave unprotected, and what was not imported.
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
+    }
+
+    /// Its security settings, completed by `tls.properties`.
+    pub fn security(&self) -> SecurityConfig {
+        self.runtime.core().meta.config().security.clone()
+    }
+
+    /// Its users and policies.
+    pub fn access_control(&self) -> Arc<AccessControl> {
+        Arc::clone(&self.front.access)
     }
 
     /// Waits for the first registration with the name servers; then clients find the broker.
@@ -158,6 +193,7 @@ impl Broker {
         for server in &self.servers {
             connections_closed += server.shutdown(STOP_GRACE, &core.clock).await;
         }
+        self.front.user_changes.drained().await;
         self.front.refused_oneways.report_counts();
         let runtime = Arc::clone(&self.runtime);
         let closed = tokio::task::spawn_blocking(move || runtime.close()).await;

@@ -8,6 +8,7 @@
 mod broker;
 mod cluster;
 mod front;
+mod security;
 mod tasks;
 
 pub use broker::{Broker, ShutdownSummary};

@@ -8,10 +8,11 @@ use napi::threadsafe_function::{ThreadsafeFunction, ThreadsafeFunctionCallMode};
 use napi::{Env, Error, Result, Status, Task};
 use napi_derive::napi;
 use parking_lot::Mutex;
+use rocketmq_auth::SecurityConfig;
 use rocketmq_broker::{Broker, BrokerConfigFile, BrokerError, EventSink, ShutdownSummary};
 use rocketmq_env::{Clock, OsFs, VirtualClock};
 use rocketmq_namesrv::{EventListener, NameServer, NameServerConfig};
-use rocketmq_remoting::EventLoops;
+use rocketmq_remoting::{EventLoops, SelfSigned};
 
 use crate::clock::{NativeClock, moving};
 use crate::failure::failure;
@@ -42,7 +43,8 @@ fn threads(clock: &GivenClock) -> Result<(Arc<EventLoops>, Arc<dyn Clock>)> {
 pub struct NativeNameServer {
     address: String,
     clock: GivenClock,
-    running: Mutex<Running<NameServer>>,
+    warnings: Vec<String>,
+    running: Arc<Mutex<Running<NameServer>>>,
 }
 
 #[napi]
@@ -53,6 +55,12 @@ impl NativeNameServer {
         self.address.clone()
     }
 
+    /// Settings without effect, and what is left unprotected.
+    #[napi(getter)]
+    pub fn warnings(&self) -> Vec<String> {
+        self.warnings.clone()
+    }
+
     /// Ends it; resolves to the number of connections closed.
     #[napi(ts_return_type = "Promise<number>")]
     pub fn shutdown(&self) -> AsyncTask<StopNameServer> {
@@ -61,6 +69,7 @@ impl NativeNameServer {
 }
 
 /// Starts a name server, on the real time unless another clock is given. What administrators give it to keep lies in `data_dir`.
+/// `conf` has its security settings, or with `is_embedded` all settings of the broker in this process.
 #[napi(ts_return_type = "Promise<NativeNameServer>")]
 pub fn start_name_server(
     host: String,
@@ -68,15 +77,26 @@ pub fn start_name_server(
     data_dir: Option<String>,
     on_event: Function<'_, String, ()>,
     clock: Option<ClassInstance<'_, NativeClock>>,
+    conf: Option<String>,
+    is_embedded: Option<bool>,
 ) -> Result<AsyncTask<StartNameServer>> {
+    let (conf, mut warnings) = (conf.unwrap_or_default(), Vec::new());
+    let security = match is_embedded {
+        Some(true) => {
+            BrokerConfigFile::parse(&conf).map_err(|error| failure(&error))?.config.security.for_own_name_server()
+        }
+        _ => SecurityConfig::parse(&conf, &mut warnings).map_err(Error::from_reason)?,
+    };
     let events = Some(on_event.build_threadsafe_function::<String>().weak::<true>().build()?);
-    Ok(AsyncTask::new(StartNameServer { host, port, data_dir, events, clock: given(clock) }))
+    Ok(AsyncTask::new(StartNameServer { host, port, data_dir, security, warnings, events, clock: given(clock) }))
 }
 
 pub struct StartNameServer {
     host: String,
     port: u16,
     data_dir: Option<String>,
+    security: SecurityConfig,
+    warnings: Vec<String>,
     events: Option<Events>,
     clock: GivenClock,
 }
@@ -96,10 +116,22 @@ impl Task for StartNameServer {
         });
         let listen = SocketAddr::new(ip, self.port);
         let directory = self.data_dir.take().map(Into::into);
-        let config = NameServerConfig { listen, directory, on_event, ..NameServerConfig::default() };
+        let config = NameServerConfig {
+            listen,
+            directory,
+            on_event,
+            security: self.security.clone(),
+            ..NameServerConfig::default()
+        };
         let server = NameServer::start(config, &loops, clock).map_err(|error| failure(&error))?;
         let address = server.local_addr().to_string();
-        Ok(NativeNameServer { address, clock: self.clock.take(), running: Mutex::new(Some((server, loops))) })
+        let warnings = [&self.warnings, server.warnings()].concat();
+        Ok(NativeNameServer {
+            address,
+            warnings,
+            clock: self.clock.take(),
+            running: Arc::new(Mutex::new(Some((server, loops)))),
+        })
     }
 
     fn resolve(&mut self, _: Env, output: NativeNameServer) -> Result<NativeNameServer> {
@@ -133,6 +165,8 @@ pub struct NativeBroker {
     address: String,
     advertised_address: String,
     metrics_address: Option<String>,
+    tls_mode: &'static str,
+    requires_credentials: bool,
     warnings: Vec<String>,
     clock: GivenClock,
     running: Mutex<Running<Broker>>,
@@ -158,6 +192,18 @@ impl NativeBroker {
         self.metrics_address.clone()
     }
 
+    /// Which connections it accepts.
+    #[napi(getter, ts_return_type = "'disabled' | 'permissive' | 'enforcing'")]
+    pub fn tls_mode(&self) -> &'static str {
+        self.tls_mode
+    }
+
+    /// Whether authentication is enabled.
+    #[napi(getter)]
+    pub fn requires_credentials(&self) -> bool {
+        self.requires_credentials
+    }
+
     /// What in its configuration is unknown or has no effect.
     #[napi(getter)]
     pub fn warnings(&self) -> Vec<String> {
@@ -180,6 +226,8 @@ pub struct NativeBrokerConf {
     pub store_path_root_dir: String,
     /// `host:port` of each name server to register with.
     pub namesrv_addrs: Vec<String>,
+    /// Whether it names a certificate or a `tls.properties`.
+    pub has_tls_files: bool,
 }
 
 /// Reads a configuration in the form of Apache's broker.conf; starts nothing. An error names the line if `file` says what it is
@@ -195,7 +243,22 @@ pub fn read_broker_conf(conf: String, file: Option<String>) -> Result<NativeBrok
         bind_address: config.bind_address.to_string(),
         store_path_root_dir: config.store.root.display().to_string(),
         namesrv_addrs: config.namesrv_addrs,
+        has_tls_files: config.security.tls.server.certificate.is_some() || config.security.tls.config_file.is_some(),
     })
+}
+
+/// A certificate and its private key, in PEM.
+#[napi(object)]
+pub struct NativeCertificate {
+    pub certificate: String,
+    pub key: String,
+}
+
+/// Creates a self-signed certificate for these host names and IP addresses.
+#[napi]
+pub fn create_self_signed(names: Vec<String>) -> Result<NativeCertificate> {
+    let SelfSigned { certificate, key } = SelfSigned::new(names).map_err(|error| failure(&error))?;
+    Ok(NativeCertificate { certificate, key })
 }
 
 type Events = ThreadsafeFunction<String, (), String, Status, false, true>;
@@ -207,14 +270,17 @@ pub fn start_broker(
     on_event: Function<'_, String, ()>,
     on_recovery: Function<'_, NativeRecoveryProgress, ()>,
     clock: Option<ClassInstance<'_, NativeClock>>,
+    own_name_server: Option<ClassInstance<'_, NativeNameServer>>,
 ) -> Result<AsyncTask<StartBroker>> {
+    let own_name_server = own_name_server.map(|server| Arc::clone(&server.running));
     let events: Events = on_event.build_threadsafe_function::<String>().weak::<true>().build()?;
     let on_recovery = OnRecovery::new(&on_recovery)?;
-    Ok(AsyncTask::new(StartBroker { conf, events: Some(events), on_recovery, clock: given(clock) }))
+    Ok(AsyncTask::new(StartBroker { conf, own_name_server, events: Some(events), on_recovery, clock: given(clock) }))
 }
 
 pub struct StartBroker {
     conf: String,
+    own_name_server: Option<Arc<Mutex<Running<NameServer>>>>,
     events: Option<Events>,
     on_recovery: OnRecovery,
     clock: GivenClock,
@@ -232,6 +298,8 @@ impl Task for StartBroker {
                 events.call(event.to_string(), ThreadsafeFunctionCallMode::NonBlocking);
             });
         }
+        config.security.has_own_name_server = self.own_name_server.is_some();
+        let cluster = config.broker_cluster_name.clone();
         config.store.on_recovery = Some(self.on_recovery.listener());
         let (loops, clock) = threads(&self.clock)?;
         let broker = moving(self.clock.as_ref(), || {
@@ -240,7 +308,15 @@ impl Task for StartBroker {
             Ok(broker)
         })
         .map_err(|error: BrokerError| failure(&error))?;
+        if let Some(running) = &self.own_name_server
+            && let Some((name_server, _)) = &*running.lock()
+        {
+            name_server.accept_users_of(broker.access_control(), cluster);
+        }
+        let (warnings, security) = ([&warnings, broker.warnings()].concat(), broker.security());
         Ok(NativeBroker {
+            tls_mode: security.tls.mode.name(),
+            requires_credentials: security.acl.authentication_enabled,
             address: broker.local_addr().to_string(),
             advertised_address: broker.advertised_addr(),
             metrics_address: broker.metrics_addr().map(|address| address.to_string()),

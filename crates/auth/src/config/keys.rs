@@ -135,11 +135,6 @@ fn tls_mode(text: &str) -> Parsed<TlsMode> {
 }
 
 fn client_auth(text: &str) -> Parsed<ClientAuth> {
-    let names = [
-        ("", ClientAuth::None),
-        ("none", ClientAuth::None),
-        ("optional", ClientAuth::Optional),
-        ("require", ClientAuth::Require),
-    ];
+    let names = [("none", ClientAuth::None), ("optional", ClientAuth::Optional), ("require", ClientAuth::Require)];
     by_name(&names, text).ok_or("none, optional or require")
 }

@@ -78,6 +78,11 @@ impl SecurityConfig {
             self.acl.authorization_enabled = true;
             self.acl.migrate_from_v1 |= self.acl.init_user.is_none();
         }
+        if self.has_own_name_server {
+            // That connection does not leave the machine.
+            self.tls.outgoing = self.tls.mode == TlsMode::Enforcing;
+            (self.tls.client, self.tls.verify_server) = (TlsFiles::default(), Some(false));
+        }
         if let Some(conflict) = self.conflict() {
             return Err(SecurityError::Settings(conflict.to_owned()));
         }
@@ -126,6 +131,12 @@ impl SecurityConfig {
             ),
         ];
         checks.into_iter().filter_map(|(applies, warning)| applies.then_some(warning))
+    }
+
+    /// The part of a broker's settings that applies to the name server in its process.
+    #[must_use]
+    pub fn for_own_name_server(self) -> Self {
+        Self { acl: AclConfig::default(), has_own_name_server: true, ..self }
     }
 
     /// Whether other machines can connect to `bind_address` without a client certificate.

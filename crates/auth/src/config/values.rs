@@ -18,6 +18,8 @@ pub struct SecurityConfig {
     pub limits: PreAuthLimits,
     /// `namesrvCredentials`, not Apache's: a name server requires them for changes, and a broker registers with them.
     pub name_server_credentials: Option<Credentials>,
+    /// Not a key: the broker registers with a name server in its own process, which has the same TLS settings.
+    pub has_own_name_server: bool,
     pub(super) given: BTreeSet<&'static str>,
 }
 
@@ -64,6 +66,11 @@ impl AclConfig {
     /// The super users that the settings name.
     pub fn administrators(&self) -> impl Iterator<Item = &Credentials> {
         self.inner_credentials.iter().chain(&self.init_user)
+    }
+
+    /// Whether requests with this code need a permission.
+    pub fn authorizes(&self, code: i32) -> bool {
+        self.authorization_enabled && !self.authorization_whitelist.contains(&code)
     }
 
     pub(crate) fn manages_users(&self) -> bool {
@@ -129,7 +136,7 @@ pub struct TlsConfig {
     /// `tls.ciphers`, by their IANA names. Empty for all that are supported.
     pub ciphers: Vec<String>,
     /// `tls.config.file`: Apache's `tls.properties`. Settings given directly win over it.
-    pub(crate) config_file: Option<PathBuf>,
+    pub config_file: Option<PathBuf>,
 }
 
 /// The PEM files of one end of a connection.

@@ -72,7 +72,18 @@ pub(super) fn parse(text: &str) -> Result<Vec<Node>, String> {
     if text.contains('\0') {
         return Err("it contains NUL bytes: save it as UTF-8".to_owned());
     }
-    Builder { parser: Parser::new_from_str(text), anchors: HashMap::new(), nodes: 0 }.children(0)
+    let text: String = text.split_inclusive('\n').map(with_plain_spaces).collect();
+    Builder { parser: Parser::new_from_str(&text), anchors: HashMap::new(), nodes: 0 }.children(0)
+}
+
+/// Text copied from a web page has no-break spaces in its indentation and after its keys, where YAML takes them for content.
+fn with_plain_spaces(line: &str) -> String {
+    let (indentation, rest) = line.split_at(line.find(|c| !matches!(c, ' ' | '-' | '\u{a0}')).unwrap_or(line.len()));
+    let rest = rest
+        .split_once(':')
+        .and_then(|(key, value)| Some(format!("{key}: {}", value.strip_prefix('\u{a0}')?)))
+        .unwrap_or_else(|| rest.to_owned());
+    indentation.replace('\u{a0}', " ") + &rest
 }
 
 struct Builder<'a> {

@@ -35,6 +35,7 @@ fn other_spellings_of_the_file_give_the_same_users() {
         SAMPLE.replace("\n  ", "\n").replace("Address:\n", "Address: null\n"),
         SAMPLE.replace("PUB|SUB", "sub | pub # both").replace('=', " = ").replace("true", "Yes"),
         SAMPLE.replace('=', ": "),
+        SAMPLE.replace(' ', "\u{a0}").replace("top:\u{a0}", "top: "),
         SAMPLE.replace("\n      - Payroll=DENY\n      - Prices=SUB", " [Payroll=DENY, \"Prices=SUB\"]"),
         SAMPLE.replace("DENY\n      - Prices", "DENY,Prices"),
         SAMPLE

@@ -5,6 +5,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use rocketmq_auth::{Actions, Resource};
 use rocketmq_codec::body::MessageQueueKey;
 use rocketmq_codec::header::{CheckTransactionStateRequestHeader, ResetOffsetRequestHeader};
 use rocketmq_codec::{Refusal, response_code};
@@ -23,6 +24,11 @@ pub trait ClientChannel: std::any::Any + Send + Sync + fmt::Debug {
     fn close(&self, reason: &str);
     /// Sends a notification, which has no response.
     fn notify(&self, notification: &Notification<'_>);
+    /// Checks the credentials that the channel was created with against the current users and policies.
+    fn authorize(&self, resource: Resource<'_>, actions: Actions) -> Result<(), Refusal>;
+    /// Whether its user may still be a member of a group. A new password alone evicts nobody, so that rotating it causes no
+    /// rebalance.
+    fn may_stay_in(&self, group: &str) -> bool;
 
     /// Whether the client is so far behind with reading that it should get nothing more for now.
     fn is_congested(&self) -> bool {

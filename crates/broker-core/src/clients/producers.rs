@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
+use rocketmq_auth::{Actions, Resource};
 
 use super::channel::{ClientChannel, ClientChannelInfo};
 
@@ -51,7 +52,10 @@ impl ProducerManager {
             None => groups.entry(group.to_owned()).or_default(),
         };
         match channels.get_mut(&client.connection.id()) {
-            Some(known) => known.last_update_ms = client.last_update_ms,
+            // The channel has the credentials of this heartbeat.
+            Some(known) => {
+                (known.last_update_ms, known.connection) = (client.last_update_ms, Arc::clone(&client.connection))
+            }
             None => {
                 channels.insert(client.connection.id(), client.clone());
                 clients.insert(client.client_id.clone(), Arc::clone(&client.connection));
@@ -99,11 +103,13 @@ impl ProducerManager {
     }
 
     /// A producer of the group to ask, each in its turn, rather one that has read what it was sent (`#getAvailableChannel`).
-    pub fn available(&self, group: &str) -> Option<Arc<dyn ClientChannel>> {
+    /// Anyone can name a producer group, and a check carries the message, so the producer must have Pub on `topic`.
+    pub fn available(&self, group: &str, topic: &str) -> Option<Arc<dyn ClientChannel>> {
         let producers = self.producers.lock();
         let channels = producers.groups.get(group)?;
         let turn = self.turn.fetch_add(1, Ordering::Relaxed) % channels.len().max(1);
         let open = channels.values().map(|client| &client.connection).filter(|connection| connection.is_open());
+        let open = open.filter(|connection| connection.authorize(Resource::topic(topic), Actions::PUB).is_ok());
         let in_turn = open.clone().skip(turn).chain(open.take(turn));
         in_turn.min_by_key(|connection| connection.outbound_bytes()).map(Arc::clone)
     }

@@ -1,8 +1,12 @@
 //! Every name that Apache's 5.5.0 broker accepts in its configuration file: the fields of `BrokerConfig`,
-//! `MessageStoreConfig`, `NettyServerConfig` and `NettyClientConfig`.
+//! `MessageStoreConfig`, `NettyServerConfig` and `NettyClientConfig`, and those of `AuthConfig` that have no effect here.
 
 /// The names, separated by blanks.
 pub const APACHE_KEYS: &str = "\
+    aclCacheExpiredSecond aclCacheMaxNum aclCacheRefreshSecond authConfigPath \
+    statefulAuthenticationCacheExpiredSecond statefulAuthenticationCacheMaxNum \
+    statefulAuthorizationCacheExpiredSecond statefulAuthorizationCacheMaxNum \
+    userCacheExpiredSecond userCacheMaxNum userCacheRefreshSecond \
     accessMessageInMemoryHotRatio accessMessageInMemoryMaxRatio accountStatsEnable accountStatsPrintZeroValues \
     ackMessageThreadPoolNums ackThreadPoolQueueCapacity aclEnable adminBrokerThreadPoolNums \
     adminBrokerThreadPoolQueueCapacity allAckInSyncStateSet allowRecallWhenBrokerNotWriteable appendAckAsync \

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use rocketmq_codec::properties::{PropertiesError, Property, nearest, parse_properties};
+
 use super::BrokerConfig;
 use super::apache_keys::APACHE_KEYS;
-use super::properties::{Property, nearest, parse_properties};
 use super::settings::SETTINGS;
 
 /// A configuration file that was understood.
@@ -40,6 +41,14 @@ pub enum ConfigError {
         /// What could stand there.
         expected: &'static str,
     },
+    /// A security setting is invalid. Its value is not quoted.
+    #[error("{cause}")]
+    Security {
+        /// Line, from 1.
+        line: usize,
+        /// The key, and what is wrong.
+        cause: String,
+    },
     /// Apache's broker can do this, this one cannot.
     #[error("{key}={value} is not supported: only {key}={supported} is")]
     NotSupported {
@@ -54,20 +63,26 @@ pub enum ConfigError {
     },
 }
 
+impl From<PropertiesError> for ConfigError {
+    fn from(PropertiesError { line, what }: PropertiesError) -> Self {
+        Self::Malformed { line, what }
+    }
+}
+
 impl ConfigError {
     /// The line it is in, from 1.
     pub fn line(&self) -> usize {
         match self {
-            Self::Malformed { line, .. } | Self::BadValue { line, .. } | Self::NotSupported { line, .. } => *line,
+            Self::Malformed { line, .. }
+            | Self::Security { line, .. }
+            | Self::BadValue { line, .. }
+            | Self::NotSupported { line, .. } => *line,
         }
     }
 }
 
 /// Keys for things that are not there: any other value than this one would be a promise that is not kept.
 const ONLY_VALUES: &[(&str, &str)] = &[
-    ("aclEnable", "false"),
-    ("authenticationEnabled", "false"),
-    ("authorizationEnabled", "false"),
     ("brokerId", "0"),
     ("brokerRole", "ASYNC_MASTER"),
     ("configManagerVersion", "v1"),
@@ -110,6 +125,9 @@ impl BrokerConfigFile {
     fn apply(&mut self, property: Property) -> Result<(), ConfigError> {
         let Property { line, key, value, has_lone_backslash } = property;
         let value = value.trim();
+        if self.config.security.set(&key, value).map_err(|cause| ConfigError::Security { line, cause })? {
+            return Ok(());
+        }
         if let Some((_, supported)) = ONLY_VALUES.iter().find(|(name, _)| *name == key) {
             if !value.eq_ignore_ascii_case(supported) {
                 return Err(ConfigError::NotSupported { line, key, value: value.to_owned(), supported });

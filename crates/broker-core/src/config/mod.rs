@@ -3,13 +3,13 @@
 mod apache_keys;
 pub(crate) mod file;
 
-pub(crate) mod properties;
 pub(crate) mod settings;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::PathBuf;
 
+use rocketmq_auth::SecurityConfig;
 use rocketmq_codec::body::perm;
 use rocketmq_store::StoreConfig;
 
@@ -143,6 +143,8 @@ pub struct BrokerConfig {
     pub max_deferred_reply_bytes: usize,
     /// The message store under the broker.
     pub store: StoreConfig,
+    /// TLS, users and permissions.
+    pub security: SecurityConfig,
     /// Hears of failures and changes; nobody does by default.
     pub events: EventSink,
     /// What a `broker.conf` says, for [`BrokerConfig::settings`].
@@ -223,6 +225,7 @@ impl BrokerConfig {
             max_held_pulls: 65_536,
             max_deferred_reply_bytes: 64 * 1024 * 1024,
             store: StoreConfig::new(store_root),
+            security: SecurityConfig::default(),
             events: EventSink::default(),
             given: BTreeMap::new(),
         }

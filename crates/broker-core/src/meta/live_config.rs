@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
+use rocketmq_auth::SecurityConfig;
 use rocketmq_codec::json;
+use rocketmq_codec::properties::parse_properties;
 use serde::{Deserialize, Serialize};
 
 use crate::config::BrokerConfig;
 use crate::config::file::{ConfigError, bad_value, without_effect};
-use crate::config::properties::parse_properties;
 use crate::config::settings::{SETTINGS, Setting};
 use crate::error::BrokerError;
 use crate::persist::table_file::TableFile;
@@ -74,10 +75,13 @@ impl LiveConfig {
         let before = self.current.load_full();
         let mut config = (*before).clone();
         let mut next = updates.clone();
-        for property in parse_properties(text)? {
+        for property in parse_properties(text).map_err(ConfigError::from)? {
             let (key, value) = (property.key, property.value.trim());
             if BLACK_LIST.contains(&key.as_str()) {
                 return Err(UpdateError::BlackList);
+            }
+            if SecurityConfig::keys().any(|known| known == key) {
+                return Err(UpdateError::NeedsStart(key));
             }
             let Some(setting) = SETTINGS.iter().find(|setting| setting.key == key) else {
                 return Err(UpdateError::Unknown(without_effect(&key)));

@@ -16,12 +16,14 @@ use crate::persist::{Table, Written};
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestMode {
-    pub(crate) consumer_group: String,
+    /// The group.
+    pub consumer_group: String,
     pub(crate) mode: MessageRequestMode,
     /// With POP: how many members more have each queue.
     #[serde(default)]
     pop_share_queue_num: i32,
-    pub(crate) topic: String,
+    /// The topic.
+    pub topic: String,
 }
 
 /// `config/messageRequestMode.json`, and the response to 402.

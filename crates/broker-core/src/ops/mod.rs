@@ -1,6 +1,7 @@
 //! What clients and administrators can ask of a broker, as typed operations. None blocks on a write to the disk: what has to wait for one returns
 //! a ticket or takes a callback.
 
+pub mod access;
 mod background;
 pub mod delete;
 pub mod groups;

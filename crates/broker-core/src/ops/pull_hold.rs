@@ -66,6 +66,9 @@ impl Waiter for HeldPull {
 
     fn wake(mut self: Box<Self>, records: &mut Vec<u8>) {
         let Some(core) = self.core.upgrade().filter(|_| self.interest.channel.is_open()) else { return };
+        if let Err(refusal) = self.interest.authorize() {
+            return (self.respond)(Err(refusal), &[]);
+        }
         let now = core.clock.uptime();
         let result = if self.interest.channel.is_congested() {
             // Tried again by the next scan for expired waiters, not by each arrival.

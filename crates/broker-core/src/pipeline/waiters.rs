@@ -7,6 +7,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering, fence};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rocketmq_auth::{Actions, Resource};
+use rocketmq_codec::Refusal;
 use rocketmq_store::{Arrival, MessageFilter, MessageStore, Queue, QueueHandle};
 use smol_str::SmolStr;
 
@@ -26,6 +28,14 @@ pub struct Interest {
     pub offset: i64,
     /// The uptime at which it is woken anyway.
     pub deadline: Duration,
+}
+
+impl Interest {
+    /// Checks that the client still has the rights that it had when it began to wait.
+    pub(crate) fn authorize(&self) -> Result<(), Refusal> {
+        self.channel.authorize(Resource::topic(&self.subscription.data.topic), Actions::SUB)?;
+        self.channel.authorize(Resource::group(&self.group), Actions::SUB)
+    }
 }
 
 /// A request that waits for a queue.

@@ -143,7 +143,8 @@ impl TransactionCheck {
         let group = properties::get(&half.properties, name::PRODUCER_GROUP).unwrap_or_default();
         // Downtime does not count: no producer could connect then.
         let waited = Duration::from_millis(age_ms.unsigned_abs()).min(self.writer.clock.uptime() - self.started);
-        Ok(match self.clients.producers.available(group) {
+        let (topic, _) = destination(&half.properties).unwrap_or_default();
+        Ok(match self.clients.producers.available(group, topic) {
             _ if immunity_ms.is_some_and(|immunity_ms| age_ms <= immunity_ms) => Verdict::Postpone,
             Some(producer) if !producer.is_congested() => Verdict::Ask(producer),
             None if waited > MAX_WAIT_FOR_PRODUCER => Verdict::GiveUp("no producer of the group connected for 30 days"),

@@ -12,8 +12,8 @@ use super::deferred::respond_when_written;
 /// `SubscriptionGroupList.java`.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct SubscriptionGroupList {
-    group_config_list: Vec<SubscriptionGroupConfig>,
+pub(super) struct SubscriptionGroupList {
+    pub(super) group_config_list: Vec<SubscriptionGroupConfig>,
 }
 
 /// `GroupForbidden.java`.

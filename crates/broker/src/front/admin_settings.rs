@@ -9,6 +9,8 @@ use super::deferred::respond_when_written;
 
 pub(super) fn get_broker_config(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let mut settings = core.meta.config().settings();
+    settings
+        .extend(core.meta.config().security.public_settings().into_iter().map(|(key, value)| (key.to_owned(), value)));
     // As they came out, for port 0 and where no host was given.
     settings.insert("brokerIP1".to_owned(), core.meta.advertised().host.clone());
     settings.insert("listenPort".to_owned(), core.meta.advertised().port.to_string());

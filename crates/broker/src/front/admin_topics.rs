@@ -18,8 +18,8 @@ use super::deferred::respond_when_written;
 /// `CreateTopicListRequestBody.java`.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct CreateTopicListRequestBody {
-    topic_config_list: Vec<TopicConfig>,
+pub(super) struct CreateTopicListRequestBody {
+    pub(super) topic_config_list: Vec<TopicConfig>,
 }
 
 /// `TopicConfigAndQueueMapping.java`.

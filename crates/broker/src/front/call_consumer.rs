@@ -121,7 +121,7 @@ fn call_consumer(
         _ => Refusal::new(response_code::SYSTEM_ERROR, format!("invoke {name} Exception: {error}")),
     };
     let call = calls.call(&*consumer.connection, CALL_TIMEOUT, request.code, |frame| {
-        let asked = request.ext.iter().filter(|(key, _)| more.iter().all(|(name, _)| name != key));
+        let asked = request.unsigned_fields().filter(|(key, _)| more.iter().all(|(name, _)| name != key));
         for (key, value) in asked.chain(more.iter().map(|(key, value)| (*key, value.as_str()))) {
             frame.ext_str(key, value);
         }

@@ -5,25 +5,43 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 
+use rocketmq_auth::{AccessControl, Actions, Denied, Resource, User};
 use rocketmq_broker_core::clients::channel::{ClientChannel, Notification};
+use rocketmq_broker_core::ops::access::authorize;
 use rocketmq_codec::body::MessageQueueKey;
 use rocketmq_codec::header::{NotifyConsumerIdsChangedRequestHeader, ResetOffsetRequestHeader};
-use rocketmq_codec::{EncodeHeader, FLAG_ONEWAY, FrameWriter, Head, SerializeType, json, request_code};
+use rocketmq_codec::{EncodeHeader, FLAG_ONEWAY, FrameWriter, Head, Refusal, SerializeType, json, request_code};
 use rocketmq_remoting::Connection;
 use serde::Serialize;
 
 /// The core's handle of a connection.
 #[derive(Debug)]
-pub(crate) struct RemotingChannel(Arc<Connection>);
+pub(crate) struct RemotingChannel {
+    connection: Arc<Connection>,
+    /// `None` without authentication.
+    identity: Option<Identity>,
+}
+
+/// Who sent a request whose effect lasts: a held pull or a heartbeat.
+#[derive(Debug)]
+pub(super) struct Identity {
+    pub(super) access: Arc<AccessControl>,
+    pub(super) user: Option<Arc<User>>,
+    pub(super) needs_permission: bool,
+}
 
 impl RemotingChannel {
     pub(super) fn of(connection: &Arc<Connection>) -> Arc<dyn ClientChannel> {
-        Arc::new(Self(Arc::clone(connection)))
+        Arc::new(Self { connection: Arc::clone(connection), identity: None })
+    }
+
+    pub(super) fn with_identity(connection: &Arc<Connection>, identity: Identity) -> Arc<dyn ClientChannel> {
+        Arc::new(Self { connection: Arc::clone(connection), identity: Some(identity) })
     }
 
     /// `None` for a channel of another front end.
     pub(super) fn connection_of(channel: &dyn ClientChannel) -> Option<&Connection> {
-        Some(&(channel as &dyn std::any::Any).downcast_ref::<Self>()?.0)
+        Some(&(channel as &dyn std::any::Any).downcast_ref::<Self>()?.connection)
     }
 
     fn send_oneway(&self, code: i32, header: &impl EncodeHeader, body: &[u8]) {
@@ -33,9 +51,9 @@ impl RemotingChannel {
         frame.header(header);
         frame.begin_body().extend_from_slice(body);
         match frame.finish() {
-            Ok(()) => self.0.send(&request),
+            Ok(()) => self.connection.send(&request),
             Err(error) => {
-                tracing::warn!(code, peer = %self.0.peer(), %error, "a request to a client cannot be encoded")
+                tracing::warn!(code, peer = %self.connection.peer(), %error, "a request to a client cannot be encoded")
             }
         }
     }
@@ -43,23 +61,40 @@ impl RemotingChannel {
 
 impl ClientChannel for RemotingChannel {
     fn id(&self) -> u64 {
-        self.0.id()
+        self.connection.id()
     }
 
     fn peer(&self) -> SocketAddr {
-        self.0.peer()
+        self.connection.peer()
     }
 
     fn is_open(&self) -> bool {
-        self.0.is_open()
+        self.connection.is_open()
     }
 
     fn outbound_bytes(&self) -> usize {
-        self.0.outbound_bytes()
+        self.connection.outbound_bytes()
     }
 
     fn close(&self, reason: &str) {
-        self.0.close(reason);
+        self.connection.close(reason);
+    }
+
+    fn authorize(&self, resource: Resource<'_>, actions: Actions) -> Result<(), Refusal> {
+        let Some(Identity { access, user, needs_permission }) = &self.identity else { return Ok(()) };
+        let users = access.users();
+        let current = user.as_deref().map(|user| users.reauthenticate(user)).transpose()?;
+        if *needs_permission {
+            authorize(current.ok_or(Denied::Unsigned)?, resource, actions, self.peer().ip())?;
+        }
+        Ok(())
+    }
+
+    fn may_stay_in(&self, group: &str) -> bool {
+        let Some(Identity { access, user: Some(user), needs_permission }) = &self.identity else { return true };
+        access.users().get(user.name()).filter(|user| user.is_enabled()).is_some_and(|user| {
+            !needs_permission || authorize(user, Resource::group(group), Actions::SUB, self.peer().ip()).is_ok()
+        })
     }
 
     fn notify(&self, notification: &Notification<'_>) {

@@ -16,10 +16,12 @@ use rocketmq_remoting::reply::{
 use super::channel::RemotingChannel;
 use super::context::Call;
 
-pub(super) fn heart_beat(Call { core, connection, request, out, .. }: Call<'_>) -> Handled {
+pub(super) fn heart_beat(mut call: Call<'_>) -> Handled {
+    let connection = call.channel();
+    let Call { core, request, out, .. } = call;
     let heartbeat: HeartbeatData = json_body(request)?;
     let client = ClientChannelInfo {
-        connection: RemotingChannel::of(connection),
+        connection,
         client_id: heartbeat.client_id.clone(),
         language: request.language,
         version: request.version,

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
+use rocketmq_auth::{AccessControl, AuditLog, User};
 use rocketmq_broker_core::clients::channel::ClientChannel;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::send::{AddedSend, SendBatch};
@@ -9,12 +10,17 @@ use rocketmq_broker_core::stats::measures::Served;
 use rocketmq_codec::{Command, SerializeType};
 use rocketmq_remoting::{Client, Connection};
 
+use super::channel::{Identity, RemotingChannel};
 use super::client_calls::ClientCalls;
 use super::oneways::RefusedOneways;
+use super::serial_queue::SerialQueue;
 
 /// The remoting front end's own state.
 pub(crate) struct Front {
     pub(super) core: Arc<Core>,
+    pub(crate) access: Arc<AccessControl>,
+    pub(super) audit: Arc<AuditLog>,
+    pub(crate) user_changes: SerialQueue,
     pub(super) client_calls: Arc<ClientCalls>,
     pub(crate) refused_oneways: RefusedOneways,
     /// Weak, because it owns the event loops whose connections own this front end.
@@ -22,10 +28,23 @@ pub(crate) struct Front {
 }
 
 impl Front {
-    pub(crate) fn new(core: Arc<Core>, name_server_client: Weak<Client>) -> Self {
+    pub(crate) fn new(
+        core: Arc<Core>,
+        access: AccessControl,
+        audit: Arc<AuditLog>,
+        name_server_client: Weak<Client>,
+    ) -> Self {
         let client_calls = Arc::new(ClientCalls::new(&core.clock));
         let refused_oneways = RefusedOneways::new(core.meta.config().events.clone());
-        Self { core, client_calls, refused_oneways, name_server_client }
+        Self {
+            core,
+            access: Arc::new(access),
+            audit,
+            user_changes: SerialQueue::new(),
+            client_calls,
+            refused_oneways,
+            name_server_client,
+        }
     }
 }
 
@@ -38,6 +57,29 @@ pub(super) struct Call<'a> {
     pub(super) request: &'a Command<'a>,
     /// Responses to the current socket read.
     pub(super) out: &'a mut Vec<u8>,
+    /// Who signed it. `None` without authentication, and for an unsigned request on the whitelist.
+    pub(super) user: Option<&'a Arc<User>>,
+}
+
+impl Call<'_> {
+    /// User and address, for the audit log.
+    pub(super) fn caller(&self) -> String {
+        let user = self.user.map_or_else(|| "an anonymous client".to_owned(), |user| format!("User:{}", user.name()));
+        format!("{user} from {}", self.connection.peer())
+    }
+
+    /// The connection as a channel with the credentials of this request: one connection can carry those of several users.
+    pub(super) fn channel(&mut self) -> Arc<dyn ClientChannel> {
+        let access = &self.front.access;
+        if !access.config().authentication_enabled {
+            return Arc::clone(self.session.channel.get_or_insert_with(|| RemotingChannel::of(self.connection)));
+        }
+        let needs_permission = access.config().authorizes(self.request.code);
+        RemotingChannel::with_identity(
+            self.connection,
+            Identity { access: Arc::clone(access), user: self.user.cloned(), needs_permission },
+        )
+    }
 }
 
 /// State of one connection, used only by its event loop.

@@ -8,7 +8,6 @@ use rocketmq_broker_core::stats::measures::ResponseMode;
 use rocketmq_codec::{Command, FrameWriter, Head, Refusal, SerializeType, request_code};
 use rocketmq_remoting::reply::{Handled, header};
 
-use super::channel::RemotingChannel;
 use super::context::Call;
 
 /// Once the responses to one read of a connection have so many bytes, further pulls get no more than
@@ -18,7 +17,9 @@ const CROWDED_REPLY_BYTES: usize = 32 * 1024 * 1024;
 /// What Apache's broker gives at most for messages on disk (`maxTransferBytesOnMessageInDisk`).
 const CROWDED_TRANSFER_BYTES: usize = 65_536;
 
-pub(super) fn pull_message(Call { core, connection, session, request, out, .. }: Call<'_>) -> Handled {
+pub(super) fn pull_message(mut call: Call<'_>) -> Handled {
+    let channel = &call.channel();
+    let Call { core, connection, session, request, out, .. } = call;
     let Command { code, serialize_type, opaque, .. } = *request;
     let pull = PullRequest {
         header: header(request)?,
@@ -43,7 +44,6 @@ pub(super) fn pull_message(Call { core, connection, session, request, out, .. }:
             connection.send(&frame);
         })
     };
-    let channel = session.channel.get_or_insert_with(|| RemotingChannel::of(connection));
     let pulled = pull_or_hold(core, channel, pull, max_bytes, &mut session.records, later)?;
     pulled.map_or(Ok(()), |pulled| write_pulled(&pulled, &session.records, serialize_type, opaque, out))
 }

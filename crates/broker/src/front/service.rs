@@ -1,28 +1,20 @@
 //! Serves the requests of a connection: table, gate, handler.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
-use rocketmq_broker_core::context::Core;
+use rocketmq_auth::AuditKind;
 use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::ops::heartbeat::forget_clients;
 use rocketmq_broker_core::stats::measures::{ResponseMode, Served};
-use rocketmq_codec::{Command, Refusal, request_code, response_code};
+use rocketmq_codec::{Command, request_code, response_code};
 use rocketmq_remoting::reply::Handled;
 use rocketmq_remoting::{Acceptance, Burst, CloseKind, Connection, Service};
 
 use super::channel::RemotingChannel;
 use super::context::{Call, Front, Session};
+use super::gate::admit;
 use super::send::{store_batch, write_send_refusal};
-use super::table::{Class, Row, row_of};
-
-/// The one check that every request passes before its handler.
-fn gate(core: &Core, row: &Row) -> Handled {
-    if row.class != Class::Control && core.stopping.load(Ordering::Acquire) {
-        return Err(Refusal::new(response_code::SERVICE_NOT_AVAILABLE, "the broker is shutting down"));
-    }
-    Ok(())
-}
+use super::table::{Class, row_of};
 
 impl Service for Front {
     type Session = Session;
@@ -42,10 +34,8 @@ impl Service for Front {
                 store_batch(self, connection, session, burst.reply);
             }
             let before = burst.reply.len();
-            let handled = row.ok_or_else(|| Refusal::not_supported(request.code)).and_then(|row| {
-                gate(core, &row)?;
-                (row.handler)(Call { front: self, core, connection, session, request, out: burst.reply })
-            });
+            let call = Call { front: self, core, connection, session, request, out: burst.reply, user: None };
+            let handled = admit(call, row.as_ref());
             if handled.is_err() || request.is_oneway() {
                 burst.reply.truncate(before);
             }
@@ -101,7 +91,7 @@ impl Service for Front {
             .disconnected(kind == CloseKind::Idle, matches!(kind, CloseKind::IoError | CloseKind::MalformedFrame));
         self.client_calls.disconnected(connection);
         forget_clients(&self.core, &*RemotingChannel::of(connection));
-        if kind == CloseKind::MalformedFrame {
+        if kind == CloseKind::MalformedFrame && self.audit.admits(AuditKind::Refusal) {
             self.core
                 .meta
                 .config()

@@ -1,11 +1,18 @@
 //! The request table: everything that the broker knows about a request code.
 
+use rocketmq_auth::{Actions, Resource};
+use rocketmq_broker_core::context::Core;
+use rocketmq_codec::Command;
 use rocketmq_remoting::reply::Handled;
 
 use super::context::Call;
+use super::permission::{
+    Target, assignment, checked_filter, cloned_offsets, group_config, group_configs, locked_queues, named_topics,
+    request_mode, subscriptions, topic_configs,
+};
 use super::{
-    admin_groups, admin_offsets, admin_settings, admin_stats, admin_topics, call_consumer, clients, consume_stats,
-    offsets, pull, query, query_assignment, query_queue, reply_message, send,
+    admin_groups, admin_offsets, admin_settings, admin_stats, admin_topics, admin_users, call_consumer, clients,
+    consume_stats, offsets, pull, query, query_assignment, query_queue, reply_message, send,
 };
 
 /// How the gate and the batching treat a request.
@@ -17,89 +24,152 @@ pub(super) enum Class {
     Data,
     /// Served until the connection closes, so that clients can commit offsets and leave.
     Control,
+    /// As `Control`, and written to the audit log. Changes of users write their own, more detailed lines.
+    Change,
 }
 
 /// One row of the table.
 pub(super) struct Row {
     pub(super) class: Class,
+    /// A user needs one of these on every resource of every target.
+    actions: Actions,
+    targets: &'static [Target],
     pub(super) handler: fn(Call<'_>) -> Handled,
 }
 
+impl Row {
+    /// Calls `visit` with each resource that the request touches and the actions of which it needs one, until that refuses.
+    pub(super) fn visit_resources(
+        &self,
+        core: &Core,
+        request: &Command<'_>,
+        mut visit: impl FnMut(Resource<'_>, Actions) -> Handled,
+    ) -> Handled {
+        self.targets.iter().try_for_each(|target| target.visit(self.actions, core, request, &mut visit))
+    }
+}
+
+const PUB: Actions = Actions::PUB;
+const SUB: Actions = Actions::SUB;
+const CREATE: Actions = Actions::CREATE;
+const UPDATE: Actions = Actions::UPDATE;
+const DELETE: Actions = Actions::DELETE;
+const GET: Actions = Actions::GET;
+const LIST: Actions = Actions::LIST;
+
+const TOPIC: Target = Target::Topic("topic");
+const GROUP: Target = Target::Group("group");
+const CONSUMERS: Target = Target::Group("consumerGroup");
+
 /// The row of a request code. `scripts/request-codes.mjs` reads the codes from here.
 pub(super) fn row_of(code: i32) -> Option<Row> {
-    use Class::{Control, Data, Send};
+    use Class::{Change, Control, Data, Send};
+    use Target::*;
     use rocketmq_codec::request_code::*;
 
-    let row = |class, handler| Some(Row { class, handler });
+    let row = |class, actions, targets, handler| Some(Row { class, actions, targets, handler });
     match code {
-        SEND_MESSAGE | SEND_MESSAGE_V2 | SEND_BATCH_MESSAGE => row(Send, send::send_message),
-        PULL_MESSAGE | LITE_PULL_MESSAGE => row(Data, pull::pull_message),
-        CONSUMER_SEND_MSG_BACK => row(Data, send::consumer_send_msg_back),
-        RECALL_MESSAGE => row(Data, send::recall_message),
-        END_TRANSACTION => row(Data, send::end_transaction),
-        SEND_REPLY_MESSAGE | SEND_REPLY_MESSAGE_V2 => row(Data, reply_message::send_reply_message),
-        QUERY_CONSUMER_OFFSET => row(Control, offsets::query_consumer_offset),
-        UPDATE_CONSUMER_OFFSET => row(Control, offsets::update_consumer_offset),
-        SEARCH_OFFSET_BY_TIMESTAMP => row(Control, offsets::search_offset_by_timestamp),
-        GET_MAX_OFFSET => row(Control, offsets::get_max_offset),
-        GET_MIN_OFFSET => row(Control, offsets::get_min_offset),
-        GET_EARLIEST_MSG_STORETIME => row(Control, offsets::get_earliest_msg_storetime),
-        QUERY_MESSAGE => row(Control, query::query_message),
-        VIEW_MESSAGE_BY_ID => row(Control, query::view_message_by_id),
-        HEART_BEAT => row(Control, clients::heart_beat),
-        UNREGISTER_CLIENT => row(Control, clients::unregister_client),
-        GET_CONSUMER_LIST_BY_GROUP => row(Control, clients::get_consumer_list_by_group),
-        CHECK_CLIENT_CONFIG => row(Control, clients::check_client_config),
-        QUERY_ASSIGNMENT => row(Control, query_assignment::query_assignment),
-        LOCK_BATCH_MQ => row(Control, clients::lock_batch_mq),
-        UNLOCK_BATCH_MQ => row(Control, clients::unlock_batch_mq),
-        UPDATE_AND_CREATE_TOPIC => row(Control, admin_topics::update_and_create_topic),
-        UPDATE_AND_CREATE_TOPIC_LIST => row(Control, admin_topics::update_and_create_topic_list),
-        UPDATE_AND_CREATE_STATIC_TOPIC => row(Control, admin_topics::update_and_create_static_topic),
-        GET_ALL_TOPIC_CONFIG => row(Control, admin_topics::get_all_topic_config),
-        GET_TOPIC_CONFIG => row(Control, admin_topics::get_topic_config),
-        GET_SYSTEM_TOPIC_LIST_FROM_BROKER => row(Control, admin_topics::get_system_topic_list),
-        DELETE_TOPIC_IN_BROKER => row(Control, admin_topics::delete_topic),
-        CLEAN_UNUSED_TOPIC => row(Control, admin_topics::clean_unused_topic),
-        CLEAN_EXPIRED_CONSUMEQUEUE => row(Control, admin_topics::clean_expired_consume_queue),
-        DELETE_EXPIRED_COMMITLOG => row(Control, admin_topics::delete_expired_commit_log),
-        UPDATE_AND_CREATE_SUBSCRIPTIONGROUP => row(Control, admin_groups::update_and_create_subscription_group),
-        UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST => {
-            row(Control, admin_groups::update_and_create_subscription_group_list)
+        SEND_MESSAGE => row(Send, PUB, &[Destination("topic")], send::send_message),
+        SEND_MESSAGE_V2 | SEND_BATCH_MESSAGE => row(Send, PUB, &[Destination("b")], send::send_message),
+        PULL_MESSAGE | LITE_PULL_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], pull::pull_message),
+        CONSUMER_SEND_MSG_BACK => row(Data, SUB, &[GROUP, RecordAt("offset")], send::consumer_send_msg_back),
+        RECALL_MESSAGE => row(Data, PUB, &[TOPIC], send::recall_message),
+        END_TRANSACTION => row(Data, PUB, &[RecordAt("commitLogOffset")], send::end_transaction),
+        SEND_REPLY_MESSAGE => row(Data, PUB, &[TOPIC], reply_message::send_reply_message),
+        SEND_REPLY_MESSAGE_V2 => row(Data, PUB, &[Topic("b")], reply_message::send_reply_message),
+        QUERY_CONSUMER_OFFSET => row(Control, SUB.or(GET), &[TOPIC, CONSUMERS], offsets::query_consumer_offset),
+        UPDATE_CONSUMER_OFFSET => row(Control, SUB.or(UPDATE), &[TOPIC, CONSUMERS], offsets::update_consumer_offset),
+        SEARCH_OFFSET_BY_TIMESTAMP => row(Control, SUB.or(GET), &[TOPIC], offsets::search_offset_by_timestamp),
+        GET_MAX_OFFSET => row(Control, SUB.or(GET), &[TOPIC], offsets::get_max_offset),
+        GET_MIN_OFFSET => row(Control, SUB.or(GET), &[TOPIC], offsets::get_min_offset),
+        GET_EARLIEST_MSG_STORETIME => row(Control, SUB.or(GET), &[TOPIC], offsets::get_earliest_msg_storetime),
+        QUERY_MESSAGE => row(Control, SUB.or(GET), &[Messages("topic")], query::query_message),
+        VIEW_MESSAGE_BY_ID => row(Control, GET, &[RecordAt("offset")], query::view_message_by_id),
+        HEART_BEAT => row(Control, SUB, &[Each(subscriptions)], clients::heart_beat),
+        UNREGISTER_CLIENT => row(Control, SUB, &[OptionalGroup("consumerGroup")], clients::unregister_client),
+        GET_CONSUMER_LIST_BY_GROUP => row(Control, SUB.or(GET), &[CONSUMERS], clients::get_consumer_list_by_group),
+        CHECK_CLIENT_CONFIG => row(Control, SUB, &[Each(checked_filter)], clients::check_client_config),
+        QUERY_ASSIGNMENT => row(Control, SUB, &[Each(assignment)], query_assignment::query_assignment),
+        LOCK_BATCH_MQ => row(Control, SUB, &[Each(locked_queues)], clients::lock_batch_mq),
+        UNLOCK_BATCH_MQ => row(Control, SUB, &[Each(locked_queues)], clients::unlock_batch_mq),
+        UPDATE_AND_CREATE_TOPIC => row(Change, CREATE, &[TOPIC], admin_topics::update_and_create_topic),
+        UPDATE_AND_CREATE_TOPIC_LIST => {
+            row(Change, CREATE, &[Each(topic_configs)], admin_topics::update_and_create_topic_list)
         }
-        DELETE_SUBSCRIPTIONGROUP => row(Control, admin_groups::delete_subscription_group),
-        GET_ALL_SUBSCRIPTIONGROUP_CONFIG => row(Control, admin_groups::get_all_subscription_group_config),
-        GET_SUBSCRIPTIONGROUP_CONFIG => row(Control, admin_groups::get_subscription_group_config),
-        UPDATE_AND_GET_GROUP_FORBIDDEN => row(Control, admin_groups::update_and_get_group_forbidden),
-        SET_MESSAGE_REQUEST_MODE => row(Control, admin_groups::set_message_request_mode),
-        GET_ALL_MESSAGE_REQUEST_MODE => row(Control, admin_groups::get_all_message_request_mode),
-        GET_ALL_CONSUMER_OFFSET => row(Control, admin_offsets::get_all_consumer_offset),
-        GET_ALL_DELAY_OFFSET => row(Control, admin_offsets::get_all_delay_offset),
-        QUERY_TOPICS_BY_CONSUMER => row(Control, admin_offsets::query_topics_by_consumer),
-        QUERY_SUBSCRIPTION_BY_CONSUMER => row(Control, admin_offsets::query_subscription_by_consumer),
-        QUERY_CONSUME_TIME_SPAN => row(Control, admin_offsets::query_consume_time_span),
-        QUERY_CORRECTION_OFFSET => row(Control, admin_offsets::query_correction_offset),
-        CLONE_GROUP_OFFSET => row(Control, admin_offsets::clone_group_offset),
-        INVOKE_BROKER_TO_RESET_OFFSET => row(Control, admin_offsets::reset_offset),
-        INVOKE_BROKER_TO_GET_CONSUMER_STATUS => row(Control, call_consumer::get_consumer_status),
-        QUERY_CONSUME_QUEUE => row(Control, query_queue::query_consume_queue),
-        RESUME_CHECK_HALF_MESSAGE => row(Control, send::resume_check_half_message),
-        UPDATE_BROKER_CONFIG => row(Control, admin_settings::update_broker_config),
-        GET_BROKER_CONFIG => row(Control, admin_settings::get_broker_config),
-        GET_BROKER_RUNTIME_INFO => row(Control, admin_stats::get_broker_runtime_info),
-        GET_BROKER_HA_STATUS => row(Control, admin_stats::get_broker_ha_status),
-        RESET_MASTER_FLUSH_OFFSET => row(Control, admin_stats::reset_master_flush_offset),
-        GET_TOPIC_STATS_INFO => row(Control, admin_stats::get_topic_stats_info),
-        GET_CONSUME_STATS => row(Control, consume_stats::get_consume_stats),
-        GET_BROKER_CONSUME_STATS => row(Control, consume_stats::get_broker_consume_stats),
-        VIEW_BROKER_STATS_DATA => row(Control, admin_stats::view_broker_stats_data),
-        GET_TIMER_METRICS => row(Control, admin_stats::get_timer_metrics),
-        GET_CONSUMER_CONNECTION_LIST => row(Control, admin_stats::get_consumer_connection_list),
-        GET_PRODUCER_CONNECTION_LIST => row(Control, admin_stats::get_producer_connection_list),
-        GET_ALL_PRODUCER_INFO => row(Control, admin_stats::get_all_producer_info),
-        QUERY_TOPIC_CONSUME_BY_WHO => row(Control, admin_stats::query_topic_consume_by_who),
-        GET_CONSUMER_RUNNING_INFO => row(Control, call_consumer::get_consumer_running_info),
-        CONSUME_MESSAGE_DIRECTLY => row(Control, call_consumer::consume_message_directly),
+        UPDATE_AND_CREATE_STATIC_TOPIC => row(Change, CREATE, &[TOPIC], admin_topics::update_and_create_static_topic),
+        GET_ALL_TOPIC_CONFIG => row(Control, GET.or(LIST), &[Cluster], admin_topics::get_all_topic_config),
+        GET_TOPIC_CONFIG => row(Control, GET, &[TOPIC], admin_topics::get_topic_config),
+        GET_SYSTEM_TOPIC_LIST_FROM_BROKER => {
+            row(Control, GET.or(LIST), &[Cluster], admin_topics::get_system_topic_list)
+        }
+        DELETE_TOPIC_IN_BROKER => row(Change, DELETE, &[TOPIC], admin_topics::delete_topic),
+        CLEAN_UNUSED_TOPIC => row(Change, UPDATE, &[Cluster], admin_topics::clean_unused_topic),
+        CLEAN_EXPIRED_CONSUMEQUEUE => row(Change, UPDATE, &[Cluster], admin_topics::clean_expired_consume_queue),
+        DELETE_EXPIRED_COMMITLOG => row(Change, UPDATE, &[Cluster], admin_topics::delete_expired_commit_log),
+        UPDATE_AND_CREATE_SUBSCRIPTIONGROUP => {
+            row(Change, CREATE, &[Each(group_config)], admin_groups::update_and_create_subscription_group)
+        }
+        UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST => {
+            row(Change, CREATE, &[Each(group_configs)], admin_groups::update_and_create_subscription_group_list)
+        }
+        DELETE_SUBSCRIPTIONGROUP => row(Change, DELETE, &[Group("groupName")], admin_groups::delete_subscription_group),
+        GET_ALL_SUBSCRIPTIONGROUP_CONFIG => {
+            row(Control, GET.or(LIST), &[Cluster], admin_groups::get_all_subscription_group_config)
+        }
+        GET_SUBSCRIPTIONGROUP_CONFIG => {
+            row(Control, SUB.or(GET), &[GROUP], admin_groups::get_subscription_group_config)
+        }
+        UPDATE_AND_GET_GROUP_FORBIDDEN => {
+            row(Change, UPDATE, &[TOPIC, GROUP], admin_groups::update_and_get_group_forbidden)
+        }
+        SET_MESSAGE_REQUEST_MODE => row(Change, UPDATE, &[Each(request_mode)], admin_groups::set_message_request_mode),
+        GET_ALL_MESSAGE_REQUEST_MODE => {
+            row(Control, GET.or(LIST), &[Cluster], admin_groups::get_all_message_request_mode)
+        }
+        GET_ALL_CONSUMER_OFFSET => row(Control, GET.or(LIST), &[Cluster], admin_offsets::get_all_consumer_offset),
+        GET_ALL_DELAY_OFFSET => row(Control, GET.or(LIST), &[Cluster], admin_offsets::get_all_delay_offset),
+        QUERY_TOPICS_BY_CONSUMER => row(Control, GET, &[GROUP], admin_offsets::query_topics_by_consumer),
+        QUERY_SUBSCRIPTION_BY_CONSUMER => {
+            row(Control, GET, &[TOPIC, GROUP], admin_offsets::query_subscription_by_consumer)
+        }
+        QUERY_CONSUME_TIME_SPAN => row(Control, GET, &[TOPIC, GROUP], admin_offsets::query_consume_time_span),
+        QUERY_CORRECTION_OFFSET => {
+            row(Control, GET, &[TOPIC, OptionalGroup("compareGroup")], admin_offsets::query_correction_offset)
+        }
+        CLONE_GROUP_OFFSET => row(Change, UPDATE, &[Each(cloned_offsets)], admin_offsets::clone_group_offset),
+        INVOKE_BROKER_TO_RESET_OFFSET => row(Change, UPDATE, &[TOPIC, GROUP], admin_offsets::reset_offset),
+        INVOKE_BROKER_TO_GET_CONSUMER_STATUS => row(Control, GET, &[TOPIC, GROUP], call_consumer::get_consumer_status),
+        QUERY_CONSUME_QUEUE => {
+            row(Control, GET, &[TOPIC, OptionalGroup("consumerGroup")], query_queue::query_consume_queue)
+        }
+        RESUME_CHECK_HALF_MESSAGE => row(Change, UPDATE, &[RecordOf("msgId")], send::resume_check_half_message),
+        UPDATE_BROKER_CONFIG => row(Change, UPDATE, &[Cluster], admin_settings::update_broker_config),
+        GET_BROKER_CONFIG => row(Control, GET, &[Cluster], admin_settings::get_broker_config),
+        GET_BROKER_RUNTIME_INFO => row(Control, GET, &[Cluster], admin_stats::get_broker_runtime_info),
+        GET_BROKER_HA_STATUS => row(Control, GET, &[Cluster], admin_stats::get_broker_ha_status),
+        RESET_MASTER_FLUSH_OFFSET => row(Change, UPDATE, &[Cluster], admin_stats::reset_master_flush_offset),
+        GET_TOPIC_STATS_INFO => row(Control, GET, &[TOPIC], admin_stats::get_topic_stats_info),
+        GET_CONSUME_STATS => row(Control, GET, &[CONSUMERS, Each(named_topics)], consume_stats::get_consume_stats),
+        GET_BROKER_CONSUME_STATS => row(Control, GET, &[Cluster], consume_stats::get_broker_consume_stats),
+        VIEW_BROKER_STATS_DATA => row(Control, GET, &[Cluster], admin_stats::view_broker_stats_data),
+        GET_TIMER_METRICS => row(Control, GET, &[Cluster], admin_stats::get_timer_metrics),
+        GET_CONSUMER_CONNECTION_LIST => row(Control, GET, &[CONSUMERS], admin_stats::get_consumer_connection_list),
+        GET_PRODUCER_CONNECTION_LIST => row(Control, GET, &[Cluster], admin_stats::get_producer_connection_list),
+        GET_ALL_PRODUCER_INFO => row(Control, GET, &[Cluster], admin_stats::get_all_producer_info),
+        QUERY_TOPIC_CONSUME_BY_WHO => row(Control, GET, &[TOPIC], admin_stats::query_topic_consume_by_who),
+        GET_CONSUMER_RUNNING_INFO => row(Control, GET, &[CONSUMERS], call_consumer::get_consumer_running_info),
+        CONSUME_MESSAGE_DIRECTLY => {
+            row(Control, SUB, &[CONSUMERS, RecordOf("msgId")], call_consumer::consume_message_directly)
+        }
+        AUTH_CREATE_USER => row(Control, UPDATE, &[Cluster], admin_users::create_user),
+        AUTH_UPDATE_USER => row(Control, UPDATE, &[Cluster], admin_users::update_user),
+        AUTH_DELETE_USER => row(Control, UPDATE, &[Cluster], admin_users::delete_user),
+        AUTH_GET_USER => row(Control, GET, &[Cluster], admin_users::get_user),
+        AUTH_LIST_USER => row(Control, GET, &[Cluster], admin_users::list_users),
+        AUTH_CREATE_ACL | AUTH_UPDATE_ACL => row(Control, UPDATE, &[Cluster], admin_users::put_acl),
+        AUTH_DELETE_ACL => row(Control, UPDATE, &[Cluster], admin_users::delete_acl),
+        AUTH_GET_ACL => row(Control, GET, &[Cluster], admin_users::get_acl),
+        AUTH_LIST_ACL => row(Control, GET, &[Cluster], admin_users::list_acls),
         _ => None,
     }
 }

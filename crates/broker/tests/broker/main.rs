@@ -20,6 +20,7 @@ mod read_only;
 mod registration;
 mod replies;
 mod restart;
+mod security;
 mod send_and_pull;
 mod settings;
 mod sql_filters;

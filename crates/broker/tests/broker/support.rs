@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use rocketmq_broker::{Broker, BrokerConfig, BrokerEvent, EventSink, ShutdownSummary};
 use rocketmq_codec::message::{MessageRecord, decode_record};
 use rocketmq_codec::{
-    Command, FLAG_ONEWAY, FrameWriter, Head, MAX_FRAME_BYTES, SerializeType, frame_length, json, request_code,
+    Command, FLAG_ONEWAY, FrameWriter, Head, MAX_FRAME_BYTES, SerializeType, Signer, frame_length, json, request_code,
 };
 use rocketmq_env::{Clock, Fs, OsFs, SystemClock};
 use rocketmq_remoting::EventLoops;
@@ -142,6 +142,7 @@ pub struct Peer {
     pub stream: TcpStream,
     input: Vec<u8>,
     next_opaque: i32,
+    pub signer: Option<Signer>,
     pub serialize_type: SerializeType,
 }
 
@@ -150,7 +151,7 @@ impl Peer {
         let stream = TcpStream::connect(address).unwrap();
         stream.set_nodelay(true).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        Self { stream, input: Vec::new(), next_opaque: 0, serialize_type: SerializeType::Json }
+        Self { stream, input: Vec::new(), next_opaque: 0, signer: None, serialize_type: SerializeType::Json }
     }
 
     /// A request frame with the next opaque.
@@ -169,6 +170,9 @@ impl Peer {
         self.next_opaque += 1;
         let head = Head { flag, ..Head::request(code, self.next_opaque) };
         let mut frame = FrameWriter::begin(&mut out, self.serialize_type, head);
+        if let Some(signer) = &self.signer {
+            frame.sign_with(signer);
+        }
         for (key, value) in fields {
             frame.ext_str(key, value);
         }

@@ -37,6 +37,11 @@ impl Command<'_> {
     pub fn access_key(&self) -> Option<&str> {
         self.ext.get(ACCESS_KEY)
     }
+
+    /// The header fields without the sender's credentials, which whoever receives them could replay.
+    pub fn unsigned_fields(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.ext.iter().filter(|(name, _)| ![ACCESS_KEY, SECURITY_TOKEN, SIGNATURE].contains(name))
+    }
 }
 
 /// Signs and verifies the frames of one user (`acl/common/SessionCredentials.java`). Its `Debug` form shows no secret.

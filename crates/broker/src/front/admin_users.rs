@@ -1,0 +1,98 @@
+//! Users and policies: 3001 to 3010 (`broker/processor/AdminBrokerProcessor.java`). Unlike Apache's, no response has a password.
+
+use std::sync::Arc;
+
+use rocketmq_auth::{AuditKind, Change, ChangeError};
+use rocketmq_broker_core::ops::access::enforce_revocations;
+use rocketmq_codec::body::{AclInfo, UserInfo};
+use rocketmq_codec::{Command, Refusal, json, response_code};
+use rocketmq_remoting::reply::{Asker, Handled, field, json_body, succeed_with_body, succeed_with_json};
+use serde::Serialize;
+
+use super::context::Call;
+
+pub(super) fn create_user(call: Call<'_>) -> Handled {
+    apply(&call, Change::CreateUser(user_info(call.request)?))
+}
+
+pub(super) fn update_user(call: Call<'_>) -> Handled {
+    apply(&call, Change::UpdateUser(user_info(call.request)?))
+}
+
+pub(super) fn delete_user(call: Call<'_>) -> Handled {
+    apply(&call, Change::DeleteUser(field(call.request, "username")?.to_owned()))
+}
+
+pub(super) fn get_user(Call { front, request, out, .. }: Call<'_>) -> Handled {
+    succeed_with_optional(request, out, front.access.users().get(field(request, "username")?).map(|user| user.info()))
+}
+
+pub(super) fn list_users(Call { front, request, out, .. }: Call<'_>) -> Handled {
+    let (users, filter) = (front.access.users(), request.ext.get("filter").unwrap_or_default());
+    let found: Vec<_> = users.iter().filter(|user| user.name().contains(filter)).map(|user| user.info()).collect();
+    succeed_with_json(request, out, &found)
+}
+
+/// Creating and updating are the same in Apache's broker too.
+pub(super) fn put_acl(call: Call<'_>) -> Handled {
+    let mut acl: AclInfo = json_body(call.request)?;
+    if acl.subject.is_empty() {
+        field(call.request, "subject")?.clone_into(&mut acl.subject);
+    }
+    apply(&call, Change::PutAcl(acl))
+}
+
+pub(super) fn delete_acl(call: Call<'_>) -> Handled {
+    let given = |name| call.request.ext.get(name).filter(|value| !value.is_empty()).map(str::to_owned);
+    let subject = field(call.request, "subject")?.to_owned();
+    apply(&call, Change::DeleteAcl { subject, policy_type: given("policyType"), resource: given("resource") })
+}
+
+pub(super) fn get_acl(Call { front, request, out, .. }: Call<'_>) -> Handled {
+    let users = front.access.users();
+    succeed_with_optional(
+        request,
+        out,
+        users.subject(field(request, "subject")?).map_err(Refusal::system_error)?.acl(""),
+    )
+}
+
+pub(super) fn list_acls(Call { front, request, out, .. }: Call<'_>) -> Handled {
+    let [subject, resource] = ["subjectFilter", "resourceFilter"].map(|name| request.ext.get(name).unwrap_or_default());
+    let users = front.access.users();
+    let found: Vec<_> =
+        users.iter().filter_map(|user| user.acl(resource)).filter(|acl| acl.subject.contains(subject)).collect();
+    succeed_with_json(request, out, &found)
+}
+
+fn succeed_with_optional(request: &Command<'_>, out: &mut Vec<u8>, body: Option<impl Serialize>) -> Handled {
+    succeed_with_body(request, out, &body.map(|body| json::to_vec(&body)).unwrap_or_default())
+}
+
+fn user_info(request: &Command<'_>) -> Result<UserInfo, Refusal> {
+    let info: UserInfo = json_body(request).map_err(|_may_quote_the_password| {
+        Refusal::system_error("the body must be JSON with password, userType or userStatus")
+    })?;
+    Ok(UserInfo { username: field(request, "username")?.to_owned(), ..info })
+}
+
+/// Responds once the change is on disk and in force. Changes are applied in order of arrival, off the event loop.
+fn apply(call: &Call<'_>, change: Change) -> Handled {
+    let Call { front, core, connection, request, user, .. } = *call;
+    let (core, access, audit) = (Arc::clone(core), Arc::clone(&front.access), Arc::clone(&front.audit));
+    let (asker, caller, user) = (Asker::of(connection, request), call.caller(), user.cloned());
+    let run = move || match access.apply(&change, user.as_deref()) {
+        Ok(()) => {
+            enforce_revocations(&core);
+            audit.record(AuditKind::Change, || format!("{caller} {change}"));
+            asker.send(&asker.frame(response_code::SUCCESS, None, |_| {}));
+        }
+        Err(error) => {
+            audit.record(AuditKind::Refusal, || format!("refused a change of users by {caller}: {error}"));
+            let is_forbidden = matches!(error, ChangeError::NeedsSuperUser(_));
+            let code = if is_forbidden { response_code::NO_PERMISSION } else { response_code::SYSTEM_ERROR };
+            asker.refuse(&Refusal::new(code, error.to_string()));
+        }
+    };
+    front.user_changes.push(run)
+}

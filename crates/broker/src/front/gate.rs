@@ -1,0 +1,66 @@
+//! The one gate that every request passes: identity, permission, shutdown.
+
+use std::sync::atomic::Ordering;
+
+use rocketmq_auth::{AuditKind, Denied};
+use rocketmq_broker_core::ops::access::authorize;
+use rocketmq_codec::response_code::SERVICE_NOT_AVAILABLE;
+use rocketmq_codec::{Refusal, request_code};
+use rocketmq_remoting::Trust;
+use rocketmq_remoting::reply::Handled;
+
+use super::context::Call;
+use super::table::{Class, Row};
+
+/// Checks a request, and runs its handler if it passes. A code without a row has no handler.
+pub(super) fn admit(call: Call<'_>, row: Option<&Row>) -> Handled {
+    let Call { front, core, connection, request, .. } = call;
+    let config = front.access.config();
+    if !config.authentication_enabled {
+        return handle(call, row);
+    }
+    let (users, peer) = (front.access.users(), connection.peer());
+    let name = || request_code::name(request.code).unwrap_or("an unknown request");
+    let refuse = |denied: Denied| {
+        let redacted = || users.redact(&denied);
+        front.audit.record(AuditKind::Refusal, || format!("refused {} from {peer}: {}", name(), redacted()));
+        // The refusal of a one-way request goes to the log instead of the client.
+        Refusal::from(if request.is_oneway() { redacted() } else { denied })
+    };
+    let user = users.authenticate(request.access_key(), |key| key.verify(request));
+    match &user {
+        Ok(_) => connection.raise_trust(Trust::Authenticated),
+        Err(_) if config.authentication_whitelist.contains(&request.code) => connection.raise_trust(Trust::Anonymous),
+        Err(denied) => return Err(refuse(denied.clone())),
+    }
+    let Some(row) = row else { return handle(call, None) };
+    if config.authorizes(request.code) && !user.as_ref().is_ok_and(|user| user.is_super()) {
+        row.visit_resources(core, request, |resource, actions| {
+            user.clone().and_then(|user| authorize(user, resource, actions, peer.ip())).map_err(refuse)
+        })?;
+    }
+    let call = Call { user: user.ok(), ..call };
+    if row.class != Class::Change {
+        return handle(call, Some(row));
+    }
+    let caller = call.caller();
+    handle(call, Some(row))?;
+    front.audit.record(AuditKind::Change, || {
+        let mut resources = Vec::new();
+        // The handler has accepted the same fields.
+        let _ = row.visit_resources(core, request, |resource, _| {
+            resources.push(resource.to_string());
+            Ok(())
+        });
+        format!("{caller} requested {} for {}", name(), resources.join(", "))
+    });
+    Ok(())
+}
+
+fn handle(call: Call<'_>, row: Option<&Row>) -> Handled {
+    let row = row.ok_or_else(|| Refusal::not_supported(call.request.code))?;
+    if matches!(row.class, Class::Send | Class::Data) && call.core.stopping.load(Ordering::Acquire) {
+        return Err(Refusal::new(SERVICE_NOT_AVAILABLE, "the broker is shutting down"));
+    }
+    (row.handler)(call)
+}

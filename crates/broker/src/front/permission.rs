@@ -1,0 +1,142 @@
+//! The permission column of the request table: which resources a request touches (`DefaultAuthorizationContextBuilder.java`).
+//!
+//! Names are read from the same fields, and bodies into the same types, as in the handlers, so that both see the same request.
+
+use rocketmq_auth::{Actions, Resource};
+use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::meta::request_modes::RequestMode;
+use rocketmq_broker_core::ops::access::{is_internal, topic_of_record};
+use rocketmq_codec::body::{
+    CheckClientRequestBody, HeartbeatData, LockBatchRequestBody, QueryAssignmentRequestBody, SubscriptionGroupConfig,
+};
+use rocketmq_codec::message::message_id::decode_offset_id;
+use rocketmq_codec::{Command, Refusal};
+use rocketmq_remoting::reply::{Handled, field, json_body};
+
+use super::admin_groups::SubscriptionGroupList;
+use super::admin_topics::CreateTopicListRequestBody;
+
+/// Called for each resource of a request, until it refuses one.
+type Visit<'a> = &'a mut dyn FnMut(Resource<'_>) -> Handled;
+
+/// Where a request names a resource. A string is the name of a header field.
+pub(super) enum Target {
+    /// The broker's cluster.
+    Cluster,
+    Topic(&'static str),
+    Group(&'static str),
+    /// A group, if the field is present.
+    OptionalGroup(&'static str),
+    /// A topic that is sent to. A consumer sends to its retry topic with Sub on its group.
+    Destination(&'static str),
+    /// A topic whose messages are returned.
+    Messages(&'static str),
+    /// The topic of the record at a commit log offset, whatever topic the header claims.
+    RecordAt(&'static str),
+    /// The same by an offset message id.
+    RecordOf(&'static str),
+    /// Resources that a function finds.
+    Each(fn(&Core, &Command<'_>, Visit<'_>) -> Handled),
+}
+
+impl Target {
+    /// Calls `visit` with each resource and the actions of which it needs one.
+    pub(super) fn visit(
+        &self,
+        actions: Actions,
+        core: &Core,
+        request: &Command<'_>,
+        mut visit: impl FnMut(Resource<'_>, Actions) -> Handled,
+    ) -> Handled {
+        // An absent field is an empty name, which only `*` matches; the handler then reports it.
+        let name = |key| request.ext.get(key).unwrap_or_default();
+        match *self {
+            Self::Cluster => visit(Resource::cluster(&core.meta.config().broker_cluster_name), actions),
+            Self::Topic(key) => visit(Resource::topic(name(key)), actions),
+            Self::OptionalGroup(key) if name(key).is_empty() => Ok(()),
+            Self::Group(key) | Self::OptionalGroup(key) => visit(Resource::group(name(key)), actions),
+            Self::Destination(key) => {
+                let topic = Resource::topic(name(key));
+                visit(topic, if topic.is_group() { Actions::SUB } else { actions })
+            }
+            Self::Messages(key) => {
+                let topic = Resource::topic(name(key));
+                visit(topic, if is_internal(topic) { Actions::SUB } else { actions })
+            }
+            Self::RecordAt(key) => {
+                let offset = field(request, key)?.parse().map_err(Refusal::system_error)?;
+                visit(Resource::topic(&topic_of_record(core, offset, actions)?), actions)
+            }
+            Self::RecordOf(key) => {
+                let (_, offset) = decode_offset_id(field(request, key)?).map_err(Refusal::system_error)?;
+                visit(Resource::topic(&topic_of_record(core, offset, actions)?), actions)
+            }
+            Self::Each(find) => find(core, request, &mut |resource| visit(resource, actions)),
+        }
+    }
+}
+
+fn group_and_topics<'a>(group: &str, topics: impl IntoIterator<Item = &'a String>, visit: Visit<'_>) -> Handled {
+    visit(Resource::group(group))?;
+    topics.into_iter().try_for_each(|topic| visit(Resource::topic(topic)))
+}
+
+/// A producer's heartbeat names no resource.
+pub(super) fn subscriptions(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    json_body::<HeartbeatData>(request)?.consumer_data_set.iter().try_for_each(|consumer| {
+        group_and_topics(&consumer.group_name, consumer.subscription_data_set.iter().map(|data| &data.topic), visit)
+    })
+}
+
+pub(super) fn checked_filter(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    let body: CheckClientRequestBody = json_body(request)?;
+    group_and_topics(&body.group, body.subscription_data.as_ref().map(|data| &data.topic), visit)
+}
+
+pub(super) fn assignment(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    let body: QueryAssignmentRequestBody = json_body(request)?;
+    group_and_topics(&body.consumer_group, [&body.topic], visit)
+}
+
+pub(super) fn locked_queues(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    let body: LockBatchRequestBody = json_body(request)?;
+    group_and_topics(&body.consumer_group, body.mq_set.iter().map(|queue| &queue.topic), visit)
+}
+
+pub(super) fn request_mode(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    let body: RequestMode = json_body(request)?;
+    group_and_topics(&body.consumer_group, [&body.topic], visit)
+}
+
+pub(super) fn topic_configs(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    let body: CreateTopicListRequestBody = json_body(request)?;
+    body.topic_config_list.iter().try_for_each(|config| visit(Resource::topic(&config.topic_name)))
+}
+
+pub(super) fn group_config(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    visit(Resource::group(&json_body::<SubscriptionGroupConfig>(request)?.group_name))
+}
+
+pub(super) fn group_configs(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    let body: SubscriptionGroupList = json_body(request)?;
+    body.group_config_list.iter().try_for_each(|config| visit(Resource::group(&config.group_name)))
+}
+
+/// Without any, the response has the group's own progress, which Get on the group covers.
+pub(super) fn named_topics(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    let listed = request.ext.get("topicList").unwrap_or_default().split(';');
+    let mut topics = listed.chain(request.ext.get("topic")).filter(|topic| !topic.trim().is_empty());
+    topics.try_for_each(|topic| visit(Resource::topic(topic)))
+}
+
+/// Without a topic, the offsets of all topics of the source group are copied.
+pub(super) fn cloned_offsets(core: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    let source = field(request, "srcGroup")?;
+    let topic = request.ext.get("topic").filter(|topic| !topic.trim().is_empty());
+    visit(Resource::group(field(request, "destGroup")?))?;
+    group_and_topics(
+        source,
+        &topic.map_or_else(|| core.meta.offsets.topics_of(source), |topic| vec![topic.to_owned()]),
+        visit,
+    )
+}

@@ -1,0 +1,64 @@
+//! Wiring: what a broker makes of its security settings.
+
+use std::sync::Arc;
+
+use rocketmq_auth::{AuditLog, SecurityError, TlsMode};
+use rocketmq_broker_core::config::BrokerConfig;
+use rocketmq_broker_core::event::BrokerEvent;
+use rocketmq_env::{Clock, Fs};
+use rocketmq_remoting::{Admission, TlsClient};
+
+/// Loaded before the store is opened, so that a bad certificate is not reported only after a long recovery.
+pub(crate) struct Security {
+    pub(crate) audit: Arc<AuditLog>,
+    pub(crate) admission: Arc<Admission>,
+    pub(crate) outgoing_tls: Option<TlsClient>,
+    pub(crate) warnings: Vec<String>,
+}
+
+impl Security {
+    /// Also completes `config` with its `tls.properties`.
+    pub(crate) fn load(
+        config: &mut BrokerConfig,
+        fs: &Arc<dyn Fs>,
+        clock: &Arc<dyn Clock>,
+    ) -> Result<Self, SecurityError> {
+        let mut warnings = Vec::new();
+        config.security = config.security.clone().resolve(&**fs, &mut warnings)?;
+        warnings.extend(exposure(config));
+        let (security, events) = (&config.security, config.events.clone());
+        let audit = Arc::new(AuditLog::new(Arc::clone(clock), move |kind, text| {
+            events.emit(BrokerEvent::Audit { kind, text })
+        }));
+        let admission = Admission::new(security, security.acl.authentication_enabled, fs, &audit)?;
+        let outgoing_tls = TlsClient::for_server(&security.tls, fs, &audit)?;
+        Ok(Self { audit, admission, outgoing_tls, warnings })
+    }
+}
+
+fn exposure(BrokerConfig { security, bind_address, .. }: &BrokerConfig) -> Option<String> {
+    let risk = if !security.is_exposed(*bind_address) {
+        return None;
+    } else if !security.acl.authentication_enabled {
+        "without authentication: anyone who reaches it can read and delete all messages; use --secure or the option auth"
+    } else if security.tls.mode != TlsMode::Enforcing {
+        "and accepts plain connections, on which signed requests can be read and replayed; set tls.server.mode=enforcing"
+    } else {
+        return None;
+    };
+    Some(format!("the broker listens on {bind_address} {risk}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use rocketmq_broker_core::config::BrokerConfigFile;
+
+    #[test]
+    fn a_broker_on_the_network_says_what_it_leaves_open() {
+        let warning = |text: &str| super::exposure(&BrokerConfigFile::parse(&text.replace(' ', "\n")).unwrap().config);
+        assert_eq!(warning(""), None);
+        assert!(warning("bindAddress=0.0.0.0 tls.server.mode=enforcing").unwrap().contains("without authentication"));
+        assert!(warning("bindAddress=:: authenticationEnabled=true").unwrap().contains("replayed"));
+        assert_eq!(warning("bindAddress=:: authenticationEnabled=true tls.server.mode=enforcing"), None);
+    }
+}

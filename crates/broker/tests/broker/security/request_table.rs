@@ -1,0 +1,120 @@
+//! Every request code, against a list of rights that is written independently of the broker's table.
+
+use rocketmq_codec::SerializeType;
+use rocketmq_codec::response_code::REQUEST_CODE_NOT_SUPPORTED;
+
+use super::*;
+
+const TOPIC: &[&str] = &["Topic:T"];
+const GROUP: &[&str] = &["Group:CG"];
+const BOTH: &[&str] = &["Topic:T", "Group:CG"];
+const CLUSTER: &[&str] = &["Cluster:DefaultCluster"];
+
+/// Actions of which one is enough, resources, codes. Deletions come last.
+const RIGHTS: &[(&str, &[&str], &[i32])] = &[
+    ("Pub", TOPIC, &[10, 310, 320, 37, 370, 324, 325]),
+    ("Sub,Get", TOPIC, &[12, 29, 30, 31, 32]),
+    ("Get", TOPIC, &[33, 202, 300, 351]),
+    ("Create", TOPIC, &[17, 18, 513]),
+    ("Update", TOPIC, &[323]),
+    ("Sub", GROUP, &[35]),
+    ("Sub,Get", GROUP, &[38, 352]),
+    ("Get", GROUP, &[203, 307, 343]),
+    ("Create", GROUP, &[200, 225]),
+    ("Sub", BOTH, &[11, 361, 34, 36, 41, 42, 46, 309, 400]),
+    ("Sub,Get", BOTH, &[14]),
+    ("Sub,Update", BOTH, &[15]),
+    ("Get", BOTH, &[208, 223, 303, 308, 321, 345]),
+    ("Update", BOTH, &[222, 314, 353, 401]),
+    ("Get", CLUSTER, &[26, 28, 61, 204, 315, 317, 328, 907, 3004, 3005, 3009, 3010]),
+    ("Get,List", CLUSTER, &[21, 43, 45, 201, 305, 402]),
+    ("Update", CLUSTER, &[25, 306, 316, 329, 908, 3001, 3002, 3003, 3006, 3007, 3008]),
+    ("Delete", GROUP, &[207]),
+    ("Delete", TOPIC, &[215]),
+];
+
+/// The codes that an open broker serves.
+fn served_codes() -> Vec<i32> {
+    let broker = TestBroker::start();
+    let mut peer = broker.connect();
+    (0..300_000)
+        .filter(|code| name(*code).is_some() && peer.call(*code, &[], &[]).code != REQUEST_CODE_NOT_SUPPORTED)
+        .collect()
+}
+
+/// A request that names topic T, group CG and a record of T in every way there is.
+fn request(peer: &mut Peer, code: i32, (id, offset): &(String, String)) -> Received {
+    let mut fields = vec![("topic", "T"), ("b", "T"), ("msgId", id), ("offset", offset), ("commitLogOffset", offset)];
+    fields.extend(
+        ["consumerGroup", "group", "groupName", "srcGroup", "destGroup", "compareGroup"].map(|key| (key, "CG")),
+    );
+    let body = json!({
+        "topic": "T", "group": "CG", "consumerGroup": "CG", "groupName": "CG", "mode": "PULL",
+        "subscriptionData": {"topic": "T"}, "mqSet": [{"topic": "T"}],
+        "topicConfigList": [{"topicName": "T"}], "groupConfigList": [{"groupName": "CG"}],
+        "consumerDataSet": [{"groupName": "CG", "subscriptionDataSet": [{"topic": "T"}]}],
+    });
+    peer.call(code, &fields, body.to_string().as_bytes())
+}
+
+#[test]
+fn every_request_needs_exactly_its_rights() {
+    let mut listed: Vec<i32> = RIGHTS.iter().flat_map(|(_, _, codes)| *codes).copied().collect();
+    listed.sort_unstable();
+    assert_eq!(listed, served_codes());
+    let mut secured = Secured::start("");
+    let record = secured.store("T", "");
+    for (actions, resources, codes) in RIGHTS {
+        for resource in *resources {
+            let mut user = secured.user("shop", &["All *", &format!("Deny {actions} {resource}")]);
+            let expected = format!(
+                "User:shop has no permission to access {resource} from 127.0.0.1, a policy denies {}",
+                actions.replace(',', " or ")
+            );
+            for code in *codes {
+                let response = request(&mut user, *code, &record);
+                assert_eq!((response.code, &response.remark), (NO_PERMISSION, &expected), "{code}");
+            }
+        }
+        let mut without_policy = secured.user("new", &[]);
+        codes.iter().for_each(|code| assert_refused(&request(&mut without_policy, *code, &record), "no policy allows"));
+        for action in actions.split(',') {
+            let rules: Vec<_> = resources.iter().map(|resource| format!("{action} {resource}")).collect();
+            for code in *codes {
+                let mut user = secured.user("shop", &rules.iter().map(String::as_str).collect::<Vec<_>>());
+                let response = request(&mut user, *code, &record);
+                assert_ne!(response.code, NO_PERMISSION, "{code}: {}", response.remark);
+            }
+        }
+    }
+}
+
+#[test]
+fn every_request_is_refused_unsigned_and_with_a_replaced_password() {
+    let mut secured = Secured::start("");
+    let record = secured.store("T", "");
+    let mut peer = secured.user("shop", &["All *"]);
+    assert_succeeds(&peer.send("T", 0, b"this connection was accepted once", ""));
+    secured.change(AUTH_UPDATE_USER, "shop", &json!({"password": "replaced"}));
+    let codes = served_codes();
+    for (signer, cause) in [(peer.signer.take(), "User:shop: unknown user or wrong signature"), (None, "not signed")] {
+        peer.signer = signer;
+        for serialize_type in [SerializeType::Json, SerializeType::RocketMq] {
+            peer.serialize_type = serialize_type;
+            codes.iter().for_each(|code| assert_refused(&request(&mut peer, *code, &record), cause));
+        }
+    }
+    assert_succeeds(&signed(&secured.broker, "shop", "replaced").send("T", 0, b"x", ""));
+}
+
+#[test]
+fn no_request_is_served_in_plain_text_where_tls_is_enforced() {
+    let secured = Secured::start("tls.server.mode=enforcing");
+    for code in served_codes() {
+        let mut root = signed(&secured.broker, "root", "root-secret");
+        let frame = root.frame(code, &send_fields("T", "0", ""), b"x");
+        root.write(&frame);
+        assert!(root.try_receive().is_none(), "{code}");
+    }
+    assert_eq!(secured.broker.stop().0.messages_put, 0);
+}

@@ -1,0 +1,135 @@
+import { randomBytes } from 'node:crypto'
+import { existsSync } from 'node:fs'
+import { mkdir, mkdtemp, open, readFile, rename } from 'node:fs/promises'
+import { dirname, join, resolve } from 'node:path'
+import { inspect } from 'node:util'
+import { createSelfSigned, readBrokerConf } from '../native.js'
+import type { ServerOptions } from '../server/options.js'
+import type { ServerCredentials } from '../server/security-options.js'
+import { print } from './terminal.js'
+
+/** Clients pin the certificate and ask for this name, so it stays valid when the broker's address changes. */
+const SERVER_NAME = 'localhost'
+
+/** `credentials.json` */
+interface Secrets {
+  readonly admin: ServerCredentials
+  readonly nameServer: ServerCredentials
+}
+
+/** `broker --secure`: generated credentials and a certificate in `<data>/security`. */
+export class SecureSetup {
+  readonly #directory: string
+  readonly #secrets: Secrets
+  readonly #isNew: boolean
+  /** The generated certificate; `undefined` if the operator has configured another one. */
+  readonly #certificate: string | undefined
+
+  private constructor(directory: string, secrets: Secrets, isNew: boolean, hasOwnCertificate: boolean) {
+    this.#directory = directory
+    this.#secrets = secrets
+    this.#isNew = isNew
+    this.#certificate = hasOwnCertificate ? undefined : join(directory, 'server.pem')
+  }
+
+  /**
+   * Loads the set-up of the data directory, after creating it if `isRequested`. An existing one applies without the flag too:
+   * forgetting it must not open the broker.
+   */
+  static async open(options: ServerOptions, isRequested: boolean): Promise<SecureSetup | undefined> {
+    const conf = readBrokerConf(options.configText ?? '')
+    const directory = resolve(options.dataDir ?? conf.storePathRootDir, 'security')
+    const isNew = !['credentials.json', 'client.env'].some(name => existsSync(join(directory, name)))
+    if (isNew && !isRequested) return undefined
+    if (isNew) await create(directory, options.advertise)
+    const { cert, key, configFile } = options.tls ?? {}
+    const hasOwnCertificate = conf.hasTlsFiles || (cert ?? key ?? configFile) !== undefined
+    return new SecureSetup(directory, await readSecrets(join(directory, 'credentials.json')), isNew, hasOwnCertificate)
+  }
+
+  /** The generated super user. */
+  get admin(): ServerCredentials {
+    return this.#secrets.admin
+  }
+
+  /** These options with TLS enforced and credentials required. */
+  apply(options: ServerOptions): ServerOptions {
+    const generated = this.#certificate && { cert: this.#certificate, key: join(this.#directory, 'server.key') }
+    // Only at first: an administrator that was deleted later must not return.
+    const needsAdmin = this.#isNew || !existsSync(join(this.#directory, '..', 'config', 'users.json'))
+    return {
+      ...options,
+      // First, so that credentials for external name servers win.
+      configText: `namesrvCredentials=${JSON.stringify(this.#secrets.nameServer)}\n${options.configText ?? ''}`,
+      tls: { ...options.tls, mode: options.tls?.mode ?? 'enforcing', ...generated },
+      auth: { ...options.auth, ...(needsAdmin && { admin: this.admin }) }
+    }
+  }
+
+  /** Writes the variables that the other commands read, for a shell to source. */
+  async writeClientEnv(nameServer: string): Promise<void> {
+    const variables = {
+      NAMESRV_ADDR: nameServer,
+      ROCKETMQ_ACCESS_KEY: this.admin.accessKey,
+      ROCKETMQ_SECRET_KEY: this.admin.secretKey,
+      ROCKETMQ_TLS: 'true',
+      ...(this.#certificate && { ROCKETMQ_TLS_CA: this.#certificate, ROCKETMQ_TLS_SERVER_NAME: SERVER_NAME })
+    }
+    const lines = Object.entries(variables).map(([name, value]) => `export ${name}=${shellQuoted(value)}\n`)
+    await writePrivate(join(this.#directory, 'client.env'), lines.join(''))
+  }
+
+  /** Continues the greeting. The password is shown once, and only on a terminal: other output ends up in logs. */
+  printClientOptions(): void {
+    const { accessKey, secretKey } = this.admin
+    const password = this.#isNew && process.stdout.isTTY ? `'${secretKey}'` : 'process.env.ROCKETMQ_SECRET_KEY'
+    const tls = this.#certificate ? `{ ca: ${inspect(this.#certificate)}, servername: '${SERVER_NAME}' }` : 'true'
+    print(`                credentials: { accessKey: '${accessKey}', secretKey: ${password} },`)
+    print(`                tls: ${tls}`)
+    print(`  try           . ${shellQuoted(join(this.#directory, 'client.env'))}  # sets ROCKETMQ_SECRET_KEY and more`)
+    print('                npx rocketmq-native send -t TopicTest hello')
+  }
+}
+
+/** The directory appears with all of its files or not at all. */
+async function create(directory: string, advertise: string | undefined): Promise<void> {
+  const secrets: Secrets = { admin: randomCredentials('admin'), nameServer: randomCredentials('broker') }
+  const { certificate, key } = createSelfSigned([
+    ...new Set([SERVER_NAME, '127.0.0.1', '::1', advertise ?? SERVER_NAME])
+  ])
+  await mkdir(dirname(directory), { recursive: true })
+  const temporary = await mkdtemp(`${directory}-`)
+  await writePrivate(join(temporary, 'server.pem'), certificate)
+  await writePrivate(join(temporary, 'server.key'), key)
+  await writePrivate(join(temporary, 'credentials.json'), `${JSON.stringify(secrets, undefined, 2)}\n`)
+  await rename(temporary, directory)
+}
+
+function randomCredentials(accessKey: string): ServerCredentials {
+  return { accessKey, secretKey: randomBytes(16).toString('hex') }
+}
+
+async function readSecrets(file: string): Promise<Secrets> {
+  const text = await readFile(file, 'utf8')
+  try {
+    const secrets = JSON.parse(text) as Secrets
+    if ([secrets.admin, secrets.nameServer].every(({ accessKey, secretKey }) => accessKey && secretKey)) return secrets
+  } catch {
+    // The parser's message would quote the file.
+  }
+  throw new Error(`cannot use ${file}: it must be JSON with admin and nameServer, each with accessKey and secretKey`)
+}
+
+async function writePrivate(path: string, text: string): Promise<void> {
+  const file = await open(path, 'w', 0o600)
+  try {
+    await file.writeFile(text)
+    await file.sync()
+  } finally {
+    await file.close()
+  }
+}
+
+function shellQuoted(text: string): string {
+  return `'${text.replaceAll("'", "'\\''")}'`
+}

@@ -1,0 +1,115 @@
+import { ConfigError } from '../errors.js'
+import { type Option, type OptionsInput, type OptionsOf, custom, oneOf, readOptions } from '../options.js'
+
+/** A user name and its password. */
+export interface ServerCredentials {
+  readonly accessKey: string
+  readonly secretKey: string
+}
+
+/** Settings by their keys in a broker.conf. */
+type Settings = Readonly<Record<string, string | boolean | undefined>>
+
+/** No error of these options quotes a value: it may be a key or a password. */
+function singleLine(expected: string): Option<string | undefined, string> {
+  return custom<string | undefined, string>(undefined, (key, given) => {
+    if (typeof given === 'string' && /^\S(?:.*\S)?$/.test(given) && !given.includes('-----BEGIN')) return given
+    throw new ConfigError(`option ${key} must be ${expected}`)
+  })
+}
+
+const file = singleLine('the path of a file, not its content')
+
+function optionalOneOf<const W extends string>(...words: [W, ...W[]]): Option<W | undefined, W> {
+  return { ...oneOf(words, words[0]), default: undefined }
+}
+
+/** Credentials as the JSON that a broker.conf has. */
+export const credentials = custom<string | undefined, ServerCredentials>(undefined, (key, given) => {
+  const { accessKey, secretKey } = { ...given }
+  if ([accessKey, secretKey].every(part => typeof part === 'string' && part !== '')) {
+    return JSON.stringify({ accessKey, secretKey })
+  }
+  throw new ConfigError(`option ${key} must be an object with the strings accessKey and secretKey`)
+})
+
+/** TLS of a broker or name server. Files are PEM; renewed ones apply to the next connection. */
+export const SERVER_TLS_OPTIONS = {
+  /**
+   * `'disabled'`, `'permissive'` (TLS and plain connections) or `'enforcing'` (TLS only). Sets `tls.server.mode`.
+   * @default 'permissive'
+   */
+  mode: optionalOneOf('disabled', 'permissive', 'enforcing'),
+  /**
+   * The file with the server's certificate, followed by intermediate ones. Sets `tls.server.certPath`.
+   * @default a self-signed one, created on first use
+   */
+  cert: file,
+  /** The file with its private key. Sets `tls.server.keyPath`. @default none */
+  key: file,
+  /** Decrypts a PKCS #8 key. Sets `tls.server.keyPassword`. @default none */
+  passphrase: singleLine('one line of text without spaces around it'),
+  /** The file with the CAs of client certificates. Sets `tls.server.trustCertPath`. @default none */
+  ca: file,
+  /**
+   * Client certificates: `'none'`, `'optional'` or `'require'`. Sets `tls.server.need.client.auth`.
+   * @default `'require'` with `ca`, else `'none'`
+   */
+  clientAuth: optionalOneOf('none', 'optional', 'require'),
+  /**
+   * A broker connects to external name servers with TLS, and trusts the CAs in this file. Sets `tls.enable` and
+   * `tls.client.trustCertPath`.
+   * @default plain connections
+   */
+  nameServerCa: file,
+  /** Apache's `tls.properties`. Other settings win over it. Sets `tls.config.file`. @default none */
+  configFile: file
+}
+
+/** The option `tls` of a server. @interface */
+export type ServerTlsOptions = OptionsInput<typeof SERVER_TLS_OPTIONS>
+
+/** Authentication and authorization of a broker. */
+export const AUTH_OPTIONS = {
+  /** A super user that is created unless it exists. Sets `initAuthenticationUser`. @default none */
+  admin: credentials,
+  /** A `plain_acl.yml`, or a directory of them, whose accounts are imported. Sets `plainAclFile`. @default none */
+  aclFile: file
+}
+
+/** The option `auth` of a broker. @interface */
+export type ServerAuthOptions = OptionsInput<typeof AUTH_OPTIONS>
+
+function asSettings<Table extends object>(
+  table: Table,
+  convert: (options: OptionsOf<Table>) => Settings
+): Option<Settings, OptionsInput<Table>> {
+  return custom({}, (key, given) => {
+    if (typeof given !== 'object' || given === null) {
+      throw new ConfigError(`option ${key} must be an object with any of ${Object.keys(table).join(', ')}`)
+    }
+    return convert(readOptions(key, table, given))
+  })
+}
+
+/** The option `tls` as settings. */
+export const tls: Option<Settings, ServerTlsOptions> = asSettings(SERVER_TLS_OPTIONS, options => ({
+  'tls.server.mode': options.mode,
+  'tls.server.certPath': options.cert,
+  'tls.server.keyPath': options.key,
+  'tls.server.keyPassword': options.passphrase,
+  'tls.server.trustCertPath': options.ca,
+  'tls.server.need.client.auth': options.clientAuth ?? (options.ca && 'require'),
+  'tls.enable': options.nameServerCa && true,
+  'tls.client.authServer': options.nameServerCa && true,
+  'tls.client.trustCertPath': options.nameServerCa,
+  'tls.config.file': options.configFile
+}))
+
+/** The option `auth` as settings. */
+export const auth: Option<Settings, ServerAuthOptions> = asSettings(AUTH_OPTIONS, options => ({
+  authenticationEnabled: true,
+  authorizationEnabled: true,
+  initAuthenticationUser: options.admin,
+  plainAclFile: options.aclFile
+}))
