@@ -366,7 +366,8 @@ impl NativeChannels {
             Record::Respond { opaque, code, remark, ext, body } => {
                 submission.oneway(|out, _| {
                     // Brokers forward some responses to tools, and 4.x cannot encode a language that it does not know.
-                    let head = Head { flag: FLAG_RESPONSE, remark, language: language_code::JAVA, ..head(code, opaque) };
+                    let head =
+                        Head { flag: FLAG_RESPONSE, remark, language: language_code::JAVA, ..head(code, opaque) };
                     // Only requests are signed.
                     write_frame(out, serialize_type, head, None, &ext, body)
                 });
