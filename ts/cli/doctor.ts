@@ -4,7 +4,7 @@ import { adminCommand, withAdmin } from './admin/command.js'
 import { whole } from './arguments.js'
 import type { Finding } from './doctor/finding.js'
 import { fault } from './doctor/finding.js'
-import { counted, print, printError } from './terminal.js'
+import { counted, inFlagTerms, print, printError } from './terminal.js'
 
 interface Options extends AdminCommandOptions {
   readonly topic?: string
@@ -43,7 +43,7 @@ async function run(options: Options): Promise<void> {
       all.push(...findings)
       if (json) return
       for (const { level, what, advice } of findings) {
-        print(`${MARKS[level]} ${what}`)
+        print(`${MARKS[level]} ${inFlagTerms(what)}`)
         if (advice !== undefined) print(`        -> ${advice}`)
       }
     }

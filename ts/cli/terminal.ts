@@ -34,21 +34,30 @@ export function terminalWidth(): number {
 
 /** Tells of a failure in the background of a client; its option `onError`. */
 export function warn(error: Error, doing: string): void {
-  printError(`warning: ${doing}: ${error.message}`)
+  printError(`warning: ${doing}: ${inFlagTerms(error.message)}`)
 }
 
 /** Ends the process with one line on standard error and exit code 1. */
 export function fail(error: unknown): never {
   const text = error instanceof Error ? error.message : String(error)
   const line = withoutValues(text.replace(/^error: /, '')).replaceAll(/\s*\n\s*/g, ' ')
-  // Clients do not know what their options are called here.
-  const told = line
+  printError(`rocketmq-native: ${inFlagTerms(line)}`)
+  process.exit(1)
+}
+
+/** Errors of the clients name their options; this names the flags instead. */
+export function inFlagTerms(text: string): string {
+  return text
     .replaceAll('the option namesrvAddr', 'the option --name-server')
     .replace(/(?<=^there are several clusters .*; )name one of them$/, 'name one with --cluster')
     .replace(/(?<= has a (topic|group) \S+ already; )update\(\)/, '$1s update')
     .replaceAll('give the option credentials', 'set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY')
-  printError(`rocketmq-native: ${told}`)
-  process.exit(1)
+    .replaceAll('credentials.secretKey', 'ROCKETMQ_SECRET_KEY')
+    .replaceAll('tls.passphrase', 'ROCKETMQ_TLS_PASSPHRASE')
+    .replaceAll('option tls.servername', 'option --tls-server-name')
+    .replaceAll(/(?<=(?:options?|and|of) )tls\.(ca|cert|key)\b/g, '--tls-$1')
+    .replaceAll(/option tls\b(?!\.\w)/g, 'option --tls')
+    .replaceAll('without onlyGroup', 'without --only-group')
 }
 
 /** Commander repeats values whole, which may be secrets in the wrong place. */
