@@ -354,6 +354,9 @@ export declare function rebuildStore(directory: string, onProgress: (arg: Array<
 /** Starts a broker from a configuration in the form of Apache's broker.conf, on the real time unless another clock is given. */
 export declare function startBroker(conf: string, onEvent: (arg: string) => void, onRecovery: (arg: NativeRecoveryProgress) => void, clock?: NativeClock | undefined | null, ownNameServer?: NativeNameServer | undefined | null): Promise<NativeBroker>
 
+/** Passes what the servers of this process log at `level` or above to `on_line`, as JSON objects. Can be called once. */
+export declare function startLogging(level: string, onLine: (arg: string) => void): void
+
 /**
  * Starts a name server, on the real time unless another clock is given. What administrators give it to keep lies in `data_dir`.
  * `conf` has its security settings, or with `is_embedded` all settings of the broker in this process.

@@ -854,5 +854,6 @@ module.exports.openMessageStore = nativeBinding.openMessageStore
 module.exports.readBrokerConf = nativeBinding.readBrokerConf
 module.exports.rebuildStore = nativeBinding.rebuildStore
 module.exports.startBroker = nativeBinding.startBroker
+module.exports.startLogging = nativeBinding.startLogging
 module.exports.startNameServer = nativeBinding.startNameServer
 module.exports.verifyStore = nativeBinding.verifyStore

@@ -20,6 +20,7 @@ export {
   readBrokerConf,
   rebuildStore,
   startBroker,
+  startLogging,
   startNameServer,
   verifyStore
 } from '#binding'

@@ -12,10 +12,11 @@ import type { ConsoleCommandOptions } from './console.js'
 import { addConsoleOptions, startConsole } from './console.js'
 import { RecoveryDisplay } from './recovery-display.js'
 import { type TlsFlags, addSecurityFlags, credentialsFromEnv, tlsOptions } from './server-flags.js'
-import { counted, goOnWithoutReader, grouped, print, printError, stopSignal, untilStopped } from './terminal.js'
+import { type LogFlags, ServerLog, addLogFlags } from './server-log.js'
+import { counted, goOnWithoutReader, grouped, print, stopSignal, untilStopped } from './terminal.js'
 import { VERSION } from './version.js'
 
-interface Options extends ConsoleCommandOptions, TlsFlags {
+interface Options extends ConsoleCommandOptions, TlsFlags, LogFlags {
   readonly port?: number
   readonly nameServerPort: number
   readonly metricsPort?: number
@@ -65,7 +66,7 @@ export function brokerCommand(): Command {
     .option('--data <dir>', 'directory of the data (default: ./rocketmq-data)')
     .option('-n, --name-server <list>', 'join these name servers (host:port;...), start none', addresses)
     .option('-c, --config <file>', "settings in the form of Apache's broker.conf")
-  addSecurityFlags(command, SECURITY_FLAGS)
+  addSecurityFlags(addLogFlags(command), SECURITY_FLAGS)
   return addConsoleOptions(command, 'port of a page that shows the cluster, 0 for any free one (default: no page)')
     .addHelpText('after', NOTES)
     .action(run)
@@ -77,7 +78,7 @@ async function run(options: Options): Promise<void> {
   const { startServer } = await import('../server/server.js')
   const { readConf } = await import('./broker-conf.js')
   const { SecureSetup } = await import('./broker-secure.js')
-  const events = new EventLog()
+  const log = await ServerLog.start(options)
   const recovery = new RecoveryDisplay(process.stderr)
   const given: ServerOptions = {
     ...securityOptions(options),
@@ -89,7 +90,6 @@ async function run(options: Options): Promise<void> {
     advertise: options.advertise,
     nameServers: options.nameServer,
     configText: DEFAULTS + (options.config === undefined ? '' : await readConf(options.config)),
-    onEvent: line => events.add(line),
     onRecovery: recovery.update
   }
   const secure = await SecureSetup.open(given, options.secure === true)
@@ -103,8 +103,9 @@ async function run(options: Options): Promise<void> {
     await server.shutdown()
     throw error
   }
+  log.warn([...server.warnings, ...ignoredNameServer(server, nameServer)])
   greet(server, nameServer, page, secure)
-  events.show()
+  log.show()
   await untilStopped(stop)
   print(`stopping (${stop.reason}): answering what is under way, flushing`)
   await page?.close()
@@ -148,22 +149,6 @@ function consoleConnection(
   return { credentials, tls: tls ?? (security.tlsMode === 'enforcing' && { rejectUnauthorized: !hasNameServer }) }
 }
 
-/** Prints what the broker tells of itself, but nothing before the greeting. */
-class EventLog {
-  #held: string[] | undefined = []
-
-  add(text: string): void {
-    const line = `${new Date().toISOString()} ${text}`
-    if (this.#held === undefined) printError(line)
-    else this.#held.push(line)
-  }
-
-  show(): void {
-    for (const line of this.#held ?? []) printError(line)
-    this.#held = undefined
-  }
-}
-
 /** Apache's broker registers where NAMESRV_ADDR says. Here clients on the same machine set it too, so only -n does that. */
 function ignoredNameServer({ hasNameServer, nameServerAddress }: Server, forOthers: string): string[] {
   const named = process.env['NAMESRV_ADDR']?.replace('localhost:', '127.0.0.1:')
@@ -173,8 +158,7 @@ function ignoredNameServer({ hasNameServer, nameServerAddress }: Server, forOthe
 
 function greet(server: Server, nameServer: string, page: Console | undefined, secure: SecureSetup | undefined): void {
   const { tlsMode, requiresCredentials } = server.security
-  for (const warning of [...server.warnings, ...ignoredNameServer(server, nameServer)])
-    printError(`warning: ${warning}`)
+
   print(`rocketmq-native ${VERSION}`)
   print()
   print(`  name server   ${nameServer}${server.hasNameServer ? '' : ' (external)'}`)

@@ -1,10 +1,11 @@
 import { Command } from 'commander'
 import { port } from './arguments.js'
 import { type TlsFlags, addSecurityFlags, credentialsFromEnv, tlsOptions } from './server-flags.js'
-import { counted, goOnWithoutReader, print, printError, stopSignal, untilStopped } from './terminal.js'
+import { type LogFlags, ServerLog, addLogFlags } from './server-log.js'
+import { counted, goOnWithoutReader, print, stopSignal, untilStopped } from './terminal.js'
 import { VERSION } from './version.js'
 
-interface Options extends TlsFlags {
+interface Options extends TlsFlags, LogFlags {
   readonly port: number
   readonly host: string
   readonly data?: string
@@ -25,7 +26,9 @@ export function namesrvCommand(): Command {
     .option('--port <port>', 'port to listen on, 0 for any free one', port, 9876)
     .option('--host <ip>', 'IP address to listen on, 0.0.0.0 for all', '127.0.0.1')
     .option('--data <dir>', 'directory for what mqadmin has it keep (default: none)')
-  return addSecurityFlags(command, { '-c, --config <file>': 'security settings in the form of a broker.conf' })
+  return addSecurityFlags(addLogFlags(command), {
+    '-c, --config <file>': 'security settings in the form of a broker.conf'
+  })
     .addHelpText('after', NOTES)
     .action(run)
 }
@@ -35,16 +38,17 @@ async function run({ host, port: listenPort, data, config, ...flags }: Options):
   goOnWithoutReader()
   const { NameServer } = await import('../server/name-server.js')
   const { readConf } = await import('./broker-conf.js')
+  const log = await ServerLog.start(flags)
   const nameServer = await NameServer.start({
     host,
     port: listenPort,
     dataDir: data,
     tls: tlsOptions(flags),
     credentials: credentialsFromEnv('ROCKETMQ_NAMESRV'),
-    configText: config === undefined ? undefined : await readConf(config),
-    onEvent: line => printError(`${new Date().toISOString()} ${line}`)
+    configText: config === undefined ? undefined : await readConf(config)
   })
-  for (const warning of nameServer.warnings) printError(`warning: ${warning}`)
+  log.warn(nameServer.warnings)
+  log.show()
   print(`rocketmq-native ${VERSION}`)
   print()
   print(`  name server   ${nameServer.address}`)

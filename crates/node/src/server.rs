@@ -112,6 +112,7 @@ impl Task for StartNameServer {
         let (loops, clock) = threads(&self.clock)?;
         let events = self.events.take().ok_or_else(stopped)?;
         let on_event = EventListener::new(move |line| {
+            tracing::warn!(event = "name_server", "{line}");
             events.call(line, ThreadsafeFunctionCallMode::NonBlocking);
         });
         let listen = SocketAddr::new(ip, self.port);

@@ -43,11 +43,15 @@ pub(crate) fn waits_before(writer: &Writer, position: i64) -> Result<bool, Store
 
 /// The service. A level that fails does not hold up the others.
 pub(crate) fn service(writer: Arc<Writer>) -> impl FnMut(bool) -> Attempt<Duration> {
-    let levels = levels(&writer.store);
+    // Each level with the uptime of its next turn, so that a busy one does not make the others read their first message all the time.
+    let mut levels: Vec<_> = levels(&writer.store).into_iter().map(|level| (level, Duration::ZERO)).collect();
     move |is_last| {
         writer.store_times.observe(&writer.store, &*writer.clock);
-        let outcomes: Vec<_> = levels.iter().filter(|_| !is_last).map(|level| deliver(&writer, *level)).collect();
-        outcomes.into_iter().try_fold(POLL, |pause, next| Ok(pause.min(next?)))
+        let (now, mut outcome) = (writer.clock.uptime(), Ok(()));
+        for (level, turn) in levels.iter_mut().filter(|(_, turn)| !is_last && *turn <= now) {
+            outcome = outcome.and(deliver(&writer, *level).map(|pause| *turn = now + pause.min(POLL)));
+        }
+        outcome.map(|()| levels.iter().map(|(_, turn)| turn.saturating_sub(now)).min().unwrap_or(POLL))
     }
 }
 

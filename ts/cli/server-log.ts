@@ -1,0 +1,73 @@
+import { type Command, Option } from 'commander'
+import { printError } from './terminal.js'
+
+/** The flags that `addLogFlags` adds. */
+export interface LogFlags {
+  readonly logLevel: string
+  readonly logFormat: 'text' | 'json'
+}
+
+interface LogRecord {
+  readonly level: string
+  readonly message: string
+  /** Events have a name, and a message that repeats their fields. */
+  readonly event?: string
+}
+
+/** Adds `--log-level` and `--log-format`. */
+export function addLogFlags(command: Command): Command {
+  return command
+    .addOption(
+      new Option('--log-level <level>', 'least severe level to log')
+        .choices(['error', 'warn', 'info', 'debug'])
+        .default('info')
+    )
+    .addOption(
+      new Option('--log-format <format>', 'format of the log on stderr').choices(['text', 'json']).default('text')
+    )
+}
+
+/** Prints the log of this process's servers to stderr. Lines are held until `show()`, so that they follow the banner. */
+export class ServerLog {
+  readonly #flags: LogFlags
+  #held: string[] | undefined = []
+
+  private constructor(flags: LogFlags) {
+    this.#flags = flags
+  }
+
+  static async start(flags: LogFlags): Promise<ServerLog> {
+    const { startLogging } = await import('../native.js')
+    const log = new ServerLog(flags)
+    startLogging(flags.logLevel, line => log.#add(JSON.parse(line) as LogRecord))
+    return log
+  }
+
+  /** Prints the warnings of a server's start. */
+  warn(warnings: readonly string[]): void {
+    for (const message of this.#flags.logLevel === 'error' ? [] : warnings) {
+      if (this.#flags.logFormat === 'json') this.#add({ level: 'WARN', message, event: 'startup_warning' })
+      else printError(`warning: ${message}`)
+    }
+  }
+
+  show(): void {
+    for (const line of this.#held ?? []) printError(line)
+    this.#held = undefined
+  }
+
+  #add(record: LogRecord): void {
+    const timestamp = new Date().toISOString()
+    const line =
+      this.#flags.logFormat === 'json' ? JSON.stringify({ timestamp, ...record }) : `${timestamp} ${text(record)}`
+    if (this.#held === undefined) printError(line)
+    else this.#held.push(line)
+  }
+}
+
+function text({ level, message, event, ...fields }: LogRecord): string {
+  const details = Object.entries(event === undefined ? fields : {}).map(
+    ([key, value]) => ` ${key}=${JSON.stringify(value)}`
+  )
+  return `${level} ${message}${details.join('')}`
+}
