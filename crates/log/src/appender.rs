@@ -118,6 +118,17 @@ impl Appender {
         Ok(())
     }
 
+    /// Durably cuts a log that others read; waits until they have dropped their cursors. A log without files may be given any
+    /// start of a file as its `end`.
+    pub fn cut(&mut self, end: u64) -> Result<(), LogError> {
+        let _cutting = self.log.0.uncut.write();
+        (self.current, self.at, self.touched) = (None, end, end);
+        self.log.0.end.store(end, Ordering::Release);
+        self.log.files().segments().iter().for_each(|segment| segment.end_appends());
+        self.space_ahead().remove_next_file()?;
+        self.log.files().cut(end)
+    }
+
     /// Lets go of all files, see [`Segments::release`].
     pub fn release(&mut self) {
         self.current = None;

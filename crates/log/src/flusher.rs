@@ -63,6 +63,8 @@ pub struct Flusher {
 struct Shared {
     log: LogReader,
     flushed: AtomicU64,
+    /// Held during a flush.
+    flushing: Mutex<()>,
     failure: OnceLock<Arc<str>>,
     waiting: Mutex<Waiting>,
     times: Mutex<(u64, Duration)>,
@@ -89,6 +91,7 @@ impl Flusher {
         let shared = Arc::new(Shared {
             log,
             flushed,
+            flushing: Mutex::default(),
             failure: OnceLock::new(),
             waiting: Mutex::default(),
             times: Mutex::default(),
@@ -107,6 +110,14 @@ impl Flusher {
     /// Up to where the log is durable.
     pub fn flushed(&self) -> u64 {
         self.shared.flushed.load(Ordering::Acquire)
+    }
+
+    /// Runs `cut`, which shortens the log, while nothing is flushed.
+    pub fn while_paused<R>(&self, cut: impl FnOnce() -> R) -> R {
+        let _flushing = self.shared.flushing.lock();
+        let outcome = cut();
+        self.shared.flushed.fetch_min(self.shared.log.end(), Ordering::AcqRel);
+        outcome
     }
 
     /// How many flushes there were, and how long they took together.
@@ -180,6 +191,7 @@ impl Shared {
     }
 
     fn flush(&self, options: &FlusherOptions) {
+        let _flushing = self.flushing.lock();
         let before = (options.before_flush)();
         let from = self.flushed.load(Ordering::Acquire);
         let to = self.log.end();

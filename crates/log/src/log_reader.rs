@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
 use crate::segment::Segment;
 use crate::{LogError, Segments};
@@ -12,10 +12,12 @@ use crate::{LogError, Segments};
 #[derive(Debug)]
 pub(crate) struct Log {
     pub(crate) files: Segments,
-    /// Bytes below are published: they never change, and readers see no others.
+    /// Bytes below are published: they change only by a cut, and readers see no others.
     pub(crate) end: AtomicU64,
     /// The next file, made before it is needed.
     pub(crate) next_file: Mutex<Option<Arc<Segment>>>,
+    /// Read-locked while bytes are read or space is prepared, write-locked by [`Appender::cut`](crate::Appender::cut).
+    pub(crate) uncut: RwLock<()>,
 }
 
 /// The published bytes of a log. Clones read the same log.
@@ -28,7 +30,7 @@ impl LogReader {
     pub fn new(mut files: Segments) -> Self {
         files.is_shared = true;
         let end = AtomicU64::new(files.end_of_files());
-        Self(Arc::new(Log { files, end, next_file: Mutex::default() }))
+        Self(Arc::new(Log { files, end, next_file: Mutex::default(), uncut: RwLock::default() }))
     }
 
     /// Its files. What lies in them behind [`end`](LogReader::end) may still change.
@@ -43,7 +45,8 @@ impl LogReader {
 
     /// A place to read from what is published now.
     pub fn cursor(&self) -> Cursor<'_> {
-        Cursor { log: self, end: self.end(), current: None, scratch: Vec::new() }
+        let _uncut = self.0.uncut.read_recursive();
+        Cursor { _uncut, log: self, end: self.end(), current: None, scratch: Vec::new() }
     }
 }
 
@@ -51,6 +54,7 @@ impl LogReader {
 #[derive(Debug)]
 pub struct Cursor<'l> {
     log: &'l LogReader,
+    _uncut: RwLockReadGuard<'l, ()>,
     end: u64,
     current: Option<Arc<Segment>>,
     scratch: Vec<u8>,
@@ -99,7 +103,7 @@ impl Cursor<'_> {
         if in_segment + len as u64 > segment_bytes {
             return Ok(None);
         }
-        // SAFETY: the range is published, so no writer touches it any more.
+        // SAFETY: the range is published, so no append touches it, and a cut waits for this cursor.
         match unsafe { segment.with_bytes(in_segment, len, &mut self.scratch, read) } {
             // Its file was removed before it was opened.
             Err(_) if !files.holds(segment) => Ok(None),

@@ -299,7 +299,23 @@ impl Segments {
     /// old record can come back to life behind a new, shorter tail.
     pub fn truncate(&mut self, end: u64) -> Result<(), LogError> {
         self.remove_behind(end)?;
-        if let Some(last) = self.files.get_mut().last().cloned() {
+        self.zero_from(end)
+    }
+
+    /// As [`truncate`](Segments::truncate), but each step is durable before the next, so that a power cut leaves no gap.
+    pub(crate) fn cut(&self, end: u64) -> Result<(), LogError> {
+        for last in self.segments().into_iter().rev().take_while(|last| last.base() >= end) {
+            self.fs.remove_file(last.path()).map_err(io_failed("remove", last.path(), 0))?;
+            self.files.write().pop();
+            self.sync_directory()?;
+        }
+        self.zero_from(end)?;
+        self.sync(end, end)
+    }
+
+    fn zero_from(&self, end: u64) -> Result<(), LogError> {
+        let last = self.files.read().last().cloned();
+        if let Some(last) = last {
             let last = self.to_be_written(last)?;
             let in_segment = end.saturating_sub(last.base()).min(self.segment_bytes);
             if !last.is_known_zero(in_segment, self.segment_bytes)? {

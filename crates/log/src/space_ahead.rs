@@ -22,6 +22,7 @@ impl SpaceAhead {
     /// Reserves the space behind the part that is being written, in the next file too if that was made, and writes some of its
     /// zeros; true if there are more to be written.
     pub fn prepare(&self) -> Result<bool, LogError> {
+        let _uncut = self.log.0.uncut.read_recursive();
         let files = self.log.files();
         let Some(last) = files.segments().pop().filter(|_| self.space != Space::AsWritten) else { return Ok(false) };
         let (end, how) = (self.log.end(), (files.segment_bytes(), self.space == Space::Mapped));
@@ -41,6 +42,7 @@ impl SpaceAhead {
     /// quarter of the last one is written: to reserve waits for the disk where that is busy, and whoever writes to the same
     /// file then waits as well. A disk without much room is left alone.
     pub fn prepare_next_file(&self) -> Result<(), LogError> {
+        let _uncut = self.log.0.uncut.read_recursive();
         let files = self.log.files();
         let Some(last) = files.segments().pop() else { return Ok(()) };
         let segment_bytes = files.segment_bytes();

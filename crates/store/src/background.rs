@@ -12,7 +12,7 @@ use rocketmq_log::{Flusher, with_causes};
 use crate::checkpoint::Checkpoint;
 use crate::commit_log::{CommitLog, MAPPED_READ_BYTES};
 use crate::disk::Disk;
-use crate::dispatch::Dispatcher;
+use crate::dispatch::{Dispatcher, Progress};
 use crate::health::End;
 use crate::index::Index;
 use crate::pending_writes::PendingWrites;
@@ -45,6 +45,8 @@ pub(crate) struct Background {
     pub(crate) manual_rounds: AtomicU32,
     pub(crate) retention_guard: RetentionGuard,
     pub(crate) pending_writes: Mutex<Option<PendingWrites>>,
+    /// Log end and progress up to which queues are written and wait for a sync. Locked during a round.
+    pub(crate) written_to: Mutex<Option<(u64, Progress)>>,
 }
 
 impl Background {
@@ -53,8 +55,8 @@ impl Background {
         let mut thorough_at = self.clock.uptime() + self.thorough_interval;
         let mut thorough_end = self.commit_log.log.end();
         let mut retention = Retention::new(self.clock.uptime());
-        let mut written_to = None;
         move |is_last| {
+            let mut written_to = self.written_to.lock();
             let began = self.clock.uptime();
             self.commit_log.log.files().release_maps(MAPPED_READ_BYTES);
             self.dispatcher.catch_up();
@@ -63,13 +65,14 @@ impl Background {
             let now = self.clock.uptime();
             // By amount as well as by time: that bounds what the next start has to scan.
             let is_due = now >= thorough_at
-                || self.commit_log.log.end() - thorough_end >= self.commit_log.log.files().segment_bytes();
+                || self.commit_log.log.end().saturating_sub(thorough_end)
+                    >= self.commit_log.log.files().segment_bytes();
             if written.is_ok() && is_due && written_to.is_none() && !self.syncer.is_busy() {
                 thorough_at = now + self.thorough_interval;
                 thorough_end = self.commit_log.log.end();
                 let progress = self.dispatcher.progress();
                 // What could not be written is tried again.
-                written_to = self.queues.write_tails().is_ok().then(|| (self.commit_log.log.end(), progress));
+                *written_to = self.queues.write_tails().is_ok().then(|| (self.commit_log.log.end(), progress));
             }
             self.queues.health.require_recovery_on_error(self.checkpoint.sync());
             retention.step(&self, self.clock.uptime());

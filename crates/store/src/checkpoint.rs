@@ -147,6 +147,19 @@ impl Checkpoint {
         self.change(|values| values.logics_physical_offset = values.logics_physical_offset.min(end))
     }
 
+    /// The log is about to be cut at `end`, behind the record at `last`: a start must not take a half-finished cut for damage.
+    pub(crate) fn rewind(&self, last: i64, end: i64) -> Result<(), StoreError> {
+        self.change(|values| {
+            values.flushed_position = Some(end);
+            values.logics_physical_offset = values.logics_physical_offset.min(last);
+            if last == 0 {
+                // Position 0 stands for "unknown", which would leave the decision to the timestamps.
+                (values.physic_msg_timestamp, values.logics_msg_timestamp) = (0, 0);
+            }
+        })?;
+        self.sync()
+    }
+
     /// Makes the file durable if it changed.
     pub(crate) fn sync(&self) -> Result<(), StoreError> {
         let written = {

@@ -15,7 +15,7 @@ use crate::StoreError;
 use crate::batch::PutBatch;
 use crate::dispatch::{Claim, Dispatcher};
 use crate::health::{End, Health};
-use crate::message::PutTicket;
+use crate::message::{Arrival, PutTicket};
 use crate::slot::NextOffsets;
 
 /// Bytes of a blank record, which must stay free behind every other record.
@@ -105,10 +105,7 @@ impl CommitLog {
         let end = self.place(batch, start, store_timestamp, &mut state.offsets, &mut state.rolls)?;
         if let Err(error) = write(&mut state.log, batch, &state.rolls) {
             roll_back_offsets(batch, &mut state.offsets);
-            // What did get written must not come back as whole records behind the next, shorter batch.
-            if let Err(error) = state.log.discard() {
-                self.health.end(End::Poisoned(with_causes(&error)));
-            }
+            self.discard(&mut state.log);
             return Err(error.into());
         }
         state.log.publish();
@@ -116,6 +113,48 @@ impl CommitLog {
         // Under the lock, so that units come in the order of records.
         let claim = dispatcher.enqueue(batch.arrivals(), batch.len());
         Ok((PutTicket { end: end as i64, store_timestamp }, claim))
+    }
+
+    /// Appends records of another log as they are, or the blank that `ends_file`.
+    pub(crate) fn append_copy(
+        &self,
+        bytes: &[u8],
+        ends_file: bool,
+        store_timestamp: i64,
+        arrivals: &[Arrival],
+        dispatcher: &Dispatcher,
+    ) -> Result<(), StoreError> {
+        let mut state = self.append.lock();
+        self.health.writable()?;
+        if let Err(error) = state.log.append(bytes) {
+            self.discard(&mut state.log);
+            return Err(error.into());
+        }
+        if ends_file {
+            state.log.end_file();
+        }
+        state.log.publish();
+        self.last_store_timestamp.fetch_max(store_timestamp, Ordering::AcqRel);
+        for arrival in arrivals {
+            let next = state.offsets.next(arrival.slot).max(arrival.queue_offset.saturating_add(1));
+            state.offsets.set(arrival.slot, next);
+        }
+        let claim = dispatcher.enqueue(arrivals.iter(), arrivals.len());
+        drop(state);
+        dispatcher.finish(claim, arrivals.iter());
+        Ok(())
+    }
+
+    /// What a failed append did write must not come back as whole records behind the next, shorter one.
+    fn discard(&self, log: &mut Appender) {
+        if let Err(error) = log.discard() {
+            self.health.end(End::Poisoned(with_causes(&error)));
+        }
+    }
+
+    /// See [`Appender::cut`].
+    pub(crate) fn cut(&self, end: u64) -> Result<(), LogError> {
+        self.append.lock().log.cut(end)
     }
 
     /// Gives each record its place and patches it. Returns the end of the last.

@@ -116,6 +116,27 @@ impl MessageStore {
         self.deleted_topics.covers(topic, physical_offset)
     }
 
+    /// Each deleted topic with the end of the commit log at its deletion.
+    pub fn deletions(&self) -> BTreeMap<String, i64> {
+        self.deleted_topics.all().topic_table
+    }
+
+    /// Repeats on a replica the deletion of a topic at log position `end`. Queues with newer messages stay: they belong to a new topic
+    /// of the same name.
+    pub fn repeat_deletion(&self, topic: &str, end: i64) -> Result<(), StoreError> {
+        let _guard = self.deleting.lock();
+        self.queues.health.ensure_running()?;
+        self.dispatcher.drain();
+        if !self.is_deleted(topic, end - 1) {
+            self.deleted_topics.add(&[topic], end, self.min_physical_offset())?;
+        }
+        let mut queues = self.queues.of_topic(topic);
+        queues.retain(|queue| queue.max_physical_offset() <= end);
+        self.commit_log
+            .exclusively(|_, offsets| queues.iter().for_each(|queue| offsets.set_closed(queue.slot(), true)));
+        self.queues.destroy(topic, &queues)
+    }
+
     /// Deletes the queues of topics with their files, durably. A topic that is used again starts at offset 0. Returns how
     /// many of the topics had queues.
     ///

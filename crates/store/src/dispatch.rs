@@ -36,7 +36,7 @@ pub(crate) struct Dispatcher {
     /// Held by the dispatcher. Whoever holds it, for whatever reason, looks for pending messages after that
     /// ([`finish`](Dispatcher::finish)): others leave theirs because of it.
     running: Mutex<Running>,
-    /// Apart from `running`, so that to ask for it hinders no putter in dispatching its own. Neither part ever falls, and each
+    /// Apart from `running`, so that to ask for it hinders no putter in dispatching its own. Only a cut lowers them, and each
     /// is true by itself.
     progress: (AtomicI64, AtomicI64),
     listener: OnceLock<ArrivalListener>,
@@ -87,6 +87,11 @@ impl Dispatcher {
             physical_offset: physical_offset.load(Ordering::Acquire),
             store_timestamp: store_timestamp.load(Ordering::Acquire),
         }
+    }
+
+    /// The log was cut behind this record.
+    pub(crate) fn rewind(&self, physical_offset: i64) {
+        self.progress.0.fetch_min(physical_offset, Ordering::AcqRel);
     }
 
     /// Where the first message lies that waits for somebody to dispatch it.

@@ -61,6 +61,20 @@ pub enum StoreError {
         /// What is wrong with it.
         why: &'static str,
     },
+    /// Bytes copied from another log cannot continue this one.
+    #[error("the copied commit log cannot be used at position {position}: {why}")]
+    BadCopy {
+        /// The position in the commit log.
+        position: i64,
+        /// What is wrong there.
+        why: &'static str,
+    },
+    /// Another log has a different record than this one.
+    #[error("the commit logs differ at position {position}")]
+    Diverged {
+        /// Where the first different record starts.
+        position: i64,
+    },
     /// The store was closed.
     #[error("the message store is closed")]
     Closed,

@@ -39,6 +39,8 @@ pub(crate) struct Get<'a> {
     pub(crate) max_bytes: usize,
     pub(crate) filter: Option<&'a dyn MessageFilter>,
     pub(crate) reads: Reads,
+    /// Messages from this position of the commit log on are not returned yet.
+    pub(crate) log_end: i64,
 }
 
 /// Where the loop over the units stands.
@@ -135,6 +137,13 @@ impl Loop<'_> {
             return Ok(false);
         }
         let offset = self.result.next_begin_offset;
+        // A unit that points beyond the log is damaged, and must not block its queue.
+        if unit.physical_offset >= self.get.log_end && unit.physical_offset < self.log.end() as i64 {
+            if offset == self.get.offset {
+                self.result.status = GetStatus::OffsetOverflowOne;
+            }
+            return Ok(false);
+        }
         self.result.next_begin_offset += 1;
         if unit.physical_offset < self.skip_below {
             return Ok(true);

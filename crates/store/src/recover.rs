@@ -31,8 +31,9 @@ use crate::unit::Unit;
 use crate::{StoreConfig, StoreError};
 
 use records::Found;
-pub(crate) use records::Records;
+pub(crate) use records::{Records, whole_record};
 use scan::Scan;
+pub(crate) use units::{Run, Units};
 
 /// What recovery works on.
 pub(crate) struct Recovery<'a> {

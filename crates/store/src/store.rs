@@ -1,6 +1,8 @@
 //! The store: its parts, and the calls that are passed to them.
 
+mod copy;
 mod lifecycle;
+mod truncate;
 
 pub(crate) use lifecycle::Parts;
 
@@ -153,12 +155,34 @@ impl MessageStore {
         filter: Option<&dyn MessageFilter>,
         out: &mut Vec<u8>,
     ) -> Result<GetResult, StoreError> {
+        self.get_before(i64::MAX, topic, queue_id, offset, max_count, max_bytes, filter, out)
+    }
+
+    /// As [`get`](MessageStore::get), but stops at the first message at or behind the commit log position `log_end`, as it does at the
+    /// end of the queue. The max offset of the result still counts all messages.
+    #[expect(clippy::too_many_arguments, reason = "those of Apache's getMessage")]
+    pub fn get_before(
+        &self,
+        log_end: i64,
+        topic: &str,
+        queue_id: i32,
+        offset: i64,
+        max_count: usize,
+        max_bytes: usize,
+        filter: Option<&dyn MessageFilter>,
+        out: &mut Vec<u8>,
+    ) -> Result<GetResult, StoreError> {
         let copy = |record: &[u8]| {
             let is_whole = read::is_whole(record, topic);
             out.extend_from_slice(if is_whole { record } else { &[] });
             is_whole
         };
-        self.get_each(topic, queue_id, offset, max_count, max_bytes, filter, Reads::Whole, copy)
+        self.read(
+            topic,
+            queue_id,
+            read::Get { offset, max_count, max_bytes, filter, reads: Reads::Whole, log_end },
+            copy,
+        )
     }
 
     /// As [`get`](MessageStore::get), but shows each record where it lies, without a copy. Its head says that it is the message, and
@@ -176,11 +200,20 @@ impl MessageStore {
         reads: Reads,
         each: impl FnMut(&[u8]) -> bool,
     ) -> Result<GetResult, StoreError> {
+        self.read(topic, queue_id, read::Get { offset, max_count, max_bytes, filter, reads, log_end: i64::MAX }, each)
+    }
+
+    fn read(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        get: read::Get<'_>,
+        each: impl FnMut(&[u8]) -> bool,
+    ) -> Result<GetResult, StoreError> {
         self.while_open(|| {
             let Some(queue) = self.up_to_date_queue(topic, queue_id)? else {
                 return Ok(GetResult::empty(GetStatus::NoMatchedLogicQueue, 0));
             };
-            let get = read::Get { offset, max_count, max_bytes, filter, reads };
             read::get(&self.commit_log.log, &self.config, &queue, get, each)
         })
     }

@@ -56,12 +56,21 @@ impl IndexFiles {
                 bad.push(path);
             }
         }
-        let mut items_of_last = 0;
-        let last = good.last().map(|last| last.header.end_physical_offset);
-        for file in good.iter().rev().filter(|file| Some(file.header.end_physical_offset) == last) {
-            items_of_last += file.items_of_last_message()?;
-        }
+        let items_of_last = items_of_last(&good)?;
         Ok(Self { fs, directory, layout, good, bad, strays, items_of_last })
+    }
+
+    /// Durably removes the files that index a message at or behind `end`, and empty ones.
+    pub(super) fn cut(&mut self, end: i64, checkpoint: &Checkpoint) -> Result<(), StoreError> {
+        let kept = self
+            .good
+            .iter()
+            .take_while(|file| file.header.end_physical_offset < end && file.header.next_item > 1)
+            .count();
+        self.bad.extend(self.good.drain(kept..).map(|file| file.path.clone()));
+        self.items_of_last = items_of_last(&self.good)?;
+        self.settle(checkpoint)?;
+        checkpoint.sync()
     }
 
     /// Removes the files that are of no use, and takes back what the checkpoint says of them, durably.
@@ -77,6 +86,16 @@ impl IndexFiles {
         let on_disk = self.good.iter().rev().find(|file| file.is_full());
         checkpoint.index_flushed(on_disk.map_or(0, |file| file.header.end_timestamp))
     }
+}
+
+fn items_of_last(files: &[Arc<IndexFile>]) -> Result<usize, LogError> {
+    let last = files.last().map(|last| last.header.end_physical_offset);
+    files
+        .iter()
+        .rev()
+        .filter(|file| Some(file.header.end_physical_offset) == last)
+        .map(|file| file.items_of_last_message())
+        .sum()
 }
 
 /// The files that are named by a time, `yyyyMMddHHmmssSSS`, in order, and the others.

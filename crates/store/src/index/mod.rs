@@ -244,6 +244,22 @@ impl Index {
         outcome.map_err(|error: LogError| error.into())
     }
 
+    /// Follows a cut of the log. A file that reaches beyond `end` is built again in the background.
+    pub(crate) fn cut(&self, end: i64) -> Result<(), StoreError> {
+        let state = &mut *self.state.lock();
+        if state.last_header().is_none_or(|last| last.end_physical_offset < end) {
+            state.pending.retain(|entry| entry.physical_offset < end);
+            state.scanner.at = state.scanner.at.min(end as u64);
+            return Ok(());
+        }
+        state.files.good.extend(state.active.take().map(ActiveFile::into_file));
+        state.files.cut(end, &self.checkpoint)?;
+        state.pending.clear();
+        state.resumed = state.last_header().map_or(0, |last| last.end_physical_offset);
+        state.scanner = Scanner::new(state.resumed as u64);
+        Ok(())
+    }
+
     /// Indexes all that the log has now.
     pub(crate) fn build(&self) -> Result<(), StoreError> {
         self.catch_up(u64::MAX)

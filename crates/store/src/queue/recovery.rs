@@ -58,7 +58,7 @@ struct End {
     last: Option<Unit>,
 }
 
-/// Nobody else has the queue yet.
+/// Unless a method says otherwise, nobody else has the queue yet.
 impl Queue {
     /// Finds the last unit in the files, and cuts what is behind it. With the files in order that takes a few reads, however
     /// long they are; `is_unit_of` tells whether the log has the record of the unit at an offset. A unit that reaches behind
@@ -168,6 +168,23 @@ impl Queue {
         }
         state.settle_ext(last)?;
         Ok(true)
+    }
+
+    /// As [`truncate`](Queue::truncate), while others read the queue.
+    pub(crate) fn cut(&self, log_start: i64, log_end: i64) -> Result<(), LogError> {
+        let (_nobody_writes, _nor_syncs) = (self.writing.lock(), self.syncing.lock());
+        {
+            // Expired units count too, or a queue that keeps only those would start again at offset 0.
+            let mut state = self.state.lock();
+            state.min_position = state.units.files.first_offset().map_or(state.min_position, |first| first as i64);
+        }
+        loop {
+            match self.truncate(log_end) {
+                // A reader holds the files for one read.
+                Err(LogError::InUse { .. }) => std::thread::yield_now(),
+                outcome => return outcome.and_then(|_| self.correct_min_offset(log_start)),
+            }
+        }
     }
 
     /// Moves the min offset to the first message at or behind `physical_offset`, the start of the commit log.

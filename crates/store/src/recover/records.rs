@@ -137,7 +137,7 @@ impl Records<'_> {
 }
 
 /// The record at the start of `bytes` if it is whole, of the right CRC, and knows that it stands at `at`.
-pub(super) fn whole_record(bytes: &[u8], at: u64) -> Option<MessageRecord<'_>> {
+pub(crate) fn whole_record(bytes: &[u8], at: u64) -> Option<MessageRecord<'_>> {
     let (record, _) = decode_record(bytes, true).ok()?;
     (record.physical_offset == at as i64 && !record.topic.as_bytes().contains(&0)).then_some(record)
 }

@@ -19,39 +19,39 @@ const SLOTS: usize = 512;
 
 /// What the units of records depend on.
 #[derive(Clone)]
-pub(super) struct Units<'a> {
-    pub(super) queues: &'a Queues,
-    pub(super) deleted_topics: DeletedTopicsFile,
+pub(crate) struct Units<'a> {
+    pub(crate) queues: &'a Queues,
+    pub(crate) deleted_topics: DeletedTopicsFile,
     /// Records up to here, and such that were not the first of theirs, make no queues; -1 if all do.
-    pub(super) dispatched_to: i64,
-    pub(super) config: &'a StoreConfig,
+    pub(crate) dispatched_to: i64,
+    pub(crate) config: &'a StoreConfig,
 }
 
 /// The units of some records that follow each other.
-pub(super) struct Run {
+pub(crate) struct Run {
     /// Each as often as it was not found in `slots`.
     queues: Vec<Arc<Queue>>,
     /// One more than an index into `queues`, by a hash.
     slots: Box<[u32; SLOTS]>,
     units: Vec<PendingUnit>,
     /// Where the first record begins.
-    pub(super) start: u64,
+    pub(crate) start: u64,
     /// Where the last one ends.
-    pub(super) end: u64,
+    pub(crate) end: u64,
     /// The last record.
-    pub(super) last: Progress,
+    pub(crate) last: Progress,
 }
 
 /// A unit to be appended.
-pub(super) struct PendingUnit {
+pub(crate) struct PendingUnit {
     queue: usize,
-    pub(super) queue_offset: i64,
-    pub(super) unit: Unit,
-    pub(super) store_timestamp: i64,
+    pub(crate) queue_offset: i64,
+    pub(crate) unit: Unit,
+    pub(crate) store_timestamp: i64,
 }
 
 impl Run {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             queues: Vec::new(),
             slots: Box::new([0; SLOTS]),
@@ -63,7 +63,7 @@ impl Run {
     }
 
     /// Forgets the units.
-    pub(super) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.units.clear();
         if self.queues.len() > 8 * SLOTS {
             self.queues.clear();
@@ -72,7 +72,7 @@ impl Run {
     }
 
     /// Queues and what is to be appended there, in the order of the log.
-    pub(super) fn units(&self) -> impl Iterator<Item = (&Arc<Queue>, &PendingUnit)> {
+    pub(crate) fn units(&self) -> impl Iterator<Item = (&Arc<Queue>, &PendingUnit)> {
         self.units.iter().filter_map(|pending_unit| Some((self.queues.get(pending_unit.queue)?, pending_unit)))
     }
 
@@ -105,7 +105,7 @@ impl Run {
 
 impl Units<'_> {
     /// Adds the units of a record to those of the records before it.
-    pub(super) fn add(&self, record: &MessageRecord<'_>, run: &mut Run) -> Result<(), StoreError> {
+    pub(crate) fn add(&self, record: &MessageRecord<'_>, run: &mut Run) -> Result<(), StoreError> {
         run.last = Progress { physical_offset: record.physical_offset, store_timestamp: record.store_timestamp };
         run.end = record.physical_offset as u64 + record.total_size as u64;
         // Inner batches belong to queues of another kind.

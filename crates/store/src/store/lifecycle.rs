@@ -154,6 +154,7 @@ impl MessageStore {
             keeps_files: AtomicBool::new(false),
             manual_rounds: AtomicU32::new(0),
             retention_guard: Default::default(),
+            written_to: Mutex::default(),
             pending_writes: Mutex::new(pending_writes),
         });
         let task = Arc::clone(&background).task();

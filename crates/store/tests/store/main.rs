@@ -18,6 +18,7 @@ mod power_cut;
 mod put_get;
 mod queues;
 mod read_only;
+mod replica;
 mod retention;
 mod scan;
 mod stray_files;

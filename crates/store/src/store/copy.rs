@@ -1,0 +1,177 @@
+//! Copying the commit log between replicas, byte for byte. Only whole, checked records enter the copy, so it never has a torn end.
+
+use rocketmq_codec::i32_at;
+use rocketmq_codec::message::{BLANK_MAGIC, MAGIC_V1, MAGIC_V2, MessageRecord};
+
+use super::MessageStore;
+use crate::StoreError;
+use crate::batch::has_queue_offset;
+use crate::commit_log::BLANK_BYTES;
+use crate::deletion::DeletedTopicsFile;
+use crate::message::Arrival;
+use crate::record::find_record;
+use crate::recover::{Run, Units, whole_record};
+
+const OTHER_FILE_SIZE: &str = "the files have another size; all replicas need the same mappedFileSizeCommitLog";
+
+impl MessageStore {
+    /// Appends at most `max_bytes` of the commit log from `position` on to `out`, never across two files. Returns how many: 0 at the
+    /// end of the log, and before its start.
+    pub fn read_log(&self, position: i64, max_bytes: usize, out: &mut Vec<u8>) -> Result<usize, StoreError> {
+        let (mut reader, at) = (self.commit_log.log.cursor(), position.max(0) as u64);
+        let len = (reader.end().min(reader.next_segment(at)).saturating_sub(at) as usize).min(max_bytes);
+        Ok(reader.with_bytes(at, len, |bytes| out.extend_from_slice(bytes))?.map_or(0, |()| len))
+    }
+
+    /// The start of a record about `distance` bytes before `position`; `position` itself if there is none before it.
+    pub fn record_before(&self, position: i64, distance: i64) -> Result<i64, StoreError> {
+        let Some(first) = self.commit_log.log.files().first_offset() else { return Ok(position) };
+        let (mut reader, end, mut distance) = (self.commit_log.log.cursor(), position as u64, distance.max(1) as u64);
+        loop {
+            let from = end.saturating_sub(distance);
+            if from <= first {
+                return Ok(first.min(end) as i64);
+            }
+            let until = reader.next_segment(from).min(end);
+            if let Some(found) = find_record(&mut reader, from, until, |_, _| Ok(true))? {
+                return Ok(found as i64);
+            }
+            distance *= 2;
+        }
+    }
+
+    /// Compares the whole records in `bytes`, which start at `position` of another log, with this log as far as it goes. Returns how
+    /// many bytes are equal.
+    ///
+    /// # Errors
+    /// [`StoreError::Diverged`] at the first record that differs.
+    pub fn compare_copy(&self, position: i64, bytes: &[u8]) -> Result<usize, StoreError> {
+        let (mut reader, mut done) = (self.commit_log.log.cursor(), 0);
+        loop {
+            let (at, rest) = (position as u64 + done as u64, &bytes[done..]);
+            if at >= reader.end() || rest.len() < BLANK_BYTES {
+                return Ok(done);
+            }
+            let len = i32_at(rest, 0).unwrap_or(0).max(BLANK_BYTES as i32) as usize;
+            // What follows a blank is arbitrary.
+            let compared = if is_blank(rest) { BLANK_BYTES } else { len.min(rest.len()) };
+            if reader.with_bytes(at, compared, |own| *own == rest[..compared])? != Some(true) {
+                return Err(StoreError::Diverged { position: at as i64 });
+            }
+            if len > rest.len() {
+                return Ok(done);
+            }
+            done += len;
+        }
+    }
+
+    /// Appends the whole records in `bytes`, which start at `position` of another log, and shows each to `each`. Returns how many bytes
+    /// that were; the caller passes the rest again when it has more. An empty log can begin at the start of any file. Nothing else may
+    /// write to the store meanwhile.
+    ///
+    /// # Errors
+    /// [`StoreError::BadCopy`], and those of [`put`](MessageStore::put). Records before the failure may have been appended.
+    pub fn append_copy(
+        &self,
+        position: i64,
+        bytes: &[u8],
+        mut each: impl FnMut(&MessageRecord<'_>),
+    ) -> Result<usize, StoreError> {
+        let mut done = 0;
+        while let Some(piece) = self.next_piece(position + done as i64, &bytes[done..])? {
+            let at = position + done as i64;
+            self.continue_at(at)?;
+            done += if is_blank(piece) {
+                self.commit_log.append_copy(&piece[..BLANK_BYTES], true, 0, &[], &self.dispatcher)?;
+                piece.len()
+            } else {
+                self.append_records(at, &bytes[done..], &mut each)?
+            };
+        }
+        self.ahead.grown_to(self.commit_log.log.end());
+        Ok(done)
+    }
+
+    fn continue_at(&self, position: i64) -> Result<(), StoreError> {
+        match self.max_physical_offset() {
+            end if end == position => Ok(()),
+            0 if position > 0 && (position as u64).is_multiple_of(self.config.commit_log_segment_bytes) => {
+                self.writable()?;
+                // Removes an empty first file.
+                self.commit_log.cut(0)?;
+                Ok(self.commit_log.cut(position as u64)?)
+            }
+            0 => Err(StoreError::BadCopy { position, why: OTHER_FILE_SIZE }),
+            _ => Err(StoreError::BadCopy { position, why: "this log ends elsewhere" }),
+        }
+    }
+
+    /// The record, or the blank rest of a file, at the start of `bytes`; `None` while it is incomplete.
+    fn next_piece<'b>(&self, position: i64, bytes: &'b [u8]) -> Result<Option<&'b [u8]>, StoreError> {
+        let (Some(len), Some(magic)) = (i32_at(bytes, 0), i32_at(bytes, 4)) else { return Ok(None) };
+        let (len, file_bytes) = (i64::from(len), self.config.commit_log_segment_bytes as i64);
+        if !matches!(magic, MAGIC_V1 | MAGIC_V2 | BLANK_MAGIC) || len < BLANK_BYTES as i64 {
+            return Err(StoreError::BadCopy { position, why: "no record starts there" });
+        }
+        let left = file_bytes - position % file_bytes;
+        let fits = if magic == BLANK_MAGIC { len == left } else { len + BLANK_BYTES as i64 <= left };
+        if fits { Ok(bytes.get(..len as usize)) } else { Err(StoreError::BadCopy { position, why: OTHER_FILE_SIZE }) }
+    }
+
+    /// Appends records with one write, up to a blank or to the first message of a queue.
+    fn append_records(
+        &self,
+        position: i64,
+        bytes: &[u8],
+        each: &mut impl FnMut(&MessageRecord<'_>),
+    ) -> Result<usize, StoreError> {
+        let units = Units {
+            queues: &self.queues,
+            deleted_topics: DeletedTopicsFile::default(),
+            dispatched_to: -1,
+            config: &self.config,
+        };
+        let (mut run, mut done) = (Run::new(), 0);
+        while let Some(piece) =
+            self.next_piece(position + done as i64, &bytes[done..])?.filter(|piece| !is_blank(piece))
+        {
+            let position = position + done as i64;
+            let Some(record) = whole_record(piece, position as u64) else {
+                return Err(StoreError::BadCopy { position, why: "the record is damaged" });
+            };
+            if record.queue_offset == 0 && has_queue_offset(record.sys_flag) {
+                if done > 0 {
+                    break;
+                }
+                self.restart_queue(&record)?;
+            }
+            units.add(&record, &mut run)?;
+            each(&record);
+            done += piece.len();
+        }
+        let arrivals: Vec<_> = run
+            .units()
+            .map(|(queue, pending)| Arrival {
+                slot: queue.slot(),
+                queue_offset: pending.queue_offset,
+                tags_code: pending.unit.tags_code,
+                physical_offset: pending.unit.physical_offset,
+                size: pending.unit.size,
+                store_timestamp: pending.store_timestamp,
+            })
+            .collect();
+        self.commit_log.append_copy(&bytes[..done], false, run.last.store_timestamp, &arrivals, &self.dispatcher)?;
+        Ok(done)
+    }
+
+    /// Deletions are not in the log, but a queue that starts again at 0 was deleted some time after its last message.
+    fn restart_queue(&self, first: &MessageRecord<'_>) -> Result<(), StoreError> {
+        self.dispatcher.drain();
+        let old = self.queues.find(&first.topic, first.queue_id).filter(|queue| queue.max_offset() > 0);
+        old.map_or(Ok(()), |old| self.repeat_deletion(&first.topic, old.max_physical_offset()))
+    }
+}
+
+fn is_blank(piece: &[u8]) -> bool {
+    i32_at(piece, 4) == Some(BLANK_MAGIC)
+}

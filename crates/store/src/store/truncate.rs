@@ -1,0 +1,69 @@
+//! Cutting a running store, for a replica whose last messages the new master does not have.
+
+use std::thread;
+use std::time::Duration;
+
+use rocketmq_log::with_causes;
+
+use super::MessageStore;
+use crate::StoreError;
+use crate::health::End;
+use crate::record::record_head;
+
+impl MessageStore {
+    /// Durably removes every record that ends behind `position`, with its queue entry and its keys. Others may read meanwhile, but not write.
+    ///
+    /// # Errors
+    /// [`StoreError::BadCopy`] for a position before the start of the log. After a failure of the disk the store takes no more
+    /// writes, and the next start recovers a log that ends somewhere between `position` and its old end.
+    pub fn truncate(&self, position: i64) -> Result<(), StoreError> {
+        let (_no_deletion, health) = (self.deleting.lock(), &self.queues.health);
+        health.ensure_running()?;
+        let mut no_housekeeping = self.background.written_to.lock();
+        if position >= self.max_physical_offset() {
+            return Ok(());
+        }
+        if position < self.min_physical_offset() {
+            return Err(StoreError::BadCopy { position, why: "this log starts later" });
+        }
+        self.dispatcher.drain();
+        self.flush().map_err(|error| StoreError::Poisoned { reason: error.to_string() })?;
+        // A sync that is planned or in flight would move the checkpoint beyond the cut.
+        *no_housekeeping = None;
+        while self.background.syncer.is_busy() {
+            thread::sleep(Duration::from_millis(1));
+        }
+        let end = self.record_boundary(position)?;
+        self.background.flusher.while_paused(|| self.cut(end)).inspect_err(|error| {
+            health.require_recovery(error);
+            health.end(End::Poisoned(with_causes(error)));
+        })
+    }
+
+    /// The last position up to `position` that is not inside a record.
+    fn record_boundary(&self, position: i64) -> Result<i64, StoreError> {
+        let (mut at, mut reader) = (self.record_before(position, 1)?, self.commit_log.log.cursor());
+        loop {
+            let size = record_head(&mut reader, at)?.map(|head| i64::from(head.size.max(1)));
+            let next = size.map_or(reader.next_segment(at as u64) as i64, |size| at + size);
+            if next > position {
+                return Ok(at);
+            }
+            at = next;
+        }
+    }
+
+    fn cut(&self, end: i64) -> Result<(), StoreError> {
+        let last = self.record_before(end, 1)?;
+        self.background.checkpoint.rewind(last, end)?;
+        self.dispatcher.rewind(last);
+        for queue in self.queues.all().iter().filter(|queue| queue.max_physical_offset() > end) {
+            queue.cut(self.min_physical_offset(), end)?;
+            self.queues.note_unsynced(queue);
+            self.commit_log.exclusively(|_, offsets| offsets.set(queue.slot(), queue.max_offset()));
+        }
+        self.commit_log.cut(end as u64)?;
+        self.deleted_topics.cap(end)?;
+        self.background.index.cut(end)
+    }
+}
