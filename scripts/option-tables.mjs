@@ -33,7 +33,13 @@ function settings(which) {
     const pairs = [...list.matchAll(/\("(\w+)", "(.*?)"\)/g)]
     return { head: ['Setting', 'Value'], rows: pairs.map(([, key, value]) => [`\`${key}\``, value && `\`${value}\``]) }
   }
-  const sources = ['crates/broker-core/src/config/mod.rs', 'crates/store/src/config.rs'].map(read).join('\n')
+  const sources = [
+    'crates/broker-core/src/config/mod.rs',
+    'crates/broker-core/src/config/replication.rs',
+    'crates/store/src/config.rs'
+  ]
+    .map(read)
+    .join('\n')
   const docs = new Map(
     [...sources.matchAll(/(?:^ {4}\/\/\/.*\n)+/gm)].flatMap(([block]) => {
       const text = block.replaceAll(/\s*\/\/\/ ?/g, ' ').trim()

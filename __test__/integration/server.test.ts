@@ -211,7 +211,7 @@ describe('startServer', () => {
   })
 
   it('refuses settings that it could not honour', async () => {
-    await assert.rejects(startServer({ config: { brokerRole: 'SLAVE' } }), /brokerRole=SLAVE is not supported/)
+    await assert.rejects(startServer({ config: { brokerRole: 'SLAVE' } }), /brokerRole=SLAVE needs a brokerId/)
     await assert.rejects(startServer({ config: { listenPort: 'many' } }), /listenPort=many/)
   })
 })

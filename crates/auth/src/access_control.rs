@@ -3,6 +3,7 @@
 use std::ops::Deref;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
@@ -12,6 +13,7 @@ use crate::change::{Change, ChangeError};
 use crate::config::AclConfig;
 use crate::error::SecurityError;
 use crate::plain_acl;
+use crate::sealed::{seal, unseal};
 use crate::user::{User, Users};
 use crate::user_file::UserFile;
 
@@ -20,6 +22,7 @@ use crate::user_file::UserFile;
 pub struct AccessControl {
     config: AclConfig,
     users: ArcSwap<Users>,
+    version: AtomicU64,
     /// Held during a change.
     file: Mutex<UserFile>,
 }
@@ -43,7 +46,7 @@ impl AccessControl {
             let path = file.path();
             warnings.push(format!("the users in {} are not checked: set authenticationEnabled=true", path.display()));
         }
-        Ok(Self { config, users: ArcSwap::from_pointee(users), file: Mutex::new(file) })
+        Ok(Self { config, users: ArcSwap::from_pointee(users), version: AtomicU64::new(0), file: Mutex::new(file) })
     }
 
     /// The settings that it was opened with.
@@ -68,9 +71,41 @@ impl AccessControl {
         let by_super_user = !self.config.authentication_enabled
             || caller.is_some_and(|caller| users.reauthenticate(caller).is_ok_and(|caller| caller.is_super));
         change.apply(&mut users, by_super_user)?;
+        Ok(self.publish(&file, users)?)
+    }
+
+    fn publish(&self, file: &UserFile, users: Users) -> Result<(), SecurityError> {
         file.save(&users)?;
         self.users.store(Arc::new(users));
+        self.version.fetch_add(1, Ordering::Release);
         Ok(())
+    }
+
+    /// How many changes there were since the start.
+    pub fn version(&self) -> u64 {
+        self.version.load(Ordering::Acquire)
+    }
+
+    /// All users and policies for a slave, encrypted with `innerClientAuthenticationCredentials`.
+    pub fn export(&self) -> Result<Vec<u8>, SecurityError> {
+        let bytes = self.file.lock().encode(&self.users.load());
+        self.with_inner_secret(|secret| seal(secret, bytes))
+    }
+
+    /// Replaces all users and policies by the master's [`export`](Self::export), and returns whether they differed. Blocks.
+    pub fn replace(&self, exported: &[u8]) -> Result<bool, SecurityError> {
+        let (text, mut file) = (self.with_inner_secret(|secret| unseal(secret, exported))?, self.file.lock());
+        if file.encode(&self.users.load()) == text.as_bytes() {
+            return Ok(false);
+        }
+        let users = file.decode(&text)?;
+        self.publish(&file, users).map(|()| true)
+    }
+
+    fn with_inner_secret<T>(&self, apply: impl FnOnce(&str) -> Option<T>) -> Result<T, SecurityError> {
+        let remedy = "users cannot be copied: all replicas need the same innerClientAuthenticationCredentials";
+        let applied = self.config.inner_credentials.as_ref().and_then(|inner| apply(inner.secret_key.expose()));
+        applied.ok_or_else(|| SecurityError::Settings(remedy.to_owned()))
     }
 }
 

@@ -13,6 +13,7 @@ mod error;
 mod plain_acl;
 mod policy;
 mod resource;
+mod sealed;
 mod text_file;
 mod user;
 mod user_file;

@@ -58,16 +58,20 @@ impl UserFile {
     }
 
     pub(crate) fn load(&mut self) -> Result<Users, SecurityError> {
-        let mut users = Users::default();
         if !self.exists()? {
-            return Ok(users);
+            return Ok(Users::default());
         }
+        self.decode(&read_text(&*self.fs, &self.path())?)
+    }
+
+    pub(crate) fn decode(&mut self, text: &str) -> Result<Users, SecurityError> {
+        let mut users = Users::default();
         let path = self.path();
         let invalid = |cause: String| {
             SecurityError::file(&path, format_args!("{cause}; fix the file or restore it from a backup"))
         };
         // serde's own message may quote a password.
-        let content: Content = serde_json::from_str(&read_text(&*self.fs, &path)?).map_err(|error| {
+        let content: Content = serde_json::from_str(text).map_err(|error| {
             let what =
                 if error.is_data() { "a member is missing, unknown or of the wrong type" } else { "malformed JSON" };
             invalid(format!("line {}, column {}: {what}", error.line(), error.column()))
@@ -86,7 +90,7 @@ impl UserFile {
         Ok(users)
     }
 
-    pub(crate) fn save(&self, users: &Users) -> Result<(), SecurityError> {
+    pub(crate) fn encode(&self, users: &Users) -> Vec<u8> {
         let stored = |user: &Arc<User>| {
             let UserInfo { username, user_type, user_status, .. } = user.info();
             StoredUser {
@@ -98,7 +102,11 @@ impl UserFile {
             }
         };
         let content = Content { imported: self.imported.clone(), users: users.iter().map(stored).collect() };
-        self.replace(&json::to_vec_pretty(&content))
+        json::to_vec_pretty(&content)
+    }
+
+    pub(crate) fn save(&self, users: &Users) -> Result<(), SecurityError> {
+        self.replace(&self.encode(users))
             .map_err(|error| SecurityError::file(&self.path(), format_args!("writing failed: {error}")))
     }
 

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use parking_lot::Mutex;
 use rocketmq_codec::message::message_id::UniqueIdGenerator;
 use rocketmq_env::Clock;
-use rocketmq_store::MessageStore;
+use rocketmq_store::{EpochFile, MessageStore};
 
 use crate::clients::Clients;
 use crate::meta::Meta;
@@ -23,6 +23,8 @@ pub struct Core {
     pub clock: Arc<dyn Clock>,
     /// For reading; every write goes through [`writer`](Self::writer).
     pub store: Arc<MessageStore>,
+    /// Which master wrote which part of the log; `None` unless in controller mode.
+    pub epochs: Option<EpochFile>,
     /// Settings and tables.
     pub meta: Arc<Meta>,
     /// Connected clients.

@@ -45,6 +45,9 @@ pub enum BrokerError {
     /// At the end files under `config/` could not be written. All else ended in good order.
     #[error("not everything is on disk: {0}. What is missing there is lost with this process")]
     NotPersisted(String),
+    /// The settings of replication contradict each other, or the directory.
+    #[error("{0}")]
+    Replication(String),
     /// A thread cannot be started.
     #[error("cannot start the thread {name}")]
     Thread {

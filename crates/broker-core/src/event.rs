@@ -141,6 +141,16 @@ pub enum BrokerEvent {
         /// What was wrong and what was done.
         cause: String,
     },
+    /// The role, the in-sync set or a replication link has changed.
+    ReplicationChanged {
+        /// What has changed.
+        text: String,
+    },
+    /// A replica was refused, lost or truncated, or lacks old messages.
+    ReplicationProblem {
+        /// What happened, and what to do.
+        text: String,
+    },
     /// Others left files among those of the store. They are left alone.
     StrayFiles {
         /// Which.
@@ -201,6 +211,7 @@ impl fmt::Display for BrokerEvent {
                  -Dcom.rocketmq.sendMessageWithVIPChannel=false"
             ),
             Self::ConnectionsRefused { cause } => write!(f, "new connections are refused: {cause}"),
+            Self::ReplicationChanged { text } | Self::ReplicationProblem { text } => f.write_str(text),
             Self::ConnectionsResumed => f.write_str("new connections are taken again"),
             Self::MessagesDropped { topic, count, cause } => {
                 write!(f, "dropped {count} waiting message(s) for topic {topic}: {cause}")
@@ -232,6 +243,8 @@ impl BrokerEvent {
             Self::Audit { kind: AuditKind::Failure, .. } => error!(event = "tls_reload_failed", "{self}"),
             Self::Registered { namesrv_addr } => info!(event = "registered", namesrv_addr, "{self}"),
             Self::Persisted { file } => info!(event = "persisted", file, "{self}"),
+            Self::ReplicationChanged { .. } => info!(event = "replication_changed", "{self}"),
+            Self::ReplicationProblem { .. } => warn!(event = "replication_problem", "{self}"),
             Self::ConnectionsResumed => info!(event = "connections_resumed", "{self}"),
             Self::ServiceRecovered { service } => info!(event = "service_recovered", service, "{self}"),
             Self::RegistrationFailed { namesrv_addr, .. } => {

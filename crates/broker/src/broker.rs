@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rocketmq_auth::{AccessControl, SecurityConfig};
 use rocketmq_broker_core::config::{BrokerConfig, MetricsExporterType};
 use rocketmq_broker_core::context::Core;
@@ -17,7 +18,9 @@ use rocketmq_broker_core::stats::history::Totals;
 use rocketmq_env::{Clock, Fs, sleep};
 use rocketmq_remoting::{ChannelOptions, Client, EventLoops, Server, ServerOptions, serve_text};
 
+use crate::cluster::node::Node;
 use crate::cluster::registration::Registrar;
+use crate::cluster::replication::Replication;
 use crate::front::context::Front;
 use crate::front::oneways::COUNTING;
 use crate::security::Security;
@@ -54,6 +57,7 @@ pub struct Broker {
     warnings: Vec<String>,
     front: Arc<Front>,
     registrar: Arc<Registrar>,
+    replication: Mutex<Option<Replication>>,
     tasks: Tasks,
     runtime: Arc<Runtime>,
 }
@@ -89,10 +93,10 @@ impl Broker {
         let SecurityConfig { acl, name_server_credentials, .. } = &config.security;
         let access = AccessControl::open(acl.clone(), fs, &config.store.root.join("config"), &mut warnings)?;
         let credentials = name_server_credentials.as_ref().or(acl.inner_credentials.as_ref());
-        let options = ChannelOptions { tls: outgoing_tls, ..Default::default() };
+        let options = ChannelOptions { tls: outgoing_tls.clone(), ..Default::default() };
         let client =
             Arc::new(Client::new(Arc::clone(loops), Arc::clone(&clock), options).with_credentials(credentials));
-        let front = Arc::new(Front::new(Arc::clone(core), access, audit, Arc::downgrade(&client)));
+        let front = Arc::new(Front::new(Arc::clone(core), access, Arc::clone(&audit), Arc::downgrade(&client)));
         let listen = |address| {
             Server::bind_with(
                 address,
@@ -120,6 +124,21 @@ impl Broker {
         }
         let tasks = Tasks::new(Arc::clone(loops), Arc::clone(&core.stats));
         let registrar = Registrar::new(Arc::clone(&core.meta), client, Arc::clone(&clock));
+        let replicate = || {
+            let node = Node {
+                runtime: Arc::clone(&runtime),
+                core: Arc::clone(core),
+                config: config.replication.clone(),
+                access: Arc::clone(&front.access),
+                audit,
+                admission,
+                outgoing_tls,
+                fs: Arc::clone(fs),
+                loops: Arc::clone(loops),
+            };
+            Replication::start(node, &tasks, Arc::clone(&front.role_hint), registrar.master.subscribe())
+        };
+        let replication = Mutex::new(config.replication.is_enabled().then(replicate).transpose()?);
         tasks.spawn("registration", Arc::clone(&registrar).run(route_requests));
         let counted = Arc::clone(&front);
         tasks.spawn("one-way reporting", async move {
@@ -129,7 +148,7 @@ impl Broker {
             }
         });
         let metrics_address = serve_metrics(core, &tasks)?;
-        Ok(Broker { servers, local_address, metrics_address, warnings, front, registrar, tasks, runtime })
+        Ok(Broker { servers, local_address, metrics_address, warnings, front, registrar, replication, tasks, runtime })
     }
 
     /// Where the broker listens, with the port that was picked for port 0.
@@ -182,6 +201,11 @@ impl Broker {
         let began = core.clock.uptime();
         core.stopping.store(true, Ordering::Release);
         self.servers.iter().for_each(Server::stop_accepting);
+        let replication = self.replication.lock().take();
+        let resigned = match replication {
+            Some(replication) => replication.stop().await,
+            None => Ok(()),
+        };
         self.tasks.stop();
         let name_servers_told = self.registrar.unregister_all().await;
         let held_pulls_answered = core.waiters.wake_if(|_| true);
@@ -198,6 +222,7 @@ impl Broker {
         let runtime = Arc::clone(&self.runtime);
         let closed = tokio::task::spawn_blocking(move || runtime.close()).await;
         closed.map_err(|panic| BrokerError::NotPersisted(panic.to_string()))??;
+        resigned?;
         let Totals { messages_put, messages_got, .. } = core.stats.totals();
         Ok(ShutdownSummary {
             messages_put,

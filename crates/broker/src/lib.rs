@@ -12,6 +12,8 @@ mod security;
 mod tasks;
 
 pub use broker::{Broker, ShutdownSummary};
-pub use rocketmq_broker_core::config::{BrokerConfig, BrokerConfigFile, ConfigError, MetricsExporterType};
+pub use rocketmq_broker_core::config::{
+    BrokerConfig, BrokerConfigFile, BrokerRole, ConfigError, MetricsExporterType, ReplicationConfig,
+};
 pub use rocketmq_broker_core::error::BrokerError;
 pub use rocketmq_broker_core::event::{BrokerEvent, EventSink};

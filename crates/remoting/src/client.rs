@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rocketmq_auth::Credentials;
-use rocketmq_codec::{Command, EncodeHeader, FrameWriter, Head, SerializeType, Signer, response_code};
+use rocketmq_codec::{
+    Command, EncodeHeader, FLAG_ONEWAY, FrameError, FrameWriter, Head, SerializeType, Signer, response_code,
+};
 use rocketmq_env::Clock;
 use tokio::sync::oneshot;
 
@@ -103,19 +105,38 @@ impl Client {
     ) -> Result<OwnedCommand, Failure> {
         let (waiter, answer) = oneshot::channel();
         self.channels.channel(address).submit(|submission| {
-            submission.request(waiter, timeout, |out, opaque| {
-                let mut frame = FrameWriter::begin(out, SerializeType::Json, Head::request(code, opaque));
-                if let Some(signer) = &self.signer {
-                    frame.sign_with(signer);
-                }
-                frame.header(header);
-                frame.begin_body().extend_from_slice(body);
-                frame.finish()
-            });
+            submission
+                .request(waiter, timeout, |out, opaque| self.encode(out, Head::request(code, opaque), header, body));
         });
         answer.await.unwrap_or_else(|_| {
             Err(Failure { kind: FailureKind::Closed, message: "the client was shut down".to_owned() })
         })
+    }
+
+    /// Sends a request that gets no response. It is lost if the server cannot be reached.
+    pub fn oneway(&self, address: &str, code: i32, header: &impl EncodeHeader, body: &[u8]) {
+        self.channels.channel(address).submit(|submission| {
+            submission.oneway(|out, opaque| {
+                self.encode(out, Head { flag: FLAG_ONEWAY, ..Head::request(code, opaque) }, header, body)
+            });
+        });
+    }
+
+    /// Appends a request to `out`, signed if this client has credentials.
+    pub fn encode(
+        &self,
+        out: &mut Vec<u8>,
+        head: Head<'_>,
+        header: &impl EncodeHeader,
+        body: &[u8],
+    ) -> Result<(), FrameError> {
+        let mut frame = FrameWriter::begin(out, SerializeType::Json, head);
+        if let Some(signer) = &self.signer {
+            frame.sign_with(signer);
+        }
+        frame.header(header);
+        frame.begin_body().extend_from_slice(body);
+        frame.finish()
     }
 
     /// Fails what waits and closes every connection.

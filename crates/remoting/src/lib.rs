@@ -12,6 +12,7 @@
 mod acceptance;
 mod admission;
 mod burst;
+mod byte_stream;
 mod channel;
 mod channel_handler;
 mod channels;
@@ -29,6 +30,7 @@ mod tls;
 pub use acceptance::Acceptance;
 pub use admission::Admission;
 pub use burst::Burst;
+pub use byte_stream::ByteStream;
 pub use channel::{Channel, Submission};
 pub use channel_handler::{ChannelHandler, ChannelOptions, Failure, FailureKind};
 pub use channels::Channels;

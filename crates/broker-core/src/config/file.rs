@@ -83,17 +83,13 @@ impl ConfigError {
 
 /// Keys for things that are not there: any other value than this one would be a promise that is not kept.
 const ONLY_VALUES: &[(&str, &str)] = &[
-    ("brokerId", "0"),
-    ("brokerRole", "ASYNC_MASTER"),
     ("configManagerVersion", "v1"),
     ("duplicationEnable", "false"),
-    ("enableControllerMode", "false"),
     ("enableDLegerCommitLog", "false"),
     ("enableLmq", "false"),
     ("enableMultiDispatch", "false"),
     ("enableSlaveActingMaster", "false"),
     ("enabledAppendPropCRC", "false"),
-    ("haMasterAddress", ""),
     ("indexFileReadEnable", "true"),
     ("indexFileWriteEnable", "true"),
     ("indexRocksDBEnable", "false"),
@@ -143,7 +139,7 @@ impl BrokerConfigFile {
                 self.warnings
                     .push(format!("{key}={value}: all of that is the value; a comment needs a line of its own"));
             }
-        } else if key != HA_LISTEN_PORT {
+        } else {
             self.warnings.push(without_effect(&key));
         }
         if APACHE_KEYS.split(' ').any(|name| name == key) && !SECRETS.contains(&key.as_str()) {
@@ -152,9 +148,6 @@ impl BrokerConfigFile {
         Ok(())
     }
 }
-
-/// Where slaves would find the broker. It has none, so that nobody misses anything: no warning is worth it.
-const HA_LISTEN_PORT: &str = "haListenPort";
 
 pub(crate) fn bad_value(line: usize, key: String, value: &str, expected: &'static str) -> ConfigError {
     // What stands before an @ may be a password.
@@ -320,7 +313,7 @@ mod tests {
 
     #[test]
     fn what_this_broker_cannot_do_is_an_error() {
-        for line in ["brokerRole=SLAVE", "enableDLegerCommitLog=true", "storeType=defaultRocksDB", "brokerId=1"] {
+        for line in ["enableSlaveActingMaster=true", "enableDLegerCommitLog=true", "storeType=defaultRocksDB"] {
             let error = BrokerConfigFile::parse(line).unwrap_err();
             assert!(matches!(error, ConfigError::NotSupported { .. }), "{line}: {error}");
         }

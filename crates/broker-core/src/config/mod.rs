@@ -3,6 +3,7 @@
 mod apache_keys;
 pub(crate) mod file;
 
+pub(crate) mod replication;
 pub(crate) mod settings;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use rocketmq_codec::body::perm;
 use rocketmq_store::StoreConfig;
 
 pub use file::{BrokerConfigFile, ConfigError};
+pub use replication::{BrokerRole, ReplicationConfig};
 
 use crate::event::EventSink;
 
@@ -25,7 +27,7 @@ pub struct BrokerConfig {
     pub broker_cluster_name: String,
     /// `brokerName`: the name of the broker. Default: the host's name.
     pub broker_name: String,
-    /// `brokerId`; 0 is the master, the only kind there is here.
+    /// `brokerId`: 0 for a master, a higher number for each of its slaves. Default: `0`.
     pub broker_id: i64,
     /// `bindAddress`: the IP address to listen on; `0.0.0.0` opens the broker to the network, as it is by default at
     /// Apache's. Default: `127.0.0.1`.
@@ -35,7 +37,8 @@ pub struct BrokerConfig {
     /// `brokerIP1`: the host that clients connect to. Default: the bound address, or for `0.0.0.0` the address of the
     /// interface with the default route.
     pub broker_ip1: Option<String>,
-    /// The port that clients are told to connect to, where it differs from the one listened on (port forwarding).
+    /// `advertisedPort`: the port that clients are told to connect to, behind port forwarding. Apache has no such setting.
+    /// Default: the port listened on.
     pub advertised_port: Option<u16>,
     /// `namesrvAddr`: the name servers to register with, as `host:port`, separated by `;` or `,`. Default: none.
     pub namesrv_addrs: Vec<String>,
@@ -141,6 +144,8 @@ pub struct BrokerConfig {
     pub max_held_pulls: usize,
     /// Bytes of replies that wait for a synchronous flush; further sends are answered SYSTEM_BUSY. Default 64 MiB.
     pub max_deferred_reply_bytes: usize,
+    /// Slaves and failover.
+    pub replication: ReplicationConfig,
     /// The message store under the broker.
     pub store: StoreConfig,
     /// TLS, users and permissions.
@@ -224,6 +229,7 @@ impl BrokerConfig {
             metrics_prom_exporter_port: 5_557,
             max_held_pulls: 65_536,
             max_deferred_reply_bytes: 64 * 1024 * 1024,
+            replication: ReplicationConfig::default(),
             store: StoreConfig::new(store_root),
             security: SecurityConfig::default(),
             events: EventSink::default(),

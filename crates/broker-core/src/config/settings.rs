@@ -4,9 +4,10 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use ipnet::IpNet;
 use rocketmq_store::FlushDiskType;
 
-use super::{BrokerConfig, MetricsExporterType};
+use super::{BrokerConfig, BrokerRole, MetricsExporterType};
 
 /// A setting.
 pub(crate) struct Setting {
@@ -53,6 +54,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     setting!("bindAddress", bind_address),
     setting!("listenPort", listen_port),
     setting!("brokerIP1", broker_ip1),
+    setting!("advertisedPort", advertised_port),
     setting!("namesrvAddr", namesrv_addrs),
     setting!("brokerPermission", broker_permission, while running),
     setting!("defaultTopicQueueNums", default_topic_queue_nums),
@@ -119,6 +121,50 @@ pub(crate) const SETTINGS: &[Setting] = &[
     setting!("metricsExporterType", metrics_exporter_type),
     setting!("metricsPromExporterHost", metrics_prom_exporter_host),
     setting!("metricsPromExporterPort", metrics_prom_exporter_port),
+    Setting {
+        key: "brokerId",
+        set: |config, value| {
+            // Files for controller mode say -1.
+            config.broker_id = if value == "-1" { -1 } else { Value::read(value)? };
+            Ok(())
+        },
+        show: |config| config.broker_id.show(),
+        changes_while_running: false,
+    },
+    Setting {
+        key: "brokerRole",
+        set: |config, value| {
+            let mut roles = [BrokerRole::AsyncMaster, BrokerRole::SyncMaster, BrokerRole::Slave].into_iter();
+            let role = roles.find(|role| role.name().eq_ignore_ascii_case(value));
+            config.replication.broker_role = Some(role.ok_or("ASYNC_MASTER, SYNC_MASTER or SLAVE")?);
+            Ok(())
+        },
+        show: |config| config.replication.broker_role.unwrap_or_default().name().to_owned(),
+        changes_while_running: false,
+    },
+    setting!("haListenPort", replication.listen_port),
+    setting!("haAdvertisedPort", replication.advertised_port),
+    setting!("brokerIP2", replication.advertised_host),
+    setting!("haMasterAddress", replication.master_address),
+    setting!("haAllowedAddresses", replication.allowed_addresses),
+    setting!("inSyncReplicas", replication.in_sync_replicas),
+    setting!("slaveTimeout", replication.slave_timeout),
+    setting!("slaveReadEnable", replication.slave_read_enable),
+    setting!("haTransferBatchSize", replication.transfer_batch_bytes),
+    setting!("haSendHeartbeatInterval", replication.link_heartbeat_interval),
+    setting!("haHousekeepingInterval", replication.link_timeout),
+    setting!("enableControllerMode", replication.controller_mode),
+    setting!("controllerAddr", replication.controllers),
+    setting!("allAckInSyncStateSet", replication.all_ack),
+    setting!("minInSyncReplicas", replication.min_in_sync_replicas),
+    setting!("haMaxTimeSlaveNotCatchup", replication.max_lag),
+    setting!("checkSyncStateSetPeriod", replication.lag_check_interval),
+    setting!("syncBrokerMetadataPeriod", replication.role_poll_interval),
+    setting!("brokerHeartbeatInterval", replication.heartbeat_interval),
+    setting!("controllerHeartBeatTimeoutMills", replication.heartbeat_timeout),
+    setting!("brokerElectionPriority", replication.election_priority),
+    setting!("asyncLearner", replication.is_learner),
+    setting!("syncFromLastFile", replication.from_last_file),
     setting!("storePathRootDir", store.root),
     Setting {
         key: "storePathCommitLog",
@@ -312,6 +358,18 @@ impl Value for Vec<String> {
 
     fn show(&self) -> String {
         self.join(";")
+    }
+}
+
+impl Value for Vec<IpNet> {
+    fn read(text: &str) -> Result<Self, &'static str> {
+        let block = |part: &str| part.parse().ok().or_else(|| part.parse::<IpAddr>().ok().map(IpNet::from));
+        let parts = text.split([';', ',']).map(str::trim).filter(|part| !part.is_empty());
+        parts.map(block).collect::<Option<_>>().ok_or("IP addresses or CIDR blocks, separated by commas,")
+    }
+
+    fn show(&self) -> String {
+        self.iter().map(IpNet::to_string).collect::<Vec<_>>().join(",")
     }
 }
 

@@ -162,6 +162,30 @@ impl SubscriptionGroupManager {
         }
     }
 
+    /// Makes the table equal to the master's.
+    pub(crate) fn replace(&self, master: SubscriptionGroupWrapper) {
+        let own: Vec<_> = self.table.read().keys().cloned().collect();
+        own.iter()
+            .filter(|group| !master.subscription_group_table.contains_key(*group))
+            .for_each(|group| self.delete(group));
+        let _changing = self.changes.lock();
+        for (group_name, config) in master.subscription_group_table {
+            let config = SubscriptionGroupConfig { group_name, ..config };
+            if self.get(&config.group_name).as_deref() != Some(&config) {
+                self.put(config);
+            }
+        }
+        if **self.forbidden.load() != master.forbidden_table {
+            self.forbidden.store(Arc::new(master.forbidden_table));
+            self.changed("", false);
+        }
+    }
+
+    /// The version of the table.
+    pub fn data_version(&self) -> DataVersion {
+        self.data_version.lock().clone()
+    }
+
     /// Everything, as code 201 and the file have it.
     pub fn wrapper(&self) -> SubscriptionGroupWrapper {
         let table = self.table.read();

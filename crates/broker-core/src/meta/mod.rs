@@ -16,10 +16,12 @@ pub mod topic;
 pub mod topics;
 
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::Guard;
-use rocketmq_codec::body::{MessageQueue, MessageQueueKey};
+use parking_lot::Mutex;
+use rocketmq_codec::body::{MASTER_ID, MessageQueue, MessageQueueKey};
 use rocketmq_env::{Clock, Unparker};
 use rocketmq_store::MessageStore;
 
@@ -69,10 +71,17 @@ pub struct Meta {
     pub offsets: ConsumerOffsetManager,
     /// Progress of the delay levels.
     pub delay_offsets: Snapshot<DelayOffsets>,
+    /// The latest timer checkpoint of the master, which may be this broker, in the format of `config/timercheck`.
+    pub timer_checkpoint: Mutex<Vec<u8>>,
     /// SQL92 filters of groups.
     pub consumer_filters: ConsumerFilters,
-    pub(crate) routes: RouteUpdates,
+    /// Requests to register with the name servers.
+    pub routes: RouteUpdates,
     advertised: OnceLock<Advertised>,
+    /// Where slaves connect, as `host:port`; unset without a replication port.
+    pub ha_address: OnceLock<String>,
+    /// Negative until a controller has assigned a role.
+    broker_id: AtomicI64,
 }
 
 impl Meta {
@@ -101,6 +110,9 @@ impl Meta {
             live_config,
             routes,
             advertised: OnceLock::new(),
+            ha_address: OnceLock::new(),
+            timer_checkpoint: Mutex::default(),
+            broker_id: AtomicI64::new(if config.replication.controller_mode { -1 } else { config.broker_id }),
         })
     }
 
@@ -125,6 +137,24 @@ impl Meta {
     /// The current settings.
     pub fn config(&self) -> Guard<Arc<BrokerConfig>> {
         self.live_config.get()
+    }
+
+    /// The id in routes, 0 for the master; `None` until a controller has assigned a role.
+    pub fn broker_id(&self) -> Option<i64> {
+        Some(self.broker_id.load(Ordering::Acquire)).filter(|id| *id >= 0)
+    }
+
+    /// Whether this broker is the master of its replicas, or has none.
+    pub fn is_master(&self) -> bool {
+        self.broker_id() == Some(MASTER_ID)
+    }
+
+    /// Registers under a new id. By the epoch, name servers tell the master from a deposed one.
+    pub(crate) fn publish_role(&self, broker_id: i64, epoch: i32) {
+        // First, so that a deposed master never registers as 0 with the epoch of its successor.
+        self.broker_id.store(broker_id, Ordering::Release);
+        self.topics.set_epoch(epoch);
+        self.routes.publish(None);
     }
 
     /// Records where the broker listens. The first call counts.

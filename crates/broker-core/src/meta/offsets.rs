@@ -63,12 +63,7 @@ impl ConsumerOffsetManager {
             ..State::default()
         };
         if let Some(stored) = file.load::<ConsumerOffsetFile>()? {
-            for (key, offsets) in stored.offset_table {
-                // Neither name can contain the separator, so a key without it belongs to nobody.
-                if let Some((topic, group)) = key.split_once('@') {
-                    table.groups.entry(group.to_owned()).or_default().insert(topic.to_owned(), offsets);
-                }
-            }
+            table.groups = by_group(stored.offset_table);
             table.data_version = stored.data_version;
             table.resets = stored.pending_resets;
         }
@@ -219,6 +214,16 @@ impl ConsumerOffsetManager {
         }
     }
 
+    /// Takes over the master's offsets, lower ones too.
+    pub(crate) fn replace(&self, offset_table: BTreeMap<String, Offsets>) {
+        let (groups, mut table) = (by_group(offset_table), self.table.lock());
+        if table.groups != groups || !table.resets.is_empty() {
+            *table = State { groups, data_version: table.data_version.clone(), ..State::default() };
+            self.has_resets.store(false, Ordering::Release);
+            self.dirty.store(true, Ordering::Release);
+        }
+    }
+
     /// Everything, keyed `topic@group`, with its version.
     pub fn snapshot(&self) -> (BTreeMap<String, Offsets>, DataVersion) {
         let table = self.table.lock();
@@ -230,6 +235,17 @@ impl ConsumerOffsetManager {
         }
         (offset_table, table.data_version.clone())
     }
+}
+
+fn by_group(offset_table: BTreeMap<String, Offsets>) -> HashMap<String, HashMap<String, Offsets>> {
+    let mut groups: HashMap<_, HashMap<_, _>> = HashMap::new();
+    for (key, offsets) in offset_table {
+        // Neither name can contain the separator, so a key without it belongs to nobody.
+        if let Some((topic, group)) = key.split_once('@') {
+            groups.entry(group.to_owned()).or_default().insert(topic.to_owned(), offsets);
+        }
+    }
+    groups
 }
 
 impl Table for ConsumerOffsetManager {

@@ -13,7 +13,7 @@ use crate::persist::table_file::TableFile;
 use crate::persist::{Table, Written};
 
 /// `SetMessageRequestModeRequestBody.java`.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestMode {
     /// The group.
@@ -27,9 +27,9 @@ pub struct RequestMode {
 }
 
 /// `config/messageRequestMode.json`, and the response to 402.
-#[derive(Debug, Default, Clone, Serialize, Deserialize)]
+#[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct RequestModeFile {
+pub struct RequestModeFile {
     /// By topic and group.
     message_request_mode_map: BTreeMap<String, BTreeMap<String, RequestMode>>,
 }
@@ -56,6 +56,14 @@ impl RequestModes {
     /// The whole table.
     pub fn snapshot(&self) -> impl Serialize + use<> {
         self.modes.lock().clone()
+    }
+
+    pub(crate) fn replace(&self, master: RequestModeFile) {
+        let mut modes = self.modes.lock();
+        if *modes != master {
+            *modes = master;
+            self.file.changed("", false);
+        }
     }
 
     pub(crate) fn set(&self, mode: RequestMode) {

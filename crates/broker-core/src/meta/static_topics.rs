@@ -84,6 +84,15 @@ impl StaticTopics {
         });
     }
 
+    /// All mappings, by topic.
+    pub fn all(&self) -> BTreeMap<String, TopicQueueMappingDetail> {
+        self.mappings.lock().topic_queue_mapping_info_map.clone()
+    }
+
+    pub(crate) fn replace(&self, master: BTreeMap<String, TopicQueueMappingDetail>) {
+        self.change("", |mappings| std::mem::replace(mappings, master) != *mappings);
+    }
+
     /// Forgets a topic.
     pub fn delete(&self, topic: &str) {
         self.change(topic, |mappings| mappings.remove(topic).is_some());

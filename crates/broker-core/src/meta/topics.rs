@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 use rocketmq_codec::body::{DataVersion, TopicConfig, TopicConfigSerializeWrapper, perm};
@@ -28,6 +28,8 @@ pub struct TopicConfigManager {
     table: RwLock<HashMap<SmolStr, Arc<Topic>>>,
     /// Advances with every change of the table; lets a connection keep a topic without asking again.
     generation: AtomicU64,
+    /// The master epoch in controller mode, else 0.
+    epoch: AtomicI32,
     data_version: Mutex<DataVersion>,
     /// Held over check and change.
     changes: Mutex<()>,
@@ -86,6 +88,7 @@ impl TopicConfigManager {
             routes,
             table: RwLock::new(table),
             generation: AtomicU64::new(1),
+            epoch: AtomicI32::new(0),
             data_version: Mutex::new(data_version),
             changes: Mutex::new(()),
             unpublished: Mutex::new(None),
@@ -308,6 +311,35 @@ impl TopicConfigManager {
         self.changed();
     }
 
+    pub(crate) fn epoch(&self) -> i32 {
+        self.epoch.load(Ordering::Acquire)
+    }
+
+    pub(super) fn set_epoch(&self, epoch: i32) {
+        self.epoch.store(epoch, Ordering::Release);
+        self.republish_all();
+    }
+
+    /// Makes the table equal to the master's, but keeps system topics.
+    pub(crate) fn replace(&self, configs: BTreeMap<String, TopicConfig>) {
+        let _changing = self.changes.lock();
+        let before = self.generation();
+        for topic in self.all() {
+            if !configs.contains_key(topic.name()) && !self.is_system_topic(topic.name()) {
+                self.remove(topic.name());
+            }
+        }
+        for (topic_name, config) in configs {
+            let config = TopicConfig { topic_name, ..config };
+            if self.select(&config.topic_name).is_none_or(|topic| topic.config != config) {
+                self.put(config);
+            }
+        }
+        if self.generation() != before {
+            self.routes.publish(None);
+        }
+    }
+
     /// Gives up the handles of a topic's queues: those of queues that were deleted take no messages any more.
     pub fn forget_queues(&self, topic: &str) {
         let _changing = self.changes.lock();
@@ -321,6 +353,11 @@ impl TopicConfigManager {
     pub(crate) fn begin_deletion(&self, topic: &str) {
         let _changing = self.changes.lock();
         self.deleting.lock().push(topic.to_owned());
+        self.remove(topic);
+    }
+
+    /// Takes a topic out of the table; `changes` is held.
+    fn remove(&self, topic: &str) {
         let removed = self.table.write().remove(topic);
         if let Some(removed) = removed {
             self.bytes.fetch_sub(json_bytes(&removed.config), Ordering::Relaxed);
@@ -379,7 +416,7 @@ impl TopicConfigManager {
     }
 
     fn changed(&self) {
-        self.data_version.lock().next(0, self.file.file().now_ms());
+        self.data_version.lock().next(self.epoch().into(), self.file.file().now_ms());
         self.generation.fetch_add(1, Ordering::Release);
     }
 

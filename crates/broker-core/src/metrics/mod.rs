@@ -3,4 +3,5 @@
 mod lag;
 pub mod lookup;
 pub mod prometheus;
+mod replication;
 pub mod runtime_info;

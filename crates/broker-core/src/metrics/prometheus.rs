@@ -5,6 +5,7 @@
 use rocketmq_codec::language_code;
 
 use super::lag::write_lags;
+use super::replication::write_replication;
 use crate::context::Core;
 use crate::meta::topic::Topic;
 use crate::names;
@@ -55,6 +56,7 @@ pub fn metrics_page(core: &Core) -> String {
     write_transactions(core, &mut page, &topics);
     write_storage(core, &mut page);
     write_timers(core, &mut page);
+    write_replication(core, &mut page);
     write_health(&mut page, &core.stats.health);
     if let Some(measures) = &core.stats.measures {
         measures.write(&mut page);

@@ -86,8 +86,10 @@ pub(super) fn read_queue(
     );
     let began_ms = core.clock.now_ms();
     records.clear();
-    let mut result =
-        core.store.get(topic, queue_id, offset, max_count, max_bytes, filter, records).map_err(store_error)?;
+    let mut result = core
+        .store
+        .get_before(core.waiters.confirmed(), topic, queue_id, offset, max_count, max_bytes, filter, records)
+        .map_err(store_error)?;
     let reset = if is_first {
         offsets.take_reset(group, topic, queue_id, offset)
     } else {
@@ -102,6 +104,7 @@ pub(super) fn read_queue(
         if asked.max_msg_bytes != Some(1) {
             core.stats.got(permitted.topic.stats(), group, queue_id, &result, began_ms);
             if result.status == GetStatus::OffsetTooSmall
+                && core.meta.is_master()
                 && offsets.query(group, topic, queue_id).is_some_and(|stored| stored <= offset)
             {
                 let (topic, group, count) = (topic.to_owned(), group.to_owned(), result.min_offset - offset);
@@ -114,7 +117,21 @@ pub(super) fn read_queue(
         {
             offsets.commit(group, topic, queue_id, commit);
         }
-        outcome(&result, offset)
+        match outcome(&result, offset) {
+            // A slave may lack what the master has, so only the master moves an offset.
+            (response_code::PULL_OFFSET_MOVED, status) if !core.meta.is_master() => {
+                result.next_begin_offset = offset;
+                (
+                    if offset > result.max_offset {
+                        response_code::PULL_NOT_FOUND
+                    } else {
+                        response_code::PULL_RETRY_IMMEDIATELY
+                    },
+                    status,
+                )
+            }
+            outcome => outcome,
+        }
     };
     let header = PullMessageResponseHeader {
         suggest_which_broker_id: MASTER_ID,

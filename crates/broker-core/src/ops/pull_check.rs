@@ -41,6 +41,9 @@ pub(super) fn check_pull(
         let remark = format!("the broker[{}] pulling message is forbidden", core.meta.advertised().host);
         return Err(no_permission(remark, forbidden_type::BROKER));
     }
+    if !core.meta.is_master() && !core.meta.config().replication.slave_read_enable {
+        return Err(Refusal::new(response_code::SYSTEM_BUSY, "this broker is a slave with slaveReadEnable=false"));
+    }
     if is_lite && !core.meta.config().lite_pull_message_enable {
         let remark = format!("the broker[{}] for lite pull consumer is forbidden", core.meta.advertised().host);
         return Err(no_permission(remark, forbidden_type::BROKER));

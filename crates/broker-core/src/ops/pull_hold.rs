@@ -82,6 +82,13 @@ impl Waiter for HeldPull {
                     (self.interest.offset, self.interest.deadline) = (pulled.header.next_begin_offset, self.deadline);
                     Ok(pulled)
                 }
+                // What arrived is not confirmed yet.
+                Ok(pulled)
+                    if pulled.code == response_code::PULL_NOT_FOUND
+                        && pulled.header.max_offset > self.interest.offset =>
+                {
+                    Ok(pulled)
+                }
                 result => return (self.respond)(result, records),
             }
         };

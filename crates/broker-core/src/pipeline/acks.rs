@@ -1,4 +1,4 @@
-//! Acknowledgements that wait for the disk, bounded in time and in bytes (`CommitLog.GroupCommitService`).
+//! Acknowledgements that wait for the disk or for slaves, bounded in time and in bytes (`CommitLog.GroupCommitService`).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rocketmq_codec::{Refusal, response_code};
+use rocketmq_store::FlushDiskType;
 use tokio::sync::Notify;
 
 use crate::config::BrokerConfig;
+use crate::config::replication::AckRule;
 
 /// Called once: the write may be acknowledged, or the client gets this refusal instead.
 pub type OnAck = Box<dyn FnOnce(Result<(), Refusal>) + Send>;
@@ -29,6 +31,10 @@ struct Total {
 }
 
 impl PendingAck {
+    pub(super) fn is_complete(&self) -> bool {
+        self.then.lock().is_none()
+    }
+
     pub(super) fn complete(&self, outcome: Result<(), Refusal>) {
         let Some(then) = self.then.lock().take() else { return };
         then(outcome);
@@ -41,6 +47,8 @@ impl PendingAck {
 /// All waiting acknowledgements.
 pub(crate) struct PendingAcks {
     timeout: Duration,
+    /// Response code and remark after the timeout.
+    timed_out: (i32, &'static str),
     max_bytes: usize,
     total: Arc<Total>,
     /// In the order of their deadlines.
@@ -49,9 +57,33 @@ pub(crate) struct PendingAcks {
 
 impl PendingAcks {
     pub(super) fn new(config: &BrokerConfig) -> Self {
-        let (timeout, max_bytes) =
-            (Duration::from_millis(config.sync_flush_timeout.max(1)), config.max_deferred_reply_bytes);
-        Self { timeout, max_bytes, total: Arc::default(), pending: Mutex::default() }
+        let (replication, for_disk) = (&config.replication, Duration::from_millis(config.sync_flush_timeout.max(1)));
+        let (timeout, timed_out) = if replication.ack_rule() == AckRule::MasterOnly {
+            (for_disk, (response_code::FLUSH_DISK_TIMEOUT, ""))
+        } else {
+            // Clients take FLUSH_SLAVE_TIMEOUT for "stored", but a failover may truncate the message.
+            let code = if replication.controller_mode {
+                response_code::SERVICE_NOT_AVAILABLE
+            } else {
+                response_code::FLUSH_SLAVE_TIMEOUT
+            };
+            let at_least = if config.store.flush_disk_type == FlushDiskType::SyncFlush {
+                for_disk
+            } else {
+                Duration::from_millis(1)
+            };
+            (
+                replication.slave_timeout.max(at_least),
+                (code, "the slaves did not confirm the message within slaveTimeout"),
+            )
+        };
+        Self {
+            timeout,
+            timed_out,
+            max_bytes: config.max_deferred_reply_bytes,
+            total: Arc::default(),
+            pending: Mutex::default(),
+        }
     }
 
     /// Refuses new writes while too many responses wait.
@@ -70,7 +102,7 @@ impl PendingAcks {
         let (then, total) = (Mutex::new(Some(then)), Arc::clone(&self.total));
         let ack = Arc::new(PendingAck { then, deadline: now + self.timeout, bytes, total });
         let mut pending = self.pending.lock();
-        while pending.front().is_some_and(|ack| ack.then.lock().is_none()) {
+        while pending.front().is_some_and(|ack| ack.is_complete()) {
             pending.pop_front();
         }
         pending.push_back(Arc::clone(&ack));
@@ -85,7 +117,7 @@ impl PendingAcks {
         let next = pending.front().map_or(self.timeout, |ack| ack.deadline - now);
         drop(pending);
         for ack in expired {
-            ack.complete(Err(Refusal::new(response_code::FLUSH_DISK_TIMEOUT, "")));
+            ack.complete(Err(Refusal::new(self.timed_out.0, self.timed_out.1)));
         }
         next
     }

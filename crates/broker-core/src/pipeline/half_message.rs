@@ -41,6 +41,11 @@ impl LatestEnds {
         None
     }
 
+    /// Forgets all ends: a truncation may have removed them.
+    pub(crate) fn clear(&self) {
+        *self.ends.lock() = Default::default();
+    }
+
     /// Forgets an end that could not be stored.
     pub(crate) fn forget(&self, half: &MessageRecord<'_>) {
         let key = (origin(half), half.born_timestamp);

@@ -5,6 +5,7 @@ pub(crate) mod batch;
 pub(crate) mod delivery;
 pub(crate) mod half_message;
 pub(crate) mod parsed_properties;
+pub mod replicas;
 pub(crate) mod routing;
 pub(crate) mod store_times;
 pub mod waiters;

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::mem;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering, fence};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering, fence};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -63,6 +63,10 @@ pub struct QueueWaiters {
     limit: usize,
     arrivals: Mutex<Vec<PendingArrival>>,
     has_arrivals: AtomicBool,
+    /// Consumers see the commit log up to here: a failover may still truncate the rest. `i64::MAX` if they see all of it.
+    confirmed: AtomicI64,
+    /// Waiters whose next message is stored but not confirmed, with its position.
+    unconfirmed: Mutex<Vec<(i64, Box<dyn Waiter>)>>,
 }
 
 /// Messages with the same tags that arrived in one queue.
@@ -75,7 +79,31 @@ struct PendingArrival {
 
 impl QueueWaiters {
     pub(crate) fn new(limit: usize) -> Self {
-        Self { limit, ..Self::default() }
+        Self { limit, confirmed: AtomicI64::new(i64::MAX), ..Self::default() }
+    }
+
+    pub(crate) fn confirmed(&self) -> i64 {
+        self.confirmed.load(Ordering::SeqCst)
+    }
+
+    /// Moves the confirm offset. The caller calls [`wake_confirmed`](Self::wake_confirmed) once it holds no lock.
+    pub(crate) fn set_confirmed(&self, position: i64) {
+        self.confirmed.store(position, Ordering::SeqCst);
+    }
+
+    pub(crate) fn wake_confirmed(&self) {
+        let confirmed = self.confirmed();
+        let woken =
+            self.unconfirmed.lock().extract_if(.., |(at, _)| *at < confirmed).map(|(_, waiter)| waiter).collect();
+        self.wake(woken, &mut Vec::new());
+    }
+
+    /// Where the message at `offset` is, if the confirm offset may hide it. An error is left to the pull's own read.
+    fn position_of(&self, store: &MessageStore, queue: &QueueHandle, offset: i64) -> Option<i64> {
+        if self.confirmed() == i64::MAX {
+            return None;
+        }
+        Some(store.entries(queue.topic(), queue.queue_id(), offset, 1).ok()?.first()?.physical_offset)
     }
 
     /// Adds a waiter, or returns it with the reason.
@@ -90,6 +118,14 @@ impl QueueWaiters {
         let mut topics = self.topics.lock();
         // Under the lock, so that a later arrival finds the waiter.
         if is_full || store.offsets(queue).1 > waiter.interest().offset {
+            drop(topics);
+            if !is_full && let Some(position) = self.position_of(store, queue, waiter.interest().offset) {
+                let mut unconfirmed = self.unconfirmed.lock();
+                if position >= self.confirmed() {
+                    unconfirmed.push((position, waiter));
+                    return Ok(());
+                }
+            }
             self.count.fetch_sub(1, Ordering::SeqCst);
             return Err((waiter, if is_full { NotWaiting::Full } else { NotWaiting::Arrived }));
         }
@@ -153,6 +189,12 @@ impl QueueWaiters {
     /// Wakes the selected waiters although nothing has arrived, and returns how many they were.
     pub fn wake_if(&self, is_selected: impl Fn(&Interest) -> bool) -> usize {
         let mut woken = Vec::new();
+        woken.extend(
+            self.unconfirmed
+                .lock()
+                .extract_if(.., |(_, waiter)| is_selected(waiter.interest()))
+                .map(|(_, waiter)| waiter),
+        );
         self.topics.lock().retain(|_, queues| {
             queues.retain(|_, waiters| {
                 woken.extend(waiters.extract_if(.., |waiter| is_selected(waiter.interest())));

@@ -13,6 +13,7 @@ use rocketmq_store::{FlushDiskType, MessageStore, PutError, StoreError};
 
 use super::acks::{OnAck, PendingAcks};
 use super::batch::Batch;
+use super::replicas::Replicas;
 use super::store_times::StoreTimes;
 use super::waiters::QueueWaiters;
 use crate::event::BrokerEvent;
@@ -26,6 +27,8 @@ pub struct Ticket {
     /// End of the write in the commit log.
     end: i64,
     awaits_flush: bool,
+    /// The term in which slaves have to confirm it, if they have to.
+    awaits_slaves: Option<u32>,
     /// A restart would not know the topic yet (`TopicConfigManager#createTopicInSendMessageMethod` writes it first).
     awaits_topic: bool,
 }
@@ -33,12 +36,17 @@ pub struct Ticket {
 impl Ticket {
     /// Whether it may be acknowledged now; if not, pass it to [`Writer::acknowledge`].
     pub fn is_ready(&self) -> bool {
-        !self.awaits_flush && !self.awaits_topic
+        !self.awaits_flush && !self.awaits_topic && self.awaits_slaves.is_none()
     }
 
     /// The ticket of one request in a batch. `no_wait` is its property WAIT=false.
     pub(crate) fn of_request(self, no_wait: bool, awaits_topic: bool) -> Self {
-        Self { awaits_flush: self.awaits_flush && (!no_wait || awaits_topic), awaits_topic, ..self }
+        Self {
+            awaits_flush: self.awaits_flush && (!no_wait || awaits_topic),
+            awaits_slaves: self.awaits_slaves.filter(|_| !no_wait),
+            awaits_topic,
+            ..self
+        }
     }
 }
 
@@ -49,6 +57,8 @@ pub struct Writer {
     pub(crate) meta: Arc<Meta>,
     pub(crate) stats: Arc<BrokerStats>,
     pub(crate) waiters: Arc<QueueWaiters>,
+    /// The other copies of the log.
+    pub replicas: Arc<Replicas>,
     pub(crate) acks: PendingAcks,
     pub(crate) store_times: StoreTimes,
     /// Timer slots that take no more messages, as time / precision.
@@ -68,7 +78,20 @@ impl Writer {
     ) -> Self {
         let acks = PendingAcks::new(&meta.config());
         let (store_times, congested_slots, writable, store_failed) = Default::default();
-        Self { clock, store, meta, stats, waiters, acks, store_times, congested_slots, writable, store_failed }
+        let replicas = Arc::new(Replicas::new(&meta.config(), clock.clone(), store.clone(), waiters.clone()));
+        Self {
+            clock,
+            store,
+            meta,
+            stats,
+            waiters,
+            replicas,
+            acks,
+            store_times,
+            congested_slots,
+            writable,
+            store_failed,
+        }
     }
 
     /// Allows or fences writes; waits for the appends in flight.
@@ -84,15 +107,20 @@ impl Writer {
             let remark = format!("broker {} is read-only now", self.meta.config().broker_name);
             return Err(Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark));
         }
+        if batch.puts.has_sends() {
+            self.replicas.check_enough()?;
+        }
         let stored = self.store.put(&mut batch.records).map_err(|error| self.store_refused(&error))?;
+        // Under the lock, so that it cannot get a later term.
+        let ticket = Ticket { awaits_topic: batch.has_new_topic, ..self.ticket(stored.end) };
         drop(writable);
+        self.replicas.wake_links();
         if self.store_failed.load(Ordering::Relaxed) {
             self.store_failed.store(false, Ordering::Relaxed);
         }
         if stored.store_timestamp > began_ms {
             self.store_times.observe(&self.store, &*self.clock);
         }
-        let ticket = Ticket { awaits_topic: batch.has_new_topic, ..self.ticket(stored.end) };
         self.stats.stored(&batch.records);
         if ticket.awaits_flush && batch.puts.has_sends() {
             // A producer's put latency includes the flush.
@@ -116,6 +144,7 @@ impl Writer {
         Ticket {
             end,
             awaits_flush: self.meta.config().store.flush_disk_type == FlushDiskType::SyncFlush,
+            awaits_slaves: self.replicas.awaited_term(),
             awaits_topic: false,
         }
     }
@@ -128,12 +157,17 @@ impl Writer {
         let ack = self.acks.add(self.clock.uptime(), bytes, then);
         let store = Arc::clone(&self.store);
         let unavailable = |remark| Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark);
+        let slaves = ticket.awaits_slaves.map(|term| (Arc::clone(&self.replicas), term));
+        let after_disk = move |outcome| match (outcome, slaves) {
+            (Ok(()), Some((replicas, term))) => replicas.complete_when_copied(term, ticket.end, ack),
+            (outcome, _) => ack.complete(outcome),
+        };
         let after_topic = move |written: Result<(), String>| match written {
-            Err(cause) => ack.complete(Err(unavailable(format!("the topic is not on disk yet: {cause}")))),
-            Ok(()) if !ticket.awaits_flush => ack.complete(Ok(())),
+            Err(cause) => after_disk(Err(unavailable(format!("the topic is not on disk yet: {cause}")))),
+            Ok(()) if !ticket.awaits_flush => after_disk(Ok(())),
             Ok(()) => store.when_flushed(
                 ticket.end,
-                Box::new(move |flushed| ack.complete(flushed.map_err(|error| unavailable(error.to_string())))),
+                Box::new(move |flushed| after_disk(flushed.map_err(|error| unavailable(error.to_string())))),
             ),
         };
         if ticket.awaits_topic { self.meta.topics.when_written(Box::new(after_topic)) } else { after_topic(Ok(())) }

@@ -1,12 +1,14 @@
-//! The life of the core: opened, writable or read-only, closed.
+//! The life of the core: opened, master or slave, closed.
 
+mod change;
 mod left_over;
 mod open;
 mod reconcile;
+pub mod slave;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use rocketmq_env::{Clock, Fs, Parker, Worker};
@@ -23,9 +25,11 @@ use open::open_core;
 /// A core with its background services. Dropping it stops them, but only [`close`](Self::close) saves everything.
 pub struct Runtime {
     core: Arc<Core>,
-    /// The services that write messages; empty while the broker is read-only.
+    /// The services of the role: those that write messages, or those of a slave.
     writing: Mutex<Vec<Worker>>,
     housekeeping: Vec<Worker>,
+    /// The offsets on disk may count deliveries that the current master does not have.
+    has_foreign_progress: AtomicBool,
 }
 
 impl Runtime {
@@ -47,7 +51,7 @@ impl Runtime {
             start_service("offsets", Parker::new(clock), stats, offsets)?,
             start_service("config", table_writer, stats, housekeeping::write_changes(meta.clone(), stats.clone()))?,
         ];
-        Ok(Self { core, writing: Mutex::default(), housekeeping })
+        Ok(Self { core, writing: Mutex::default(), housekeeping, has_foreign_progress: AtomicBool::new(true) })
     }
 
     /// What operations work with.
@@ -55,19 +59,21 @@ impl Runtime {
         &self.core
     }
 
-    /// Makes the broker writable, now that it is known where it listens.
+    /// Takes the role that the settings name, now that it is known where it listens.
     pub fn start(&self, local: SocketAddr) -> Result<(), BrokerError> {
-        let started = self.set_writable(true);
+        let started = self.take_fixed_role();
         self.core.meta.advertise(local);
         started
     }
 
-    /// Makes the broker writable or read-only. A read-only broker serves pulls, refuses writes, and keeps delayed messages, timers and
+    /// Makes a master writable or read-only. A read-only broker serves pulls, refuses writes, and keeps delayed messages, timers and
     /// transactions waiting. Blocks until the services have stopped and no write is in flight.
     pub fn set_writable(&self, writable: bool) -> Result<(), BrokerError> {
         let Core { clock, stats, writer, clients, timers, .. } = &*self.core;
         let mut writing = self.writing.lock();
         writing.clear();
+        let is_master = writer.replicas.is_leading();
+        let writable = writable && is_master;
         writer.set_writable(writable);
         if writable {
             writing.push(start_service("delays", Parker::new(clock), stats, delay_levels::service(writer.clone()))?);
@@ -77,11 +83,15 @@ impl Runtime {
                 writing
                     .push(start_service("timers", Parker::new(clock), stats, move |last| timers.lock().round(last))?);
             }
+        } else if let Some(timers) =
+            timers.clone().filter(|_| !is_master && !self.core.stopping.load(Ordering::Acquire))
+        {
+            writing.push(start_service("timers", Parker::new(clock), stats, move |_| timers.lock().follow())?);
         }
         Ok(())
     }
 
-    /// Waits until no acknowledgement waits for the disk.
+    /// Waits until no acknowledgement waits for the disk or for slaves.
     pub async fn drained(&self) {
         self.core.writer.acks.drained().await;
     }
@@ -91,6 +101,7 @@ impl Runtime {
     /// # Errors
     /// The store's, after which unflushed messages may be missing; or [`BrokerError::NotPersisted`], with what is missing.
     pub fn close(&self) -> Result<(), BrokerError> {
+        self.core.stopping.store(true, Ordering::Release);
         self.set_writable(false)?;
         for worker in &self.housekeeping {
             worker.stop();

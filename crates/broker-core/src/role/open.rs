@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rocketmq_codec::message::message_id::UniqueIdGenerator;
 use rocketmq_env::{Clock, Fs, Unparker};
-use rocketmq_store::MessageStore;
+use rocketmq_store::{EpochFile, MessageStore};
 
 use super::left_over;
 use super::reconcile::reconcile_offsets;
@@ -41,6 +41,9 @@ pub(super) fn open_core(
     routes: RouteUpdates,
 ) -> Result<Core, BrokerError> {
     check_names(&config)?;
+    if let Some(conflict) = config.replication.conflict(config.broker_id, !config.namesrv_addrs.is_empty()) {
+        return Err(BrokerError::Replication(conflict.to_owned()));
+    }
     let (events, root) = (config.events.clone(), config.store.root.clone());
     let file = |name| ConfigFile::new(fs, clock, &events, &root, name);
     let live_config = LiveConfig::load(config, TableFile::new(file("updatedSettings.json"), table_writer.clone()))?;
@@ -88,7 +91,9 @@ fn assemble(
         writer.store_refused(&error);
     }
     let loader = std::process::id().cast_signed() ^ (started_ms & 0x7FFF_FFFF) as i32;
+    let epochs = config.replication.controller_mode.then(|| EpochFile::load(Arc::clone(fs), &config.store.root));
     Ok(Core {
+        epochs: epochs.transpose()?,
         clock,
         store,
         meta,

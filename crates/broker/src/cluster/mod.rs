@@ -1,3 +1,9 @@
 //! The broker among other servers.
 
+mod controller;
+mod frames;
+mod master;
+pub(crate) mod node;
 pub(crate) mod registration;
+pub(crate) mod replication;
+mod slave;

@@ -53,12 +53,21 @@ pub(crate) struct Registrar {
     clock: Arc<dyn Clock>,
     /// For each name server, the number of the last round that it has answered or failed.
     finished: watch::Sender<Vec<u64>>,
+    /// A slave's master, as a name server named it last.
+    pub(crate) master: watch::Sender<Option<String>>,
 }
 
 impl Registrar {
     pub(crate) fn new(meta: Arc<Meta>, client: Arc<Client>, clock: Arc<dyn Clock>) -> Arc<Self> {
         let finished = watch::Sender::new(vec![0; meta.config().namesrv_addrs.len()]);
-        Arc::new(Self { broker_addr: meta.advertised().address(), meta, client, clock, finished })
+        Arc::new(Self {
+            broker_addr: meta.advertised().address(),
+            meta,
+            client,
+            clock,
+            finished,
+            master: watch::Sender::new(None),
+        })
     }
 
     /// Waits for the first round: for one name server as long as it takes, and for the others a little longer.
@@ -85,6 +94,11 @@ impl Registrar {
         let mut worked = None;
         while rounds.changed().await.is_ok() {
             let Some(round) = rounds.borrow_and_update().clone() else { continue };
+            if self.meta.broker_id().is_none() {
+                // Taking a role starts another round.
+                self.finished.send_modify(|finished| finished[index] = round.number);
+                continue;
+            }
             let outcome = self.publish(&address, &round).await;
             if worked.replace(outcome.is_ok()) != Some(outcome.is_ok()) {
                 let namesrv_addr = address.clone();
@@ -122,7 +136,10 @@ impl Registrar {
                 let round = self.round(number, previous, everything);
                 previous = Some(round.data_version.clone());
                 rounds.send_replace(Some(Arc::new(round)));
-                self.round_finished(number).await;
+                // A slave that is promoted must not wait for the name server of the machine that failed.
+                if self.meta.is_master() || !waiting.is_empty() {
+                    self.round_finished(number).await;
+                }
             }
             for then in waiting.drain(..) {
                 then();
@@ -190,7 +207,7 @@ impl Registrar {
             broker_name: config.broker_name.as_str().into(),
             broker_addr: self.broker_addr.as_str().into(),
             cluster_name: config.broker_cluster_name.as_str().into(),
-            broker_id: config.broker_id,
+            broker_id: self.meta.broker_id().unwrap_or(config.broker_id),
         };
         let answer = self.call(address, request_code::QUERY_DATA_VERSION, &header, &json::to_vec(version)).await?;
         Ok(answer.code == response_code::SUCCESS && answer.ext_field("changed") == Some("false"))
@@ -202,9 +219,8 @@ impl Registrar {
             broker_name: config.broker_name.as_str().into(),
             broker_addr: self.broker_addr.as_str().into(),
             cluster_name: config.broker_cluster_name.as_str().into(),
-            // Nothing listens for slaves.
-            ha_server_addr: "".into(),
-            broker_id: config.broker_id,
+            ha_server_addr: self.meta.ha_address.get().map_or("", String::as_str).into(),
+            broker_id: self.meta.broker_id().unwrap_or(config.broker_id),
             heartbeat_timeout_millis: None,
             enable_acting_master: Some(false),
             compressed: false,
@@ -216,7 +232,10 @@ impl Registrar {
         if answer.code != response_code::SUCCESS {
             return Err(format!("code {}: {}", answer.code, answer.remark.unwrap_or_default()));
         }
-        if !answer.body.is_empty() {
+        if let Some(named) = answer.ext_field("masterAddr") {
+            self.master.send_if_modified(|master| master.replace(named.to_owned()).as_deref() != Some(named));
+        }
+        if !answer.body.is_empty() && self.meta.is_master() {
             let order: KVTable = json::from_slice(&answer.body).map_err(|error| error.to_string())?;
             self.meta.topics.mark_order_topics(order.table.keys().map(String::as_str));
         }
@@ -238,6 +257,7 @@ impl Registrar {
     pub(crate) async fn unregister_all(self: &Arc<Self>) -> usize {
         let mut requests = JoinSet::new();
         for address in self.meta.config().namesrv_addrs.clone() {
+            let Some(broker_id) = self.meta.broker_id() else { break };
             let this = Arc::clone(self);
             requests.spawn(async move {
                 let config = Arc::clone(&this.meta.config());
@@ -245,7 +265,7 @@ impl Registrar {
                     broker_name: config.broker_name.as_str().into(),
                     broker_addr: this.broker_addr.as_str().into(),
                     cluster_name: config.broker_cluster_name.as_str().into(),
-                    broker_id: config.broker_id,
+                    broker_id,
                 };
                 let code = request_code::UNREGISTER_BROKER;
                 this.client.invoke(&address, code, &header, &[], UNREGISTER_TIMEOUT).await.is_ok()

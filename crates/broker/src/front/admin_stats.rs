@@ -1,4 +1,4 @@
-//! What is going on, for administrators: 28, 61, 202, 203, 204, 300, 315, 328, 907, 908.
+//! What is going on, for administrators: 28, 61, 202, 203, 204, 300, 315, 328, 908.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -60,16 +60,6 @@ struct ProducerInfo {
     #[serde(rename = "remoteIP")]
     remote_ip: String,
     version: i32,
-}
-
-/// `HARuntimeInfo.java`, of a master without slaves.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct HaRuntimeInfo {
-    ha_connection_info: [(); 0],
-    in_sync_slave_nums: i32,
-    master: bool,
-    master_commit_log_max_offset: i64,
 }
 
 /// `ConsumerConnection.java`.
@@ -195,16 +185,6 @@ pub(super) fn get_all_producer_info(Call { core, request, out, .. }: Call<'_>) -
     let groups = core.clients.producers.all().into_iter();
     let data = groups.map(|(group, clients)| (group, clients.into_iter().map(info).collect())).collect();
     succeed_with_json(request, out, &ProducerTableInfo { data })
-}
-
-pub(super) fn get_broker_ha_status(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    let body = HaRuntimeInfo {
-        ha_connection_info: [],
-        in_sync_slave_nums: 0,
-        master: true,
-        master_commit_log_max_offset: core.store.max_physical_offset(),
-    };
-    succeed_with_json(request, out, &body)
 }
 
 pub(super) fn query_topic_consume_by_who(Call { core, request, out, .. }: Call<'_>) -> Handled {

@@ -79,7 +79,7 @@ pub(super) fn get_all_topic_config(Call { core, request, out, .. }: Call<'_>) ->
         data_version,
         mapping_data_version: Some(Default::default()),
         topic_config_table,
-        topic_queue_mapping_detail_map: Some(BTreeMap::new()),
+        topic_queue_mapping_detail_map: Some(core.meta.static_topics.all()),
         topic_queue_mapping_info_map: Some(BTreeMap::new()),
     };
     succeed(request, out, |frame| {

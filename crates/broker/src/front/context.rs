@@ -9,6 +9,7 @@ use rocketmq_broker_core::ops::send::{AddedSend, SendBatch};
 use rocketmq_broker_core::stats::measures::Served;
 use rocketmq_codec::{Command, SerializeType};
 use rocketmq_remoting::{Client, Connection};
+use tokio::sync::Notify;
 
 use super::channel::{Identity, RemotingChannel};
 use super::client_calls::ClientCalls;
@@ -21,6 +22,8 @@ pub(crate) struct Front {
     pub(crate) access: Arc<AccessControl>,
     pub(super) audit: Arc<AuditLog>,
     pub(crate) user_changes: SerialQueue,
+    /// Notified when a controller says that the role has changed.
+    pub(crate) role_hint: Arc<Notify>,
     pub(super) client_calls: Arc<ClientCalls>,
     pub(crate) refused_oneways: RefusedOneways,
     /// Weak, because it owns the event loops whose connections own this front end.
@@ -41,6 +44,7 @@ impl Front {
             access: Arc::new(access),
             audit,
             user_changes: SerialQueue::new(),
+            role_hint: Arc::default(),
             client_calls,
             refused_oneways,
             name_server_client,

@@ -1,4 +1,4 @@
-//! The one gate that every request passes: identity, permission, shutdown.
+//! The one gate that every request passes: identity, permission, shutdown, role.
 
 use std::sync::atomic::Ordering;
 
@@ -16,7 +16,9 @@ use super::table::{Class, Row};
 pub(super) fn admit(call: Call<'_>, row: Option<&Row>) -> Handled {
     let Call { front, core, connection, request, .. } = call;
     let config = front.access.config();
-    if !config.authentication_enabled {
+    // Controllers do not sign it, and nothing in it is believed.
+    let is_hint = || request.code == request_code::NOTIFY_BROKER_ROLE_CHANGED && core.epochs.is_some();
+    if !config.authentication_enabled || is_hint() {
         return handle(call, row);
     }
     let (users, peer) = (front.access.users(), connection.peer());
@@ -61,6 +63,9 @@ fn handle(call: Call<'_>, row: Option<&Row>) -> Handled {
     let row = row.ok_or_else(|| Refusal::not_supported(call.request.code))?;
     if matches!(row.class, Class::Send | Class::Data) && call.core.stopping.load(Ordering::Acquire) {
         return Err(Refusal::new(SERVICE_NOT_AVAILABLE, "the broker is shutting down"));
+    }
+    if !call.core.meta.is_master() && row.needs_master(call.request.code) {
+        return Err(call.core.writer.replicas.not_master());
     }
     (row.handler)(call)
 }

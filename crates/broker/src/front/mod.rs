@@ -21,6 +21,7 @@ mod pull;
 mod query;
 mod query_assignment;
 mod query_queue;
+mod replication;
 mod reply_message;
 mod send;
 mod serial_queue;

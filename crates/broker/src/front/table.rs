@@ -12,7 +12,7 @@ use super::permission::{
 };
 use super::{
     admin_groups, admin_offsets, admin_settings, admin_stats, admin_topics, admin_users, call_consumer, clients,
-    consume_stats, offsets, pull, query, query_assignment, query_queue, reply_message, send,
+    consume_stats, offsets, pull, query, query_assignment, query_queue, replication, reply_message, send,
 };
 
 /// How the gate and the batching treat a request.
@@ -38,6 +38,21 @@ pub(super) struct Row {
 }
 
 impl Row {
+    /// Whether a slave refuses it: it stores a message, or changes what the master's copy would overwrite.
+    pub(super) fn needs_master(&self, code: i32) -> bool {
+        use rocketmq_codec::request_code::*;
+        let local = [
+            PULL_MESSAGE,
+            LITE_PULL_MESSAGE,
+            UPDATE_BROKER_CONFIG,
+            CLEAN_UNUSED_TOPIC,
+            CLEAN_EXPIRED_CONSUMEQUEUE,
+            DELETE_EXPIRED_COMMITLOG,
+            RESET_MASTER_FLUSH_OFFSET,
+        ];
+        self.class != Class::Control && !local.contains(&code)
+    }
+
     /// Calls `visit` with each resource that the request touches and the actions of which it needs one, until that refuses.
     pub(super) fn visit_resources(
         &self,
@@ -146,7 +161,11 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         UPDATE_BROKER_CONFIG => row(Change, UPDATE, &[Cluster], admin_settings::update_broker_config),
         GET_BROKER_CONFIG => row(Control, GET, &[Cluster], admin_settings::get_broker_config),
         GET_BROKER_RUNTIME_INFO => row(Control, GET, &[Cluster], admin_stats::get_broker_runtime_info),
-        GET_BROKER_HA_STATUS => row(Control, GET, &[Cluster], admin_stats::get_broker_ha_status),
+        GET_BROKER_HA_STATUS => row(Control, GET, &[Cluster], replication::get_broker_ha_status),
+        EXCHANGE_BROKER_HA_INFO => row(Control, UPDATE, &[Cluster], replication::exchange_broker_ha_info),
+        GET_TIMER_CHECK_POINT => row(Control, GET, &[Cluster], replication::get_timer_check_point),
+        GET_BROKER_EPOCH_CACHE => row(Control, GET, &[Cluster], replication::get_broker_epoch_cache),
+        NOTIFY_BROKER_ROLE_CHANGED => row(Control, UPDATE, &[Cluster], replication::notify_broker_role_changed),
         RESET_MASTER_FLUSH_OFFSET => row(Change, UPDATE, &[Cluster], admin_stats::reset_master_flush_offset),
         GET_TOPIC_STATS_INFO => row(Control, GET, &[TOPIC], admin_stats::get_topic_stats_info),
         GET_CONSUME_STATS => row(Control, GET, &[CONSUMERS, Each(named_topics)], consume_stats::get_consume_stats),

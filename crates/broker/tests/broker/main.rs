@@ -18,6 +18,7 @@ mod oneways;
 mod query;
 mod read_only;
 mod registration;
+mod replication;
 mod replies;
 mod restart;
 mod security;

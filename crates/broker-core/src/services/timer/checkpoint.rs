@@ -22,6 +22,41 @@ pub(super) struct Checkpoint {
     pub(super) version: DataVersion,
     /// How many slots the wheel has. An extension, which counts only while the version beside it is current: Apache's broker leaves it stale.
     pub(super) slots: Option<i64>,
+    /// It is a slave's copy of the master's progress, and says nothing about wheel and log.
+    pub(super) is_copy: bool,
+}
+
+impl Checkpoint {
+    /// Whether the message at this offset of the timer topic, whose slot starts at `out_ms`, is done with.
+    pub(super) fn has_delivered(&self, queue_offset: i64, out_ms: i64) -> bool {
+        queue_offset < self.queue_offset && out_ms < self.read_ms
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Self {
+        let (numbers, _) = bytes.as_chunks::<8>();
+        let number = |index: usize| numbers.get(index).map_or(0, |bytes| i64::from_be_bytes(*bytes));
+        let version = DataVersion { state_version: number(4), timestamp: number(5), counter: number(6) };
+        let slots = (version.counter > 0 && [number(7), number(8)] == [number(0), version.counter]).then(|| number(9));
+        let is_copy = number(2) == 0 && number(3) > 0;
+        Self {
+            slots,
+            read_ms: number(0),
+            log_end: number(1),
+            queue_offset: number(if is_copy { 3 } else { 2 }),
+            version,
+            is_copy,
+        }
+    }
+
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let Self { read_ms, log_end, queue_offset, slots, is_copy, .. } = *self;
+        let DataVersion { state_version, timestamp, counter } = self.version;
+        // This broker's own offset comes before the master's.
+        let (own, slots) = (if is_copy { 0 } else { queue_offset }, slots.unwrap_or_default());
+        [read_ms, log_end, own, queue_offset, state_version, timestamp, counter, read_ms, counter, slots]
+            .map(i64::to_be_bytes)
+            .concat()
+    }
 }
 
 /// The file.
@@ -38,22 +73,11 @@ impl CheckpointFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             bytes => bytes?,
         };
-        let (numbers, _) = bytes.as_chunks::<8>();
-        let number = |index: usize| numbers.get(index).map_or(0, |bytes| i64::from_be_bytes(*bytes));
-        let version = DataVersion { state_version: number(4), timestamp: number(5), counter: number(6) };
-        let slots = (version.counter > 0 && [number(7), number(8)] == [number(0), version.counter]).then(|| number(9));
-        Ok(Checkpoint { slots, read_ms: number(0), log_end: number(1), queue_offset: number(2), version })
+        Ok(Checkpoint::decode(&bytes))
     }
 
     /// Replaces what it says, durably. It fits into one block of any disk, so that no half of it is ever there.
     pub(super) fn write(&self, checkpoint: &Checkpoint) -> io::Result<()> {
-        let Checkpoint { read_ms, log_end, queue_offset, version, slots } = checkpoint;
-        let slots = &slots.unwrap_or_default();
-        let DataVersion { state_version, timestamp, counter } = version;
-        // A master has read as far as the master has.
-        let numbers =
-            [read_ms, log_end, queue_offset, queue_offset, state_version, timestamp, counter, read_ms, counter, slots]
-                .map(|n| n.to_be_bytes());
         let file = match self.fs.open(&self.path, OpenMode::ReadWrite) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 if let Some(directory) = self.path.parent() {
@@ -66,7 +90,7 @@ impl CheckpointFile {
             }
             file => file?,
         };
-        file.write_all_at(numbers.as_flattened(), 0)?;
+        file.write_all_at(&checkpoint.encode(), 0)?;
         file.sync_all()
     }
 }

@@ -4,6 +4,7 @@
 mod checkpoint;
 mod dequeue;
 mod enqueue;
+mod follow;
 mod log;
 mod recover;
 mod wheel;
@@ -91,6 +92,7 @@ impl Timers {
             writer,
         };
         timers.damage = timers.recover()?;
+        timers.share_checkpoint();
         let congested = timers.wheel.slots().iter().filter(|(_, slot)| slot.count > config.timer_congest_num_each_slot);
         timers.writer.congested_slots.lock().extend(congested.map(|(time, _)| *time));
         timers.writer.stats.timers.progress.lock().queue_offset = timers.queue_offset;
@@ -113,6 +115,9 @@ impl Timers {
 
     /// Whether an undelivered message may lie before this position of the commit log.
     pub(crate) fn waits_before(&self, position: i64) -> Result<bool, StoreError> {
+        if self.checkpoint.is_copy {
+            return self.waits_at_master(position);
+        }
         let unread = self.writer.store.entries(names::TIMER_TOPIC, 0, self.queue_offset, 1)?;
         let is_unread = unread.iter().any(|entry| entry.physical_offset < position);
         Ok(self.damage.is_some() || is_unread || !self.slots_before(position)?.is_empty())
@@ -206,10 +211,12 @@ impl Timers {
             queue_offset: self.queue_offset,
             version: self.checkpoint.version.clone(),
             slots: Some(self.wheel.slots().len() as i64),
+            is_copy: false,
         };
         checkpoint.version.next(0, now_ms);
         self.checkpoint_file.write(&checkpoint).map_err(|error| format!("cannot write config/timercheck: {error}"))?;
         (self.checkpoint, self.checkpoint_due, self.checkpointed) = (checkpoint, None, self.writer.clock.uptime());
+        self.share_checkpoint();
         let in_use = || self.wheel.slots().values().map(|slot| slot.first).min().unwrap_or(i64::MAX);
         Ok(self.log.remove_expired(self.writer.store.min_physical_offset(), in_use)?)
     }

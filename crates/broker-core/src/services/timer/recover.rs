@@ -9,6 +9,7 @@ use smol_str::SmolStr;
 
 use super::Timers;
 use super::dequeue::{identity, roll_times};
+use super::follow::WAS_SLAVE;
 use super::log::{DAMAGED_LOG, UNIT_BYTES, Unit, magic, unit_at};
 use crate::event::BrokerEvent;
 use crate::names;
@@ -29,6 +30,9 @@ impl Timers {
             self.checkpoint.read_ms = self.checkpoint.read_ms.min(store.last_store_timestamp());
             self.checkpoint.queue_offset = max_offset;
             return Ok(Some("config/timercheck is ahead of the commit log"));
+        }
+        if self.checkpoint.is_copy {
+            return Ok(Some(WAS_SLAVE));
         }
         let start = self.checkpoint.log_end;
         if !self.wheel.has_file() || !(self.log.start()..=self.log.end()).contains(&start) || self.queue_offset == 0 {
@@ -68,6 +72,7 @@ impl Timers {
                 self.wheel.add(time, position, unit.count());
             }
         }
+        drop(reader);
         self.log.cut(kept)?;
         if self.checkpoint.slots.is_some_and(|slots| slots != self.wheel.slots().len() as i64) {
             return Ok(Some("the wheel does not match config/timercheck"));
@@ -113,7 +118,7 @@ impl Timers {
                     continue;
                 };
                 let Some((topic, out_ms, unit)) = self.unit_of(&message, entry.size, now_ms) else { continue };
-                if entry.queue_offset < self.checkpoint.queue_offset && out_ms < self.checkpoint.read_ms {
+                if self.checkpoint.has_delivered(entry.queue_offset, out_ms) {
                     continue;
                 }
                 let mut key = (topic.into(), identity(&message), roll_times(&message) - 1);
@@ -129,7 +134,7 @@ impl Timers {
         }
         units.sort_unstable_by_key(|unit| unit.physical_offset);
         let report = format!("{cause}; {} waiting timer message(s) were restored from the commit log", units.len());
-        let had_timers = self.checkpoint.queue_offset > 0;
+        let had_timers = self.checkpoint.queue_offset > 0 && !self.checkpoint.is_copy;
 
         self.wheel.clear()?;
         self.checkpoint.log_end = self.log.start();

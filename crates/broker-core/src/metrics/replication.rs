@@ -1,0 +1,46 @@
+//! Role and replication lag, for the runtime info and for Prometheus. A broker that does not replicate has none of it.
+
+use crate::config::BrokerRole;
+use crate::context::Core;
+use crate::stats::page::Page;
+
+/// Runtime key, metric name, help and value.
+fn gauges(core: &Core) -> [(&'static str, &'static str, &'static str, i64); 5] {
+    let Core { meta, store, writer, .. } = core;
+    let (links, end) = (writer.replicas.links(), store.max_physical_offset());
+    let in_sync = links.iter().filter(|(_, is_in_sync)| *is_in_sync).count() as i64 + i64::from(meta.is_master());
+    let lag = if meta.is_master() {
+        links.iter().map(|(link, _)| end - link.acked).max().unwrap_or(0)
+    } else {
+        (writer.replicas.upstream.lock().log_end - end).max(0)
+    };
+    [
+        ("brokerId", "rocketmq_broker_id", "0 for the master, -1 without a role", meta.broker_id().unwrap_or(-1)),
+        ("masterEpoch", "rocketmq_master_epoch", "Rises with each election", meta.topics.epoch().into()),
+        ("inSyncReplicas", "rocketmq_in_sync_replicas", "The master and its connected in-sync slaves", in_sync),
+        ("replicationLagBytes", "rocketmq_replication_lag_bytes", "What this slave, or the slowest one, lacks", lag),
+        (
+            "confirmOffset",
+            "rocketmq_confirm_offset",
+            "Up to where consumers see the log",
+            writer.replicas.confirm_offset(),
+        ),
+    ]
+}
+
+pub(super) fn replication_facts(core: &Core) -> Vec<(String, String)> {
+    let config = &core.meta.config().replication;
+    if !config.is_enabled() {
+        return Vec::new();
+    }
+    let role =
+        config.fixed_role().unwrap_or(if core.meta.is_master() { BrokerRole::SyncMaster } else { BrokerRole::Slave });
+    let numbers = gauges(core).into_iter().map(|(key, _, _, value)| (key.to_owned(), value.to_string()));
+    numbers.chain([("brokerRole".to_owned(), role.name().to_owned())]).collect()
+}
+
+pub(super) fn write_replication(core: &Core, page: &mut Page) {
+    if core.meta.config().replication.is_enabled() {
+        gauges(core).into_iter().for_each(|(_, name, help, value)| page.gauge(name, help, value as f64));
+    }
+}

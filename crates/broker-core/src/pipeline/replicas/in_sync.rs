@@ -1,0 +1,76 @@
+//! The in-sync set as its master sees it (`AutoSwitchHAService`).
+//!
+//! The controller may elect any member, so the master waits for every replica that the controller may take for one. A slave counts from
+//! before it is proposed, and until the controller has confirmed its removal. That is why a deposed master can acknowledge nothing.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rocketmq_codec::body::SyncStateSet;
+
+#[derive(Debug)]
+pub(super) struct InSyncSet {
+    own_id: i64,
+    /// What the controller said last.
+    pub(super) agreed: SyncStateSet,
+    /// A change whose outcome is unknown.
+    pub(super) proposed: Option<BTreeSet<i64>>,
+    /// Slaves that have nearly caught up. Sends wait for them, which lets them catch up entirely.
+    pub(super) joining: BTreeSet<i64>,
+    /// Members that have not connected yet, and the uptime since which they are expected.
+    pub(super) expected: (BTreeSet<i64>, Duration),
+}
+
+impl InSyncSet {
+    pub(super) fn new(own_id: i64, agreed: SyncStateSet, now: Duration) -> Self {
+        Self {
+            own_id,
+            expected: (agreed.sync_state_set.clone(), now),
+            agreed,
+            proposed: None,
+            joining: BTreeSet::new(),
+        }
+    }
+
+    pub(super) fn contains(&self, id: i64) -> bool {
+        self.agreed.sync_state_set.contains(&id)
+    }
+
+    /// The slaves to wait for; some more than once.
+    pub(super) fn awaited(&self) -> impl Iterator<Item = i64> {
+        let all = self.agreed.sync_state_set.iter().chain(self.proposed.iter().flatten()).chain(&self.joining);
+        all.copied().filter(|id| *id != self.own_id)
+    }
+
+    /// Takes over what the controller says, if that is newer; returns whether it is.
+    pub(super) fn update(&mut self, set: &SyncStateSet) -> bool {
+        let is_newer = set.sync_state_set_epoch > self.agreed.sync_state_set_epoch;
+        if is_newer {
+            self.joining.retain(|id| !set.sync_state_set.contains(id));
+            (self.agreed, self.proposed) = (set.clone(), None);
+        }
+        is_newer
+    }
+
+    /// The change to request. One whose outcome is unknown is repeated. Removals go alone, so that a refused newcomer cannot block them.
+    pub(super) fn propose(
+        &mut self,
+        keeping_up: &BTreeSet<i64>,
+        is_complete: impl Fn(i64) -> bool,
+    ) -> Option<SyncStateSet> {
+        self.joining.retain(|id| keeping_up.contains(id));
+        if self.proposed.is_none() {
+            let members = &self.agreed.sync_state_set;
+            let mut wanted = members.clone();
+            wanted.retain(|id| *id == self.own_id || keeping_up.contains(id) || self.expected.0.contains(id));
+            if wanted == *members {
+                wanted.extend(self.joining.iter().filter(|id| is_complete(**id)));
+            }
+            self.proposed = (wanted != *members).then_some(wanted);
+        }
+        Some(SyncStateSet {
+            sync_state_set: self.proposed.clone()?,
+            sync_state_set_epoch: self.agreed.sync_state_set_epoch,
+        })
+    }
+}

@@ -1,0 +1,88 @@
+//! Becoming master or slave (`ReplicasManager#changeToMaster`, `#changeToSlave`). Each change blocks, and can be repeated after a
+//! failure. Nothing may copy the log meanwhile.
+
+use std::sync::atomic::Ordering;
+
+use rocketmq_codec::body::{MASTER_ID, SyncStateSet};
+use rocketmq_store::{Epoch, FlushDiskType};
+
+use super::Runtime;
+use super::reconcile::reconcile_offsets;
+use crate::config::replication::AckRule;
+use crate::config::{BrokerConfig, BrokerRole};
+use crate::context::Core;
+use crate::error::BrokerError;
+use crate::event::BrokerEvent;
+
+impl Runtime {
+    pub(super) fn take_fixed_role(&self) -> Result<(), BrokerError> {
+        let config = self.core.meta.config();
+        if config.replication.is_enabled() && config.replication.fixed_role() != Some(BrokerRole::Slave) {
+            self.announce(ack_meaning(&config));
+        }
+        if self.core.meta.is_master() {
+            self.core.writer.replicas.lead(None);
+        }
+        self.set_writable(true)
+    }
+
+    /// Stops writing, ends the links to slaves, and fails the sends that wait for them.
+    pub fn resign(&self) -> Result<(), BrokerError> {
+        self.core.writer.replicas.resign();
+        self.set_writable(false)
+    }
+
+    /// Makes this broker, replica `id`, the master of `epoch`. It keeps every record that it has, confirmed or not.
+    pub fn promote(&self, id: i64, epoch: i32, set: SyncStateSet) -> Result<(), BrokerError> {
+        let Core { store, meta, writer, clock, epochs, .. } = &*self.core;
+        self.resign()?;
+        if let Some(file) = epochs {
+            let start = store.max_physical_offset();
+            let mut epochs = file.up_to(start);
+            match epochs.last().map_or(0, |last| last.number) {
+                last if last > epoch => {
+                    return Err(BrokerError::Replication(format!(
+                        "the controller assigns epoch {epoch}, but the log already has epoch {last}; restore the controller's data"
+                    )));
+                }
+                last if last < epoch => epochs.push(Epoch { number: epoch, start }),
+                _ => {}
+            }
+            file.replace(&epochs)?;
+        }
+        reconcile_offsets(store, meta, clock.now_ms())?;
+        // Copying may have deleted queues.
+        store.deletions().keys().for_each(|topic| meta.topics.forget_queues(topic));
+        self.has_foreign_progress.store(true, Ordering::Release);
+        writer.replicas.lead(Some((id, set)));
+        self.set_writable(true)?;
+        meta.publish_role(MASTER_ID, epoch);
+        self.announce(format!("replica {id} is the master in epoch {epoch}"));
+        Ok(())
+    }
+
+    /// Makes this broker, replica `id`, a slave in `epoch`.
+    pub fn demote(&self, id: i64, epoch: i32) -> Result<(), BrokerError> {
+        self.core.meta.publish_role(id, epoch);
+        self.resign()?;
+        self.announce(format!("replica {id} is a slave in epoch {epoch}"));
+        Ok(())
+    }
+
+    fn announce(&self, text: String) {
+        self.core.meta.config().events.emit(BrokerEvent::ReplicationChanged { text });
+    }
+}
+
+fn ack_meaning(config: &BrokerConfig) -> String {
+    let holders = match config.replication.ack_rule() {
+        AckRule::MasterOnly => "the master alone".to_owned(),
+        AckRule::Slaves(count) => format!("the master and {count} slave(s)"),
+        AckRule::InSyncSet => {
+            format!("all in-sync replicas, at least {}", config.replication.min_in_sync_replicas.max(1))
+        }
+    };
+    let place =
+        if config.store.flush_disk_type == FlushDiskType::SyncFlush { "on the disk" } else { "in the page cache" };
+    format!("an acknowledged message is {place} of {holders}")
+}

@@ -1,0 +1,134 @@
+//! Requests to the controllers. None waits for all of them, because the machine that failed often runs one.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rocketmq_broker_core::config::BrokerConfig;
+use rocketmq_codec::header::{BrokerHeartbeatRequestHeader, ReplicaGroupHeader};
+use rocketmq_codec::{EncodeHeader, request_code};
+use rocketmq_env::sleep;
+use rocketmq_remoting::{Client, OwnedCommand};
+use rocketmq_store::StoreError;
+use tokio::task::JoinSet;
+
+use crate::cluster::node::{Attempt, Node, parsed, successful};
+
+pub(crate) struct ControllerApi {
+    pub(super) node: Arc<Node>,
+    pub(super) config: Arc<BrokerConfig>,
+    /// This replica's id, once it is registered.
+    pub(super) id: OnceLock<i64>,
+    client: Arc<Client>,
+    timeout: Duration,
+    leader: Mutex<Option<String>>,
+}
+
+impl ControllerApi {
+    pub(crate) fn new(node: Arc<Node>) -> Self {
+        let config = Arc::clone(&node.core.meta.config());
+        let client = Arc::new(node.client(
+            config.security.name_server_credentials.as_ref().or(config.security.acl.inner_credentials.as_ref()),
+        ));
+        let timeout = (node.config.heartbeat_timeout / 2).clamp(Duration::from_millis(500), Duration::from_secs(3));
+        Self { node, config, id: OnceLock::new(), client, timeout, leader: Mutex::default() }
+    }
+
+    pub(super) fn group(&self) -> ReplicaGroupHeader<'_> {
+        ReplicaGroupHeader {
+            cluster_name: self.config.broker_cluster_name.as_str().into(),
+            broker_name: self.config.broker_name.as_str().into(),
+        }
+    }
+
+    /// The leader's response, whatever its code.
+    pub(super) async fn call(
+        &self,
+        code: i32,
+        header: &(impl EncodeHeader + Sync),
+        body: &[u8],
+    ) -> Attempt<OwnedCommand> {
+        let known = self.leader.lock().clone();
+        let leader = match known {
+            Some(leader) => leader,
+            None => self.find_leader().await?,
+        };
+        Ok(self.client.invoke(&leader, code, header, body, self.timeout).await?)
+    }
+
+    /// The leader's response if it is a success.
+    pub(super) async fn ask(&self, code: i32, header: &(impl EncodeHeader + Sync)) -> Attempt<OwnedCommand> {
+        successful(code, self.call(code, header, &[]).await?)
+    }
+
+    pub(super) fn forget_leader(&self) {
+        *self.leader.lock() = None;
+    }
+
+    async fn find_leader(&self) -> Attempt<String> {
+        let (mut calls, code) = (JoinSet::new(), request_code::CONTROLLER_GET_METADATA_INFO);
+        for address in self.node.config.controllers.clone() {
+            let (client, timeout) = (Arc::clone(&self.client), self.timeout);
+            calls.spawn(async move { (client.invoke(&address, code, &(), &[], timeout).await, address) });
+        }
+        let mut causes = Vec::new();
+        while let Some(joined) = calls.join_next().await {
+            let (response, address) = joined?;
+            match response.map_err(Into::into).and_then(|response| successful(code, response)) {
+                Ok(response) if parsed(&response, "isLeader") == Some(true) => {
+                    return Ok(self.leader.lock().insert(address).clone());
+                }
+                Ok(_) => causes.push(format!("{address} is not the leader")),
+                Err(cause) => causes.push(cause.to_string()),
+            }
+        }
+        causes.sort();
+        Err(format!("no controller in controllerAddr is the leader: {}", causes.join("; ")).into())
+    }
+
+    /// Sends heartbeats until it is dropped.
+    pub(crate) async fn keep_alive(self: Arc<Self>) {
+        loop {
+            self.heartbeat();
+            sleep(&self.node.core.clock, self.node.config.heartbeat_interval).await;
+        }
+    }
+
+    /// A broker whose disk has failed sends none, so that another replica takes over.
+    pub(super) fn heartbeat(&self) {
+        let Node { core, config, .. } = &*self.node;
+        if self.id.get().is_none() || matches!(core.store.writable(), Err(StoreError::Poisoned { .. })) {
+            return;
+        }
+        let (ReplicaGroupHeader { cluster_name, broker_name }, end) = (self.group(), core.store.max_physical_offset());
+        let header = BrokerHeartbeatRequestHeader {
+            cluster_name,
+            broker_name,
+            broker_addr: core.meta.advertised().address().into(),
+            broker_id: self.id.get().copied(),
+            epoch: Some(self.last_epoch()),
+            max_offset: Some(end),
+            confirm_offset: Some(core.writer.replicas.confirm_offset()),
+            heartbeat_timeout_mills: Some(config.heartbeat_timeout.as_millis() as i64),
+            election_priority: Some(config.election_priority),
+        };
+        config
+            .controllers
+            .iter()
+            .for_each(|address| self.client.oneway(address, request_code::BROKER_HEARTBEAT, &header, &[]));
+    }
+
+    /// The last epoch of this broker's log; 0 without any.
+    pub(super) fn last_epoch(&self) -> i32 {
+        let core = &self.node.core;
+        core.epochs
+            .as_ref()
+            .and_then(|file| file.up_to(core.store.max_physical_offset()).pop())
+            .map_or(0, |last| last.number)
+    }
+
+    /// Closes the connections, by which the controllers learn at once that this broker is gone.
+    pub(crate) fn close(&self) {
+        self.client.close();
+    }
+}

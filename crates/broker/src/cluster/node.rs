@@ -1,0 +1,134 @@
+//! What the replication tasks share: the broker's parts, and how they time out, retry and report.
+
+use std::error::Error;
+use std::str::FromStr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rocketmq_auth::{AccessControl, AuditLog, Credentials};
+use rocketmq_broker_core::config::ReplicationConfig;
+use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::event::BrokerEvent;
+use rocketmq_broker_core::role::Runtime;
+use rocketmq_codec::{EncodeHeader, FrameWriter, response_code};
+use rocketmq_env::{Fs, sleep};
+use rocketmq_log::with_causes;
+use rocketmq_remoting::{Admission, ChannelOptions, Client, EventLoops, OwnedCommand, TlsClient};
+use rocketmq_store::FlushDiskType;
+
+/// Shorter failures are part of every failover, and are only logged.
+const REPORT_AFTER: Duration = Duration::from_secs(2);
+const FIRST_RETRY: Duration = Duration::from_millis(20);
+
+pub(super) type Failure = Box<dyn Error + Send + Sync>;
+/// The result of work that is retried if it fails.
+pub(super) type Attempt<T = ()> = Result<T, Failure>;
+
+/// This broker as a replica.
+pub(crate) struct Node {
+    pub(crate) runtime: Arc<Runtime>,
+    pub(crate) core: Arc<Core>,
+    pub(crate) config: ReplicationConfig,
+    pub(crate) access: Arc<AccessControl>,
+    pub(crate) audit: Arc<AuditLog>,
+    pub(crate) admission: Arc<Admission>,
+    pub(crate) outgoing_tls: Option<TlsClient>,
+    pub(crate) fs: Arc<dyn Fs>,
+    /// The broker's main event loops, which never wait for the disk.
+    pub(crate) loops: Arc<EventLoops>,
+}
+
+impl Node {
+    pub(super) fn client(&self, credentials: Option<&Credentials>) -> Client {
+        let options = ChannelOptions { tls: self.outgoing_tls.clone(), ..ChannelOptions::default() };
+        Client::new(Arc::clone(&self.loops), Arc::clone(&self.core.clock), options).with_credentials(credentials)
+    }
+
+    pub(super) fn is_sync_flush(&self) -> bool {
+        self.core.meta.config().store.flush_disk_type == FlushDiskType::SyncFlush
+    }
+
+    pub(super) fn inform(&self, text: String) {
+        self.core.meta.config().events.emit(BrokerEvent::ReplicationChanged { text });
+    }
+
+    pub(super) fn warn(&self, text: String) {
+        self.core.meta.config().events.emit(BrokerEvent::ReplicationProblem { text });
+    }
+
+    /// Gives `work` the time for which a link may be silent.
+    pub(super) async fn in_time<T>(&self, work: impl Future<Output = Attempt<T>>) -> Attempt<T> {
+        tokio::select! {
+            outcome = work => outcome,
+            () = sleep(&self.core.clock, self.config.link_timeout) => Err(SILENT.into()),
+        }
+    }
+}
+
+pub(super) const SILENT: &str = "the other end was silent for longer than haHousekeepingInterval";
+
+/// Pauses between the attempts of a service, and reports it as stalled while they keep failing.
+pub(super) struct Retry<'n> {
+    core: &'n Core,
+    service: &'static str,
+    max_pause: Duration,
+    failing_since: Option<Duration>,
+    reported: Option<String>,
+}
+
+impl<'n> Retry<'n> {
+    pub(super) fn new(node: &'n Node, service: &'static str, max_pause: Duration) -> Self {
+        Self { core: &node.core, service, max_pause, failing_since: None, reported: None }
+    }
+
+    pub(super) async fn failed(&mut self, failure: Failure) {
+        let (cause, service, now) = (with_causes(&*failure), self.service, self.core.clock.uptime());
+        tracing::debug!(service, cause, "an attempt failed");
+        let failing_for = now - *self.failing_since.get_or_insert(now);
+        if failing_for >= REPORT_AFTER {
+            self.core.stats.health.round_ended(service, Some(cause.clone()));
+            if self.reported.replace(cause.clone()).is_some_and(|before| before != cause) {
+                self.core.meta.config().events.emit(BrokerEvent::ServiceStalled { service, cause });
+            }
+        }
+        sleep(&self.core.clock, (failing_for / 4).clamp(FIRST_RETRY, self.max_pause)).await;
+    }
+
+    pub(super) fn succeeded(&mut self) {
+        self.failing_since = None;
+        if self.reported.take().is_some() {
+            self.core.stats.health.round_ended(self.service, None);
+        }
+    }
+}
+
+/// A service that ends with the broker's role is no longer stalled.
+impl Drop for Retry<'_> {
+    fn drop(&mut self) {
+        if !self.core.stopping.load(std::sync::atomic::Ordering::Acquire) {
+            self.succeeded();
+        }
+    }
+}
+
+/// Header fields by name.
+pub(super) struct Fields<'a>(pub(super) &'a [(&'a str, &'a str)]);
+
+impl EncodeHeader for Fields<'_> {
+    fn encode(&self, writer: &mut FrameWriter<'_>) {
+        self.0.iter().for_each(|(key, value)| writer.ext_str(key, value));
+    }
+}
+
+/// The response to `request` if it is a success.
+pub(super) fn successful(request: i32, response: OwnedCommand) -> Attempt<OwnedCommand> {
+    if response.code == response_code::SUCCESS {
+        return Ok(response);
+    }
+    Err(format!("request {request} was refused with code {}: {}", response.code, response.remark.unwrap_or_default())
+        .into())
+}
+
+pub(super) fn parsed<T: FromStr>(response: &OwnedCommand, field: &str) -> Option<T> {
+    response.ext_field(field)?.parse().ok()
+}

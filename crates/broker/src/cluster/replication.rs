@@ -1,0 +1,108 @@
+//! Wiring: starts and stops replication. Links and role changes share one event loop of their own, so they may wait for the disk, and
+//! never run at the same time.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rocketmq_broker_core::config::BrokerRole;
+use rocketmq_broker_core::error::BrokerError;
+use rocketmq_broker_core::meta::advertised::host_and_port;
+use rocketmq_env::sleep;
+use rocketmq_remoting::EventLoops;
+use tokio::net::TcpListener;
+use tokio::sync::{Notify, watch};
+
+use super::controller::api::ControllerApi;
+use super::controller::take_roles;
+use super::master::serve_slaves;
+use super::node::Node;
+use super::slave::follow_registered;
+use crate::tasks::Tasks;
+
+/// How long a stopping master waits for its slaves to catch up, and how often it looks.
+const STOP_GRACE: Duration = Duration::from_secs(1);
+const STOP_POLL: Duration = Duration::from_millis(5);
+
+/// Running replication. Dropping it waits for its event loop to end.
+pub(crate) struct Replication {
+    tasks: Tasks,
+    controller: Option<Arc<ControllerApi>>,
+    node: Arc<Node>,
+}
+
+impl Replication {
+    /// `main_tasks` run on the broker's main event loops; `registered_master` is the master that the name servers name.
+    pub(crate) fn start(
+        node: Node,
+        main_tasks: &Tasks,
+        role_hint: Arc<Notify>,
+        registered_master: watch::Receiver<Option<String>>,
+    ) -> Result<Self, BrokerError> {
+        let (node, name) = (Arc::new(node), "rocketmq-replica");
+        let own_loop = EventLoops::new(1, name).map_err(|source| BrokerError::Thread { name, source })?;
+        let role = node.config.fixed_role();
+        let listener = if role == Some(BrokerRole::Slave) { None } else { listen(&node, &own_loop)? };
+        let tasks = Tasks::new(own_loop, Arc::clone(&node.core.stats));
+        if let Some(listener) = listener {
+            tasks.spawn("replication port", serve_slaves(Arc::clone(&node), listener));
+        }
+        let controller = role.is_none().then(|| Arc::new(ControllerApi::new(Arc::clone(&node))));
+        if let Some(api) = &controller {
+            main_tasks.spawn("controller heartbeat", Arc::clone(api).keep_alive());
+            tasks.spawn("controller", take_roles(Arc::clone(api), role_hint));
+        } else if role == Some(BrokerRole::Slave) {
+            let node = Arc::clone(&node);
+            tasks.spawn("replication", async move { follow_registered(&node, registered_master).await });
+        }
+        Ok(Self { tasks, controller, node })
+    }
+
+    /// Lets the slaves catch up, then ends all links and leaves the role to another replica.
+    pub(crate) async fn stop(self) -> Result<(), BrokerError> {
+        let Self { tasks, controller, node } = self;
+        let (core, deadline) = (&node.core, node.core.clock.uptime() + STOP_GRACE);
+        let is_behind = || {
+            core.writer
+                .replicas
+                .links()
+                .iter()
+                .any(|(link, is_in_sync)| *is_in_sync && link.acked < core.store.max_physical_offset())
+        };
+        while is_behind() && core.clock.uptime() < deadline {
+            sleep(&core.clock, STOP_POLL).await;
+        }
+        let end = move || {
+            drop(tasks);
+            controller.inspect(|api| api.close());
+            node.runtime.resign()
+        };
+        tokio::task::spawn_blocking(end).await.map_err(|panic| BrokerError::Replication(panic.to_string()))?
+    }
+}
+
+fn listen(node: &Node, own_loop: &EventLoops) -> Result<Option<TcpListener>, BrokerError> {
+    let (meta, config) = (&node.core.meta, node.core.meta.config());
+    let next_port = if config.listen_port == 0 { 0 } else { config.listen_port.wrapping_add(1) };
+    let address =
+        SocketAddr::new(config.bind_address, node.config.listen_port.filter(|port| *port > 0).unwrap_or(next_port));
+    let bind = || -> io::Result<_> {
+        let (listener, _context) = (std::net::TcpListener::bind(address)?, own_loop.first().enter());
+        listener.set_nonblocking(true)?;
+        Ok((listener.local_addr()?.port(), TcpListener::from_std(listener)?))
+    };
+    match bind() {
+        Ok((port, listener)) => {
+            let host = node.config.advertised_host.as_ref().unwrap_or(&meta.advertised().host);
+            meta.ha_address.get_or_init(|| host_and_port(host, node.config.advertised_port.unwrap_or(port)));
+            Ok(Some(listener))
+        }
+        // Apache's sample file for a single broker names this role.
+        Err(error) if node.config.fixed_role() == Some(BrokerRole::AsyncMaster) => {
+            node.warn(format!("no slave can connect: cannot listen on {address}: {error}; set haListenPort"));
+            Ok(None)
+        }
+        Err(source) => Err(BrokerError::Bind { address, source }),
+    }
+}

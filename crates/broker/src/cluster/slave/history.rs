@@ -1,0 +1,85 @@
+//! Opens a link, and makes sure that the master's log continues this one.
+//!
+//! Lengths prove nothing, and epochs not always: Apache's broker does not note one that follows an empty one. So a slave asks for its
+//! last records again, and compares them.
+
+use rocketmq_broker_core::role::slave::Progress;
+use rocketmq_remoting::ByteStream;
+use rocketmq_store::{Epoch, EpochFile, StoreError, common_end};
+
+use super::master_api::MasterApi;
+use super::receiver::{AHEAD, DELETED, Receiver, START_ANEW};
+use crate::cluster::frames::{MasterHandshake, SlaveHandshake};
+use crate::cluster::node::{Attempt, Node};
+
+const COMPARED_BYTES: i64 = 16 * 1024;
+
+/// A link whose next record is the one that this log lacks. Only in controller mode is anything truncated for that.
+pub(super) async fn open_link<'n>(
+    node: &'n Node,
+    id: i64,
+    address: &str,
+    api: Option<&MasterApi>,
+    master: Option<&Progress>,
+) -> Attempt<Receiver<'n>> {
+    let (store, mut distance) = (&node.core.store, COMPARED_BYTES);
+    loop {
+        let tls = node.outgoing_tls.as_ref().filter(|_| api.is_some_and(|api| api.is_native));
+        let mut stream = node.in_time(async { Ok(ByteStream::connect(address, tls).await?) }).await?;
+        if let Some(api) = api {
+            api.greet(&mut stream.output, node.config.controller_mode)?;
+        }
+        let (epochs, shares_epoch) = match &node.core.epochs {
+            Some(file) => node.in_time(truncate_by_epochs(node, id, file, &mut stream)).await?,
+            None => (Vec::new(), false),
+        };
+        let end = store.max_physical_offset();
+        // Apache's master sends nothing from before its first epoch.
+        let first_epoch =
+            epochs.first().filter(|_| api.is_none_or(|api| !api.is_native)).map_or(0, |first| first.start);
+        let master_start = master.map_or(0, |master| master.log_start);
+        let lowest = master_start.max(first_epoch).max(store.min_physical_offset()).min(end);
+        let from = store.record_before(end, distance)?.max(lowest);
+        let mut receiver = Receiver::start(node, stream, address, epochs, from)?;
+        let is_ahead = !shares_epoch && master.is_some_and(|master| end > master.log_end);
+        if is_ahead || (1..master_start).contains(&end) {
+            return Err(receiver.give_up(if is_ahead { AHEAD } else { DELETED }).await);
+        }
+        let Err(failure) = receiver.compare().await else { return Ok(receiver) };
+        match failure.downcast_ref() {
+            Some(&StoreError::Diverged { position }) if shares_epoch && position > from => {
+                node.runtime.truncate(position)?
+            }
+            Some(StoreError::Diverged { .. }) if shares_epoch && from > lowest => {
+                distance = distance.saturating_mul(16)
+            }
+            Some(StoreError::Diverged { .. }) => {
+                return Err(format!("this slave has diverged: {failure}. {START_ANEW}").into());
+            }
+            _ => return Err(failure),
+        }
+    }
+}
+
+/// Shakes hands and cuts what the master does not have (`AutoSwitchHAClient#doTruncate`). Returns the master's epochs, and whether
+/// this log has one of them.
+async fn truncate_by_epochs(
+    node: &Node,
+    broker_id: i64,
+    file: &EpochFile,
+    stream: &mut ByteStream,
+) -> Attempt<(Vec<Epoch>, bool)> {
+    SlaveHandshake { broker_id, from_last_file: node.config.from_last_file, is_learner: node.config.is_learner }
+        .write(&mut stream.output);
+    let MasterHandshake { epochs, log_end } = MasterHandshake::read(stream).await?;
+    let end = node.core.store.max_physical_offset();
+    let own = file.up_to(end);
+    if own.first().is_none_or(|first| first.start == end) {
+        return Ok((epochs, false));
+    }
+    let common = common_end((&own, end), (&epochs, log_end));
+    node.runtime.truncate(
+        common.ok_or_else(|| format!("this slave has diverged: it shares no epoch with the master. {START_ANEW}"))?,
+    )?;
+    Ok((epochs, true))
+}

@@ -1,0 +1,78 @@
+//! A slave: finds its master, checks that both have one history, then copies log and tables.
+
+mod history;
+mod master_api;
+mod receiver;
+mod tables;
+
+use std::time::Duration;
+
+use rocketmq_log::with_causes;
+use tokio::sync::watch;
+
+use super::node::{Attempt, Node, Retry};
+use history::open_link;
+use master_api::MasterApi;
+use tables::Tables;
+
+const MAX_RETRY_PAUSE: Duration = Duration::from_secs(1);
+const NO_MASTER: &str = "no name server knows a master with this brokerName";
+
+/// Follows the master that the name servers name, until it is dropped.
+pub(super) async fn follow_registered(node: &Node, mut master: watch::Receiver<Option<String>>) {
+    let id = node.core.meta.config().broker_id;
+    loop {
+        let address = master.borrow_and_update().clone();
+        tokio::select! {
+            () = follow(node, id, address.as_deref()) => {}
+            Ok(()) = master.changed() => {}
+        }
+    }
+}
+
+/// Follows the master at `address` as replica `id`, until it is dropped.
+pub(super) async fn follow(node: &Node, id: i64, address: Option<&str>) {
+    let mut retry = Retry::new(node, "replication", MAX_RETRY_PAUSE);
+    let master = address.or(node.config.master_address.first().map(String::as_str)).unwrap_or("the master");
+    while let Err(cause) = copy(node, id, address, &mut retry).await {
+        retry.failed(format!("cannot copy from {master}: {}", with_causes(&*cause)).into()).await;
+        if !node.config.controller_mode {
+            // The response to a registration names the master.
+            node.core.meta.routes.publish(None);
+        }
+    }
+}
+
+/// Copies over one link until it fails. Nothing changes here before the master's log is known to continue this one.
+async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>) -> Attempt {
+    let api = match address {
+        Some(address) => Some(MasterApi::connect(node, address, id).await?),
+        None => None,
+    };
+    let ha_address = node.config.master_address.first().or(api.as_ref().map(|api| &api.ha_address)).ok_or(NO_MASTER)?;
+    // Before the link opens, so that a slave that has caught up has also reached this progress.
+    let progress = match &api {
+        Some(api) => Some(api.progress().await?),
+        None => None,
+    };
+    let mut receiver = open_link(node, id, ha_address, api.as_ref(), progress.as_ref()).await?;
+    let tables = Tables::new(node, api.as_ref().ok_or(NO_MASTER), progress);
+    tables.refresh().await?;
+    tracing::info!(master = ha_address, position = node.core.store.max_physical_offset(), "copying from the master");
+    let log = async {
+        loop {
+            let unknown_queues = receiver.append()?;
+            // Before the report: an acknowledged message must not be left without its topic.
+            tables.look_up(unknown_queues).await?;
+            tables.adopt_due_progress()?;
+            if receiver.report()? {
+                retry.succeeded();
+            }
+            receiver.receive().await?;
+        }
+    };
+    tokio::select! {
+        failed = log => failed,
+        never = tables.keep_current() => never,
+    }
+}

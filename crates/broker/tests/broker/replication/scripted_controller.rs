@@ -1,0 +1,88 @@
+//! A controller whose elections the test decides, and which can ignore a broker.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::TcpListener;
+use std::thread;
+
+use rocketmq_codec::body::SyncStateSet;
+use rocketmq_codec::response_code::{CONTROLLER_FENCED_MASTER_EPOCH, CONTROLLER_NOT_LEADER};
+
+use super::*;
+
+#[derive(Default)]
+pub(super) struct State {
+    master: i64,
+    epoch: i64,
+    set: SyncStateSet,
+    addresses: BTreeMap<i64, String>,
+    pub(super) cut_off: BTreeSet<i64>,
+    /// The next change of the set is applied, but its master is cut off before the response.
+    pub(super) loses_response: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Controller(pub(super) Arc<Mutex<State>>);
+
+impl Controller {
+    /// Starts replica `id`, with a port of the controller of its own.
+    pub(super) fn start(&self, id: i64, fs: Arc<FaultFs>, settings: &str) -> Replica {
+        let (listener, state) = (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::clone(&self.0));
+        let address = listener.local_addr().unwrap();
+        thread::spawn(move || {
+            for mut peer in listener.incoming().map_while(Result::ok).map(Peer::over) {
+                while let Some(request) = peer.try_receive() {
+                    if request.code != BROKER_HEARTBEAT {
+                        state.lock().respond(id, &request, &mut peer);
+                    }
+                }
+            }
+        });
+        Replica::start(
+            fs,
+            &format!("enableControllerMode=true controllerAddr={address} syncBrokerMetadataPeriod=30 {settings}"),
+        )
+    }
+
+    pub(super) fn elect(&self, id: i64, replica: &Replica) {
+        let mut state = self.0.lock();
+        state.set =
+            SyncStateSet { sync_state_set: [id].into(), sync_state_set_epoch: state.set.sync_state_set_epoch + 1 };
+        let epoch = state.epoch + 1;
+        (state.master, state.epoch) = (id, epoch);
+        drop(state);
+        until("it is the master", || replica.fact("masterEpoch") == epoch && replica.fact("brokerId") == 0);
+    }
+
+    pub(super) fn until_in_sync(&self, ids: &[i64]) {
+        until(&format!("the set is {ids:?}"), || self.0.lock().set.sync_state_set.iter().eq(ids));
+    }
+}
+
+impl State {
+    fn respond(&mut self, id: i64, request: &Received, peer: &mut Peer) {
+        match request.code {
+            _ if self.cut_off.contains(&id) => {}
+            CONTROLLER_REGISTER_BROKER => drop(self.addresses.insert(id, request.field("brokerAddress").to_owned())),
+            CONTROLLER_ALTER_SYNC_STATE_SET if request.number("masterEpoch") != self.epoch => {
+                return peer.answer(request, CONTROLLER_FENCED_MASTER_EPOCH, &[], &[]);
+            }
+            CONTROLLER_ALTER_SYNC_STATE_SET => {
+                self.set = parse(&request.body);
+                self.set.sync_state_set_epoch += 1;
+                self.cut_off.extend(std::mem::take(&mut self.loses_response).then_some(id));
+            }
+            _ => {}
+        }
+        let code = if self.cut_off.contains(&id) { CONTROLLER_NOT_LEADER } else { SUCCESS };
+        let [id, master, epoch] = [id, self.master, self.epoch].map(|number| number.to_string());
+        let address = self.addresses.get(&self.master).map_or("", String::as_str);
+        let fields = [
+            ("isLeader", "true"),
+            ("nextBrokerId", &id),
+            ("masterBrokerId", &master),
+            ("masterEpoch", &epoch),
+            ("masterAddress", address),
+        ];
+        peer.answer(request, code, &fields, &serde_json::to_vec(&self.set).unwrap());
+    }
+}
