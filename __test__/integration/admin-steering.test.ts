@@ -200,6 +200,14 @@ describe('steering a cluster', () => {
     assert.match(await verdict('Hanging'), /fault group Hanging may not read topic Hanging/)
   })
 
+  it('fails to remove read queues that still hold messages', async () => {
+    await admin.topics.create('Held', { readQueueNums: 2, writeQueueNums: 2 }, { brokers: ['new'] })
+    await until('it has a route', () => admin.topics.route('Held'))
+    await sendTexts(producer, 'Held', ['a', 'b'])
+    await admin.topics.update('Held', { writeQueueNums: 1 })
+    await assert.rejects(admin.topics.update('Held', { readQueueNums: 1 }), /keeps the 2 queues of topic Held/)
+  })
+
   it('sends copies to the queue of their ordering key', async () => {
     await fill('Keyed', 0)
     const { offsetMsgId } = await producer.send({ topic: 'Keyed', body: 'one', orderingKey: 'customer' })

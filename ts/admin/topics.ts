@@ -168,7 +168,12 @@ export class TopicAdmin {
     const configs = present.map(config => ({ ...config, attributes: {}, ...givenTopicSettings(settings) }))
     for (const config of configs) checkTopicSettings(config)
     await this.#put(brokers, configs, where)
-    if (configs.some((config, at) => config.writeQueueNums < present[at]!.writeQueueNums)) {
+    if (
+      configs.some(
+        (config, at) =>
+          config.writeQueueNums < present[at]!.writeQueueNums || config.readQueueNums < present[at]!.readQueueNums
+      )
+    ) {
       await Promise.all(brokers.map((broker, at) => this.#checkQueues(broker, configs[at]!, where)))
     }
   }
@@ -265,17 +270,17 @@ export class TopicAdmin {
     )
   }
 
-  /** Not all brokers take queues away for equal numbers, as clients ask so for at least as many, and none says so. */
+  /** Our broker keeps queues that may hold messages, and still reports success. */
   async #checkQueues(
     { brokerName, address }: BrokerAt,
     wanted: WantedConfig,
     options: AdminCallOptions
   ): Promise<void> {
-    const { topic, writeQueueNums } = wanted
+    const { topic, readQueueNums, writeQueueNums } = wanted
     const present = await this.#config(topic, address, options)
-    if (present.writeQueueNums === writeQueueNums) return
+    if (present.writeQueueNums === writeQueueNums && present.readQueueNums === readQueueNums) return
     throw new InvalidArgumentError(
-      `broker ${brokerName} keeps the ${present.writeQueueNums} queues of topic ${topic}, as they may hold messages: set the number of queues to write to alone, and when the others are consumed, that of queues to read`
+      `broker ${brokerName} keeps the ${Math.max(present.readQueueNums, present.writeQueueNums)} queues of topic ${topic}, as they may hold messages: lower the number of write queues first, and that of read queues once the messages in the others have expired`
     )
   }
 
