@@ -57,10 +57,12 @@ export class SecureSetup {
     const generated = this.#certificate && { cert: this.#certificate, key: join(this.#directory, 'server.key') }
     // Only at first: an administrator that was deleted later must not return.
     const needsAdmin = this.#isNew || !existsSync(join(this.#directory, '..', 'config', 'users.json'))
+    const { configText = '', nameServers = readBrokerConf(configText).namesrvAddrs } = options
+    // External name servers do not know the generated credentials.
+    const defaults = nameServers.length > 0 ? '' : `namesrvCredentials=${JSON.stringify(this.#secrets.nameServer)}\n`
     return {
       ...options,
-      // First, so that credentials for external name servers win.
-      configText: `namesrvCredentials=${JSON.stringify(this.#secrets.nameServer)}\n${options.configText ?? ''}`,
+      configText: defaults + configText,
       tls: { ...options.tls, mode: options.tls?.mode ?? 'enforcing', ...generated },
       auth: { ...options.auth, ...(needsAdmin && { admin: this.admin }) }
     }
