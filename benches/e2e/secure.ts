@@ -84,6 +84,8 @@ export async function benchSecure(options: BenchOptions, owned: AsyncDisposable[
         load,
         rounds: []
       })
+      // One sender connects first, so that 64 do not wait for a cold handshake.
+      await load.send({ ...measure, inFlight: 1 }, 0.5)
       await load.send(measure, side === 'ours' ? 2 : options.warmupSeconds)
     }
   }

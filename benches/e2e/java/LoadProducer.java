@@ -34,6 +34,8 @@ final class LoadProducer {
             each.setNamesrvAddr(nameServer);
             each.setSendMsgTimeout(10_000);
             each.setAutoBatch(each == batching);
+            // The first route lookup includes the first TLS handshake of two cold JVMs.
+            each.setMqClientApiTimeout(30_000);
             each.setUseTLS(signer != null);
             each.start();
         }
