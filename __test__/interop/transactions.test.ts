@@ -8,10 +8,10 @@ import {
   TransactionProducer,
   type TransactionProducerOptions
 } from '../../ts/index.js'
+import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { bodyOf } from './helpers/bodies.js'
 import { JavaClient } from './helpers/java-client.js'
 import { OwnedProcess } from './helpers/owned.js'
-import { sharedApache, type SharedServer } from './helpers/shared-apache.js'
 import { TextConsumer } from './helpers/text-consumer.js'
 import { until } from './helpers/until.js'
 
@@ -19,6 +19,7 @@ import { until } from './helpers/until.js'
  * Half messages are checked soon, and often; that one was ended is written down at once as a rule (3 s is the default), for what
  * is not written down is asked for again.
  */
+const CHECK_SOON = { transactionTimeOut: 500, transactionCheckInterval: 500, transactionOpBatchInterval: 20 }
 
 /** Does nothing, so that the broker has to ask. */
 const unknown = (): void => undefined
@@ -26,14 +27,17 @@ const unknown = (): void => undefined
 const child = join(__dirname, 'helpers', 'half-message-child.js')
 
 describe("transactions on Apache's broker", () => {
-  let nameServer: SharedServer
-  let broker: SharedServer
+  let nameServer: ApacheNameServer
+  let broker: ApacheBroker
   let java: JavaClient
   let topics = 0
 
   before(async () => {
-    ;[nameServer, broker] = await sharedApache()
-    java = await JavaClient.start('ROCKETMQ')
+    nameServer = await ApacheNameServer.start()
+    ;[broker, java] = await Promise.all([
+      ApacheBroker.start({ nameServerPort: nameServer.port, properties: CHECK_SOON }),
+      JavaClient.start('ROCKETMQ')
+    ])
   })
 
   after(async () => {

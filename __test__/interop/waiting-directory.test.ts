@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { type MessageExt, type MessageInit, TransactionProducer } from '../../ts/index.js'
+import { type MessageExt, type MessageInit, Admin, TransactionProducer } from '../../ts/index.js'
 import { ApacheBroker } from './helpers/apache-server.js'
 import { NativeNameServer, NativeServer } from './helpers/native-server.js'
 import { TemporaryDirectory } from './helpers/owned.js'
@@ -31,9 +31,9 @@ const COMMON = {
   transactionOpBatchInterval: 20
 }
 /** Only the first level is over while the first broker has the directory, and nobody is asked how a transaction ended. */
-const FIRST = { ...COMMON, messageDelayLevel: '1s 1h 1h 1h', transactionCheckInterval: 600_000 }
+const FIRST = { ...COMMON, messageDelayLevel: '1s 25s 25s 25s', transactionCheckInterval: 600_000 }
 /**
- * A message whose level was longer is due at once (`ScheduleMessageService#correctDeliverTimestamp`). After `transactionCheckMax`
+ * A message whose level was longer keeps its time in our broker, and is due at once in Apache's. There, after `transactionCheckMax`
  * questions, heard or not, a half message would be given up: that must not be over before a producer is there.
  */
 const SECOND = {
@@ -93,6 +93,14 @@ async function fill(nameServer: string, port: number, producer: TransactionProdu
   for (const text of done) await Promise.all([consumer.untilReceived(text), failing.untilReceived(text)])
   await until('the dead letter is there', () => storedRecord(port, '%DLQ%failing', 0, 0))
   assert.deepEqual(consumer.texts.toSorted(), done.toSorted())
+}
+
+/** Our broker stores a reset that no pull has received in a field that Apache's must be able to skip. */
+async function leaveReset(namesrvAddr: string): Promise<void> {
+  await using admin = new Admin({ namesrvAddr })
+  await admin.start()
+  await admin.groups.create('idle')
+  await admin.offsets.reset('idle', TOPIC, 'begin')
 }
 
 /** Leaves messages in the wheel; resolves with the times at which they are due. */
@@ -161,6 +169,7 @@ describe('a store directory with messages that wait', { concurrency: true }, () 
         await using broker = await first(directory.path, nameServer.port, FIRST)
         await using producer = await startProducer(nameServer.address, () => assert.fail('nobody is to be asked'))
         await fill(nameServer.address, broker.port, producer)
+        await leaveReset(nameServer.address)
         due = await fillWheel(directory.path, producer)
         await producer.shutdown()
         await broker.stop()

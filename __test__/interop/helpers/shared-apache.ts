@@ -4,13 +4,8 @@ import { ApacheBroker, ApacheNameServer } from './apache-server.js'
 /** The environment variable in which run.ts passes the ports: `<name server>,<broker>`. */
 export const SHARED_PORTS = 'ROCKETMQ_SHARED_APACHE_PORTS'
 
-/** Apache's defaults, plus the trace topic, and transaction checks after half a second. */
-const PROPERTIES = {
-  traceTopicEnable: true,
-  transactionTimeOut: 500,
-  transactionCheckInterval: 500,
-  transactionOpBatchInterval: 20
-}
+/** Apache's defaults, plus the trace topic. Transactions need their own broker: afterwards `TransactionalOpBatchService` spins. */
+const PROPERTIES = { traceTopicEnable: true }
 
 /** A server that other files may be using. Disposing stops it only if this process started it. */
 export interface SharedServer extends AsyncDisposable {

@@ -15,7 +15,8 @@ pub struct DelayOffsets {
     pub(crate) offset_table: BTreeMap<i32, i64>,
     /// Commit log position to the milliseconds of each level from there on. Recovery computes due times from the current `messageDelayLevel`,
     /// which is wrong for older messages if that has changed. Apache's broker ignores this field.
-    level_history: BTreeMap<i64, Vec<i64>>,
+    /// It can skip only standard JSON, so this is no map with numbers as keys.
+    level_history: Vec<(i64, Vec<i64>)>,
 }
 
 impl DelayOffsets {
@@ -23,15 +24,15 @@ impl DelayOffsets {
     pub(crate) fn record_levels(&mut self, store: &MessageStore) {
         let levels: Vec<_> = store.config().message_delay_levels.iter().map(|delay| delay.as_millis() as i64).collect();
         let end = store.max_physical_offset();
-        self.level_history.retain(|from, _| *from < end);
-        if self.level_history.values().next_back() != Some(&levels) {
-            self.level_history.insert(end, levels);
+        self.level_history.retain(|(from, _)| *from < end);
+        if self.level_history.last().is_none_or(|(_, last)| *last != levels) {
+            self.level_history.push((end, levels));
         }
     }
 
     /// The milliseconds that a level had when the record at `physical_offset` was stored, if that is known.
     pub(crate) fn delay_ms(&self, level: i32, physical_offset: i64) -> Option<i64> {
-        self.level_history.range(..=physical_offset).next_back()?.1.get(level as usize - 1).copied()
+        self.level_history.iter().rfind(|(from, _)| *from <= physical_offset)?.1.get(level as usize - 1).copied()
     }
 
     pub(crate) fn get(&self, level: i32) -> i64 {

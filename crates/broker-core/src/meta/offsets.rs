@@ -25,9 +25,10 @@ struct ConsumerOffsetFile {
     #[serde(skip_deserializing)]
     group_topic_map: BTreeMap<String, BTreeSet<String>>,
     offset_table: BTreeMap<String, Offsets>,
-    /// Resets that no pull has received yet, by group and topic. Apache's broker ignores this field.
-    #[serde(skip_serializing_if = "HashMap::is_empty")]
-    pending_resets: HashMap<String, HashMap<String, Offsets>>,
+    /// Resets that no pull has received yet: `topic@group` to pairs of queue id and offset. Apache's broker skips this field, which it
+    /// cannot if a map in it has numbers as keys.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pending_resets: BTreeMap<String, Vec<(i32, i64)>>,
 }
 
 #[derive(Debug, Default)]
@@ -65,7 +66,9 @@ impl ConsumerOffsetManager {
         if let Some(stored) = file.load::<ConsumerOffsetFile>()? {
             table.groups = by_group(stored.offset_table);
             table.data_version = stored.data_version;
-            table.resets = stored.pending_resets;
+            table.resets = by_group(
+                stored.pending_resets.into_iter().map(|(key, pairs)| (key, Offsets::from_iter(pairs))).collect(),
+            );
         }
         Ok(Self {
             has_resets: AtomicBool::new(!table.resets.is_empty()),
@@ -254,7 +257,12 @@ impl Table for ConsumerOffsetManager {
         if !self.dirty.swap(false, Ordering::AcqRel) {
             return true;
         }
-        let pending_resets = self.table.lock().resets.clone();
+        let mut pending_resets = BTreeMap::new();
+        for (group, topics) in self.table.lock().resets.clone() {
+            pending_resets.extend(
+                topics.into_iter().map(|(topic, offsets)| (format!("{topic}@{group}"), Vec::from_iter(offsets))),
+            );
+        }
         let (offset_table, data_version) = self.snapshot();
         let mut group_topic_map: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for (topic, group) in offset_table.keys().filter_map(|key| key.split_once('@')) {
