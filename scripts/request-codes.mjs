@@ -32,9 +32,16 @@ function compare(object, module) {
   }
 }
 
-/** The request codes that a Rust file dispatches. */
-function dispatched(file) {
-  return new Set([...read(file).matchAll(/request_code::(\w+)/g)].map(([, name]) => name))
+/** The request codes that Rust files dispatch. */
+function dispatched(...files) {
+  return new Set(
+    [
+      ...files
+        .map(read)
+        .join('')
+        .matchAll(/request_code::(\w+)/g)
+    ].map(([, name]) => name)
+  )
 }
 
 /** The sides that send, answer or take each request. */
@@ -46,7 +53,7 @@ function table() {
   const uses = sources.flatMap(name => [...read(`ts/${name}`).matchAll(/RequestCode\.(\w+)/g)])
   const client = new Set(uses.map(([, name]) => name))
   const broker = new Set(read('crates/broker/src/front/table.rs').match(/\b[A-Z][A-Z\d_]+\b/g))
-  const nameServer = dispatched('crates/namesrv/src/processor.rs')
+  const nameServer = dispatched('crates/namesrv/src/processor.rs', 'crates/controller/src/requests.rs')
   const rows = [...codes]
     .filter(([name]) => client.has(name) || broker.has(name) || nameServer.has(name))
     .sort(([, a], [, b]) => a - b)

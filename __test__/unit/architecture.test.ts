@@ -9,7 +9,7 @@ import { type Edge, findCycles } from './helpers/cycles.js'
 const LAYERS = [
   ['index'],
   ['cli', 'testing', 'telemetry'],
-  ['console'],
+  ['console', 'cluster'],
   ['producer', 'consumer', 'admin', 'server', 'store'],
   ['client', 'trace'],
   ['route'],
@@ -24,6 +24,7 @@ const EVERYWHERE = new Set(['errors', 'options', 'diagnostics', 'abort-listeners
 const CRATE_LAYERS = [
   ['node'],
   ['broker', 'namesrv'],
+  ['controller'],
   ['broker-core', 'remoting'],
   ['store'],
   ['auth', 'log'],

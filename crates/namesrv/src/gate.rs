@@ -6,6 +6,7 @@ use rocketmq_auth::{
     AccessControl, Actions, AuditKind, AuditLog, Denied, Resource, SecurityConfig, SecurityError, Users,
 };
 use rocketmq_codec::{Command, request_code, response_code};
+use rocketmq_controller::RAFT_REQUEST;
 use rocketmq_remoting::reply::{Handled, Refusal};
 use rocketmq_remoting::{Connection, Trust};
 
@@ -57,7 +58,7 @@ impl Gate {
             ));
         }
         from.raise_trust(Trust::Authenticated);
-        if !is_routine(request.code) {
+        if !is_routine(request) {
             self.audit.record(AuditKind::Change, || {
                 let target = ["topic", "brokerName", "key"]
                     .iter()
@@ -76,7 +77,9 @@ impl Gate {
             request_code::DELETE_TOPIC_IN_NAMESRV => {
                 (Resource::topic(request.ext.get("topic").unwrap_or_default()), Actions::DELETE)
             }
-            request_code::GET_NAMESRV_CONFIG => (Resource::cluster(cluster), Actions::GET),
+            request_code::GET_NAMESRV_CONFIG | request_code::GET_CONTROLLER_CONFIG => {
+                (Resource::cluster(cluster), Actions::GET)
+            }
             _ => (Resource::cluster(cluster), Actions::UPDATE),
         };
         let users = access.users();
@@ -104,21 +107,33 @@ fn is_lookup(code: i32) -> bool {
             | GET_UNIT_TOPIC_LIST
             | GET_HAS_UNIT_SUB_TOPIC_LIST
             | GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST
+            | CONTROLLER_GET_METADATA_INFO
+            | CONTROLLER_GET_REPLICA_INFO
+            | CONTROLLER_GET_SYNC_STATE_DATA
             | GET_KV_CONFIG
             | GET_KVLIST_BY_NAMESPACE
     )
 }
 
 /// Requests that are not an administrator's change.
-fn is_routine(code: i32) -> bool {
+fn is_routine(request: &Command<'_>) -> bool {
     use request_code::*;
+    if request.code == CONTROLLER_ELECT_MASTER {
+        return !request.ext.get("designateElect").is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    }
     matches!(
-        code,
+        request.code,
         REGISTER_BROKER
             | UNREGISTER_BROKER
             | REGISTER_TOPIC_IN_NAMESRV
             | QUERY_DATA_VERSION
             | BROKER_HEARTBEAT
             | GET_NAMESRV_CONFIG
+            | GET_CONTROLLER_CONFIG
+            | CONTROLLER_GET_NEXT_BROKER_ID
+            | CONTROLLER_APPLY_BROKER_ID
+            | CONTROLLER_REGISTER_BROKER
+            | CONTROLLER_ALTER_SYNC_STATE_SET
+            | RAFT_REQUEST
     )
 }

@@ -23,8 +23,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rocketmq_auth::{AccessControl, AuditLog, SecurityConfig, SecurityError};
+pub use rocketmq_controller::ControllerConfig;
+use rocketmq_controller::{Controller, ControllerError};
 use rocketmq_env::{Clock, Fs, OsFs, sleep};
-use rocketmq_remoting::{Admission, EventLoops, Server, ServerOptions};
+use rocketmq_remoting::{Admission, ChannelOptions, Client, EventLoops, Server, ServerOptions, TlsClient};
 use tokio::sync::watch;
 
 use gate::Gate;
@@ -48,7 +50,9 @@ pub struct NameServerConfig {
     pub server: ServerOptions,
     /// TLS, credentials and limits before authentication. Default: TLS is optional, and no request needs credentials.
     pub security: SecurityConfig,
-    /// Receives a line for each refusal and administrative change. Default: they are dropped.
+    /// Runs a controller on the same port. Default: none.
+    pub controller: Option<ControllerConfig>,
+    /// Receives a line for each refusal, election and administrative change. Default: they are dropped.
     pub on_event: EventListener,
 }
 
@@ -79,6 +83,7 @@ impl Default for NameServerConfig {
             directory: None,
             server: ServerOptions::default(),
             security: SecurityConfig::default(),
+            controller: None,
             on_event: EventListener::new(drop),
         }
     }
@@ -100,6 +105,9 @@ pub enum NameServerError {
     /// Its security settings or certificates cannot be used.
     #[error(transparent)]
     Security(#[from] SecurityError),
+    /// Its controller does not start.
+    #[error(transparent)]
+    Controller(#[from] ControllerError),
     /// What it keeps can neither be read from `kvConfig.json` nor from its `.bak`.
     #[error("cannot read {}", path.display())]
     Kept {
@@ -142,7 +150,18 @@ impl NameServer {
             warnings.push(format!("the name server listens on {} without credentials: anyone who reaches it can redirect clients; set namesrvCredentials", address.ip()));
         }
         let admission = Admission::new(&security, gate.requires_credentials(), &fs, &audit)?;
-        let service = NameServerService::new(config, kept, gate, Arc::clone(&clock));
+        let controller = match config.controller.clone() {
+            Some(controller) => {
+                let options =
+                    ChannelOptions { tls: TlsClient::for_server(&security.tls, &fs, &audit)?, ..Default::default() };
+                let credentials =
+                    security.name_server_credentials.as_ref().or_else(|| security.acl.administrators().next());
+                let client = Client::new(Arc::clone(loops), Arc::clone(&clock), options).with_credentials(credentials);
+                Some(Controller::start(controller, fs, client, Arc::clone(&config.on_event.0))?)
+            }
+            None => None,
+        };
+        let service = NameServerService::new(config, kept, gate, controller, Arc::clone(&clock));
         let server =
             Server::bind_with(address, options, Some(admission), Arc::clone(&service), loops, Arc::clone(&clock))
                 .map_err(|source| NameServerError::Bind { address, source })?;
@@ -179,6 +198,9 @@ impl NameServer {
     /// Stops accepting, lets replies go out for up to a second, closes all connections. Returns how many those were.
     pub async fn shutdown(&self) -> usize {
         let _ = self.stop.send(true);
+        if let Some(controller) = &self.service.controller {
+            controller.stop();
+        }
         self.server.shutdown(Duration::from_secs(1), &self.clock).await
     }
 }

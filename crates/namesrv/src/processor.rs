@@ -1,16 +1,16 @@
 //! Requests to a name server (`namesrv/processor/DefaultRequestProcessor.java`, `ClientRequestProcessor.java`).
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use parking_lot::RwLock;
-use rocketmq_codec::body::{DataVersion, TopicRouteData};
+use rocketmq_codec::body::{BrokerMemberGroup, DataVersion, TopicRouteData};
 use rocketmq_codec::header::{
     BrokerHeartbeatRequestHeader, DeleteTopicFromNamesrvRequestHeader, GetRouteInfoRequestHeader,
     GetTopicsByClusterRequestHeader, QueryDataVersionRequestHeader, QueryDataVersionResponseHeader,
     UnRegisterBrokerRequestHeader,
 };
 use rocketmq_codec::{Command, json, request_code, response_code};
+use rocketmq_controller::{Controller, RAFT_REQUEST};
 use rocketmq_env::Clock;
 use rocketmq_remoting::reply::{
     Handled, Refusal, field, header, json_body, respond, succeed, succeed_empty, succeed_with_body, succeed_with_json,
@@ -35,17 +35,8 @@ const SUGGEST_TODO: &str = "\nSee https://rocketmq.apache.org/docs/bestPractice/
 /// `GetBrokerMemberGroupResponseBody.java`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct GetBrokerMemberGroupResponseBody<'a> {
-    broker_member_group: BrokerMemberGroup<'a>,
-}
-
-/// `BrokerMemberGroup.java`: addresses by broker id.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct BrokerMemberGroup<'a> {
-    broker_addrs: BTreeMap<i64, String>,
-    broker_name: &'a str,
-    cluster: &'a str,
+struct GetBrokerMemberGroupResponseBody {
+    broker_member_group: BrokerMemberGroup,
 }
 
 /// All state of a name server and how it answers.
@@ -53,6 +44,7 @@ pub(crate) struct NameServerService {
     pub(crate) config: NameServerConfig,
     pub(crate) kept: Arc<Kept>,
     pub(crate) gate: Gate,
+    pub(crate) controller: Option<Controller>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) tables: RwLock<RouteTables>,
     /// Held while a large registration is decoded.
@@ -83,15 +75,25 @@ impl Service for NameServerService {
 
     fn disconnected(&self, connection: &Arc<Connection>, _: &str) {
         self.tables.write().connection_ended(connection.id());
+        if let Some(controller) = &self.controller {
+            controller.disconnected(connection);
+        }
     }
 }
 
 impl NameServerService {
-    pub(crate) fn new(config: NameServerConfig, kept: Kept, gate: Gate, clock: Arc<dyn Clock>) -> Arc<Self> {
+    pub(crate) fn new(
+        config: NameServerConfig,
+        kept: Kept,
+        gate: Gate,
+        controller: Option<Controller>,
+        clock: Arc<dyn Clock>,
+    ) -> Arc<Self> {
         Arc::new_cyclic(|this| Self {
             config,
             kept: Arc::new(kept),
             gate,
+            controller,
             clock,
             tables: RwLock::default(),
             decoding: Arc::default(),
@@ -109,7 +111,7 @@ impl NameServerService {
 
     fn process(&self, from: &Arc<Connection>, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
         self.gate.check(from, request)?;
-        if request.code != request_code::REGISTER_BROKER {
+        if ![request_code::REGISTER_BROKER, RAFT_REQUEST].contains(&request.code) {
             limits::check("bytes of body", request.body.len(), limits::MAX_BODY_BYTES)?;
         }
         match request.code {
@@ -117,7 +119,7 @@ impl NameServerService {
             request_code::REGISTER_BROKER => self.register_broker(from, request, out),
             request_code::UNREGISTER_BROKER => self.unregister_broker(request, out),
             request_code::QUERY_DATA_VERSION => self.query_data_version(request, out),
-            request_code::BROKER_HEARTBEAT => self.broker_heartbeat(request, out),
+            request_code::BROKER_HEARTBEAT => self.broker_heartbeat(from, request, out),
             request_code::GET_BROKER_CLUSTER_INFO => {
                 succeed_with_json(request, out, &self.tables.read().cluster_info())
             }
@@ -149,7 +151,7 @@ impl NameServerService {
             request_code::REGISTER_TOPIC_IN_NAMESRV => self.register_topic(request, out),
             request_code::WIPE_WRITE_PERM_OF_BROKER => self.change_write_perm(request, out, false),
             request_code::ADD_WRITE_PERM_OF_BROKER => self.change_write_perm(request, out, true),
-            code => Err(Refusal::not_supported(code)),
+            code => self.controller.as_ref().ok_or_else(|| Refusal::not_supported(code))?.serve(from, request),
         }
     }
 
@@ -190,9 +192,19 @@ impl NameServerService {
 
     fn get_broker_member_group(&self, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
         let (cluster, broker_name) = (field(request, "clusterName")?, field(request, "brokerName")?);
-        let broker_addrs = self.tables.read().addresses(broker_name);
-        let group = BrokerMemberGroup { broker_addrs, broker_name, cluster };
-        succeed_with_json(request, out, &GetBrokerMemberGroupResponseBody { broker_member_group: group })
+        let tables = self.tables.read();
+        let group = BrokerMemberGroup {
+            broker_addrs: tables.addresses(broker_name),
+            broker_name: broker_name.to_owned(),
+            cluster: cluster.to_owned(),
+        };
+        succeed(request, out, |frame| {
+            // Not Apache's. It lets a client choose between name servers that disagree about the master.
+            frame.ext_i64("masterEpoch", tables.master_epoch(broker_name).unwrap_or(0));
+            frame
+                .begin_body()
+                .extend_from_slice(&json::to_vec(&GetBrokerMemberGroupResponseBody { broker_member_group: group }));
+        })
     }
 
     fn unregister_broker(&self, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
@@ -216,8 +228,11 @@ impl NameServerService {
         })
     }
 
-    fn broker_heartbeat(&self, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
+    fn broker_heartbeat(&self, from: &Connection, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
         let header: BrokerHeartbeatRequestHeader<'_> = header(request)?;
+        if let Some(controller) = &self.controller {
+            controller.heartbeat(from, &header);
+        }
         let address = BrokerAddrInfo::new(&header.cluster_name, &header.broker_addr);
         self.tables.write().touch_broker(&address, self.clock.uptime());
         succeed_empty(request, out)

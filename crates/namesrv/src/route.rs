@@ -191,6 +191,13 @@ impl RouteTables {
             .is_some_and(|live| live.data_version.state_version > version.state_version)
     }
 
+    /// The epoch of the registered master; 0 for one without a controller.
+    pub(crate) fn master_epoch(&self, broker_name: &str) -> Option<i64> {
+        let broker = self.brokers.get(broker_name)?;
+        let master = BrokerAddrInfo::new(&broker.cluster, broker.broker_addrs.get(&MASTER_ID)?);
+        Some(self.live.get(&master)?.data_version.state_version)
+    }
+
     fn master_of(&self, cluster_name: &str, broker_name: &str) -> MasterOf {
         let master_addr = self.brokers.get(broker_name).and_then(|broker| broker.broker_addrs.get(&MASTER_ID));
         let live = master_addr.and_then(|address| self.live.get(&BrokerAddrInfo::new(cluster_name, address)));

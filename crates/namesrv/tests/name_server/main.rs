@@ -1,6 +1,7 @@
 //! A name server over plain sockets.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+mod controller;
 mod protection;
 
 use std::io::{Read, Write};
@@ -68,7 +69,11 @@ struct Peer {
 
 impl Peer {
     fn connect(fixture: &Fixture) -> Self {
-        let stream = TcpStream::connect(fixture.server.local_addr()).unwrap();
+        Self::to(&fixture.server)
+    }
+
+    fn to(server: &NameServer) -> Self {
+        let stream = TcpStream::connect(server.local_addr()).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
         Self { stream, version: 513, signer: None, serialize_type: SerializeType::Json }
     }

@@ -20,7 +20,7 @@ fn with_credentials_everything_but_lookups_needs_them() {
         let known = (0..4_000).filter(|code| request_code::name(*code).is_some());
         let open: Vec<_> =
             known.filter(|code| stranger.call(*code, &fields, &[]).code != response_code::NO_PERMISSION).collect();
-        assert_eq!(open, [101, 105, 106, 206, 219, 224, 304, 311, 312, 313, 901]);
+        assert_eq!(open, [101, 105, 106, 206, 219, 224, 304, 311, 312, 313, 901, 1004, 1005, 1006]);
         assert_eq!(stranger.topics(), ["A", "B"]);
     }
     let mut client = connect(None);

@@ -1,0 +1,126 @@
+//! One controller: it watches the masters and, while it leads, replaces those that fail.
+
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
+use rocketmq_codec::{Refusal, request_code};
+use rocketmq_remoting::Client;
+use tokio::sync::Notify;
+
+use crate::election::Election;
+use crate::liveness::Liveness;
+use crate::raft::Consensus;
+use crate::raft::storage::Storage;
+use crate::requests::{in_sync_body, master_header};
+use crate::state::{Change, Group};
+use crate::{ControllerConfig, OnEvent};
+
+const SCAN_INTERVAL: Duration = Duration::from_millis(50);
+const NOTIFY_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(crate) struct Node {
+    pub(crate) config: ControllerConfig,
+    pub(crate) consensus: Arc<Consensus>,
+    pub(crate) on_event: OnEvent,
+    liveness: Mutex<Liveness>,
+    started: Instant,
+    broker_lost: Notify,
+}
+
+impl Node {
+    pub(crate) async fn start(
+        config: ControllerConfig,
+        storage: Storage,
+        client: Client,
+        on_event: OnEvent,
+    ) -> io::Result<Arc<Self>> {
+        let consensus = Consensus::start(&config, storage, client, Arc::clone(&on_event)).await?;
+        let node = Arc::new(Self {
+            config,
+            consensus,
+            on_event,
+            liveness: Mutex::default(),
+            started: Instant::now(),
+            broker_lost: Notify::new(),
+        });
+        tokio::spawn(Arc::clone(&node).watch_masters());
+        Ok(node)
+    }
+
+    pub(crate) fn liveness(&self) -> MutexGuard<'_, Liveness> {
+        let mut liveness = self.liveness.lock();
+        liveness.advance(self.started.elapsed());
+        liveness
+    }
+
+    pub(crate) fn disconnected(&self, connection: u64) {
+        self.consensus.disconnected(connection);
+        if self.liveness().disconnected(connection) {
+            self.broker_lost.notify_one();
+        }
+    }
+
+    /// Who should be the master of `group`: `designated` if it is eligible, or without one the winner of an election.
+    pub(crate) fn choose(&self, broker_name: &str, group: &Group, designated: Option<i64>) -> Option<i64> {
+        let liveness = self.liveness();
+        let election = Election { broker_name, group, liveness: &liveness };
+        designated.map_or_else(|| election.winner(), |id| election.is_eligible(id).then_some(id))
+    }
+
+    /// Makes `id` the master, unless the group has changed since `before`, and notifies the replicas.
+    pub(crate) async fn promote(&self, broker_name: &str, before: &Group, id: i64) -> Result<Group, Refusal> {
+        let group = self.consensus.write(broker_name, Change::Elect { id, based_on: before.epochs }).await?;
+        let is_clean = before.epochs.master == 0 || before.in_sync.contains(&id);
+        (self.on_event)(format!(
+            "{broker_name}: elected replica {id} at {} as master of epoch {}{}",
+            group.master_address().unwrap_or_default(),
+            group.epochs.master,
+            if is_clean { "" } else { "; it was not in sync, so messages may be lost" }
+        ));
+        for replica in group.replicas.values() {
+            let header = master_header(&group);
+            let (peers, address, body) =
+                (Arc::clone(&self.consensus.peers), replica.address.clone(), in_sync_body(&group));
+            tokio::spawn(async move {
+                // Only a shortcut: brokers also poll for their role.
+                let _ = peers
+                    .client
+                    .invoke(&address, request_code::NOTIFY_BROKER_ROLE_CHANGED, &header, &body, NOTIFY_TIMEOUT)
+                    .await;
+            });
+        }
+        Ok(group)
+    }
+
+    /// The replica that should take over, if any. A group's first election waits for a broker to request it.
+    fn successor(&self, broker_name: &str, group: &Group) -> Option<i64> {
+        self.choose(broker_name, group, None).filter(|id| group.master != Some(*id) && group.epochs.master > 0)
+    }
+
+    async fn watch_masters(self: Arc<Self>) {
+        loop {
+            let _ = tokio::time::timeout(SCAN_INTERVAL, self.broker_lost.notified()).await;
+            // Advances its time, also while no heartbeats arrive.
+            drop(self.liveness());
+            if !self.consensus.believes_it_leads() {
+                continue;
+            }
+            let failed: Vec<_> = self.consensus.storage.read(|state| {
+                let failed = state.groups.iter().filter(|(name, group)| self.successor(name, group).is_some());
+                failed.map(|(name, _)| name.clone()).collect()
+            });
+            // A failure means that the group or the leader has changed. The next scan starts over.
+            futures_util::future::join_all(failed.iter().map(|name| self.fail_over(name))).await;
+        }
+    }
+
+    async fn fail_over(&self, broker_name: &str) -> Result<(), Refusal> {
+        let group = self.consensus.group(broker_name).await?;
+        if let Some(id) = self.successor(broker_name, &group) {
+            self.promote(broker_name, &group, id).await?;
+        }
+        Ok(())
+    }
+}

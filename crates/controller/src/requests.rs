@@ -1,0 +1,268 @@
+//! Apache's controller protocol (`ControllerRequestProcessor.java`).
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use rocketmq_codec::body::{
+    BrokerMemberGroup, BrokerReplicasInfo, ElectMasterResponseBody, ReplicaIdentity, ReplicasInfo, SyncStateSet,
+};
+use rocketmq_codec::header::{
+    AlterSyncStateSetRequestHeader, ApplyBrokerIdRequestHeader, CleanControllerBrokerDataRequestHeader,
+    ElectMasterRequestHeader, GetMetaDataResponseHeader, GetNextBrokerIdResponseHeader, MasterHeader,
+    RegisterBrokerToControllerRequestHeader,
+};
+use rocketmq_codec::response_code::*;
+use rocketmq_codec::{Command, EncodeHeader, Refusal, json, request_code};
+use rocketmq_remoting::reply::{Asker, field, header, json_body};
+
+use crate::RAFT_REQUEST;
+use crate::liveness::Status;
+use crate::node::Node;
+use crate::state::{Change, Epochs, Group, MAX_GROUPS, MAX_NAME_BYTES, require};
+
+const RAFT_GROUP: &str = "controller";
+
+pub(crate) struct Response {
+    code: i32,
+    remark: Option<&'static str>,
+    header: Box<dyn EncodeHeader + Send>,
+    body: Vec<u8>,
+}
+
+impl Response {
+    fn new(header: impl EncodeHeader + Send + 'static, body: Vec<u8>) -> Self {
+        Self { code: SUCCESS, remark: None, header: Box::new(header), body }
+    }
+
+    fn of(group: &Group) -> Self {
+        Self::new(master_header(group), in_sync_body(group))
+    }
+
+    pub(crate) fn send(self, asker: &Asker) {
+        asker.send(&asker.frame(self.code, self.remark, |frame| {
+            self.header.encode(frame);
+            frame.begin_body().extend_from_slice(&self.body);
+        }));
+    }
+}
+
+type Responded = Result<Response, Refusal>;
+
+/// Decodes a request. The future executes it, and has to run on the controller's thread.
+pub(crate) fn handle(
+    node: Arc<Node>,
+    connection: u64,
+    request: &Command<'_>,
+) -> Result<BoxFuture<'static, Responded>, Refusal> {
+    let name = || bounded(field(request, "brokerName")?);
+    Ok(match request.code {
+        RAFT_REQUEST => {
+            let envelope = serde_json::from_slice(request.body).map_err(Refusal::system_error)?;
+            async move { Ok(Response::new((), node.consensus.receive(connection, envelope).await?)) }.boxed()
+        }
+        request_code::CONTROLLER_GET_METADATA_INFO => metadata(node).boxed(),
+        request_code::CONTROLLER_GET_NEXT_BROKER_ID => next_id(node, name()?).boxed(),
+        request_code::CONTROLLER_APPLY_BROKER_ID => {
+            let header: ApplyBrokerIdRequestHeader<'_> = header(request)?;
+            let (name, cluster, check_code) =
+                (name()?, bounded(&header.cluster_name)?, bounded(&header.register_check_code)?);
+            let change = Change::GrantId { cluster, id: header.applied_broker_id, check_code };
+            async move { Ok(Response::of(&node.consensus.write(&name, change).await?)) }.boxed()
+        }
+        request_code::CONTROLLER_REGISTER_BROKER => {
+            let header: RegisterBrokerToControllerRequestHeader<'_> = header(request)?;
+            register(node, name()?, header.broker_id, bounded(&header.broker_address)?).boxed()
+        }
+        request_code::CONTROLLER_GET_REPLICA_INFO => replica_info(node, name()?).boxed(),
+        request_code::CONTROLLER_ELECT_MASTER => {
+            let header: ElectMasterRequestHeader<'_> = header(request)?;
+            elect(node, name()?, header.broker_id, header.designate_elect).boxed()
+        }
+        request_code::CONTROLLER_ALTER_SYNC_STATE_SET => {
+            let header: AlterSyncStateSetRequestHeader<'_> = header(request)?;
+            let set: SyncStateSet = json_body(request)?;
+            let based_on = Epochs { master: header.master_epoch, in_sync: set.sync_state_set_epoch };
+            alter_in_sync(node, name()?, header.master_broker_id, set.sync_state_set, based_on).boxed()
+        }
+        request_code::CONTROLLER_GET_SYNC_STATE_DATA => {
+            let names: Vec<String> = json_body(request)?;
+            if names.len() > MAX_GROUPS {
+                return Err(Refusal::new(CONTROLLER_INVALID_REQUEST, format!("more than {MAX_GROUPS} broker names")));
+            }
+            sync_state(node, names.iter().map(|name| bounded(name)).collect::<Result<_, _>>()?).boxed()
+        }
+        request_code::CLEAN_BROKER_DATA => {
+            let header: CleanControllerBrokerDataRequestHeader<'_> = header(request)?;
+            let ids = parse_ids(&header.broker_controller_ids_to_clean.unwrap_or_default())?;
+            remove(node, name()?, ids, header.is_clean_living_broker).boxed()
+        }
+        request_code::GET_CONTROLLER_CONFIG => async move { Ok(settings(&node)) }.boxed(),
+        code => return Err(Refusal::not_supported(code)),
+    })
+}
+
+fn bounded(text: &str) -> Result<String, Refusal> {
+    if text.len() > MAX_NAME_BYTES {
+        return Err(Refusal::new(
+            CONTROLLER_INVALID_REQUEST,
+            format!("a name or address exceeds {MAX_NAME_BYTES} bytes"),
+        ));
+    }
+    Ok(text.to_owned())
+}
+
+fn parse_ids(text: &str) -> Result<BTreeSet<i64>, Refusal> {
+    let ids = text.split(';').map(str::trim).filter(|id| !id.is_empty()).map(str::parse).collect::<Result<_, _>>();
+    ids.map_err(|error| {
+        Refusal::new(CONTROLLER_INVALID_CLEAN_BROKER_METADATA, format!("expected broker ids such as 1;2: {error}"))
+    })
+}
+
+pub(crate) fn master_header(group: &Group) -> MasterHeader<'static> {
+    MasterHeader {
+        master_broker_id: group.master,
+        master_address: group.master_address().map(Into::into),
+        master_epoch: Some(group.epochs.master),
+        sync_state_set_epoch: Some(group.epochs.in_sync),
+    }
+}
+
+pub(crate) fn in_sync_body(group: &Group) -> Vec<u8> {
+    json::to_vec(&SyncStateSet { sync_state_set: group.in_sync.clone(), sync_state_set_epoch: group.epochs.in_sync })
+}
+
+fn peer_list(node: &Node, separator: char) -> String {
+    let peers: Vec<_> =
+        node.config.peers.iter().enumerate().map(|(index, address)| format!("n{index}{separator}{address}")).collect();
+    peers.join(";")
+}
+
+async fn metadata(node: Arc<Node>) -> Responded {
+    let leader = node.consensus.leader().await;
+    let header = GetMetaDataResponseHeader {
+        group: Some(RAFT_GROUP.into()),
+        controller_leader_id: leader.map(|index| format!("n{index}").into()),
+        controller_leader_address: leader
+            .and_then(|index| node.config.peers.get(index))
+            .map(|address| address.clone().into()),
+        is_leader: leader == Some(node.config.index),
+        peers: Some(peer_list(&node, ':').into()),
+    };
+    Ok(Response::new(header, Vec::new()))
+}
+
+fn settings(node: &Node) -> Response {
+    let text = format!(
+        "controllerDLegerGroup={RAFT_GROUP}\ncontrollerDLegerPeers={}\ncontrollerDLegerSelfId=n{}\nenableElectUncleanMaster=false\n",
+        peer_list(node, '-'),
+        node.config.index,
+    );
+    Response::new((), text.into_bytes())
+}
+
+async fn next_id(node: Arc<Node>, name: String) -> Responded {
+    let next_broker_id = node.consensus.group(&name).await?.next_id();
+    Ok(Response::new(GetNextBrokerIdResponseHeader { next_broker_id }, Vec::new()))
+}
+
+async fn register(node: Arc<Node>, name: String, id: i64, address: String) -> Responded {
+    let mut group = node.consensus.write(&name, Change::Register { id, address }).await?;
+    group.master.take_if(|master| node.liveness().status(&name, *master) == Status::Dead);
+    Ok(Response::of(&group))
+}
+
+async fn existing_group(node: &Node, name: &str, code: i32) -> Result<Group, Refusal> {
+    let group = node.consensus.group(name).await?;
+    require(group.exists(), code, "no such broker is registered").map_err(|why| why.about(name))?;
+    Ok(group)
+}
+
+async fn replica_info(node: Arc<Node>, name: String) -> Responded {
+    Ok(Response::of(&existing_group(&node, &name, CONTROLLER_BROKER_METADATA_NOT_EXIST).await?))
+}
+
+async fn elect(node: Arc<Node>, name: String, id: i64, is_designated: bool) -> Responded {
+    let before = existing_group(&node, &name, CONTROLLER_BROKER_NEED_TO_BE_REGISTERED).await?;
+    let designated = Some(id).filter(|id| is_designated && *id >= 0);
+    // A new group's first request may overtake its first heartbeat.
+    let founder = Some(id).filter(|id| before.epochs.master == 0 && before.replicas.contains_key(id));
+    let Some(winner) = node.choose(&name, &before, designated).or(founder) else {
+        let who = designated.map_or_else(|| "no replica is".to_owned(), |id| format!("replica {id} is not"));
+        let code = if id < 0 { CONTROLLER_MASTER_NOT_AVAILABLE } else { CONTROLLER_ELECT_MASTER_FAILED };
+        return Err(Refusal::new(code, format!("{name}: {who} both alive and in sync")));
+    };
+    let (group, code, remark) = if before.master == Some(winner) {
+        (before, CONTROLLER_MASTER_STILL_EXIST, Some("the master is alive and keeps its role"))
+    } else {
+        (node.promote(&name, &before, winner).await?, SUCCESS, None)
+    };
+    let header = master_header(&group);
+    let broker_addrs = group.replicas.into_iter().map(|(id, replica)| (id, replica.address)).collect();
+    let members = BrokerMemberGroup { broker_addrs, broker_name: name, cluster: group.cluster };
+    let body = ElectMasterResponseBody { broker_member_group: Some(members), sync_state_set: group.in_sync };
+    Ok(Response { code, remark, ..Response::new(header, json::to_vec(&body)) })
+}
+
+async fn alter_in_sync(
+    node: Arc<Node>,
+    name: String,
+    master: i64,
+    in_sync: BTreeSet<i64>,
+    based_on: Epochs,
+) -> Responded {
+    let before = existing_group(&node, &name, CONTROLLER_ALTER_SYNC_STATE_SET_FAILED).await?;
+    // Only new members have to be alive: a master has to be able to drop two failed slaves one after the other.
+    let is_dead = |id: &i64| before.replicas.contains_key(id) && !node.liveness().is_alive(&name, *id);
+    let adds_dead = before.epochs == based_on && in_sync.difference(&before.in_sync).any(is_dead);
+    require(!adds_dead, CONTROLLER_BROKER_NOT_ALIVE, "a new member sends no heartbeats")
+        .map_err(|why| why.about(&name))?;
+    let group = node.consensus.write(&name, Change::AlterInSync { master, in_sync, based_on }).await?;
+    (node.on_event)(format!("{name}: the in-sync replicas are {:?}", group.in_sync));
+    Ok(Response::of(&group))
+}
+
+async fn sync_state(node: Arc<Node>, names: Vec<String>) -> Responded {
+    node.consensus.confirm_leadership().await?;
+    let describe = |name: String| {
+        let group = node.consensus.storage.read(|state| state.groups.get(&name).cloned())?;
+        let replicas = group.replicas.iter().map(|(id, replica)| ReplicaIdentity {
+            alive: node.liveness().is_alive(&name, *id),
+            broker_address: replica.address.clone(),
+            broker_id: *id,
+            broker_name: name.clone(),
+        });
+        let (in_sync_replicas, not_in_sync_replicas) =
+            replicas.partition(|replica| group.in_sync.contains(&replica.broker_id));
+        let info = ReplicasInfo {
+            in_sync_replicas,
+            not_in_sync_replicas,
+            master_address: group.master_address(),
+            master_broker_id: group.master,
+            master_epoch: group.epochs.master,
+            sync_state_set_epoch: group.epochs.in_sync,
+        };
+        Some((name, info))
+    };
+    Ok(Response::new(
+        (),
+        json::to_vec(&BrokerReplicasInfo { replicas_info_table: names.into_iter().filter_map(describe).collect() }),
+    ))
+}
+
+async fn remove(node: Arc<Node>, name: String, mut ids: BTreeSet<i64>, even_alive: bool) -> Responded {
+    let group = node.consensus.group(&name).await?;
+    if ids.is_empty() {
+        ids.extend(group.replicas.keys());
+    }
+    let may_live = |id: &i64| group.replicas.contains_key(id) && node.liveness().status(&name, *id) != Status::Dead;
+    require(
+        even_alive || !ids.iter().any(may_live),
+        CONTROLLER_INVALID_CLEAN_BROKER_METADATA,
+        "the replica is alive; stop it first",
+    )
+    .map_err(|why| why.about(&name))?;
+    node.consensus.write(&name, Change::Remove { ids, based_on: group.epochs }).await?;
+    Ok(Response::new((), Vec::new()))
+}
