@@ -23,6 +23,8 @@ use tokio::task::JoinSet;
 const ROUND_PATIENCE: Duration = Duration::from_secs(2);
 /// How long a name server has to answer the unregistration.
 const UNREGISTER_TIMEOUT: Duration = Duration::from_secs(3);
+/// How often a broker in controller mode checks that each name server still knows it.
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What a round of registrations tells.
 struct Round {
@@ -92,7 +94,12 @@ impl Registrar {
     /// Sends the latest round to one name server, again and again. Only changes of the outcome are events.
     async fn serve(self: Arc<Self>, index: usize, address: String, mut rounds: watch::Receiver<Option<Arc<Round>>>) {
         let mut worked = None;
-        while rounds.changed().await.is_ok() {
+        let probes = self.meta.config().replication.controller_mode;
+        loop {
+            tokio::select! {
+                changed = rounds.changed() => if changed.is_err() { return },
+                () = self.forgotten_by(&address), if probes => {}
+            }
             let Some(round) = rounds.borrow_and_update().clone() else { continue };
             if self.meta.broker_id().is_none() {
                 // Taking a role starts another round.
@@ -108,6 +115,18 @@ impl Registrar {
                 });
             }
             self.finished.send_modify(|finished| finished[index] = round.number);
+        }
+    }
+
+    /// Resolves when a name server responds but does not know this broker. Without this, a rolling restart that is faster than
+    /// `registerNameServerPeriod` would leave no name server with routes.
+    async fn forgotten_by(&self, address: &str) {
+        loop {
+            sleep(&self.clock, PROBE_INTERVAL).await;
+            let response = self.query_version(address, &DataVersion::default()).await;
+            if response.is_ok_and(|response| response.code == response_code::SUCCESS && response.body.is_empty()) {
+                return;
+            }
         }
     }
 
@@ -202,6 +221,11 @@ impl Registrar {
     /// Whether the name server took the table of this version and still has it: not one that missed a round, that was
     /// started anew or that forgot this broker. (`BrokerOuterAPI#needRegister`)
     async fn has_version(&self, address: &str, version: &DataVersion) -> Result<bool, String> {
+        let response = self.query_version(address, version).await?;
+        Ok(response.code == response_code::SUCCESS && response.ext_field("changed") == Some("false"))
+    }
+
+    async fn query_version(&self, address: &str, version: &DataVersion) -> Result<OwnedCommand, String> {
         let config = Arc::clone(&self.meta.config());
         let header = QueryDataVersionRequestHeader {
             broker_name: config.broker_name.as_str().into(),
@@ -209,8 +233,7 @@ impl Registrar {
             cluster_name: config.broker_cluster_name.as_str().into(),
             broker_id: self.meta.broker_id().unwrap_or(config.broker_id),
         };
-        let answer = self.call(address, request_code::QUERY_DATA_VERSION, &header, &json::to_vec(version)).await?;
-        Ok(answer.code == response_code::SUCCESS && answer.ext_field("changed") == Some("false"))
+        self.call(address, request_code::QUERY_DATA_VERSION, &header, &json::to_vec(version)).await
     }
 
     async fn register(&self, address: &str, body: &[u8], all_topics: bool) -> Result<(), String> {
