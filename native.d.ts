@@ -37,6 +37,8 @@ export declare class NativeChannels {
   channel(address: string): number
   /** Closes the connection of the channel when it has answered what was submitted; it connects again when it is used again. */
   leave(channel: number): void
+  /** Closes the connection of the channel at once; requests in flight fail with `reason`. */
+  disconnect(channel: number, reason: string): void
   /** Registers the constant part of send headers; returns its number. */
   sendTemplate(template: NativeSendTemplate): number
   /** Sends what the first `used` bytes of `records` describe, in one write as a rule. */
@@ -173,6 +175,16 @@ export interface NativeChannelOptions {
   maxPendingBytes: number
   tls?: NativeTls
   credentials?: NativeCredentials
+}
+
+/** The controller in a name server. */
+export interface NativeControllerOptions {
+  /** `host:port` of all name servers. */
+  peers: Array<string>
+  /** The position of this one. */
+  index: number
+  /** Where its state is stored. */
+  directory: string
 }
 
 /** Whom requests are signed for. */
@@ -361,7 +373,7 @@ export declare function startLogging(level: string, onLine: (arg: string) => voi
  * Starts a name server, on the real time unless another clock is given. What administrators give it to keep lies in `data_dir`.
  * `conf` has its security settings, or with `is_embedded` all settings of the broker in this process.
  */
-export declare function startNameServer(host: string, port: number, dataDir: string | undefined | null, onEvent: (arg: string) => void, clock?: NativeClock | undefined | null, conf?: string | undefined | null, isEmbedded?: boolean | undefined | null): Promise<NativeNameServer>
+export declare function startNameServer(host: string, port: number, dataDir: string | undefined | null, onEvent: (arg: string) => void, clock?: NativeClock | undefined | null, conf?: string | undefined | null, isEmbedded?: boolean | undefined | null, controller?: NativeControllerOptions | undefined | null): Promise<NativeNameServer>
 
 /** Checks a stopped store; `on_progress` hears of the bytes done and of all bytes. */
 export declare function verifyStore(directory: string, onProgress: (arg: Array<number>) => void): Promise<NativeVerifyReport>

@@ -12,6 +12,7 @@ import type { ConsumeMessageDirectlyResult, ConsumerRunningInfo, QueueOffset } f
 import type { ConsumerData } from './heartbeat.js'
 import { HeartbeatService } from './heartbeat-service.js'
 import { CLIENT_INNER_PRODUCER_GROUP, InnerProducer } from './inner-producer.js'
+import { MasterWatch } from './master-watch.js'
 import { NameServerApi } from './name-server-api.js'
 import type { WaitOptions } from './name-server-api.js'
 import type { NameServerSource } from './name-server-source.js'
@@ -107,6 +108,8 @@ export class ClientInstance {
   readonly nameServerApi: NameServerApi
   /** Routes and broker addresses. */
   readonly routes = new RouteTable()
+  /** Follows failovers. */
+  readonly masters: MasterWatch
   /** Sends what consumers give back and brokers do not take. */
   readonly innerProducer: InnerProducer
   /** The producers that answer for transactions, by group. */
@@ -152,6 +155,13 @@ export class ClientInstance {
     this.innerProducer = new InnerProducer(this)
     this.#ownStatus = new ClientStatus(config)
     this.#heartbeats = this.#heartbeatService()
+    this.masters = new MasterWatch({
+      remoting: this.remoting,
+      nameServers,
+      isUsed: brokerName => this.routes.findBroker(brokerName, MASTER_ID) !== undefined,
+      elected: brokerName => this.#followMaster(brokerName),
+      outdated: () => void this.#topicRoutes.refreshAll()
+    })
     this.#topicRoutes = this.#topicRouteService()
     this.#onEnd = onEnd
   }
@@ -351,6 +361,7 @@ export class ClientInstance {
     this.#onEnd()
     this.#tasks.stop()
     this.#heartbeats.stop()
+    this.masters.stop()
     await this.remoting.close()
   }
 
@@ -400,6 +411,7 @@ export class ClientInstance {
     return new TopicRouteService({
       nameServerApi: this.nameServerApi,
       routes: this.routes,
+      masters: this.masters,
       waitOptions: () => this.waitOptions(),
       producers: () => this.#producers.values(),
       consumers: () => this.#consumers.values(),
@@ -455,6 +467,19 @@ export class ClientInstance {
       for (const consumer of this.#consumers.values()) consumer.disconnected?.(address)
     }
     this.#heartbeats.closed(address, reason)
+    this.masters.suspect(address)
+  }
+
+  #followMaster(brokerName: string): void {
+    const former = this.routes.masterAddress(brokerName)
+    if (former !== undefined) {
+      // It may be frozen, and would hold sends and pulls until they time out.
+      this.remoting.disconnect(former, `it is no longer the master of ${brokerName}`)
+      for (const consumer of this.#consumers.values()) consumer.disconnected?.(former)
+    }
+    this.#topicRoutes.applyMasters()
+    const master = this.routes.masterAddress(brokerName)
+    if (master !== undefined) void this.#heartbeats.promoted(master)
   }
 
   #persistAllConsumerOffsets(): void {

@@ -88,6 +88,11 @@ export class HeartbeatService {
     }
   }
 
+  /** A broker has become a master: what failed at the former one is retried as soon as this one knows the client. */
+  async promoted(address: string): Promise<void> {
+    if ((await this.#to(address)) && this.#context.isRunning()) this.#context.reconnected()
+  }
+
   /** A connection has ended: that broker has forgotten us. */
   closed(address: string, reason: string): void {
     this.#known.delete(address)

@@ -64,6 +64,11 @@ export class NameServers {
     return this.#chosen
   }
 
+  /** Chooses a server that is known to be up to date. */
+  prefer(address: string): void {
+    if (this.#addresses.includes(address)) this.#chosen = address
+  }
+
   /** This server could not be asked: the next is chosen, unless that has happened already. */
   failed(address: string): void {
     if (this.#chosen === address) this.#chosen = undefined

@@ -12,5 +12,6 @@ export type Remoting = Pick<
   | 'setRequestHandler'
   | 'setCloseHandler'
   | 'leave'
+  | 'disconnect'
   | 'close'
 >

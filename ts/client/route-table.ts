@@ -19,6 +19,11 @@ export class RouteTable {
     return this.#routes.get(topic)
   }
 
+  /** All routes, with their topics. */
+  entries(): Iterable<[string, TopicRouteData]> {
+    return this.#routes.entries()
+  }
+
   /** Remembers a route; returns whether it differs from the one known before. */
   put(topic: string, route: TopicRouteData): boolean {
     if (!topicRouteChanged(this.#routes.get(topic), route)) return false

@@ -1,6 +1,7 @@
 import type { TopicRouteData } from '../route/topic-route-data.js'
 import { clipQueueNums } from '../route/topic-route-data.js'
 import type { ConsumerInner, ProducerInner, TopicTemplate } from './client-instance.js'
+import type { MasterWatch } from './master-watch.js'
 import type { NameServerApi, WaitOptions } from './name-server-api.js'
 import type { RouteTable } from './route-table.js'
 
@@ -8,6 +9,7 @@ import type { RouteTable } from './route-table.js'
 export interface TopicRouteContext {
   readonly nameServerApi: NameServerApi
   readonly routes: RouteTable
+  readonly masters: MasterWatch
   waitOptions(): WaitOptions
   producers(): Iterable<ProducerInner>
   consumers(): Iterable<ConsumerInner>
@@ -48,6 +50,11 @@ export class TopicRouteService {
     if (this.#wanted().has(topic)) await this.#refresh(topic)
   }
 
+  /** Puts newly elected masters into the known routes, without a lookup. */
+  applyMasters(): void {
+    for (const [topic, route] of this.#context.routes.entries()) this.#publish(topic, route)
+  }
+
   /** The topics of all members. */
   #wanted(): Set<string> {
     const { producers, consumers } = this.#context
@@ -62,10 +69,15 @@ export class TopicRouteService {
   }
 
   async #lookUp(topic: string, template: TopicTemplate | undefined): Promise<TopicRouteData | undefined> {
-    const { nameServerApi, routes, waitOptions, producers, consumers } = this.#context
+    const { nameServerApi, waitOptions } = this.#context
     const found = await nameServerApi.getTopicRoute(template?.createTopicKey ?? topic, waitOptions())
     if (found === undefined) return undefined
-    const route = template === undefined ? found : clipQueueNums(found, template.defaultTopicQueueNums)
+    return this.#publish(topic, template === undefined ? found : clipQueueNums(found, template.defaultTopicQueueNums))
+  }
+
+  #publish(topic: string, found: TopicRouteData): TopicRouteData {
+    const { masters, routes, producers, consumers } = this.#context
+    const route = masters.correct(found)
     const changed = routes.put(topic, route)
     for (const producer of producers()) {
       if (changed || producer.isPublishTopicNeedUpdate(topic)) producer.updateTopicRoute(topic, route)

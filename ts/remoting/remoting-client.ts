@@ -282,6 +282,14 @@ export class RemotingClient {
     this.#native.leave(channel.index)
   }
 
+  /** Closes the connection to an address at once. Requests in flight fail with a ConnectionError. */
+  disconnect(address: string, reason: string): void {
+    const channel = this.#channels.get(address)
+    if (channel === undefined) return
+    this.#submit(channel)
+    this.#native.disconnect(channel.index, reason)
+  }
+
   /** Closes every connection. What waits is rejected with a ClientStateError; later calls throw one. */
   async close(): Promise<void> {
     if (this.#closed) return

@@ -66,6 +66,11 @@ export function parseClusterInfo(body: Buffer): BrokerData[] {
   return brokers.map(parseBrokerData).sort(byBrokerName)
 }
 
+/** Reads the body of a GET_BROKER_MEMBER_GROUP response. @throws ProtocolError when it is not such a body */
+export function parseMemberGroup(body: Buffer): BrokerData {
+  return parseBrokerData(record(parseFastJson(body, 'the member group'), 'the member group')['brokerMemberGroup'])
+}
+
 /** Names of brokers, one text for all routes: each lookup by such a name is then of a text that was just used. */
 const brokerNames = new Map<string, string>()
 const MAX_BROKER_NAMES = 1_024

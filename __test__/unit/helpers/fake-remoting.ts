@@ -129,6 +129,10 @@ export class FakeRemoting implements Remoting {
     this.closeHandler = handler
   }
 
+  disconnect(address: string): void {
+    this.leave(address)
+  }
+
   leave(address: string): void {
     this.left.push(address)
   }

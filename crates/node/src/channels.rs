@@ -275,6 +275,15 @@ impl NativeChannels {
         }
     }
 
+    /// Closes the connection of the channel at once; requests in flight fail with `reason`.
+    #[napi]
+    pub fn disconnect(&self, channel: u32, reason: String) {
+        let channel = self.handler.channels.lock().get(channel as usize).cloned();
+        if let Some(channel) = channel {
+            channel.disconnect(&reason);
+        }
+    }
+
     /// Registers the constant part of send headers; returns its number.
     #[napi]
     pub fn send_template(&self, template: NativeSendTemplate) -> u32 {

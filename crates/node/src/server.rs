@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use rocketmq_auth::SecurityConfig;
 use rocketmq_broker::{Broker, BrokerConfigFile, BrokerError, EventSink, ShutdownSummary};
 use rocketmq_env::{Clock, OsFs, VirtualClock};
-use rocketmq_namesrv::{EventListener, NameServer, NameServerConfig};
+use rocketmq_namesrv::{ControllerConfig, EventListener, NameServer, NameServerConfig};
 use rocketmq_remoting::{EventLoops, SelfSigned};
 
 use crate::clock::{NativeClock, moving};
@@ -68,9 +68,21 @@ impl NativeNameServer {
     }
 }
 
+/// The controller in a name server.
+#[napi(object)]
+pub struct NativeControllerOptions {
+    /// `host:port` of all name servers.
+    pub peers: Vec<String>,
+    /// The position of this one.
+    pub index: u32,
+    /// Where its state is stored.
+    pub directory: String,
+}
+
 /// Starts a name server, on the real time unless another clock is given. What administrators give it to keep lies in `data_dir`.
 /// `conf` has its security settings, or with `is_embedded` all settings of the broker in this process.
 #[napi(ts_return_type = "Promise<NativeNameServer>")]
+#[expect(clippy::too_many_arguments, reason = "released positional arguments")]
 pub fn start_name_server(
     host: String,
     port: u16,
@@ -79,22 +91,40 @@ pub fn start_name_server(
     clock: Option<ClassInstance<'_, NativeClock>>,
     conf: Option<String>,
     is_embedded: Option<bool>,
+    controller: Option<NativeControllerOptions>,
 ) -> Result<AsyncTask<StartNameServer>> {
     let (conf, mut warnings) = (conf.unwrap_or_default(), Vec::new());
-    let security = match is_embedded {
+    let mut security = match is_embedded {
         Some(true) => {
             BrokerConfigFile::parse(&conf).map_err(|error| failure(&error))?.config.security.for_own_name_server()
         }
         _ => SecurityConfig::parse(&conf, &mut warnings).map_err(Error::from_reason)?,
     };
+    // Peers are on other machines, so their certificates have to be verified.
+    security.has_own_name_server &= controller.is_none();
+    let controller = controller.map(|NativeControllerOptions { peers, index, directory }| ControllerConfig {
+        peers,
+        index: index as usize,
+        directory: directory.into(),
+    });
     let events = Some(on_event.build_threadsafe_function::<String>().weak::<true>().build()?);
-    Ok(AsyncTask::new(StartNameServer { host, port, data_dir, security, warnings, events, clock: given(clock) }))
+    Ok(AsyncTask::new(StartNameServer {
+        host,
+        port,
+        data_dir,
+        controller,
+        security,
+        warnings,
+        events,
+        clock: given(clock),
+    }))
 }
 
 pub struct StartNameServer {
     host: String,
     port: u16,
     data_dir: Option<String>,
+    controller: Option<ControllerConfig>,
     security: SecurityConfig,
     warnings: Vec<String>,
     events: Option<Events>,
@@ -121,6 +151,7 @@ impl Task for StartNameServer {
             listen,
             directory,
             on_event,
+            controller: self.controller.take(),
             security: self.security.clone(),
             ..NameServerConfig::default()
         };
@@ -299,7 +330,7 @@ impl Task for StartBroker {
                 events.call(event.to_string(), ThreadsafeFunctionCallMode::NonBlocking);
             });
         }
-        config.security.has_own_name_server = self.own_name_server.is_some();
+        config.security.has_own_name_server = self.own_name_server.is_some() && config.namesrv_addrs.len() == 1;
         let cluster = config.broker_cluster_name.clone();
         config.store.on_recovery = Some(self.on_recovery.listener());
         let (loops, clock) = threads(&self.clock)?;

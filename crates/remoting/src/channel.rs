@@ -316,6 +316,15 @@ impl<H: ChannelHandler> Channel<H> {
         }
     }
 
+    /// Closes the connection and fails the requests in flight, for a peer that may never respond.
+    pub fn disconnect(&self, reason: &str) {
+        let state = self.state.lock();
+        let Phase::Open(connection) = &state.phase else { return };
+        let connection = Arc::clone(connection);
+        drop(state);
+        connection.close(reason);
+    }
+
     fn leave_connection(&self, connection: &Arc<Connection>, reason: &str) {
         let mut state = self.state.lock();
         if !matches!(&state.phase, Phase::Open(open) if open.id() == connection.id()) {

@@ -3,6 +3,7 @@ import type { SendAttempt } from '../../errors.js'
 import { NotSupportedError, SendError, TimeoutError, doctorLooks } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { ResponseCode } from '../../remoting/request-code.js'
+import { waitsForBroker } from './failover.js'
 
 /**
  * Adds the attempt that failed last. Those that reached nobody at one broker are one together: it takes the time that the others
@@ -12,7 +13,13 @@ import { ResponseCode } from '../../remoting/request-code.js'
  */
 export function addAttempt(attempts: SendAttempt[], attempt: SendAttempt, costMs: number): void {
   const { brokerName, error } = attempt
-  const before = attempts.findIndex(other => error.outage && other.error.outage && other.brokerName === brokerName)
+  const before = attempts.findIndex(
+    other =>
+      waitsForBroker(error) &&
+      waitsForBroker(other.error) &&
+      error.outage === other.error.outage &&
+      other.brokerName === brokerName
+  )
   if (before >= 0) {
     const [earlier] = attempts.splice(before, 1)
     // The last one is cut short by the end of the send's time, and says less of the cause.

@@ -23,6 +23,7 @@ import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import type { ResultListener } from '../callback.js'
 import type { BrokerVersions, VersionLookup } from './broker-versions.js'
 import { nextQueue } from './choose-queue.js'
+import { awaitFailover, suggestsFailover, waitsForBroker } from './failover.js'
 import { noteFailure } from './fault-tolerance.js'
 import type { ProducerConfig } from '../options.js'
 import type { HookOwner, ProducerHooks } from '../hooks.js'
@@ -275,12 +276,23 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   onFailed(error: RocketMQError): void {
     if (this.#settled) return
     const nowMs = timers.now()
-    const { faults, table } = this.#context
+    const { faults } = this.#context
     if (faults !== undefined) {
       noteFailure(faults, this.#brokerName, nowMs - this.#attemptStartMs, error, this.#callback !== undefined)
     }
-    if (error instanceof ConnectionError) table.refresh(this.#topic)
+    if (suggestsFailover(error)) this.#lookForMaster(error)
     this.#attemptFailed(error, nowMs)
+  }
+
+  #lookForMaster(error: RocketMQError): void {
+    const { instance, table, config } = this.#context
+    const address = instance.routes.masterAddress(this.#brokerName)
+    if (address !== undefined) instance.masters.suspect(address)
+    table.refresh(this.#topic)
+    // The message may have been stored, so a producer that has turned retries off gets the error.
+    const retries =
+      this.#callback === undefined ? config.retryTimesWhenSendFailed : config.retryTimesWhenSendAsyncFailed
+    if (retries > 0 && instance.masters.failsOver(this.#brokerName)) awaitFailover(error)
   }
 
   /** The master of the broker is not known, and name servers did not tell. */
@@ -298,7 +310,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     this.#attempts ??= []
     const attempt = { brokerName, queueId, durationMs: nowMs - this.#attemptStartMs, error }
     addAttempt(this.#attempts, attempt, nowMs - this.#startMs)
-    if (this.#mayRetry(error, nowMs)) this.#retry(nowMs, error.outage)
+    if (this.#mayRetry(error, nowMs)) this.#retry(nowMs, waitsForBroker(error))
     else this.#giveUp()
   }
 
@@ -471,7 +483,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
 
   #mayRetry(error: RocketMQError, nowMs: number): boolean {
     if (this.#leftMs(nowMs) <= 0) return false
-    if (error.outage) return !this.#oneway
+    if (waitsForBroker(error)) return !this.#oneway
     const { retryResponseCodes } = this.#context.config
     if (this.#counted > this.#retryTimes()) return false
     // During a rolling upgrade another broker of the topic may have timers.
@@ -480,7 +492,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
 
   /** The attempts that may have reached somebody. */
   get #counted(): number {
-    return this.#attempts?.filter(({ error }) => !error.outage).length ?? 0
+    return this.#attempts?.filter(({ error }) => !waitsForBroker(error)).length ?? 0
   }
 
   /** How many attempts may follow the first. Without a callback a queue chosen by the caller gets one attempt, as in Java. */

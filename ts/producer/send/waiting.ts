@@ -1,6 +1,7 @@
 import { LOOK_AGAIN_MS } from '../../client/retry-rule.js'
 import type { RocketMQError } from '../../errors.js'
 import { timers } from '../../timers.js'
+import { waitsForBroker } from './failover.js'
 
 /** A send that may have to wait. */
 export interface WaitingSend {
@@ -59,7 +60,8 @@ export class WaitingSends {
   outageOf(what: string): RocketMQError | undefined {
     const waiters = this.#waiters.get(what)
     if (waiters === undefined || this.#withGap.has(waiters)) return undefined
-    for (const { lastError } of waiters.keys()) if (lastError?.outage === true) return lastError
+    for (const { lastError } of waiters.keys())
+      if (lastError !== undefined && waitsForBroker(lastError)) return lastError
     return undefined
   }
 

@@ -1,0 +1,166 @@
+import { RequestCode, ResponseCode } from '../remoting/request-code.js'
+import type { BrokerData, TopicRouteData } from '../route/topic-route-data.js'
+import { MASTER_ID, parseMemberGroup } from '../route/topic-route-data.js'
+import { timers } from '../timers.js'
+import type { NameServers } from './name-servers.js'
+import type { Remoting } from './remoting.js'
+
+/** Poll intervals in milliseconds, for masters that are known to be elected and for others. */
+const ELECTED = { idleMs: 500, urgentMs: 40 }
+const OTHER = { idleMs: 5_000, urgentMs: 500 }
+/** How long a failover is expected to take. Polls are urgent meanwhile, and routes keep the last master, so that ordering keys keep their queues. */
+const FAILOVER_MS = 3_000
+const POLL_TIMEOUT_MS = 1_000
+
+/** A replica group according to one name server. The epoch is 0 without an elected master, and always from Apache's. */
+interface View {
+  readonly broker: BrokerData
+  readonly epoch: number
+}
+
+interface Group {
+  /** As in the last route. */
+  broker: BrokerData
+  /** By name server. */
+  readonly views: Map<string, View>
+  readonly inFlight: Set<string>
+  elected?: View
+  confirmedMs: number
+  urgentUntilMs: number
+  timer?: NodeJS.Timeout
+}
+
+/** What a {@link MasterWatch} uses and notifies. */
+export interface MasterWatchContext {
+  readonly remoting: Remoting
+  readonly nameServers: NameServers
+  /** Whether a broker is still in some route. */
+  isUsed(brokerName: string): boolean
+  /** A master was elected; {@link MasterWatch.correct} puts it into routes from now on. */
+  elected(brokerName: string): void
+  /** A name server has another master than the routes. */
+  outdated(): void
+}
+
+/**
+ * Polls the name servers for the masters of brokers that have slaves. A frozen or isolated master closes no connection, and the name
+ * server on its machine keeps naming it. So for elected masters all name servers are polled, and the highest epoch wins.
+ */
+export class MasterWatch {
+  readonly #context: MasterWatchContext
+  readonly #groups = new Map<string, Group>()
+  #isStopped = false
+
+  constructor(context: MasterWatchContext) {
+    this.#context = context
+  }
+
+  /** Watches the replicated brokers of a route, and returns it with the latest masters. */
+  correct(route: TopicRouteData): TopicRouteData {
+    return { ...route, brokerDatas: route.brokerDatas.map(broker => this.#latest(broker)) }
+  }
+
+  /** Whether a controller replaces this broker's master when it fails. */
+  failsOver(brokerName: string): boolean {
+    return this.#groups.get(brokerName)?.elected !== undefined
+  }
+
+  /** The server at this address has failed a request or closed its connection. */
+  suspect(address: string): void {
+    const nowMs = timers.now()
+    for (const group of this.#groups.values()) {
+      if (masterOf(group.broker) !== address || nowMs < group.urgentUntilMs) continue
+      group.urgentUntilMs = nowMs + FAILOVER_MS
+      this.#poll(group)
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    for (const { timer } of this.#groups.values()) timers.clearTimeout(timer)
+  }
+
+  #latest(broker: BrokerData): BrokerData {
+    const group = this.#groups.get(broker.brokerName)
+    if (group === undefined) {
+      if ([...broker.brokerAddrs.keys()].some(id => id !== MASTER_ID)) this.#watch(broker)
+      return broker
+    }
+    const elected = timers.now() - group.confirmedMs < FAILOVER_MS ? group.elected?.broker : undefined
+    group.broker = elected === undefined || masterOf(elected) === masterOf(broker) ? broker : elected
+    return group.broker
+  }
+
+  #watch(broker: BrokerData): void {
+    // Urgent at first, because the client may have started in the middle of a failover.
+    const urgentUntilMs = masterOf(broker) === undefined ? timers.now() + FAILOVER_MS : 0
+    const group: Group = { broker, views: new Map(), inFlight: new Set(), confirmedMs: -Infinity, urgentUntilMs }
+    this.#groups.set(broker.brokerName, group)
+    this.#poll(group)
+  }
+
+  #poll(group: Group): void {
+    if (this.#isStopped) return
+    const { addresses, chosen } = this.#context.nameServers
+    for (const address of group.views.keys()) if (!addresses.includes(address)) group.views.delete(address)
+    const needsAll =
+      group.elected !== undefined || masterOf(group.broker) === undefined || timers.now() < group.urgentUntilMs
+    for (const address of needsAll || chosen === undefined ? addresses : [chosen]) {
+      if (!group.inFlight.has(address)) void this.#query(group, address)
+    }
+    this.#schedule(group)
+  }
+
+  #schedule(group: Group): void {
+    const { idleMs, urgentMs } = group.elected === undefined ? OTHER : ELECTED
+    const { brokerName } = group.broker
+    const next = (): unknown => (this.#context.isUsed(brokerName) ? this.#poll(group) : this.#groups.delete(brokerName))
+    timers.clearTimeout(group.timer)
+    group.timer = timers.setTimeout(next, timers.now() < group.urgentUntilMs ? urgentMs : idleMs).unref()
+  }
+
+  async #query(group: Group, address: string): Promise<void> {
+    group.inFlight.add(address)
+    // Route lookups report name servers that fail.
+    const view = await this.#fetch(address, group.broker).catch(() => undefined)
+    group.inFlight.delete(address)
+    if (view === undefined) group.views.delete(address)
+    else if (!this.#isStopped) this.#update(group, address, view)
+  }
+
+  async #fetch(address: string, { cluster, brokerName }: BrokerData): Promise<View | undefined> {
+    const request = { code: RequestCode.GET_BROKER_MEMBER_GROUP, extFields: { clusterName: cluster, brokerName } }
+    const { code, extFields, body } = await this.#context.remoting.invoke(address, request, {
+      timeoutMs: POLL_TIMEOUT_MS
+    })
+    if (code !== ResponseCode.SUCCESS) return undefined
+    return { broker: parseMemberGroup(body), epoch: Number(extFields['masterEpoch']) || 0 }
+  }
+
+  #update(group: Group, address: string, view: View): void {
+    const { nameServers, elected, outdated } = this.#context
+    const master = masterOf(view.broker)
+    const before = group.views.get(address)
+    group.views.set(address, view)
+    if (master === undefined || [...group.views.values()].some(({ epoch }) => epoch > view.epoch)) return
+    const hasMoved = master !== masterOf(group.broker)
+    if (view.epoch === 0) {
+      if (hasMoved && master !== (before && masterOf(before.broker))) outdated()
+      return
+    }
+    // An older epoch counts only once the newer one has vanished for good: the cluster was recreated.
+    if (view.epoch < (group.elected?.epoch ?? 0) && timers.now() - group.confirmedMs < FAILOVER_MS) return
+    const isFirst = group.elected === undefined
+    group.elected = view
+    group.confirmedMs = timers.now()
+    if (group.views.get(nameServers.chosen ?? '')?.epoch !== view.epoch) nameServers.prefer(address)
+    if (isFirst) this.#schedule(group)
+    if (!hasMoved) return
+    group.urgentUntilMs = 0
+    elected(view.broker.brokerName)
+  }
+}
+
+function masterOf({ brokerAddrs }: BrokerData): string | undefined {
+  return brokerAddrs.get(MASTER_ID)
+}
