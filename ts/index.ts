@@ -142,6 +142,7 @@ export type {
   StatsItem,
   WaitingMessages
 } from './admin/brokers.js'
+export type { ControllerCallOptions, Replica, ReplicaAdmin, ReplicaGroup } from './admin/replicas.js'
 export type { ClientAdmin, ConsumerInfo, ProducerInfo } from './admin/clients.js'
 export type { ClientConnection, GroupMembers, GroupSubscription } from './admin/group-members.js'
 export type { GroupConfig, GroupSettings } from './admin/group-settings.js'
@@ -169,6 +170,9 @@ export type {
 } from './server/options.js'
 export type { ServerAuthOptions, ServerCredentials, ServerTlsOptions } from './server/security-options.js'
 export { Server, startServer } from './server/server.js'
+export { Cluster, startCluster } from './cluster/cluster.js'
+export type { ClusterOptions } from './cluster/cluster.js'
+export type { ClusterNode } from './cluster/node.js'
 export { VirtualClock } from './server/virtual-clock.js'
 
 export { MessageStore } from './store/message-store.js'

@@ -15,6 +15,7 @@ import { NameServerAdmin } from './name-servers.js'
 import { OffsetAdmin } from './offsets.js'
 import type { AdminOptions } from './options.js'
 import { ADMIN_OPTIONS } from './options.js'
+import { ReplicaAdmin } from './replicas.js'
 import { AdminRequests } from './requests.js'
 import { TopicAdmin } from './topics.js'
 
@@ -42,6 +43,8 @@ export class Admin {
   readonly messages: MessageAdmin
   /** Brokers: clusters, settings, numbers, files. */
   readonly brokers: BrokerAdmin
+  /** Replicas: in-sync sets, lag, handing over the master role. */
+  readonly replicas: ReplicaAdmin
   /** Name servers: settings and their key-value configuration. */
   readonly nameServers: NameServerAdmin
   /** What connected producers and consumers are doing. */
@@ -82,6 +85,7 @@ export class Admin {
     this.topics = new TopicAdmin(requests, this.nameServers)
     this.groups = new GroupAdmin(requests, this.topics)
     this.brokers = new BrokerAdmin(requests)
+    this.replicas = new ReplicaAdmin(requests)
     this.offsets = new OffsetAdmin(requests, this.topics, this.groups, this.brokers)
     this.clients = new ClientAdmin(requests)
     this.messages = new MessageAdmin(requests, this.topics, this.groups, this.offsets, this.clients)

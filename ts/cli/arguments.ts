@@ -73,3 +73,8 @@ function isoOf(text: string): string {
   const iso = text.replace(/#(\d\d:\d\d:\d\d):(\d{3})$/, 'T$1.$2')
   return /^\d{4}-\d\d-\d\d$/.test(iso) ? `${iso}T00:00` : iso
 }
+
+/** Hosts, with or without ports, separated by commas or semicolons. */
+export function hosts(text: string): readonly string[] {
+  return text.split(/[,;]/).map(host => host.trim())
+}

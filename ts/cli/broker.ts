@@ -5,7 +5,7 @@ import type { Console } from '../console/console.js'
 import type { ShutdownSummary } from '../server/broker.js'
 import type { ServerOptions } from '../server/options.js'
 import type { Server } from '../server/server.js'
-import { addresses, port } from './arguments.js'
+import { addresses, hosts, port } from './arguments.js'
 import type { SecureSetup } from './broker-secure.js'
 import { type Connection, connectionOf } from './connection.js'
 import type { ConsoleCommandOptions } from './console.js'
@@ -24,6 +24,7 @@ interface Options extends ConsoleCommandOptions, TlsFlags, LogFlags {
   readonly advertise?: string
   readonly data?: string
   readonly nameServer?: readonly string[]
+  readonly peers?: readonly string[]
   readonly config?: string
   readonly secure?: true
   readonly auth?: true
@@ -38,7 +39,7 @@ const SECURITY_FLAGS = {
   '--secure': 'create an administrator and a certificate, enforce TLS, and print the client options',
   '--auth': 'require users and permissions; the first user is ROCKETMQ_ACCESS_KEY with ROCKETMQ_SECRET_KEY',
   '--acl-file <file>': 'require users, and import a plain_acl.yml',
-  '--name-server-ca <file>': 'use TLS to the name servers of -n, with these CAs'
+  '--name-server-ca <file>': 'use TLS to the servers of -n or --peers, with these CAs'
 }
 
 const NOTES = `
@@ -65,6 +66,11 @@ export function brokerCommand(): Command {
     .option('--advertise <host>', 'host that clients are told to connect to, if another')
     .option('--data <dir>', 'directory of the data (default: ./rocketmq-data)')
     .option('-n, --name-server <list>', 'join these name servers (host:port;...), start none', addresses)
+    .addOption(
+      new Option('--peers <list>', 'form a cluster with failover: all nodes (host,...), in the same order on each')
+        .argParser(hosts)
+        .conflicts(['nameServer', 'secure'])
+    )
     .option('-c, --config <file>', "settings in the form of Apache's broker.conf")
   addSecurityFlags(addLogFlags(command), SECURITY_FLAGS)
   return addConsoleOptions(command, 'port of a page that shows the cluster, 0 for any free one (default: no page)')
@@ -89,12 +95,16 @@ async function run(options: Options): Promise<void> {
     dataDir: options.data,
     advertise: options.advertise,
     nameServers: options.nameServer,
+    peers: options.peers,
     configText: DEFAULTS + (options.config === undefined ? '' : await readConf(options.config)),
     onRecovery: recovery.update
   }
   const secure = await SecureSetup.open(given, options.secure === true)
   const server = await startServer(secure?.apply(given) ?? given).finally(() => recovery.end())
-  const nameServer = server.hasNameServer ? forClients(server, options.advertise) : server.nameServerAddress
+  const nameServer =
+    server.hasNameServer && options.peers === undefined
+      ? forClients(server, options.advertise)
+      : server.nameServerAddress
   let page: Console | undefined
   try {
     await secure?.writeClientEnv(nameServer)
@@ -146,7 +156,11 @@ function consoleConnection(
     )
   }
   // The server in this process needs no verification.
-  return { credentials, tls: tls ?? (security.tlsMode === 'enforcing' && { rejectUnauthorized: !hasNameServer }) }
+  return {
+    credentials,
+    tls:
+      tls ?? (security.tlsMode === 'enforcing' && { rejectUnauthorized: !hasNameServer || options.peers !== undefined })
+  }
 }
 
 /** Apache's broker registers where NAMESRV_ADDR says. Here clients on the same machine set it too, so only -n does that. */

@@ -3,6 +3,7 @@ import type { AdminCommandOptions } from './admin/command.js'
 import { adminCommand, withAdmin } from './admin/command.js'
 import { whole } from './arguments.js'
 import type { Finding } from './doctor/finding.js'
+import { examineReplication } from './doctor/replication.js'
 import { fault } from './doctor/finding.js'
 import { counted, inFlagTerms, print, printError } from './terminal.js'
 
@@ -50,6 +51,7 @@ async function run(options: Options): Promise<void> {
     const { findings, brokers, isProxy } = await examineNameServers(admin)
     tell(findings)
     tell(await examineBrokers(admin, brokers))
+    tell(await examineReplication(admin, brokers))
     if ((brokers.length > 0 || isProxy) && topic !== undefined) {
       tell(await examineTopic(admin, topic).catch(unexamined(`topic ${topic}`)))
     }

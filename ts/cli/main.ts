@@ -8,6 +8,7 @@ import { groupsCommand } from './admin/groups.js'
 import { lagCommand } from './admin/lag.js'
 import { messagesCommand } from './admin/messages.js'
 import { offsetsCommand } from './admin/offsets.js'
+import { replicasCommand } from './admin/replicas.js'
 import { topicsCommand } from './admin/topics.js'
 import { usersCommand } from './admin/users.js'
 import { brokerCommand } from './broker.js'
@@ -45,6 +46,7 @@ Examples:
 const servers = [brokerCommand(), namesrvCommand(), sendCommand(), consumeCommand(), demoCommand(), storeCommand()]
 const administration = [
   clusterCommand(),
+  replicasCommand(),
   topicsCommand(),
   groupsCommand(),
   lagCommand(),

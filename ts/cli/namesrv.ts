@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { port } from './arguments.js'
+import { hosts, port } from './arguments.js'
 import { type TlsFlags, addSecurityFlags, credentialsFromEnv, tlsOptions } from './server-flags.js'
 import { type LogFlags, ServerLog, addLogFlags } from './server-log.js'
 import { counted, goOnWithoutReader, print, stopSignal, untilStopped } from './terminal.js'
@@ -8,6 +8,8 @@ import { VERSION } from './version.js'
 interface Options extends TlsFlags, LogFlags {
   readonly port: number
   readonly host: string
+  readonly peers?: readonly string[]
+  readonly advertise?: string
   readonly data?: string
   readonly config?: string
 }
@@ -26,6 +28,12 @@ export function namesrvCommand(): Command {
     .option('--port <port>', 'port to listen on, 0 for any free one', port, 9876)
     .option('--host <ip>', 'IP address to listen on, 0.0.0.0 for all', '127.0.0.1')
     .option('--data <dir>', 'directory for what mqadmin has it keep (default: none)')
+    .option(
+      '--peers <list>',
+      'run a controller: all name servers (host,...), in the same order on each; needs --data',
+      hosts
+    )
+    .option('--advertise <host>', 'its host in --peers (default: that of this machine)')
   return addSecurityFlags(addLogFlags(command), {
     '-c, --config <file>': 'security settings in the form of a broker.conf'
   })
@@ -43,6 +51,8 @@ async function run({ host, port: listenPort, data, config, ...flags }: Options):
     host,
     port: listenPort,
     dataDir: data,
+    peers: flags.peers,
+    advertise: flags.advertise,
     tls: tlsOptions(flags),
     credentials: credentialsFromEnv('ROCKETMQ_NAMESRV'),
     configText: config === undefined ? undefined : await readConf(config)

@@ -16,7 +16,8 @@ export async function listBrokers(admin: Admin, options: AdminCallOptions): Prom
       runtime: await orFailed(runtimeOf(admin, address, options))
     }))
   )
-  return Promise.all(rows)
+  const [lag, ...listed] = await Promise.all([admin.replicas.lag(options), ...rows])
+  return listed.map(row => ({ ...row, lagBytes: lag.get(row.address) }))
 }
 
 /** The names of the fields are those of `broker/processor/AdminBrokerProcessor.java#prepareRuntimeInfo`. */

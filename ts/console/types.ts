@@ -24,6 +24,8 @@ export interface BrokerRow {
   readonly brokerId: number
   readonly address: string
   readonly runtime: BrokerRuntime | Failed
+  /** Of a slave: how far it is behind its master. */
+  readonly lagBytes?: number | undefined
 }
 
 /** What a broker tells of itself. */

@@ -1,8 +1,11 @@
+import { join } from 'node:path'
+import { ConfigError } from '../errors.js'
 import { type NativeNameServer, startNameServer } from '../native.js'
 import { readOptions } from '../options.js'
 import { brokerConf } from './broker.js'
 import { holdProcess } from './hold-process.js'
 import { NAME_SERVER_OPTIONS, type NameServerOptions } from './options.js'
+import { findSelf } from './peers.js'
 import { serverError } from './server-error.js'
 
 /** A name server in this process. */
@@ -26,15 +29,22 @@ export class NameServer {
 
   /** With `isEmbedded`, `configText` is that of the broker in this process. @internal */
   static async startWith(options: NameServerOptions, isEmbedded: boolean): Promise<NameServer> {
-    const { tls, credentials, configText, host, port, dataDir, onEvent, clock } = readOptions(
+    const { tls, credentials, configText, host, port, dataDir, peers, advertise, onEvent, clock } = readOptions(
       'NameServer',
       NAME_SERVER_OPTIONS,
       options
     )
     const conf = configText + brokerConf({ ...tls, namesrvCredentials: credentials })
+    let controller
+    if (peers.length > 0) {
+      if (dataDir === undefined || clock !== undefined)
+        throw new ConfigError('option peers needs a dataDir (--data) and the system clock')
+      const { index } = await findSelf(peers, [advertise, host], port)
+      controller = { peers: [...peers], index, directory: join(dataDir, 'controller') }
+    }
     try {
       return new NameServer(
-        await startNameServer(host, port, dataDir, line => onEvent?.(line), clock?.native, conf, isEmbedded)
+        await startNameServer(host, port, dataDir, line => onEvent?.(line), clock?.native, conf, isEmbedded, controller)
       )
     } catch (error) {
       throw serverError(error)

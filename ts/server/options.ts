@@ -3,6 +3,7 @@ import { parseNameServerList } from '../client/name-server-source.js'
 import { ConfigError, quoted } from '../errors.js'
 import { type NativeRecoveryProgress, readBrokerConf } from '../native.js'
 import { type OptionsInput, custom, int, optionalFunction, optionalInt } from '../options.js'
+import { peers } from './peers.js'
 import { auth, credentials, tls } from './security-options.js'
 import { serverError } from './server-error.js'
 import { VirtualClock } from './virtual-clock.js'
@@ -97,6 +98,13 @@ export const NAME_SERVER_OPTIONS = {
   host: custom('127.0.0.1', ipAddress),
   /** The port to listen on; 0 takes any free one. @default 9876 */
   port: int(9_876, 0, MAX_PORT),
+  /**
+   * All name servers, as `host` or `host:port`, in the same order on each. They run a controller that elects masters. Needs `dataDir`.
+   * @default none: no controller
+   */
+  peers,
+  /** This name server's host in `peers`. @default the one that is an address of this machine */
+  advertise: custom<string | undefined, string>(undefined, hostName),
   /** TLS mode, certificate and client certificates. @default TLS is optional, with a self-signed certificate */
   tls,
   /** The `{ accessKey, secretKey }` that every request but a lookup must be signed with. @default none */
@@ -148,12 +156,13 @@ export const SERVER_OPTIONS = {
    */
   metricsPort: optionalInt(0, MAX_PORT),
   /** The host name or IP address that clients connect to, where it is another one than `host`. @default `host` */
-  advertise: custom<string | undefined, string>(undefined, (key, given) => {
-    if (typeof given !== 'string' || (isIP(given) === 0 && !/^[\w.-]+$/.test(given))) {
-      throw new ConfigError(`option ${key} must be a host name or an IP address, not ${quoted(given)}`)
-    }
-    return given
-  }),
+  advertise: custom<string | undefined, string>(undefined, hostName),
+  /**
+   * The nodes of a cluster with automatic failover, as `host` or `host:port` of their name servers: at least three, in the same order
+   * on each. This node's entry sets `nameServerPort`, and the defaults of `advertise` and `host`.
+   * @default none: a single node
+   */
+  peers,
   /**
    * Existing name servers, as `host:port`, for the broker to register with. The server starts none of its own then.
    * @default none: it starts one
@@ -184,6 +193,13 @@ export function checkConf(conf: string, file: string): void {
 function ipAddress(key: string, given: string): string {
   if (typeof given !== 'string' || isIP(given) === 0) {
     throw new ConfigError(`option ${key} must be an IP address to listen on, not ${quoted(given)}`)
+  }
+  return given
+}
+
+function hostName(key: string, given: string): string {
+  if (typeof given !== 'string' || (isIP(given) === 0 && !/^[\w.-]+$/.test(given))) {
+    throw new ConfigError(`option ${key} must be a host name or an IP address, not ${quoted(given)}`)
   }
   return given
 }

@@ -5,6 +5,7 @@ import { ClientStateError } from '../errors.js'
 import { type NativeBrokerConf, readBrokerConf } from '../native.js'
 import { type OptionsOf, readOptions } from '../options.js'
 import { Broker, type ServerSecurity, type ShutdownSummary, brokerConf } from './broker.js'
+import { asClusterNode } from './cluster-node.js'
 import { NameServer } from './name-server.js'
 import { SERVER_OPTIONS, type ServerOptions } from './options.js'
 import { serverError } from './server-error.js'
@@ -60,8 +61,8 @@ export class Server {
 
   /** See {@link startServer}. */
   static async start(given: ServerOptions): Promise<Server> {
-    const options = readOptions('startServer', SERVER_OPTIONS, given)
-    const { nameServerPort, onEvent, onRecovery, clock } = options
+    const options = await asClusterNode(readOptions('startServer', SERVER_OPTIONS, given))
+    const { nameServerPort, peers, advertise, onEvent, onRecovery, clock } = options
     const temporaryDir = join(tmpdir(), `rocketmq-native-${randomUUID()}`)
     const configText = mergedConf(options, temporaryDir)
     const { bindAddress, storePathRootDir, namesrvAddrs } = read(configText)
@@ -69,12 +70,14 @@ export class Server {
     let nameServer: NameServer | undefined
     try {
       if (temporary) await makeTemporaryDirectory(temporaryDir)
-      if (namesrvAddrs.length === 0) {
+      if (namesrvAddrs.length === 0 || peers.length > 0) {
         nameServer = await NameServer.startWith(
           {
             configText,
             host: bindAddress,
             port: nameServerPort,
+            peers,
+            advertise,
             dataDir: join(storePathRootDir, 'namesrv'),
             onEvent: line => onEvent?.(`name server: ${line}`),
             clock
@@ -82,7 +85,8 @@ export class Server {
           true
         )
       }
-      const namesrvAddr = nameServer === undefined ? namesrvAddrs.join(';') : reachable(nameServer.address)
+      const namesrvAddr =
+        nameServer === undefined || peers.length > 0 ? namesrvAddrs.join(';') : reachable(nameServer.address)
       const broker = await Broker.startWith(
         { configText, config: { namesrvAddr }, onEvent, onRecovery, clock },
         nameServer?.native

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { span } from '../../console/times.js'
-import { table } from '../table.js'
+import { size, table } from '../table.js'
 import { grouped } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
 import { adminCommand, show, watchOption, withAdmin } from './command.js'
@@ -16,6 +16,8 @@ interface BrokerLine {
   readonly getTps?: number
   readonly diskRatio?: number
   readonly bootTimestamp?: number
+  /** Of a slave: how far it is behind its master. */
+  readonly lagBytes?: number | undefined
   /** Why it tells nothing. */
   readonly error?: string
 }
@@ -31,7 +33,7 @@ async function run(options: AdminCommandOptions): Promise<void> {
       const machines = (await admin.brokers.list()).flatMap(({ cluster, brokerName, brokerAddrs }) =>
         [...brokerAddrs].map(([brokerId, address]) => ({ cluster, brokerName, brokerId, address }))
       )
-      return Promise.all(
+      const lines = Promise.all(
         machines.map(async machine => {
           try {
             return { ...machine, ...numbersOf(await admin.brokers.runtime(machine.address)) }
@@ -40,6 +42,8 @@ async function run(options: AdminCommandOptions): Promise<void> {
           }
         })
       )
+      const lag = await admin.replicas.lag()
+      return (await lines).map(line => ({ ...line, lagBytes: lag.get(line.address) }))
     }
     await show(options, ask, (brokers, width) => {
       const clusters = [...new Set(brokers.map(({ cluster }) => cluster))]
@@ -59,17 +63,25 @@ async function run(options: AdminCommandOptions): Promise<void> {
 }
 
 function brokerLines(brokers: readonly BrokerLine[], width: number): string[] {
-  const rows = brokers.map(({ brokerName, brokerId, address, version, putTps, getTps, diskRatio, bootTimestamp }) => [
-    brokerName,
-    String(brokerId),
-    address,
-    version ?? '-',
-    putTps === undefined ? '-' : grouped(putTps),
-    getTps === undefined ? '-' : grouped(getTps),
-    diskRatio === undefined ? '-' : `${Math.round(diskRatio * 100)} %`,
-    bootTimestamp === undefined ? '-' : span(Date.now() - bootTimestamp)
-  ])
-  return table(['BROKER', 'ID', 'ADDRESS', 'VERSION', 'IN/S', 'OUT/S', 'DISK', 'UP'], rows, width)
+  const hasSlaves = brokers.some(({ brokerId }) => brokerId > 0)
+  const rows = brokers.map(
+    ({ brokerName, brokerId, address, version, putTps, getTps, diskRatio, bootTimestamp, lagBytes }) => [
+      brokerName,
+      String(brokerId),
+      address,
+      version ?? '-',
+      putTps === undefined ? '-' : grouped(putTps),
+      getTps === undefined ? '-' : grouped(getTps),
+      diskRatio === undefined ? '-' : `${Math.round(diskRatio * 100)} %`,
+      bootTimestamp === undefined ? '-' : span(Date.now() - bootTimestamp),
+      ...(hasSlaves ? [lagBytes === undefined ? '-' : size(lagBytes)] : [])
+    ]
+  )
+  return table(
+    ['BROKER', 'ID', 'ADDRESS', 'VERSION', 'IN/S', 'OUT/S', 'DISK', 'UP', ...(hasSlaves ? ['LAG'] : [])],
+    rows,
+    width
+  )
 }
 
 function numbersOf(runtime: Readonly<Record<string, string>>): Partial<BrokerLine> {

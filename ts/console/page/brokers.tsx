@@ -17,10 +17,13 @@ function told(cell: (runtime: BrokerRuntime) => JSX.Element | string): (row: Bro
 const COLUMNS: readonly Column<BrokerRow>[] = [
   {
     title: 'Broker',
-    cell: ({ brokerName, brokerId, address, runtime }) => (
+    cell: ({ brokerName, brokerId, address, runtime, lagBytes }) => (
       <>
         <strong>{brokerName}</strong> {brokerId > 0 && `slave ${brokerId}`}
         <div class="quiet">{address}</div>
+        {lagBytes !== undefined && (
+          <div class="quiet">{lagBytes === 0 ? 'up to date' : `${count(lagBytes)} bytes behind`}</div>
+        )}
         {('error' in runtime ? [runtime.error] : runtime.problems).map(text => (
           <div key={text} class="failure">
             {text}

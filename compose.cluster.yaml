@@ -1,0 +1,23 @@
+# `docker compose -f compose.cluster.yaml up --build --wait`: three nodes, of which any one may fail (docs/cluster.md).
+# Clients join this network and use namesrvAddr 'mq1:9876;mq2:9876;mq3:9876'.
+x-node: &node
+  build: .
+  command: rocketmq-native broker --peers mq1,mq2,mq3 --data /data
+  restart: unless-stopped
+  stop_grace_period: 1m
+
+services:
+  mq1:
+    <<: *node
+    volumes: [mq1:/data]
+  mq2:
+    <<: *node
+    volumes: [mq2:/data]
+  mq3:
+    <<: *node
+    volumes: [mq3:/data]
+
+volumes:
+  mq1:
+  mq2:
+  mq3:

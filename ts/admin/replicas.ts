@@ -1,0 +1,227 @@
+import { InvalidArgumentError, NotSupportedError, RouteError, TimeoutError, quoted, toError } from '../errors.js'
+import { RequestCode } from '../remoting/request-code.js'
+import type { BrokerData } from '../route/topic-route-data.js'
+import { MASTER_ID } from '../route/topic-route-data.js'
+import { timers } from '../timers.js'
+import { Answer } from './answer.js'
+import type { AdminCallOptions, AdminRequests } from './requests.js'
+
+const HAND_OVER_TIMEOUT_MS = 30_000
+const POLL_MS = 50
+
+/** Options of calls to the controller. */
+export interface ControllerCallOptions extends AdminCallOptions {
+  /** `host:port` of all controllers. Apache's have ports of their own. @default the name servers */
+  readonly controllers?: readonly string[] | undefined
+}
+
+/** One copy of a broker. */
+export interface Replica {
+  /** The id that the controller granted. Routes list the master as 0 instead. */
+  readonly id: number
+  /** `host:port` */
+  readonly address: string
+  /** Whether its heartbeats reach the controller. */
+  readonly alive: boolean
+  /** Whether it is in the in-sync set, from which masters are elected. */
+  readonly inSync: boolean
+}
+
+/** The replicas that share a broker name, as the controller sees them. */
+export interface ReplicaGroup {
+  readonly brokerName: string
+  /** The replica that was elected last. It is not `alive` while no other can take over. */
+  readonly master: Replica | undefined
+  /** Rises with every election. */
+  readonly masterEpoch: number
+  /** Sorted by id, the master included. */
+  readonly replicas: readonly Replica[]
+}
+
+/**
+ * Replication and failover; `admin.replicas`. Calls to the controller reject with NotSupportedError if there is none, and with
+ * RouteError while the controllers have no leader.
+ */
+export class ReplicaAdmin {
+  readonly #requests: AdminRequests
+
+  constructor(requests: AdminRequests) {
+    this.#requests = requests
+  }
+
+  /** `host:port` of the leading controller. */
+  async leader(options: ControllerCallOptions = {}): Promise<string> {
+    const { controllers = this.#requests.nameServers } = options
+    const responses = controllers.map(async address => {
+      const { extFields } = await this.#requests.ask(address, RequestCode.CONTROLLER_GET_METADATA_INFO, {}, options)
+      return { address, isLeader: extFields['isLeader'] === 'true', named: extFields['controllerLeaderAddress'] }
+    })
+    // A frozen controller must not delay this.
+    const claims = responses.map(async response =>
+      (await response).isLeader ? (await response).address : Promise.reject()
+    )
+    const leader = await Promise.any(claims).catch(() => undefined)
+    if (leader !== undefined) return leader
+    const errors: Error[] = []
+    for (const result of await Promise.allSettled(responses)) {
+      if (result.status === 'rejected') errors.push(toError(result.reason))
+      else if (result.value.named && !controllers.includes(result.value.named)) return result.value.named
+    }
+    if (errors.length < controllers.length) {
+      throw new RouteError(
+        `the controllers (${controllers.join(', ')}) have no leader: a majority of them must run and reach each other`,
+        { cause: errors[0] }
+      )
+    }
+    if (errors.length > 0 && !errors.some(error => error instanceof NotSupportedError)) throw errors[0]!
+    throw new NotSupportedError(
+      `no controller runs at ${controllers.join(', ')}: start the nodes with --peers, or give the addresses of Apache's controllers`
+    )
+  }
+
+  /** The groups that the controller manages, of the brokers that are registered. */
+  async list(options: ControllerCallOptions = {}): Promise<ReplicaGroup[]> {
+    const brokers = await this.#requests.allBrokers(options)
+    return this.#groups(
+      brokers.map(({ brokerName }) => brokerName),
+      options
+    )
+  }
+
+  /** One group. @throws RouteError if the controller does not know the name */
+  async get(brokerName: string, options: ControllerCallOptions = {}): Promise<ReplicaGroup> {
+    const [group] = await this.#groups([brokerName], options)
+    if (group === undefined) throw new RouteError(`the controller knows no broker ${quoted(brokerName)}`)
+    return group
+  }
+
+  /**
+   * How many bytes of its master's commit log each slave lacks, by address. It needs no controller. A slave is left out if it or its
+   * master does not report its position.
+   */
+  async lag(options: AdminCallOptions = {}): Promise<Map<string, number>> {
+    const brokers = await this.#requests.allBrokers(options)
+    return new Map((await Promise.all(brokers.map(broker => this.#lagOf(broker, options)))).flat())
+  }
+
+  /**
+   * Moves the master role to an in-sync slave. Resolves once the former master is in sync with the new one.
+   *
+   * @param options `to` is the id or address of the new master; by default any in-sync slave
+   * @throws InvalidArgumentError if there is no such in-sync slave
+   * @throws TimeoutError if the role has moved, but the replicas are not in sync after 30 s
+   */
+  async handOver(
+    brokerName: string,
+    options: ControllerCallOptions & { readonly to?: number | string | undefined } = {}
+  ): Promise<ReplicaGroup> {
+    const { to } = options
+    const before = await this.get(brokerName, options)
+    const eligible = before.replicas.filter(({ alive, inSync }) => alive && inSync)
+    const target = eligible.find(each =>
+      to === undefined ? each !== before.master : each.id === to || each.address === to
+    )
+    if (target === undefined) {
+      const wanted = to === undefined ? 'slave' : `replica ${quoted(to)}`
+      throw new InvalidArgumentError(
+        `broker ${brokerName} has no ${wanted} that is alive and in sync; in sync: ${eligible.map(({ id, address }) => `${id} (${address})`).join(', ') || 'none'}`
+      )
+    }
+    if (target === before.master) return before
+    await this.#request(
+      RequestCode.CONTROLLER_ELECT_MASTER,
+      { brokerName, brokerId: target.id, designateElect: true },
+      options
+    )
+    for (const deadlineMs = timers.now() + HAND_OVER_TIMEOUT_MS; timers.now() < deadlineMs;) {
+      const group = await this.get(brokerName, options)
+      if (group.replicas.every(({ id, alive, inSync }) => inSync || !alive || !eligible.some(each => each.id === id)))
+        return group
+      await new Promise(resolve => timers.setTimeout(resolve, POLL_MS))
+    }
+    throw new TimeoutError(
+      `${target.address} is now the master of ${brokerName}, but its slaves are not in sync yet: see their logs before you stop a node`,
+      HAND_OVER_TIMEOUT_MS
+    )
+  }
+
+  /**
+   * Makes the controller forget a replica whose data is gone for good. If it was the last one in sync, another is elected, and the
+   * messages that this one lacks are lost.
+   *
+   * @throws BrokerError if the replica is alive or unknown
+   */
+  async remove(brokerName: string, id: number, options: ControllerCallOptions = {}): Promise<void> {
+    // Without an id the request would remove the whole group.
+    if (!Number.isSafeInteger(id)) throw new InvalidArgumentError(`a replica id must be an integer, not ${quoted(id)}`)
+    // Apache's controller looks up heartbeats by cluster.
+    const clusterName =
+      (await this.#requests.allBrokers(options)).find(each => each.brokerName === brokerName)?.cluster ?? ''
+    await this.#request(
+      RequestCode.CLEAN_BROKER_DATA,
+      { clusterName, brokerName, brokerControllerIdsToClean: id },
+      options
+    )
+  }
+
+  async #request(
+    code: number,
+    fields: Record<string, string | number | boolean>,
+    options: ControllerCallOptions
+  ): Promise<void> {
+    await this.#requests.ask(await this.leader(options), code, { fields }, options)
+  }
+
+  async #groups(names: readonly string[], options: ControllerCallOptions): Promise<ReplicaGroup[]> {
+    const leader = await this.leader(options)
+    if (names.length === 0) return []
+    const { body } = await this.#requests.ask(
+      leader,
+      RequestCode.CONTROLLER_GET_SYNC_STATE_DATA,
+      { body: names },
+      options
+    )
+    return Answer.parse('the in-sync sets', body)
+      .entries('replicasInfoTable')
+      .map(([name, info]) => parseGroup(name, info))
+  }
+
+  async #lagOf({ brokerAddrs }: BrokerData, options: AdminCallOptions): Promise<[string, number][]> {
+    const master = brokerAddrs.get(MASTER_ID)
+    if (master === undefined || brokerAddrs.size === 1) return []
+    // The master first, so that what is written between the requests does not count as lag.
+    const end = await this.#logEnd(master, options)
+    const slaves = [...brokerAddrs.values()].filter(address => address !== master)
+    const lags = slaves.map(async (address): Promise<[string, number]> => [
+      address,
+      Math.max(0, end - (await this.#logEnd(address, options)))
+    ])
+    return (await Promise.all(lags)).filter(([, bytes]) => !Number.isNaN(bytes))
+  }
+
+  /** NaN if the broker does not report it. */
+  async #logEnd(address: string, options: AdminCallOptions): Promise<number> {
+    try {
+      const { body } = await this.#requests.ask(address, RequestCode.GET_BROKER_RUNTIME_INFO, {}, options)
+      return Number(Answer.parse('the runtime information', body).textEntries('table')['commitLogMaxOffset'])
+    } catch (error) {
+      if (options.signal?.aborted === true) throw error
+      return NaN
+    }
+  }
+}
+
+function parseGroup(brokerName: string, info: Answer): ReplicaGroup {
+  const members = (name: string, inSync: boolean): Replica[] =>
+    info.objects(name).map(each => ({
+      id: each.number('brokerId'),
+      address: each.text('brokerAddress'),
+      alive: each.flag('alive'),
+      inSync
+    }))
+  const replicas = [...members('inSyncReplicas', true), ...members('notInSyncReplicas', false)].sort(
+    (a, b) => a.id - b.id
+  )
+  const master = replicas.find(({ id }) => id === info.number('masterBrokerId'))
+  return { brokerName, master, masterEpoch: info.number('masterEpoch'), replicas }
+}

@@ -1,0 +1,103 @@
+import { Command } from 'commander'
+import { addresses, whole } from '../arguments.js'
+import { size, table } from '../table.js'
+import type { AdminCommandOptions } from './command.js'
+import {
+  addDefaultCommand,
+  adminCommand,
+  changeCommand,
+  confirm,
+  done,
+  show,
+  watchOption,
+  withAdmin,
+  yesOption
+} from './command.js'
+
+interface Options extends AdminCommandOptions {
+  readonly controllers?: readonly string[]
+  readonly to?: string
+}
+
+/** `rocketmq-native replicas` */
+export function replicasCommand(): Command {
+  const command = new Command('replicas')
+    .summary('show in-sync replicas, hand over the master role')
+    .description('Shows and changes the replica groups of a cluster with automatic failover.')
+    .helpOption('-h, --help', 'print this help')
+  addDefaultCommand(
+    command,
+    adminCommand('ls', 'list replicas: role, state, lag').addOption(watchOption()).action(list)
+  )
+  command.addCommand(
+    changeCommand('hand-over', 'move the master role to an in-sync slave')
+      .argument('<broker>', 'the broker name')
+      .option('--to <replica>', 'id or address of the new master (default: any in sync)')
+      .action(handOver)
+  )
+  command.addCommand(
+    changeCommand('remove', 'forget a replica whose data is gone')
+      .argument('<broker>', 'the broker name')
+      .argument('<id>', 'the id of the replica', whole(1, Number.MAX_SAFE_INTEGER))
+      .addOption(yesOption())
+      .action(remove)
+  )
+  for (const each of command.commands)
+    each.option('--controllers <list>', 'host:port;... (default: the name servers)', addresses)
+  return command
+}
+
+async function list(options: Options): Promise<void> {
+  await withAdmin(options, admin =>
+    show(
+      options,
+      async () => {
+        const [groups, lag] = await Promise.all([admin.replicas.list(options), admin.replicas.lag()])
+        return groups.flatMap(({ brokerName, master, masterEpoch, replicas }) =>
+          replicas.map(replica => ({
+            brokerName,
+            masterEpoch,
+            ...replica,
+            role: replica === master ? 'master' : 'slave',
+            lagBytes: replica.alive ? lag.get(replica.address) : undefined
+          }))
+        )
+      },
+      (replicas, width) => {
+        if (replicas.length === 0) return ['no broker is registered with the controller']
+        const rows = replicas.map(({ brokerName, id, address, role, alive, inSync, lagBytes, masterEpoch }) => [
+          brokerName,
+          String(id),
+          address,
+          role,
+          alive ? 'yes' : 'no',
+          inSync ? 'yes' : 'no',
+          lagBytes === undefined ? '-' : size(lagBytes),
+          String(masterEpoch)
+        ])
+        return table(['BROKER', 'ID', 'ADDRESS', 'ROLE', 'ALIVE', 'IN SYNC', 'LAG', 'EPOCH'], rows, width)
+      }
+    )
+  )
+}
+
+async function handOver(broker: string, options: Options): Promise<void> {
+  const to = /^\d+$/.test(options.to ?? '') ? Number(options.to) : options.to
+  const { master, replicas } = await withAdmin(options, admin => admin.replicas.handOver(broker, { ...options, to }))
+  done(
+    `${master?.address} is the master of ${broker}; ${replicas.filter(({ inSync }) => inSync).length} of ${replicas.length} replicas are in sync`
+  )
+}
+
+async function remove(broker: string, id: number, options: Options): Promise<void> {
+  await withAdmin(options, async admin => {
+    const { replicas } = await admin.replicas.get(broker, options)
+    const isLast = replicas.every(each => each.inSync === (each.id === id))
+    await confirm(
+      `Remove replica ${id} of ${broker}?${isLast ? ' It is the last one in sync, so messages may be lost.' : ''}`,
+      options
+    )
+    await admin.replicas.remove(broker, id, options)
+    done(`removed replica ${id} of ${broker}`)
+  })
+}

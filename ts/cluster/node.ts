@@ -1,0 +1,76 @@
+import type { ServerOptions } from '../server/options.js'
+import { type Server, startServer } from '../server/server.js'
+import type { NodePlan } from './network.js'
+import { LOOPBACK } from './relay.js'
+
+/** A name server, a controller and a broker of a {@link Cluster}. Its addresses and data survive restarts. */
+export class ClusterNode {
+  /** `host:port` of its broker. */
+  readonly brokerAddress: string
+  /** `host:port` of its name server. */
+  readonly nameServerAddress: string
+  /** The directory of its data. */
+  readonly dataDir: string
+  readonly #options: ServerOptions
+  readonly #onIsolation: () => void
+  #server: Server | undefined
+  #isIsolated = false
+  /** Stops and restarts run one after the other. */
+  #last: Promise<unknown> = Promise.resolve()
+
+  /** @internal */
+  constructor(plan: NodePlan, options: ServerOptions, onIsolation: () => void) {
+    this.brokerAddress = `${LOOPBACK}:${plan.port}`
+    this.nameServerAddress = `${LOOPBACK}:${plan.nameServerPort}`
+    this.dataDir = plan.dataDir
+    this.#options = { ...options, ...plan, config: { ...options.config, ...plan.config } }
+    this.#onIsolation = onIsolation
+  }
+
+  /** Whether it runs. */
+  get isRunning(): boolean {
+    return this.#server !== undefined
+  }
+
+  /** Whether it is cut off from the other nodes. */
+  get isIsolated(): boolean {
+    return this.#isIsolated
+  }
+
+  /** Shuts it down, if it runs. @throws ServerError if its store could not be flushed */
+  stop(): Promise<void> {
+    return this.#inTurn(() => this.#stop())
+  }
+
+  /** Starts it, after stopping it if it runs. `cluster.ready()` waits until it has caught up. @throws ServerError */
+  restart(): Promise<void> {
+    return this.#inTurn(async () => {
+      await this.#stop()
+      this.#server = await startServer(this.#options)
+    })
+  }
+
+  /** Silently cuts replication, heartbeats and elections between it and the other nodes. Clients still reach it. */
+  isolate(): void {
+    this.#isIsolated = true
+    this.#onIsolation()
+  }
+
+  /** Ends {@link isolate}. */
+  reconnect(): void {
+    this.#isIsolated = false
+    this.#onIsolation()
+  }
+
+  async #stop(): Promise<void> {
+    const server = this.#server
+    this.#server = undefined
+    await server?.shutdown()
+  }
+
+  #inTurn(step: () => Promise<void>): Promise<void> {
+    const done = this.#last.then(step, step)
+    this.#last = done
+    return done
+  }
+}

@@ -1,0 +1,49 @@
+import { ConfigError } from '../errors.js'
+import type { OptionsOf } from '../options.js'
+import { brokerConf } from './broker.js'
+import type { SERVER_OPTIONS } from './options.js'
+import { FAILOVER_DEFAULTS, MIN_NODES, findSelf, listenAddressOf } from './peers.js'
+
+type Options = OptionsOf<typeof SERVER_OPTIONS>
+
+/** Expands the option `peers`, if it is given, into the other options. @throws ConfigError */
+export async function asClusterNode(options: Options): Promise<Options> {
+  const { peers, nameServerCredentials } = options
+  if (peers.length === 0) return options
+  check(options)
+  const self = await findSelf(peers, [options.advertise, options.host], options.nameServerPort)
+  const defaults = {
+    ...FAILOVER_DEFAULTS,
+    // The usual default, the host name, would put each node into a group of its own.
+    brokerName: 'broker-a',
+    bindAddress: listenAddressOf(self),
+    brokerIP1: self.host,
+    innerClientAuthenticationCredentials: nameServerCredentials
+  }
+  return {
+    ...options,
+    nameServerPort: self.port,
+    nameServers: peers,
+    configText: brokerConf(defaults) + options.configText,
+    config: { ...options.config, enableControllerMode: true, controllerAddr: peers.join(';') }
+  }
+}
+
+function check({ peers, nameServers, clock, auth, tls, nameServerCredentials }: Options): void {
+  if (peers.length < MIN_NODES) {
+    throw new ConfigError(`option peers needs at least ${MIN_NODES} nodes, so that one may fail`)
+  }
+  if (nameServers.length > 0 || clock !== undefined) {
+    throw new ConfigError('option peers cannot be combined with nameServers or a virtual clock')
+  }
+  if (auth['authenticationEnabled'] === true && nameServerCredentials === undefined) {
+    throw new ConfigError(
+      'with authentication, the peers need shared credentials: set nameServerCredentials (ROCKETMQ_NAMESRV_ACCESS_KEY and ROCKETMQ_NAMESRV_SECRET_KEY)'
+    )
+  }
+  if (tls['tls.server.mode'] === 'enforcing' && tls['tls.enable'] !== true) {
+    throw new ConfigError(
+      'with TLS enforced, the peers need a CA to verify each other: set tls.nameServerCa (--name-server-ca)'
+    )
+  }
+}
