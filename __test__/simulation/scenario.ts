@@ -3,7 +3,13 @@ import { FILLER_TOPIC } from './clients/producers.js'
 import { TOPICS } from './model/model.js'
 import type { GroupSpec } from './model/subscriber.js'
 import { SECOND } from './model/time.js'
-import { dueMessagesAreStored, lagMatches, nothingWaits, retriesAreOver } from './oracle/convergence.js'
+import {
+  dueMessagesAreStored,
+  expiryIsReported,
+  lagMatches,
+  nothingWaits,
+  retriesAreOver
+} from './oracle/convergence.js'
 import { type Step, StepCommand } from './steps/index.js'
 import { drain, passTime, settle } from './steps/recovery.js'
 import { send } from './steps/sends.js'
@@ -70,6 +76,7 @@ async function finish(world: World): Promise<void> {
   await nothingWaits(world)
   await settle(world)
   await retriesAreOver(world)
+  await expiryIsReported(world)
 
   // The broker still takes messages, and they show as lag of groups that have left.
   for (const member of world.members) await member.leave()

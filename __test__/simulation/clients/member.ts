@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { MessageQueue } from '../../../ts/index.js'
+import { type MessageQueue, MessagesExpiredError } from '../../../ts/index.js'
 import { PULL_KINDS, type Subscriber } from '../model/subscriber.js'
 import type { Instant } from '../model/time.js'
 import type { World } from '../world.js'
@@ -23,8 +23,14 @@ export class Member {
     readonly name: string
   ) {
     this.joinedAt = world.model.time.now
+    const common = clientOptions(world.cluster, world.trace, name)
     this.options = {
-      ...clientOptions(world.cluster, world.trace, name),
+      ...common,
+      onError: (error: Error) => {
+        common.onError(error)
+        if (!(error instanceof MessagesExpiredError)) return
+        subscriber.expiryReports.add(`${error.messageQueue.topic}:${error.messageQueue.queueId}`)
+      },
       consumerGroup: subscriber.group,
       consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' as const,
       localOffsetStoreDir: join(world.directory, name),

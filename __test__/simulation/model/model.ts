@@ -47,6 +47,11 @@ export class Model {
     this.brokerStart = { at: this.next(), time: this.time.now }
     const own = this.subscribers.flatMap(({ retries, deadLetters }) => [retries, deadLetters])
     for (const topic of [...this.topics.values(), ...own]) topic.markStale()
+    // The latest offsets may not have reached the disk.
+    for (const { storedOffsets, expired } of this.subscribers) {
+      storedOffsets.clear()
+      expired.clear()
+    }
   }
 
   topicDeleted(topic: Topic): void {

@@ -30,6 +30,9 @@ export class Subscriber {
   readonly firstDeliveredAt = new Map<string, number>()
   /** As of the last audit. */
   readonly storedOffsets = new Map<QueueLog, number>()
+  /** Entries that expired ahead of a stored offset, and the queues for which a member has reported that. */
+  readonly expired = new Map<QueueLog, Entry[]>()
+  readonly expiryReports = new Set<string>()
   readonly retries: Topic
   readonly deadLetters: Topic
   /** By the key of an entry: it must be handled after this time, or need not be at all. */
@@ -80,8 +83,16 @@ export class Subscriber {
     })
   }
 
+  expire(queue: QueueLog, entry: Entry): void {
+    // Without an offset the group counts as new, and a new group misses nothing.
+    if (this.storedOffsets.get(queue) && this.unfinished(queue).includes(entry)) {
+      this.expired.set(queue, [...(this.expired.get(queue) ?? []), entry])
+    }
+    this.#skip(queue, entry, entry.message.id)
+  }
+
   /** An operator or retention has moved the subscriber past the entry. */
-  skip(queue: QueueLog, entry: Entry, at: number): void {
+  #skip(queue: QueueLog, entry: Entry, at: number): void {
     const progress = this.of(entry.message)
     this.#moves.set(keyOf(entry), 'skipped')
     progress.firstHandledAt = Math.min(at, progress.firstHandledAt || at)
@@ -89,8 +100,9 @@ export class Subscriber {
   }
 
   reset(queue: QueueLog, offset: number, at: number): void {
+    this.expired.delete(queue)
     for (const entry of queue.live) {
-      if (entry.offset < offset) this.skip(queue, entry, at)
+      if (entry.offset < offset) this.#skip(queue, entry, at)
       else this.#moves.set(keyOf(entry), at)
     }
   }

@@ -34,6 +34,8 @@ export function audit(world: World): Promise<void> {
 async function readOffsets({ admin }: World, subscriber: Subscriber, topic: Topic): Promise<[QueueLog, number][]> {
   if (subscriber.isBroadcast) return []
   const { queues } = await admin.groups.lag(subscriber.group, { topic: topic.name })
+  // As at Apache's broker, a connected group has no lag in a topic that it does not read at the moment.
+  if (queues.length === 0 && subscriber.spec.kind === 'assign') return []
   return topic.queues.map(log => {
     const reported = queues.find(({ queue }) => queue.topic === topic.name && queue.queueId === log.id)
     if (reported === undefined) throw new Violation('lag', `the lag of ${subscriber} leaves out queue ${log}`)

@@ -84,12 +84,27 @@ export function retriesAreOver(world: World): Promise<void> {
       const dead = new Set(deadLetters.messages)
       return [...progress]
         .flatMap(([message, { failures, succeeded, retryExcused, replayedAt, lastHandledAt }]) => {
-          if (retryExcused) return []
+          // A power cut can take an unacknowledged message that a listener has seen already.
+          if (retryExcused || !world.model.topics.get(message.spec.topic)?.messages.includes(message)) return []
           if (replayedAt > lastHandledAt) return `${subscriber} lacks the replay of ${message}`
           return failures === 0 || succeeded || dead.has(message) ? [] : `${subscriber} lacks a retry of ${message}`
         })
         .slice(retries.unread + deadLetters.unread)
     })
+  )
+}
+
+/** A member may have fetched the messages before they expired, in which case it has nothing to report. */
+export function expiryIsReported(world: World): Promise<void> {
+  const queues = [...world.model.topics.values()].flatMap(topic => topic.queues)
+  return converge(world, 'delivered', SECOND, () =>
+    world.model.subscribers.flatMap(subscriber =>
+      queues
+        .filter(queue => !subscriber.expiryReports.has(String(queue)))
+        .flatMap(queue => subscriber.expired.get(queue) ?? [])
+        .filter(({ message }) => subscriber.of(message).lastHandledAt === 0)
+        .map(({ message }) => `${subscriber} did not report that ${message} expired`)
+    )
   )
 }
 

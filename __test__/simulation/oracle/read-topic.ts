@@ -23,7 +23,7 @@ function expire({ model, trace }: World, log: QueueLog, min: number, readers: re
       throw new Violation('stored', `${entry.message} left ${log} before it expired`)
     }
     trace.count('expired', `${entry.message.id} in ${log}`)
-    for (const reader of readers) reader.skip(log, entry, entry.message.id)
+    for (const reader of readers) reader.expire(log, entry)
   }
   // A power cut can bring deleted files back.
   log.min = min

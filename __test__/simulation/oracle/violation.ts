@@ -1,7 +1,7 @@
 /** What the oracle checks. */
 const RULES = {
   stored: 'an acknowledged message is stored on time, or reported as dropped',
-  delivered: 'a stored message reaches each group, or is a dead letter',
+  delivered: 'a stored message reaches each group, is a dead letter, or is reported as expired',
   intact: 'what arrives was sent, and is wanted',
   early: 'nothing arrives early',
   cancelled: 'nothing arrives after a recall, a rollback or a deletion',

@@ -61,6 +61,7 @@ pub enum Output {
     Done { id: u64, port: Option<u16> },
     Failed { id: u64, text: String },
     Event { text: String },
+    Dropped { text: String, topic: String, count: u64 },
     Panic { text: String },
 }
 
@@ -78,6 +79,10 @@ impl Output {
 
 impl From<BrokerEvent> for Output {
     fn from(event: BrokerEvent) -> Self {
-        Self::Event { text: event.to_string() }
+        let text = event.to_string();
+        match event {
+            BrokerEvent::MessagesDropped { topic, count, .. } => Self::Dropped { text, topic, count },
+            _ => Self::Event { text },
+        }
     }
 }
