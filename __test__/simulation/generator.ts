@@ -1,7 +1,7 @@
 import * as fc from 'fast-check'
 import { PULL_KINDS, PUSH_KINDS } from './model/subscriber.js'
 import type { Scenario } from './scenario.js'
-import { STEP } from './steps/index.js'
+import { STEP, STEPS } from './steps/index.js'
 import { SETTINGS } from './system/settings.js'
 
 const GROUP = fc.record({
@@ -13,7 +13,10 @@ const GROUP = fc.record({
 const SCENARIO = fc.record({
   settings: fc.record(SETTINGS),
   groups: fc.array(GROUP, { minLength: 1, maxLength: 3 }),
-  steps: fc.array(STEP, { minLength: 20, maxLength: 60, size: 'max' })
+  steps: fc.array(STEP, { minLength: 400, maxLength: 400 }),
+  length: fc.integer({ min: 20, max: 60 }),
+  // Swarm testing: the fewer kinds of steps a scenario has, the more often they meet.
+  kinds: fc.subarray(Object.keys(STEPS), { minLength: 6 })
 })
 
 /** Where shrinking continues: it removes `size` steps that end before `end`. */
@@ -33,8 +36,9 @@ export class Scenarios extends fc.Arbitrary<Scenario> {
   }
 
   generate(random: fc.Random): fc.Value<Scenario> {
-    const { steps, ...setup } = SCENARIO.generate(random, undefined).value
-    return new fc.Value({ ...setup, steps: steps.filter(([name]) => !this.without.includes(name)) }, undefined)
+    const { steps, length, kinds, ...setup } = SCENARIO.generate(random, undefined).value
+    const chosen = steps.filter(([name]) => (name === 'send' || kinds.includes(name)) && !this.without.includes(name))
+    return new fc.Value({ ...setup, steps: chosen.slice(0, length) }, undefined)
   }
 
   canShrinkWithoutContext(_value: unknown): _value is Scenario {

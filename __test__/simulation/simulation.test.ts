@@ -22,7 +22,10 @@ describe('the simulation', { concurrency: 4 }, () => {
 
   it('covers every step and every kind of consumer with these seeds', () => {
     const scenarios = SEEDS.flatMap(seed => fc.sample(new Scenarios([]), { seed, numRuns: 1 }))
-    const covered = scenarios.flatMap(({ steps, groups }) => [...steps.map(([name]) => name), ...groups.map(({ kind }) => kind)])
+    const covered = scenarios.flatMap(({ steps, groups }) => [
+      ...steps.map(([name]) => name),
+      ...groups.map(({ kind }) => kind)
+    ])
     assert.deepEqual(new Set(covered), new Set([...Object.keys(STEPS), ...PUSH_KINDS, ...PULL_KINDS]))
   })
 

@@ -101,7 +101,7 @@ const HOW = fc.constantFrom(...(Object.keys(SENDS) as (keyof typeof SENDS)[]), '
 
 export const SEND_STEPS = {
   send: step(
-    20,
+    12,
     fc.record({ how: HOW, count: fc.integer({ min: 1, max: 12 }), message: MESSAGE }),
     async (world, { how, count, message }) => checkKeyOrder(await send(world, how, count, message))
   )

@@ -48,8 +48,10 @@ export const TOPIC_STEPS = {
     await update(world, topic, topic.readQueues, args.queues)
     if (!args.remove || topic.readQueues === args.queues) return
     await drain(world)
-    await update(world, topic, args.queues, args.queues)
+    // With equal numbers the broker keeps queues until their messages have expired.
+    await update(world, topic, args.queues, args.queues - 1)
     world.model.queuesRemoved(topic, args.queues)
+    await update(world, topic, args.queues, args.queues)
   }),
 
   /** Without `recreateWith` queues, the next step that needs the topic recreates it. */

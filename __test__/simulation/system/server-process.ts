@@ -32,7 +32,7 @@ export function buildServer(): string {
   const build =
     'build --workspace --exclude rocketmq-node --example sim_server --message-format json-render-diagnostics'
   const output = execFileSync('cargo', build.split(' '), { cwd: repositoryRoot, encoding: 'utf8', maxBuffer: 2 ** 26 })
-  return (executable = JSON.parse(/"executable":("[^"]+")/.exec(output)![1]!) as string)
+  return (executable = JSON.parse(/"executable":("[^"]*sim_server[^"]*")/.exec(output)![1]!) as string)
 }
 
 /** The child process with the servers, their disk and their clock. */
