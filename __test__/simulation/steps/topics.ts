@@ -9,7 +9,7 @@ import { drain, repairDisk } from './recovery.js'
 
 /** Mostly the same one, so that steps meet. */
 export const TOPIC = fc.constantFrom<string>(TOPICS[0], TOPICS[0], ...TOPICS)
-const QUEUES = fc.integer({ min: 1, max: 4 })
+const QUEUES = fc.constantFrom(1, 2, 2, 3, 4)
 
 async function brokerHas({ admin, cluster }: World, name: string): Promise<boolean> {
   for await (const { topic } of admin.topics.configs(cluster.broker.address)) if (topic === name) return true
@@ -25,7 +25,7 @@ export async function createTopic(world: World, name: string, queues: number): P
   })
 }
 
-export async function ensureTopic(world: World, name: string, queues = 2): Promise<Topic> {
+export async function ensureTopic(world: World, name: string, queues = 3): Promise<Topic> {
   const { topics } = world.model
   if (!topics.has(name)) {
     await createTopic(world, name, queues)
@@ -46,9 +46,9 @@ export const TOPIC_STEPS = {
     const topic = await ensureTopic(world, args.topic)
     topic.readQueues = Math.max(topic.readQueues, args.queues)
     await update(world, topic, topic.readQueues, args.queues)
-    if (!args.remove || topic.readQueues === args.queues) return
+    if (!args.remove || topic.readQueues === args.queues || args.queues === 1) return
     await drain(world)
-    // With equal numbers the broker keeps queues until their messages have expired.
+    // With equal numbers the broker keeps queues until their messages have expired. Unequal ones need two queues.
     await update(world, topic, args.queues, args.queues - 1)
     world.model.queuesRemoved(topic, args.queues)
     await update(world, topic, args.queues, args.queues)
