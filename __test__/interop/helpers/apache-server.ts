@@ -41,10 +41,18 @@ export class ApacheNameServer implements ServerProcess {
   }
 
   /** Starts it on a free port and resolves once it answers, over TLS if told how. */
-  static async start(heap: readonly string[] = SMALL_HEAP, tls?: ConnectionOptions): Promise<ApacheNameServer> {
+  static async start(
+    heap: readonly string[] = SMALL_HEAP,
+    tls?: ConnectionOptions,
+    properties: BrokerProperties = {}
+  ): Promise<ApacheNameServer> {
     const home = new TemporaryDirectory()
     const port = await freePort()
-    const config = writeProperties(join(home.path, 'namesrv.conf'), { listenPort: port, bindAddress: '127.0.0.1' })
+    const config = writeProperties(join(home.path, 'namesrv.conf'), {
+      listenPort: port,
+      bindAddress: '127.0.0.1',
+      ...properties
+    })
     const main = 'org.apache.rocketmq.namesrv.NamesrvStartup'
     const server = new ApacheNameServer(port, await startJava(home.path, heap, main, config), home)
     return untilReady(server, () => answers(port, tls))
