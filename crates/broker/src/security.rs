@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rocketmq_auth::{AuditLog, SecurityError, TlsMode};
-use rocketmq_broker_core::config::BrokerConfig;
+use rocketmq_broker_core::config::{BrokerConfig, BrokerRole};
 use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_env::{Clock, Fs};
 use rocketmq_remoting::{Admission, TlsClient};
@@ -24,6 +24,9 @@ impl Security {
         clock: &Arc<dyn Clock>,
     ) -> Result<Self, SecurityError> {
         let mut warnings = Vec::new();
+        // A slave connects to another machine, whose certificate has to be verified as configured.
+        config.security.has_own_name_server &=
+            config.replication.fixed_role().is_some_and(|role| role != BrokerRole::Slave);
         config.security = config.security.clone().resolve(&**fs, &mut warnings)?;
         warnings.extend(exposure(config));
         let (security, events) = (&config.security, config.events.clone());

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rocketmq_env::{FaultFs, VirtualClock};
 use rocketmq_store::{Epoch, EpochFile, MessageStore, StoreConfig, StoreError, common_end};
 
-use crate::common::{START_MS, open_with, put, put_tagged, read_all, small};
+use crate::common::{START_MS, open_os, open_with, put, put_tagged, read_all, small};
 
 fn open(fs: &FaultFs) -> Arc<MessageStore> {
     open_with(small("/store"), fs, &Arc::new(VirtualClock::new(START_MS))).unwrap()
@@ -142,4 +142,30 @@ fn epochs_survive_a_power_cut_and_tell_where_histories_part() {
     assert_eq!(common_end((&epochs[..2], 150), (&epochs, 300)), Some(100));
     assert_eq!(common_end((&epochs, 150), (&epochs, 300)), Some(150));
     assert_eq!(common_end((&epochs[..1], 150), (&epochs[1..], 300)), None);
+}
+
+#[test]
+fn readers_of_mapped_files_see_whole_messages_while_the_log_is_cut() {
+    let directory = tempfile::TempDir::new().unwrap();
+    let often = std::time::Duration::from_millis(2);
+    let config = StoreConfig {
+        flush_interval_consume_queue: often,
+        flush_consume_queue_thorough_interval: often,
+        ..small(&directory)
+    };
+    let store = open_os(config.clone());
+    std::thread::scope(|scope| {
+        let cutting = scope.spawn(|| (0..12).for_each(|_| store.truncate(fill(&store, "a", 30)[1]).unwrap()));
+        while !cutting.is_finished() {
+            let (_, messages) = crate::common::get(&store, "T", 0, 10);
+            assert!(messages.iter().all(|(_, body)| body.len() == 101));
+            store.query("T", "a", 64, 0, i64::MAX).unwrap();
+        }
+    });
+    store.close().unwrap();
+    let store = open_os(config);
+    assert_eq!(
+        (read_all(&store, "T", 0).len(), store.query("T", "a", 64, 0, i64::MAX).unwrap().physical_offsets.len()),
+        (24, 24)
+    );
 }
