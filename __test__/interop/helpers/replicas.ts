@@ -58,7 +58,7 @@ export class ReplicaGroup {
   }
 
   /** Starts a replica on the directory of this name, and waits until it responds. */
-  async start(kind: Kind, directory: string, settings: BrokerProperties = {}): Promise<Replica> {
+  async start(kind: Kind, directory: string, settings: BrokerProperties = {}, heap = SMALL_HEAP): Promise<Replica> {
     const controlled: BrokerProperties =
       this.controllerPort === 0
         ? {}
@@ -69,11 +69,13 @@ export class ReplicaGroup {
             brokerRole: 'SLAVE',
             brokerId: -1
           }
-    const replica = await (kind === 'ours' ? NativeServer : ApacheBroker).launch({
+    const options = {
+      heap,
       nameServerPort: this.nameServer.port,
       storeDirectory: join(this.#home.path, directory),
       properties: { ...SETTINGS, ...controlled, ...settings }
-    })
+    }
+    const replica = await (kind === 'ours' ? NativeServer : ApacheBroker).launch(options)
     this.#replicas.push(replica)
     await this.until(`${directory} responds`, async () => (await logEnd(replica)) >= 0)
     return replica

@@ -3,6 +3,7 @@
 mod access;
 mod classic;
 mod failover;
+mod random_faults;
 mod scripted_controller;
 
 use std::io::{Read, Write};

@@ -11,9 +11,9 @@ use super::*;
 
 #[derive(Default)]
 pub(super) struct State {
-    master: i64,
+    pub(super) master: i64,
     epoch: i64,
-    set: SyncStateSet,
+    pub(super) set: SyncStateSet,
     addresses: BTreeMap<i64, String>,
     pub(super) cut_off: BTreeSet<i64>,
     /// The next change of the set is applied, but its master is cut off before the response.
@@ -44,12 +44,7 @@ impl Controller {
     }
 
     pub(super) fn elect(&self, id: i64, replica: &Replica) {
-        let mut state = self.0.lock();
-        state.set =
-            SyncStateSet { sync_state_set: [id].into(), sync_state_set_epoch: state.set.sync_state_set_epoch + 1 };
-        let epoch = state.epoch + 1;
-        (state.master, state.epoch) = (id, epoch);
-        drop(state);
+        let epoch = self.0.lock().elect(id);
         until("it is the master", || replica.fact("masterEpoch") == epoch && replica.fact("brokerId") == 0);
     }
 
@@ -59,11 +54,22 @@ impl Controller {
 }
 
 impl State {
+    /// Returns the new epoch.
+    pub(super) fn elect(&mut self, id: i64) -> i64 {
+        self.set =
+            SyncStateSet { sync_state_set: [id].into(), sync_state_set_epoch: self.set.sync_state_set_epoch + 1 };
+        (self.master, self.epoch) = (id, self.epoch + 1);
+        self.epoch
+    }
+
     fn respond(&mut self, id: i64, request: &Received, peer: &mut Peer) {
         match request.code {
             _ if self.cut_off.contains(&id) => {}
             CONTROLLER_REGISTER_BROKER => drop(self.addresses.insert(id, request.field("brokerAddress").to_owned())),
-            CONTROLLER_ALTER_SYNC_STATE_SET if request.number("masterEpoch") != self.epoch => {
+            CONTROLLER_ALTER_SYNC_STATE_SET
+                if request.number("masterEpoch") != self.epoch
+                    || parse::<SyncStateSet>(&request.body).sync_state_set_epoch != self.set.sync_state_set_epoch =>
+            {
                 return peer.answer(request, CONTROLLER_FENCED_MASTER_EPOCH, &[], &[]);
             }
             CONTROLLER_ALTER_SYNC_STATE_SET => {
