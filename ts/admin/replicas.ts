@@ -1,10 +1,11 @@
 import { InvalidArgumentError, NotSupportedError, RouteError, TimeoutError, quoted, toError } from '../errors.js'
-import { RequestCode } from '../remoting/request-code.js'
+import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { BrokerData } from '../route/topic-route-data.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
 import { timers } from '../timers.js'
 import { Answer } from './answer.js'
-import type { AdminCallOptions, AdminRequests } from './requests.js'
+import type { AdminCallOptions, AdminRequests, Question } from './requests.js'
+import { isAnswer } from './requests.js'
 
 const HAND_OVER_TIMEOUT_MS = 30_000
 const POLL_MS = 50
@@ -130,14 +131,14 @@ export class ReplicaAdmin {
     if (target === before.master) return before
     await this.#request(
       RequestCode.CONTROLLER_ELECT_MASTER,
-      { brokerName, brokerId: target.id, designateElect: true },
+      { fields: { brokerName, brokerId: target.id, designateElect: true } },
       options
     )
     for (const deadlineMs = timers.now() + HAND_OVER_TIMEOUT_MS; timers.now() < deadlineMs;) {
       const group = await this.get(brokerName, options)
       if (group.replicas.every(({ id, alive, inSync }) => inSync || !alive || !eligible.some(each => each.id === id)))
         return group
-      await new Promise(resolve => timers.setTimeout(resolve, POLL_MS))
+      await pause()
     }
     throw new TimeoutError(
       `${target.address} is now the master of ${brokerName}, but its slaves are not in sync yet: see their logs before you stop a node`,
@@ -159,28 +160,29 @@ export class ReplicaAdmin {
       (await this.#requests.allBrokers(options)).find(each => each.brokerName === brokerName)?.cluster ?? ''
     await this.#request(
       RequestCode.CLEAN_BROKER_DATA,
-      { clusterName, brokerName, brokerControllerIdsToClean: id },
+      { fields: { clusterName, brokerName, brokerControllerIdsToClean: id } },
       options
     )
   }
 
-  async #request(
-    code: number,
-    fields: Record<string, string | number | boolean>,
-    options: ControllerCallOptions
-  ): Promise<void> {
-    await this.#requests.ask(await this.leader(options), code, { fields }, options)
+  /** Sends a request to the leader, and waits out an election among the controllers. */
+  async #request(code: number, request: Question, options: ControllerCallOptions): Promise<Buffer> {
+    const deadlineMs = timers.now() + this.#requests.limits(options).timeoutMs
+    for (;;) {
+      try {
+        return (await this.#requests.ask(await this.leader(options), code, request, options)).body
+      } catch (error) {
+        const isLeaderless = error instanceof RouteError || isAnswer(error, ResponseCode.CONTROLLER_NOT_LEADER)
+        if (!isLeaderless || timers.now() > deadlineMs) throw error
+      }
+      await pause()
+    }
   }
 
   async #groups(names: readonly string[], options: ControllerCallOptions): Promise<ReplicaGroup[]> {
-    const leader = await this.leader(options)
-    if (names.length === 0) return []
-    const { body } = await this.#requests.ask(
-      leader,
-      RequestCode.CONTROLLER_GET_SYNC_STATE_DATA,
-      { body: names },
-      options
-    )
+    // Apache's controller sends no body for an empty list.
+    if (names.length === 0) return this.leader(options).then(() => [])
+    const body = await this.#request(RequestCode.CONTROLLER_GET_SYNC_STATE_DATA, { body: names }, options)
     return Answer.parse('the in-sync sets', body)
       .entries('replicasInfoTable')
       .map(([name, info]) => parseGroup(name, info))
@@ -209,6 +211,10 @@ export class ReplicaAdmin {
       return NaN
     }
   }
+}
+
+function pause(): Promise<void> {
+  return new Promise(resolve => timers.setTimeout(resolve, POLL_MS))
 }
 
 function parseGroup(brokerName: string, info: Answer): ReplicaGroup {

@@ -41,9 +41,10 @@ const CAMPAIGN_DELAY: Duration = Duration::from_millis(10);
 
 fn raft_config() -> Config {
     Config {
-        heartbeat_interval: 100,
+        // Also the time within which openraft needs the response to a heartbeat.
+        heartbeat_interval: 250,
         // A frozen leader is replaced at about the time when a master on the same machine times out.
-        election_timeout_min: 400,
+        election_timeout_min: 500,
         election_timeout_max: 700,
         install_snapshot_timeout: 5_000,
         enable_pre_vote: Some(true),
