@@ -202,7 +202,8 @@ async fn elect(node: Arc<Node>, name: String, id: i64, is_designated: bool) -> R
     let broker_addrs = group.replicas.into_iter().map(|(id, replica)| (id, replica.address)).collect();
     let members = BrokerMemberGroup { broker_addrs, broker_name: name, cluster: group.cluster };
     let body = ElectMasterResponseBody { broker_member_group: Some(members), sync_state_set: group.in_sync };
-    Ok(Response { code, remark, ..Response::new(header, json::to_vec(&body)) })
+    // mqadmin skips the member group, and fastjson2 cannot skip unquoted keys.
+    Ok(Response { code, remark, ..Response::new(header, json::to_vec_strict(&body)) })
 }
 
 async fn alter_in_sync(
