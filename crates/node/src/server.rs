@@ -82,7 +82,7 @@ pub struct NativeControllerOptions {
 /// Starts a name server, on the real time unless another clock is given. What administrators give it to keep lies in `data_dir`.
 /// `conf` has its security settings, or with `is_embedded` all settings of the broker in this process.
 #[napi(ts_return_type = "Promise<NativeNameServer>")]
-#[expect(clippy::too_many_arguments, reason = "released positional arguments")]
+#[allow(clippy::too_many_arguments, reason = "released positional arguments")]
 pub fn start_name_server(
     host: String,
     port: u16,
