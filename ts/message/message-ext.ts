@@ -1,6 +1,7 @@
 import { type InspectOptions, inspect } from 'node:util'
 import Long from 'long'
 import { ProtocolError } from '../errors.js'
+import { type MessageFailure, decodeFailure } from './failure.js'
 import { MessageConst, type Place, decodeProperties, findProperty } from './properties.js'
 import { encodeOffsetMessageId } from './message-id.js'
 import { ipText } from './local-address.js'
@@ -143,6 +144,14 @@ export class MessageExt {
   /** How often the group has failed at it. */
   get reconsumeTimes(): number {
     return this.#view.getInt32(this.#bodyLengthAt - 12) + this.#redeliveries
+  }
+
+  /**
+   * Why the previous attempt failed, on a retry or a dead letter. Undefined on a first delivery, and when no reason was
+   * recorded; see the consumer option `recordFailure`.
+   */
+  get failure(): MessageFailure | undefined {
+    return decodeFailure(this.#property(MessageConst.FAILURE))
   }
 
   /** The place of the half message in the commit log, for messages of transactions. */

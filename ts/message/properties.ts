@@ -32,7 +32,9 @@ export const MessageConst = {
   MESSAGE_REPLY_TO_CLIENT: 'REPLY_TO_CLIENT',
   /** How long the sender of a request waits for the reply, ms. */
   MESSAGE_TTL: 'TTL',
-  REPLY_MESSAGE_ARRIVE_TIME: 'ARRIVE_TIME'
+  REPLY_MESSAGE_ARRIVE_TIME: 'ARRIVE_TIME',
+  /** Why the last attempt to consume the message failed (`failure.ts`). An extension: Apache treats it as a user property. */
+  FAILURE: '__FAILURE'
 } as const
 
 /** What `MSG_TYPE` says of an answer to a request (`common/MixAll.java`). */
