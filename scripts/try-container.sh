@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the image, starts it with compose, and sends and receives a message from outside the container. Needs Docker.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../docker"
 
 client() { docker run --rm --network host rocketmq-native rocketmq-native "$@"; }
 

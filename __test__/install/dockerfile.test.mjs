@@ -14,7 +14,7 @@ describe('the steps of the Dockerfile', { skip: process.platform !== 'linux' }, 
   it('install a broker that is healthy, serves messages, and stops well at SIGTERM', async t => {
     const image = mkdtempSync(join(tmpdir(), 'rocketmq-native-image-'))
     t.after(() => rmSync(image, { recursive: true, force: true, maxRetries: 5 }))
-    const steps = readFileSync(join(root, 'Dockerfile'), 'utf8')
+    const steps = readFileSync(join(root, 'docker/Dockerfile'), 'utf8')
       .replaceAll(/ \/(?:tmp|(opt|data))/g, ` ${image}/$1`)
       .replace('0.0.0.0', '127.0.0.1 --port 0 --name-server-port 0')
     const env = { ...process.env, PATH: `${image}/opt/rocketmq-native/bin:${process.env.PATH}`, ADVERTISE: '127.0.0.1' }

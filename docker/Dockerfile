@@ -1,10 +1,10 @@
 # A name server and a broker with no JVM:
 #
-#   docker build -t rocketmq-native .
+#   docker build -f docker/Dockerfile -t rocketmq-native .
 #   docker run -p 9876:9876 -p 10911:10911 -v rocketmq:/data rocketmq-native
 #
-# Clients ask the name server where the broker is, and connect there: ADVERTISE is the host under which they reach this
-# container, so -e ADVERTISE=mq.example for clients on other machines. Ports outside have to be those inside.
+# Clients get the broker's address from the name server. ADVERTISE is the host name in that address, so pass
+# -e ADVERTISE=mq.example for clients on other machines. Published ports must equal the container's ports.
 FROM rust:1-slim-bookworm AS rust
 
 FROM node:22-bookworm AS build
@@ -20,12 +20,12 @@ FROM node:22-bookworm-slim
 COPY --from=build /opt/rocketmq-native /opt/rocketmq-native
 ENV PATH=/opt/rocketmq-native/bin:$PATH ADVERTISE=127.0.0.1
 RUN install -d -o node -g node /data
-# `node`, by its number: Kubernetes checks that it is not root.
+# The user `node`, as a number so that Kubernetes can verify runAsNonRoot.
 USER 1000
 WORKDIR /data
 VOLUME /data
 EXPOSE 9876 10911
 HEALTHCHECK --interval=10s --timeout=3s --start-period=5m \
   CMD ["node", "-e", "require('node:net').connect(10911, '127.0.0.1', () => process.exit(0)).on('error', () => process.exit(1))"]
-# `exec` makes the broker the process that gets SIGTERM: it answers what is under way and flushes.
+# `exec` makes the broker the process that gets SIGTERM: it completes the requests in flight and flushes.
 CMD ["sh", "-c", "exec rocketmq-native broker --host 0.0.0.0 --advertise \"$ADVERTISE\" --data /data"]

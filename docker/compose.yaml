@@ -1,8 +1,15 @@
-# `docker compose up --wait`: a broker for clients on this machine, and Apache's dashboard at http://127.0.0.1:8080.
-# For clients on other machines: ADVERTISE=mq.example LISTEN=0.0.0.0 docker compose up --wait
+# A broker for clients on this machine, and Apache's dashboard at http://127.0.0.1:8080:
+#
+#   docker compose -f docker/compose.yaml up --wait
+#
+# For clients on other machines, set ADVERTISE=mq.example and LISTEN=0.0.0.0.
+
+# Compose would name the project, and so the volumes, after this folder.
+name: rocketmq-native
+
 services:
   broker:
-    build: .
+    build: { context: .., dockerfile: docker/Dockerfile }
     image: rocketmq-native
     environment:
       ADVERTISE: ${ADVERTISE:-127.0.0.1}
@@ -17,7 +24,7 @@ services:
 
   dashboard:
     image: apacherocketmq/rocketmq-dashboard:2.1.0
-    # In the broker's network the address that clients are told works for the dashboard too.
+    # In the broker's network namespace, the advertised address works for the dashboard too.
     network_mode: service:broker
     environment:
       JAVA_OPTS: -Drocketmq.namesrv.addr=127.0.0.1:9876 -Dserver.port=8080

@@ -16,7 +16,7 @@ function reasonsOf(error) {
 function explanation(reasons) {
   const broken = reasons.find(reason => !reason.startsWith('Cannot find module'))
   if (broken !== undefined) return `the addon of rocketmq-native does not load: ${broken.split('\n')[0]}. ${BUILD}`
-  const { optionalDependencies = {} } = require('./package.json')
+  const { optionalDependencies = {} } = require('../package.json')
   const addon = Object.keys(optionalDependencies).find(name => reasons.some(reason => reason.includes(`'${name}'`)))
   if (addon === undefined)
     return `there is no addon of rocketmq-native for ${process.platform}-${process.arch}. ${BUILD}`
@@ -25,7 +25,7 @@ function explanation(reasons) {
 }
 
 try {
-  module.exports = require('./native.js')
+  module.exports = require('../native.js')
 } catch (cause) {
   throw new Error(explanation(reasonsOf(cause)), { cause })
 }

@@ -1,7 +1,14 @@
-# `docker compose -f compose.cluster.yaml up --build --wait`: three nodes, of which any one may fail (docs/cluster.md).
+# Three nodes, of which any one may fail (docs/cluster.md):
+#
+#   docker compose -f docker/compose.cluster.yaml up --build --wait
+#
 # Clients join this network and use namesrvAddr 'mq1:9876;mq2:9876;mq3:9876'.
+
+# Compose would name the project, and so the volumes, after this folder.
+name: rocketmq-native
+
 x-node: &node
-  build: .
+  build: { context: .., dockerfile: docker/Dockerfile }
   command: rocketmq-native broker --peers mq1,mq2,mq3 --data /data
   restart: unless-stopped
   stop_grace_period: 1m
