@@ -1,7 +1,7 @@
 /** Administration while consumers run, calls are stopped, and there are two brokers. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { examineGroup } from '../../ts/cli/doctor/group.js'
+import { examineGroup } from '../../ts/doctor/group.js'
 import { Admin, type Producer, type Server, startServer } from '../../ts/index.js'
 import { viewRecord } from '../../ts/message/view-record.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'

@@ -10,6 +10,7 @@ const LAYERS = [
   ['index'],
   ['cli', 'testing', 'telemetry'],
   ['console', 'cluster'],
+  ['doctor'],
   ['producer', 'consumer', 'admin', 'server', 'store'],
   ['client', 'trace'],
   ['route'],
@@ -18,7 +19,7 @@ const LAYERS = [
   ['native']
 ]
 /** May be imported from anywhere. */
-const EVERYWHERE = new Set(['errors', 'options', 'diagnostics', 'abort-listeners', 'timers', 'realm'])
+const EVERYWHERE = new Set(['errors', 'options', 'diagnostics', 'abort-listeners', 'timers', 'realm', 'format'])
 
 /** Crates from the top down. */
 const CRATE_LAYERS = [

@@ -1,11 +1,11 @@
 import { InvalidArgumentError, toError } from '../errors.js'
 import { parseFastJson } from '../route/fast-json.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
-import { Answer } from './answer.js'
+import { ResponseBody } from './response-body.js'
 import { brokerProblems, isNativeBroker } from './runtime-info.js'
 import type { BrokerAdmin } from './brokers.js'
-import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice, Question } from './requests.js'
-import { isAnswer } from './requests.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice, RequestParts } from './requests.js'
+import { hasResponseCode } from './requests.js'
 
 /** A user as brokers tell of one (`remoting/protocol/body/UserInfo.java`). */
 export interface User {
@@ -78,8 +78,8 @@ export class AccessAdmin {
 
   /** All users. @param where with `filter` those whose names contain it */
   async users(where: BrokerChoice & { readonly filter?: string } = {}): Promise<User[]> {
-    const answers = await this.#list(RequestCode.AUTH_LIST_USER, { filter: where.filter }, where)
-    return answers.map(user => ({
+    const responses = await this.#list(RequestCode.AUTH_LIST_USER, { filter: where.filter }, where)
+    return responses.map(user => ({
       username: user.text('username'),
       userType: user.text('userType') as User['userType'],
       userStatus: user.text('userStatus') as User['userStatus']
@@ -89,9 +89,9 @@ export class AccessAdmin {
   /** Gives a subject (`User:name`) policies. Those for resources that it has policies for take their place. */
   async allow(subject: string, policies: readonly Policy[], where: BrokerChoice = {}): Promise<void> {
     const entries = policies.map(policy => ({ sourceIps: [], ...policy }))
-    const question = { fields: { subject }, body: { subject, policies: [{ policyType: 'Custom', entries }] } }
+    const request = { fields: { subject }, body: { subject, policies: [{ policyType: 'Custom', entries }] } }
     // It merges into the policies that the subject has (`AuthorizationMetadataManagerImpl.java#createAcl`).
-    await this.#change(RequestCode.AUTH_CREATE_ACL, question, where)
+    await this.#change(RequestCode.AUTH_CREATE_ACL, request, where)
   }
 
   /** Takes policies of a subject away. @param where with `resource` only those for it. @default all */
@@ -115,8 +115,8 @@ export class AccessAdmin {
     where: BrokerChoice & { readonly subject?: string; readonly resource?: string } = {}
   ): Promise<AccessRules[]> {
     const fields = { subjectFilter: where.subject, resourceFilter: where.resource }
-    const answers = await this.#list(RequestCode.AUTH_LIST_ACL, fields, where)
-    return answers.map(rules => ({
+    const responses = await this.#list(RequestCode.AUTH_LIST_ACL, fields, where)
+    return responses.map(rules => ({
       subject: rules.text('subject'),
       policies: rules.objects('policies').flatMap(policy =>
         policy.objects('entries').map(entry => ({
@@ -129,11 +129,11 @@ export class AccessAdmin {
     }))
   }
 
-  async #change(code: number, question: Question, where: BrokerChoice): Promise<void> {
+  async #change(code: number, request: RequestParts, where: BrokerChoice): Promise<void> {
     const brokers = await this.#requests.chosenWithSlaves(where)
     const copying = await Promise.all(brokers.map(broker => this.#copiesFromMaster(broker, brokers, where)))
     const results = await Promise.allSettled(
-      brokers.map(({ address }) => this.#requests.ask(address, code, question, where))
+      brokers.map(({ address }) => this.#requests.invoke(address, code, request, where))
     )
     const failures = results.flatMap((result, at) =>
       result.status === 'rejected' && !copying[at]
@@ -165,14 +165,18 @@ export class AccessAdmin {
     )
   }
 
-  async #list(code: number, fields: Question['fields'], where: BrokerChoice & AdminCallOptions): Promise<Answer[]> {
+  async #list(
+    code: number,
+    fields: RequestParts['fields'],
+    where: BrokerChoice & AdminCallOptions
+  ): Promise<ResponseBody[]> {
     const [broker] = await this.#requests.chosen(where)
     try {
-      const { body } = await this.#requests.ask(broker!.address, code, { fields: fields! }, where)
+      const { body } = await this.#requests.invoke(broker!.address, code, { fields: fields! }, where)
       const list = body.length === 0 ? [] : parseFastJson(body, 'the list')
-      return (list as unknown[]).map(value => new Answer('the list', value))
+      return (list as unknown[]).map(value => new ResponseBody('the list', value))
     } catch (error) {
-      if (isAnswer(error, ResponseCode.USER_NOT_EXIST, ResponseCode.POLICY_NOT_EXIST)) return []
+      if (hasResponseCode(error, ResponseCode.USER_NOT_EXIST, ResponseCode.POLICY_NOT_EXIST)) return []
       throw error
     }
   }

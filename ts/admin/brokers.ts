@@ -4,7 +4,7 @@ import { compareText } from '../message/message-queue.js'
 import { RequestCode } from '../remoting/request-code.js'
 import type { RemotingCommand } from '../remoting/types.js'
 import type { BrokerData } from '../route/topic-route-data.js'
-import { Answer } from './answer.js'
+import { ResponseBody } from './response-body.js'
 import type { GroupLag } from './lag.js'
 import { inspectBacklog, parseLag } from './lag.js'
 import { changeSettings, parseProperties } from './properties.js'
@@ -74,13 +74,13 @@ export class BrokerAdmin {
 
   /** What a broker tells of itself, numbers as texts: `brokerVersionDesc`, `bootTimestamp`, `putTps`, `commitLogDiskRatio` and more. */
   async runtime(broker: string, options: AdminCallOptions = {}): Promise<Readonly<Record<string, string>>> {
-    const { body } = await this.#ask(broker, RequestCode.GET_BROKER_RUNTIME_INFO, options)
-    return Answer.parse('the runtime information', body).textEntries('table')
+    const { body } = await this.#invoke(broker, RequestCode.GET_BROKER_RUNTIME_INFO, options)
+    return ResponseBody.parse('the runtime information', body).textEntries('table')
   }
 
   /** Its settings. */
   async config(broker: string, options: AdminCallOptions = {}): Promise<Readonly<Record<string, string>>> {
-    return parseProperties((await this.#ask(broker, RequestCode.GET_BROKER_CONFIG, options)).body.toString())
+    return parseProperties((await this.#invoke(broker, RequestCode.GET_BROKER_CONFIG, options)).body.toString())
   }
 
   /** Changes settings of a running broker, which stores them. @throws InvalidArgumentError for a name or value that it does not take */
@@ -94,7 +94,7 @@ export class BrokerAdmin {
       `broker ${brokerName}`,
       changes,
       () => this.config(address, options),
-      body => this.#requests.ask(address, RequestCode.UPDATE_BROKER_CONFIG, { body }, options)
+      body => this.#requests.invoke(address, RequestCode.UPDATE_BROKER_CONFIG, { body }, options)
     )
   }
 
@@ -105,14 +105,16 @@ export class BrokerAdmin {
    */
   async stats(broker: string, name: string, key: string, options: AdminCallOptions = {}): Promise<BrokerStats> {
     const fields = { statsName: name, statsKey: key }
-    const { body } = await this.#ask(broker, RequestCode.VIEW_BROKER_STATS_DATA, options, fields)
-    const answer = Answer.parse('the statistics', body)
-    const [minute, hour, day] = ['statsMinute', 'statsHour', 'statsDay'].map(member => statsItem(answer.object(member)))
+    const { body } = await this.#invoke(broker, RequestCode.VIEW_BROKER_STATS_DATA, options, fields)
+    const response = ResponseBody.parse('the statistics', body)
+    const [minute, hour, day] = ['statsMinute', 'statsHour', 'statsDay'].map(member =>
+      statsItem(response.object(member))
+    )
     return { minute: minute!, hour: hour!, day: day! }
   }
 
   /**
-   * How far each group is in each topic, at one broker. It is one answer, which has room for some 80,000 queues; beyond that ask for each group
+   * How far each group is in each topic, at one broker. It is one response, which has room for some 80,000 queues; beyond that ask for each group
    * with `admin.groups.lag()`.
    *
    * @param options with `orderly` only groups that consume in order
@@ -123,9 +125,9 @@ export class BrokerAdmin {
   ): Promise<GroupAtBroker[]> {
     const fields = { isOrder: options.orderly ?? false }
     const { address } = await this.#requests.broker(broker, options)
-    const { body } = await this.#ask(address, RequestCode.GET_BROKER_CONSUME_STATS, options, fields)
+    const { body } = await this.#invoke(address, RequestCode.GET_BROKER_CONSUME_STATS, options, fields)
     const lags: GroupAtBroker[] = []
-    for (const groups of Answer.parse('the consume stats of the broker', body).objects('consumeStatsList')) {
+    for (const groups of ResponseBody.parse('the consume stats of the broker', body).objects('consumeStatsList')) {
       for (const group of Object.keys(groups.members)) {
         const stats = parseLag(groups.objects(group))
         lags.push({ group, lag: await inspectBacklog(this.#requests, address, group, stats, options) })
@@ -136,8 +138,8 @@ export class BrokerAdmin {
 
   /** How many messages wait for their time, by topic. @throws BrokerError when the broker has no timers (`timerWheelEnable=false`) */
   async timers(broker: string, options: AdminCallOptions = {}): Promise<WaitingMessages[]> {
-    const { body } = await this.#ask(broker, RequestCode.GET_TIMER_METRICS, options)
-    return Answer.parse('the timer metrics', body)
+    const { body } = await this.#invoke(broker, RequestCode.GET_TIMER_METRICS, options)
+    return ResponseBody.parse('the timer metrics', body)
       .entries('timingCount')
       .map(([topic, metric]) => ({ topic, count: metric.number('count'), timeStamp: metric.number('timeStamp') }))
       .sort((a, b) => compareText(a.topic, b.topic))
@@ -145,13 +147,13 @@ export class BrokerAdmin {
 
   /** How its slaves follow. */
   async haStatus(broker: string, options: AdminCallOptions = {}): Promise<HaStatus> {
-    const { body } = await this.#ask(broker, RequestCode.GET_BROKER_HA_STATUS, options)
-    const answer = Answer.parse('the status of copies', body)
+    const { body } = await this.#invoke(broker, RequestCode.GET_BROKER_HA_STATUS, options)
+    const response = ResponseBody.parse('the status of copies', body)
     return {
-      master: answer.flag('master'),
-      masterCommitLogMaxOffset: answer.long('masterCommitLogMaxOffset'),
-      inSyncSlaveNums: answer.number('inSyncSlaveNums'),
-      slaves: answer.objects('haConnectionInfo').map(slave => ({
+      master: response.flag('master'),
+      masterCommitLogMaxOffset: response.long('masterCommitLogMaxOffset'),
+      inSyncSlaveNums: response.number('inSyncSlaveNums'),
+      slaves: response.objects('haConnectionInfo').map(slave => ({
         addr: slave.text('addr'),
         slaveAckOffset: slave.long('slaveAckOffset'),
         diff: slave.long('diff'),
@@ -173,38 +175,38 @@ export class BrokerAdmin {
     if (brokerName === address)
       throw new InvalidArgumentError(`name servers want the name of the broker, not ${address}`)
     const code = writable ? RequestCode.ADD_WRITE_PERM_OF_BROKER : RequestCode.WIPE_WRITE_PERM_OF_BROKER
-    const answers = await this.#requests.tellNameServers(code, { fields: { brokerName } }, options)
+    const responses = await this.#requests.invokeAllNameServers(code, { fields: { brokerName } }, options)
     return Math.max(
-      ...answers.map(({ extFields }) => Number(extFields['wipeTopicCount'] ?? extFields['addTopicCount'] ?? 0))
+      ...responses.map(({ extFields }) => Number(extFields['wipeTopicCount'] ?? extFields['addTopicCount'] ?? 0))
     )
   }
 
   /** Deletes consume queues whose messages are gone, on the brokers that are chosen. */
   async cleanExpiredConsumeQueues(where: BrokerChoice = {}): Promise<void> {
-    await this.#askChosen(RequestCode.CLEAN_EXPIRED_CONSUMEQUEUE, where)
+    await this.#invokeChosen(RequestCode.CLEAN_EXPIRED_CONSUMEQUEUE, where)
   }
 
   /** Deletes consume queues of topics that are not there any more, on the brokers that are chosen. */
   async cleanUnusedTopics(where: BrokerChoice = {}): Promise<void> {
-    await this.#askChosen(RequestCode.CLEAN_UNUSED_TOPIC, where)
+    await this.#invokeChosen(RequestCode.CLEAN_UNUSED_TOPIC, where)
   }
 
   /** Deletes files of the commit log that are older than the broker keeps them, on the brokers that are chosen. */
   async deleteExpiredCommitLogs(where: BrokerChoice = {}): Promise<void> {
-    await this.#askChosen(RequestCode.DELETE_EXPIRED_COMMITLOG, where)
+    await this.#invokeChosen(RequestCode.DELETE_EXPIRED_COMMITLOG, where)
   }
 
-  async #ask(broker: string, code: number, options: AdminCallOptions, fields = {}): Promise<RemotingCommand> {
+  async #invoke(broker: string, code: number, options: AdminCallOptions, fields = {}): Promise<RemotingCommand> {
     const { address } = await this.#requests.broker(broker, options)
-    return this.#requests.ask(address, code, { fields }, options)
+    return this.#requests.invoke(address, code, { fields }, options)
   }
 
-  async #askChosen(code: number, where: BrokerChoice): Promise<void> {
+  async #invokeChosen(code: number, where: BrokerChoice): Promise<void> {
     const brokers = await this.#requests.chosen(where)
-    await Promise.all(brokers.map(({ address }) => this.#requests.ask(address, code, {}, where)))
+    await Promise.all(brokers.map(({ address }) => this.#requests.invoke(address, code, {}, where)))
   }
 }
 
-function statsItem(item: Answer): StatsItem {
+function statsItem(item: ResponseBody): StatsItem {
   return { sum: item.long('sum'), tps: item.number('tps'), avgpt: item.number('avgpt') }
 }

@@ -3,10 +3,10 @@ import { BrokerError, RouteError } from '../errors.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { compareMessageQueues, compareText } from '../message/message-queue.js'
 import { RequestCode } from '../remoting/request-code.js'
-import { Answer } from './answer.js'
+import { ResponseBody } from './response-body.js'
 import type { ClientConnection, GroupSubscription } from './group-members.js'
 import { connectionsOf, subscriptionOf } from './group-members.js'
-import type { AdminCallOptions, AdminRequests, BrokerAt, Question } from './requests.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt, RequestParts } from './requests.js'
 
 const STATUS_MEMBERS = [
   'pullRT',
@@ -67,22 +67,24 @@ export class ClientAdmin {
   ): Promise<ConsumerInfo> {
     const fields = { consumerGroup: group, clientId, jstackEnable: options.jstack ?? false }
     const brokers = await this.#requests.brokersOfGroup(group, options)
-    const [body] = await this.#askConnected(brokers, RequestCode.GET_CONSUMER_RUNNING_INFO, { fields }, options, 1)
+    const [body] = await this.#invokeConnected(brokers, RequestCode.GET_CONSUMER_RUNNING_INFO, { fields }, options, 1)
     const escaped = body!.toString().replace(GO_STACK, stack => JSON.stringify(stack).slice(1, -1))
-    const answer = Answer.parse('what the consumer tells', Buffer.from(escaped))
-    const status = answer.entries('statusTable').map(([topic, each]) => [topic, each.numbers(STATUS_MEMBERS)] as const)
+    const response = ResponseBody.parse('what the consumer tells', Buffer.from(escaped))
+    const status = response
+      .entries('statusTable')
+      .map(([topic, each]) => [topic, each.numbers(STATUS_MEMBERS)] as const)
     return {
-      properties: answer.textEntries('properties'),
-      subscriptions: answer
+      properties: response.textEntries('properties'),
+      subscriptions: response
         .objects('subscriptionSet')
         .map(subscriptionOf)
         .sort((a, b) => compareText(a.topic, b.topic)),
-      queues: answer
+      queues: response
         .queues('mqTable')
         .map(([queue, info]) => ({ queue, info: info as ProcessQueueInfo }))
         .sort((a, b) => compareMessageQueues(a.queue, b.queue)),
       status: Object.fromEntries(status),
-      jstack: answer.text('jstack')
+      jstack: response.text('jstack')
     }
   }
 
@@ -91,13 +93,13 @@ export class ClientAdmin {
     const fields = { producerGroup: group }
     const connections = new Map<string, ClientConnection>()
     const brokers = await this.#requests.brokersOf(topic, options)
-    for (const body of await this.#askConnected(
+    for (const body of await this.#invokeConnected(
       brokers,
       RequestCode.GET_PRODUCER_CONNECTION_LIST,
       { fields },
       options
     )) {
-      for (const each of connectionsOf(Answer.parse('the producer connections', body)))
+      for (const each of connectionsOf(ResponseBody.parse('the producer connections', body)))
         connections.set(each.clientId, each)
     }
     return [...connections.values()].sort((a, b) => compareText(a.clientId, b.clientId))
@@ -106,8 +108,8 @@ export class ClientAdmin {
   /** All producers that are connected to a broker, given by name or address, sorted by group and id. */
   async allProducers(broker: string, options: AdminCallOptions = {}): Promise<ProducerInfo[]> {
     const { address } = await this.#requests.broker(broker, options)
-    const { body } = await this.#requests.ask(address, RequestCode.GET_ALL_PRODUCER_INFO, {}, options)
-    const groups = Answer.parse('the producers', body).object('data')
+    const { body } = await this.#requests.invoke(address, RequestCode.GET_ALL_PRODUCER_INFO, {}, options)
+    const groups = ResponseBody.parse('the producers', body).object('data')
     return Object.keys(groups.members)
       .flatMap(group =>
         groups.objects(group).map(producer => ({
@@ -123,10 +125,10 @@ export class ClientAdmin {
   }
 
   /** The answers of the brokers that a client is connected to. The others refuse, which counts only when all do. */
-  async #askConnected(
+  async #invokeConnected(
     brokers: readonly BrokerAt[],
     code: number,
-    question: Question,
+    request: RequestParts,
     options: AdminCallOptions,
     enough = Infinity
   ): Promise<Buffer[]> {
@@ -134,7 +136,7 @@ export class ClientAdmin {
     let refusal: BrokerError | undefined
     for (const { address } of brokers) {
       try {
-        if (bodies.push((await this.#requests.ask(address, code, question, options)).body) === enough) break
+        if (bodies.push((await this.#requests.invoke(address, code, request, options)).body) === enough) break
       } catch (error) {
         if (!(error instanceof BrokerError)) throw error
         refusal ??= error

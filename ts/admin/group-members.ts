@@ -1,8 +1,8 @@
 import { compareText } from '../message/message-queue.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
-import { Answer } from './answer.js'
+import { ResponseBody } from './response-body.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
-import { isAnswer } from './requests.js'
+import { hasResponseCode } from './requests.js'
 
 /** A client in a group (`remoting/protocol/body/Connection.java`). */
 export interface ClientConnection {
@@ -47,23 +47,25 @@ export async function readMembers(
   options: AdminCallOptions
 ): Promise<GroupMembers | undefined> {
   const fields = { consumerGroup: group }
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     brokers.map(async ({ address }) => {
       try {
-        const { body } = await requests.ask(address, RequestCode.GET_CONSUMER_CONNECTION_LIST, { fields }, options)
-        return [Answer.parse('the consumer connections', body)]
+        const { body } = await requests.invoke(address, RequestCode.GET_CONSUMER_CONNECTION_LIST, { fields }, options)
+        return [ResponseBody.parse('the consumer connections', body)]
       } catch (error) {
-        if (isAnswer(error, ResponseCode.CONSUMER_NOT_ONLINE)) return []
+        if (hasResponseCode(error, ResponseCode.CONSUMER_NOT_ONLINE)) return []
         throw error
       }
     })
   )
-  const online = answers.flat()
+  const online = responses.flat()
   const connections = new Map(
-    online.flatMap(answer => connectionsOf(answer)).map(connection => [connection.clientId, connection])
+    online.flatMap(response => connectionsOf(response)).map(connection => [connection.clientId, connection])
   )
   const subscriptions = new Map(
-    online.flatMap(answer => answer.entries('subscriptionTable')).map(([topic, data]) => [topic, subscriptionOf(data)])
+    online
+      .flatMap(response => response.entries('subscriptionTable'))
+      .map(([topic, data]) => [topic, subscriptionOf(data)])
   )
   if (connections.size === 0) return undefined
   const [first] = online
@@ -77,8 +79,8 @@ export async function readMembers(
 }
 
 /** The clients in an answer about connections, as it lists them. */
-export function connectionsOf(answer: Answer): ClientConnection[] {
-  return answer.objects('connectionSet').map(connection => ({
+export function connectionsOf(response: ResponseBody): ClientConnection[] {
+  return response.objects('connectionSet').map(connection => ({
     clientId: connection.text('clientId'),
     clientAddr: connection.text('clientAddr'),
     language: connection.text('language'),
@@ -87,7 +89,7 @@ export function connectionsOf(answer: Answer): ClientConnection[] {
 }
 
 /** `remoting/protocol/heartbeat/SubscriptionData.java` */
-export function subscriptionOf(data: Answer): GroupSubscription {
+export function subscriptionOf(data: ResponseBody): GroupSubscription {
   return {
     topic: data.text('topic'),
     subString: data.text('subString'),

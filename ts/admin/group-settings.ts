@@ -1,6 +1,6 @@
 import { checkGroup } from '../client/validators.js'
 import { InvalidArgumentError, toError } from '../errors.js'
-import type { Answer } from './answer.js'
+import type { ResponseBody } from './response-body.js'
 
 /** What a consumer group may have set (`remoting/protocol/subscription/SubscriptionGroupConfig.java`). */
 export interface GroupSettings {
@@ -62,12 +62,12 @@ export const GROUP_DEFAULTS: Required<GroupSettings> = {
 }
 
 /** Settings as a broker tells of them. */
-export function groupConfig(answer: Answer): GroupConfig {
+export function groupConfig(response: ResponseBody): GroupConfig {
   const settings = Object.entries(GROUP_DEFAULTS).map(([name, value]) => {
-    const isThere = answer.members[name] !== undefined
-    return [name, !isThere ? value : typeof value === 'boolean' ? answer.flag(name) : answer.number(name)]
+    const isThere = response.members[name] !== undefined
+    return [name, !isThere ? value : typeof value === 'boolean' ? response.flag(name) : response.number(name)]
   })
-  return { group: answer.text('groupName'), ...(Object.fromEntries(settings) as Required<GroupSettings>) }
+  return { group: response.text('groupName'), ...(Object.fromEntries(settings) as Required<GroupSettings>) }
 }
 
 /** What is given of the settings, without members that are undefined. */

@@ -1,7 +1,7 @@
 import { InvalidArgumentError, RouteError } from '../errors.js'
 import { compareMessageQueues, compareText } from '../message/message-queue.js'
 import { RequestCode } from '../remoting/request-code.js'
-import { Answer } from './answer.js'
+import { ResponseBody } from './response-body.js'
 import type { GroupMembers, GroupSubscription } from './group-members.js'
 import { readMembers, subscriptionOf } from './group-members.js'
 import type { GroupConfig, GroupSettings } from './group-settings.js'
@@ -47,13 +47,13 @@ export class GroupAdmin {
 
   /** The settings of all groups of a broker, given by name or address, asked for in pages of 2,000. */
   async *configs(broker: string, options: AdminCallOptions = {}): AsyncGenerator<GroupConfig, void, void> {
-    for await (const answer of this.#answers(broker, options)) yield groupConfig(answer)
+    for await (const response of this.#configBodies(broker, options)) yield groupConfig(response)
   }
 
   /** The settings of a group on one broker; undefined when it has none. */
   async config(group: string, broker: string, options: AdminCallOptions = {}): Promise<GroupConfig | undefined> {
-    const answer = await this.#find(checkedGroup(group), broker, options)
-    return answer && groupConfig(answer)
+    const response = await this.#find(checkedGroup(group), broker, options)
+    return response && groupConfig(response)
   }
 
   /**
@@ -112,7 +112,7 @@ export class GroupAdmin {
     }
     await Promise.all(
       brokers.map(({ address }) =>
-        this.#requests.ask(address, RequestCode.DELETE_SUBSCRIPTIONGROUP, { fields }, options)
+        this.#requests.invoke(address, RequestCode.DELETE_SUBSCRIPTIONGROUP, { fields }, options)
       )
     )
     this.#seen.delete(group)
@@ -176,13 +176,13 @@ export class GroupAdmin {
     const brokers = await this.#requests.brokersOf(topic, options)
     const query = async (): Promise<GroupSubscription | undefined> => {
       for (const { address } of brokers) {
-        const { body } = await this.#requests.ask(
+        const { body } = await this.#requests.invoke(
           address,
           RequestCode.QUERY_SUBSCRIPTION_BY_CONSUMER,
           { fields },
           options
         )
-        const data = Answer.parse('the subscription', body).object('subscriptionData')
+        const data = ResponseBody.parse('the subscription', body).object('subscriptionData')
         if (data.text('topic') !== '') return subscriptionOf(data)
       }
       return undefined
@@ -210,18 +210,18 @@ export class GroupAdmin {
    */
   async readable(group: string, topic: string, readable?: boolean, where: BrokerChoice = {}): Promise<boolean> {
     const fields = { group: checkedGroup(group), topic, readable }
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       (await this.#requests.chosen(where)).map(async ({ address }) => {
-        const { body } = await this.#requests.ask(
+        const { body } = await this.#requests.invoke(
           address,
           RequestCode.UPDATE_AND_GET_GROUP_FORBIDDEN,
           { fields },
           where
         )
-        return Answer.parse('the permission of the group', body).flag('readable')
+        return ResponseBody.parse('the permission of the group', body).flag('readable')
       })
     )
-    return answers.every(Boolean)
+    return responses.every(Boolean)
   }
 
   /**
@@ -239,7 +239,7 @@ export class GroupAdmin {
     const body = { consumerGroup: checkedGroup(group), topic, mode, popShareQueueNum: where.popShareQueueNum ?? 0 }
     await Promise.all(
       (await this.#requests.chosen(where)).map(({ address }) =>
-        this.#requests.ask(address, RequestCode.SET_MESSAGE_REQUEST_MODE, { body }, where)
+        this.#requests.invoke(address, RequestCode.SET_MESSAGE_REQUEST_MODE, { body }, where)
       )
     )
   }
@@ -259,26 +259,27 @@ export class GroupAdmin {
     return false
   }
 
-  async *#answers(broker: string, options: AdminCallOptions): AsyncGenerator<Answer, void, void> {
+  async *#configBodies(broker: string, options: AdminCallOptions): AsyncGenerator<ResponseBody, void, void> {
     const { address } = await this.#requests.broker(broker, options)
     const pages = {
       code: RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
       table: 'subscriptionGroupTable',
       names: GROUP_PAGE
     }
-    for await (const answer of readPages(this.#requests, address, pages, options)) {
-      this.#seen.add(answer.text('groupName'))
-      yield answer
+    for await (const response of readPages(this.#requests, address, pages, options)) {
+      this.#seen.add(response.text('groupName'))
+      yield response
     }
   }
 
   /** Looks through all: a broker that is asked for one (352) creates it (`subscription/SubscriptionGroupManager.java`). */
-  async #find(group: string, broker: string, options: AdminCallOptions): Promise<Answer | undefined> {
-    for await (const answer of this.#answers(broker, options)) if (answer.text('groupName') === group) return answer
+  async #find(group: string, broker: string, options: AdminCallOptions): Promise<ResponseBody | undefined> {
+    for await (const response of this.#configBodies(broker, options))
+      if (response.text('groupName') === group) return response
     return undefined
   }
 
   async #put(address: string, body: object, options: AdminCallOptions): Promise<void> {
-    await this.#requests.ask(address, RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, { body }, options)
+    await this.#requests.invoke(address, RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, { body }, options)
   }
 }

@@ -3,7 +3,7 @@ import { BrokerError, NotSupportedError, ProtocolError, RouteError } from '../er
 import type { MessageQueue } from '../message/message-queue.js'
 import { compareMessageQueues } from '../message/message-queue.js'
 import { RequestCode } from '../remoting/request-code.js'
-import { Answer } from './answer.js'
+import { ResponseBody } from './response-body.js'
 import { readMembers } from './group-members.js'
 import { readQueue } from './read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
@@ -98,9 +98,9 @@ export function readConsumedTopics(
   group: string,
   options: AdminCallOptions
 ): Promise<string[]> {
-  const request = requests.ask(address, RequestCode.QUERY_TOPICS_BY_CONSUMER, { fields: { group } }, options)
+  const request = requests.invoke(address, RequestCode.QUERY_TOPICS_BY_CONSUMER, { fields: { group } }, options)
   return orIfUnsupported(
-    request.then(({ body }) => Answer.parse('the topic list', body).texts('topicList')),
+    request.then(({ body }) => ResponseBody.parse('the topic list', body).texts('topicList')),
     async () => (await readStats(requests, address, group, undefined, options)).queues.map(({ queue }) => queue.topic)
   )
 }
@@ -113,13 +113,13 @@ export async function readTimeSpans(
   topic: string,
   options: AdminCallOptions
 ): Promise<QueueTimeSpan[]> {
-  const { body } = await requests.ask(
+  const { body } = await requests.invoke(
     address,
     RequestCode.QUERY_CONSUME_TIME_SPAN,
     { fields: { group, topic } },
     options
   )
-  return Answer.parse('the time spans', body)
+  return ResponseBody.parse('the time spans', body)
     .objects('consumeTimeSpanSet')
     .map(span => {
       const times = span.numbers(['minTimeStamp', 'maxTimeStamp', 'consumeTimeStamp', 'delayTime'])
@@ -131,7 +131,7 @@ export async function readTimeSpans(
 }
 
 /** Reads `ConsumeStats.java`. */
-export function parseLag(responses: readonly Answer[]): GroupLag {
+export function parseLag(responses: readonly ResponseBody[]): GroupLag {
   return sumOf(
     responses.map(response => ({
       queues: response.queues('offsetTable').map(([queue, value]) => parseQueueLag(queue, value)),
@@ -214,13 +214,13 @@ async function readStats(
   topic: string | undefined,
   options: AdminCallOptions
 ): Promise<GroupLag> {
-  const { body } = await requests.ask(
+  const { body } = await requests.invoke(
     address,
     RequestCode.GET_CONSUME_STATS,
     { fields: { consumerGroup, topic } },
     options
   )
-  return parseLag([Answer.parse('the consume stats', body)])
+  return parseLag([ResponseBody.parse('the consume stats', body)])
 }
 
 /** The details need further requests and permissions. One that is refused stays unknown, and does not hide the lag itself. */
@@ -246,7 +246,7 @@ function sumOf(parts: readonly Omit<GroupLag, 'lag' | 'inflight'>[]): GroupLag {
 }
 
 function parseQueueLag(queue: MessageQueue, value: unknown): QueueLag {
-  const stats = new Answer('the consume stats', value)
+  const stats = new ResponseBody('the consume stats', value)
   const brokerOffset = stats.long('brokerOffset')
   // Apache's brokers report -1 for a queue of a static topic that the group has not read.
   const consumerOffset = Long.fromNumber(Math.max(0, stats.number('consumerOffset')))

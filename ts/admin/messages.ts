@@ -14,7 +14,7 @@ import { toLong } from '../message/record.js'
 import { deadLetterTopicOf } from '../message/topics.js'
 import { RequestCode } from '../remoting/request-code.js'
 import { subscribeQueues } from '../route/topic-route-data.js'
-import { Answer } from './answer.js'
+import { ResponseBody } from './response-body.js'
 import type { ClientAdmin } from './clients.js'
 import type { GroupAdmin } from './groups.js'
 import type { OffsetAdmin } from './offsets.js'
@@ -147,7 +147,7 @@ export class MessageAdmin {
     const limits = { ...this.#requests.limits(options), timeoutMs: CONSUME_DIRECTLY_MS }
     const { brokerApi } = this.#requests.instance
     const { body } = await brokerApi.invoke(address, RequestCode.CONSUME_MESSAGE_DIRECTLY, extFields, limits)
-    const result = Answer.parse('what the consumer made of the message', body)
+    const result = ResponseBody.parse('what the consumer made of the message', body)
     const said = result.text('consumeResult')
     return {
       order: result.flag('order'),
@@ -256,7 +256,7 @@ export class MessageAdmin {
     if (message === undefined) throw new InvalidArgumentError(`topic ${topic} has no message ${quoted(id)}`)
     const address = await this.#requests.masterAddress(queueOf(message), options)
     const fields = { topic, msgId: message.offsetMsgId }
-    await this.#requests.ask(address, RequestCode.RESUME_CHECK_HALF_MESSAGE, { fields }, options)
+    await this.#requests.invoke(address, RequestCode.RESUME_CHECK_HALF_MESSAGE, { fields }, options)
   }
 
   async #queues(topic: string, options: AdminCallOptions): Promise<MessageQueue[]> {

@@ -2,10 +2,10 @@ import { NotSupportedError, toError } from '../errors.js'
 import { ResponseCode, RequestCode } from '../remoting/request-code.js'
 import type { BrokerData } from '../route/topic-route-data.js'
 import { parseClusterInfo } from '../route/topic-route-data.js'
-import { Answer } from './answer.js'
+import { ResponseBody } from './response-body.js'
 import { changeSettings, parseProperties } from './properties.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
-import { isAnswer } from './requests.js'
+import { hasResponseCode } from './requests.js'
 
 /** The address is a proxy's: it serves routes, but knows no cluster. */
 export class ProxyAddressError extends NotSupportedError {}
@@ -23,7 +23,7 @@ export class NameServerAdmin {
     return this.#requests.nameServers
   }
 
-  /** What each of them knows of brokers, by address; an error for one that does not answer. */
+  /** What each of them knows of brokers, by address; an error for one that does not response. */
   async brokers(options: AdminCallOptions = {}): Promise<ReadonlyMap<string, readonly BrokerData[] | Error>> {
     const views = this.addresses.map(async address => {
       try {
@@ -37,8 +37,8 @@ export class NameServerAdmin {
 
   /** The settings of each, by address. */
   async config(options: AdminCallOptions = {}): Promise<ReadonlyMap<string, Readonly<Record<string, string>>>> {
-    const answers = await this.#requests.tellNameServers(RequestCode.GET_NAMESRV_CONFIG, {}, options)
-    return new Map(answers.map(({ body }, at) => [this.addresses[at]!, parseProperties(body.toString())]))
+    const responses = await this.#requests.invokeAllNameServers(RequestCode.GET_NAMESRV_CONFIG, {}, options)
+    return new Map(responses.map(({ body }, at) => [this.addresses[at]!, parseProperties(body.toString())]))
   }
 
   /** Changes settings of all of them. @throws InvalidArgumentError for a name or value that they do not take */
@@ -47,18 +47,18 @@ export class NameServerAdmin {
       'the name server',
       changes,
       async () => [...(await this.config(options)).values()][0] ?? {},
-      body => this.#requests.tellNameServers(RequestCode.UPDATE_NAMESRV_CONFIG, { body }, options)
+      body => this.#requests.invokeAllNameServers(RequestCode.UPDATE_NAMESRV_CONFIG, { body }, options)
     )
   }
 
   /** A value of the key-value configuration; undefined when there is none. */
   async value(namespace: string, key: string, options: AdminCallOptions = {}): Promise<string | undefined> {
     try {
-      return (await this.#requests.askNameServers(RequestCode.GET_KV_CONFIG, { namespace, key }, options)).extFields[
+      return (await this.#requests.invokeNameServer(RequestCode.GET_KV_CONFIG, { namespace, key }, options)).extFields[
         'value'
       ]
     } catch (error) {
-      if (isAnswer(error, ResponseCode.QUERY_NOT_FOUND)) return undefined
+      if (hasResponseCode(error, ResponseCode.QUERY_NOT_FOUND)) return undefined
       throw error
     }
   }
@@ -66,28 +66,32 @@ export class NameServerAdmin {
   /** All values of a namespace of the key-value configuration, such as `ORDER_TOPIC_CONFIG`. */
   async values(namespace: string, options: AdminCallOptions = {}): Promise<Readonly<Record<string, string>>> {
     try {
-      const { body } = await this.#requests.askNameServers(RequestCode.GET_KVLIST_BY_NAMESPACE, { namespace }, options)
-      return Answer.parse('the values', body).textEntries('table')
+      const { body } = await this.#requests.invokeNameServer(
+        RequestCode.GET_KVLIST_BY_NAMESPACE,
+        { namespace },
+        options
+      )
+      return ResponseBody.parse('the values', body).textEntries('table')
     } catch (error) {
-      if (isAnswer(error, ResponseCode.QUERY_NOT_FOUND)) return {}
+      if (hasResponseCode(error, ResponseCode.QUERY_NOT_FOUND)) return {}
       throw error
     }
   }
 
   /** Sets a value of the key-value configuration. */
   async setValue(namespace: string, key: string, value: string, options: AdminCallOptions = {}): Promise<void> {
-    await this.#requests.tellNameServers(RequestCode.PUT_KV_CONFIG, { fields: { namespace, key, value } }, options)
+    await this.#requests.invokeAllNameServers(RequestCode.PUT_KV_CONFIG, { fields: { namespace, key, value } }, options)
   }
 
   /** Deletes a value of the key-value configuration. */
   async deleteValue(namespace: string, key: string, options: AdminCallOptions = {}): Promise<void> {
-    await this.#requests.tellNameServers(RequestCode.DELETE_KV_CONFIG, { fields: { namespace, key } }, options)
+    await this.#requests.invokeAllNameServers(RequestCode.DELETE_KV_CONFIG, { fields: { namespace, key } }, options)
   }
 
   async #brokersAt(address: string, options: AdminCallOptions): Promise<BrokerData[]> {
     try {
       return parseClusterInfo(
-        (await this.#requests.ask(address, RequestCode.GET_BROKER_CLUSTER_INFO, {}, options)).body
+        (await this.#requests.invoke(address, RequestCode.GET_BROKER_CLUSTER_INFO, {}, options)).body
       )
     } catch (error) {
       const { nameServerApi } = this.#requests.instance

@@ -7,7 +7,7 @@ import { compareMessageQueues, compareText } from '../message/message-queue.js'
 import type { LongLike } from '../message/record.js'
 import { toLong } from '../message/record.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
-import { Answer } from './answer.js'
+import { ResponseBody } from './response-body.js'
 import { isNativeBroker } from './runtime-info.js'
 import type { BrokerAdmin } from './brokers.js'
 import type { GroupMembers } from './group-members.js'
@@ -15,7 +15,7 @@ import { readMembers } from './group-members.js'
 import type { GroupAdmin } from './groups.js'
 import { readConsumedTopics } from './lag.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
-import { isAnswer } from './requests.js'
+import { hasResponseCode } from './requests.js'
 import type { TopicAdmin } from './topics.js'
 
 /** Where a group goes on in a queue. */
@@ -71,7 +71,12 @@ export class OffsetAdmin {
     const { topic, brokerName, queueId } = checkQueue(queue)
     const address = await this.#requests.masterAddress(queue, options)
     const fields = { topic, queueId, bname: brokerName }
-    const { extFields } = await this.#requests.ask(address, RequestCode.GET_EARLIEST_MSG_STORETIME, { fields }, options)
+    const { extFields } = await this.#requests.invoke(
+      address,
+      RequestCode.GET_EARLIEST_MSG_STORETIME,
+      { fields },
+      options
+    )
     return Number(extFields['timestamp'])
   }
 
@@ -96,7 +101,7 @@ export class OffsetAdmin {
     const brokers = await this.#requests.mastersOf(topic, options)
     const members = await readMembers(this.#requests, brokers, group, options).catch((error: unknown) => {
       // The right to reset a group does not include the right to list its members.
-      if (isAnswer(error, ResponseCode.NO_PERMISSION)) return undefined
+      if (hasResponseCode(error, ResponseCode.NO_PERMISSION)) return undefined
       throw error
     })
     await this.#checkReachesAll(group, members, brokers, options)
@@ -152,7 +157,7 @@ export class OffsetAdmin {
     }
     const fields = { srcGroup: from, destGroup: to, topic, offline: options.offline ?? false }
     await Promise.all(
-      brokers.map(({ address }) => this.#requests.ask(address, RequestCode.CLONE_GROUP_OFFSET, { fields }, options))
+      brokers.map(({ address }) => this.#requests.invoke(address, RequestCode.CLONE_GROUP_OFFSET, { fields }, options))
     )
     // The copy alone does not last: running members overwrite it, and so does a reset that no member has fetched yet.
     const [{ queues }, stats] = await Promise.all([
@@ -182,8 +187,8 @@ export class OffsetAdmin {
     const fields = { topic, group, clientAddr: options.clientId }
     const [broker] = await this.#requests.brokersOf(topic, options)
     const code = RequestCode.INVOKE_BROKER_TO_GET_CONSUMER_STATUS
-    const { body } = await this.#requests.ask(broker!.address, code, { fields }, options)
-    const members = Answer.parse('the offsets of the members', body).object('consumerTable')
+    const { body } = await this.#requests.invoke(broker!.address, code, { fields }, options)
+    const members = ResponseBody.parse('the offsets of the members', body).object('consumerTable')
     return Object.keys(members.members)
       .flatMap(clientId => members.queues(clientId).map(position => ({ clientId, ...positionOf(position) })))
       .sort((a, b) => compareText(a.clientId, b.clientId) || compareMessageQueues(a.queue, b.queue))
@@ -239,12 +244,13 @@ export class OffsetAdmin {
   ): Promise<void> {
     const fields = { topic, group, queueId, offset, timestamp: 0, isForce: true }
     try {
-      await this.#requests.ask(address, RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, { fields }, options)
+      await this.#requests.invoke(address, RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, { fields }, options)
     } catch (error) {
       // Nobody has to be told.
-      if (isAnswer(error, ResponseCode.CONSUMER_NOT_ONLINE, ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST)) return
+      if (hasResponseCode(error, ResponseCode.CONSUMER_NOT_ONLINE, ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST)) return
       // A broker that leaves resets to the members fails before it looks for them, when another queue has no offset.
-      if (!isAnswer(error, ResponseCode.SYSTEM_ERROR) || (await this.#resetsItself(address, options))) throw error
+      if (!hasResponseCode(error, ResponseCode.SYSTEM_ERROR) || (await this.#resetsItself(address, options)))
+        throw error
     }
   }
 
@@ -257,23 +263,23 @@ export class OffsetAdmin {
   ): Promise<QueuePosition[]> {
     const fields = { topic, group, timestamp, isForce: true, offset: -1, queueId: -1 }
     const request = async (): Promise<QueuePosition[]> => {
-      const { body } = await this.#requests.ask(
+      const { body } = await this.#requests.invoke(
         broker.address,
         RequestCode.INVOKE_BROKER_TO_RESET_OFFSET,
         { fields },
         options
       )
-      return Answer.parse('the new offsets', body).queues('offsetTable').map(positionOf)
+      return ResponseBody.parse('the new offsets', body).queues('offsetTable').map(positionOf)
     }
     try {
       return await request()
     } catch (error) {
-      if (isAnswer(error, ResponseCode.CONSUMER_NOT_ONLINE))
+      if (hasResponseCode(error, ResponseCode.CONSUMER_NOT_ONLINE))
         return this.#resetOffline(broker, group, topic, timestamp, options)
       // A broker that leaves resets to the members refuses while a queue has no stored offset, as those of new and of
       // broadcasting groups do (`broker/client/net/Broker2Client.java#resetOffset`).
       const lacksOffset =
-        isAnswer(error, ResponseCode.SYSTEM_ERROR) && toError(error).message.includes(`<${group}> not exist`)
+        hasResponseCode(error, ResponseCode.SYSTEM_ERROR) && toError(error).message.includes(`<${group}> not exist`)
       if (!lacksOffset || (await this.#groups.config(group, broker.address, options)) === undefined) throw error
     }
     const stored = await this.#resetOffline(broker, group, topic, timestamp, options)

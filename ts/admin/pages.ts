@@ -1,4 +1,4 @@
-import { Answer } from './answer.js'
+import { ResponseBody } from './response-body.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
 
 /** As many as Java asks for at once (`client/ClientConfig.java#maxPageSizeInGetMetadata`). */
@@ -22,20 +22,20 @@ export async function* readPages(
   address: string,
   { code, table, names }: PagedTable,
   options: AdminCallOptions
-): AsyncGenerator<Answer, void, void> {
+): AsyncGenerator<ResponseBody, void, void> {
   const known = new Set<string>()
   let dataVersion = ''
   for (let from = 0; ;) {
     const fields = { [names.from]: from, [names.most]: PAGE, dataVersion }
-    const { body, extFields } = await requests.ask(address, code, { fields }, options)
-    const answer = Answer.parse('the configuration', body)
-    const entries = answer.entries(table)
+    const { body, extFields } = await requests.invoke(address, code, { fields }, options)
+    const response = ResponseBody.parse('the configuration', body)
+    const entries = response.entries(table)
     for (const [name, value] of entries) {
       if (known.has(name)) continue
       known.add(name)
       yield value
     }
-    const version = JSON.stringify(answer.members['dataVersion'] ?? '')
+    const version = JSON.stringify(response.members['dataVersion'] ?? '')
     from = (version === dataVersion ? from : 0) + entries.length
     dataVersion = version
     // Brokers before 5.4 give all at once and do not tell how many.

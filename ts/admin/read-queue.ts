@@ -38,13 +38,13 @@ export async function* readQueue(
       bname: brokerName
     }
     const batch = await requests.instance.remoting.pull(address, fields, undefined, requests.limits(options))
-    const isAnswer = [
+    const expectedCodes = [
       ResponseCode.SUCCESS,
       ResponseCode.PULL_NOT_FOUND,
       ResponseCode.PULL_RETRY_IMMEDIATELY,
       ResponseCode.PULL_OFFSET_MOVED
     ]
-    if (!isAnswer.some(code => code === batch.code)) {
+    if (!expectedCodes.some(code => code === batch.code)) {
       throw new BrokerError(batch.code, batch.remark, address, RequestCode.PULL_MESSAGE)
     }
     const { minOffset, maxOffset, nextBeginOffset, offsetDelta } = batch

@@ -3,9 +3,9 @@ import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { BrokerData } from '../route/topic-route-data.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
 import { timers } from '../timers.js'
-import { Answer } from './answer.js'
-import type { AdminCallOptions, AdminRequests, Question } from './requests.js'
-import { isAnswer } from './requests.js'
+import { ResponseBody } from './response-body.js'
+import type { AdminCallOptions, AdminRequests, RequestParts } from './requests.js'
+import { hasResponseCode } from './requests.js'
 
 const HAND_OVER_TIMEOUT_MS = 30_000
 const POLL_MS = 50
@@ -54,7 +54,7 @@ export class ReplicaAdmin {
   async leader(options: ControllerCallOptions = {}): Promise<string> {
     const { controllers = this.#requests.nameServers } = options
     const responses = controllers.map(async address => {
-      const { extFields } = await this.#requests.ask(address, RequestCode.CONTROLLER_GET_METADATA_INFO, {}, options)
+      const { extFields } = await this.#requests.invoke(address, RequestCode.CONTROLLER_GET_METADATA_INFO, {}, options)
       return { address, isLeader: extFields['isLeader'] === 'true', named: extFields['controllerLeaderAddress'] }
     })
     // A frozen controller must not delay this.
@@ -166,13 +166,13 @@ export class ReplicaAdmin {
   }
 
   /** Sends a request to the leader, and waits out an election among the controllers. */
-  async #request(code: number, request: Question, options: ControllerCallOptions): Promise<Buffer> {
+  async #request(code: number, request: RequestParts, options: ControllerCallOptions): Promise<Buffer> {
     const deadlineMs = timers.now() + this.#requests.limits(options).timeoutMs
     for (;;) {
       try {
-        return (await this.#requests.ask(await this.leader(options), code, request, options)).body
+        return (await this.#requests.invoke(await this.leader(options), code, request, options)).body
       } catch (error) {
-        const isLeaderless = error instanceof RouteError || isAnswer(error, ResponseCode.CONTROLLER_NOT_LEADER)
+        const isLeaderless = error instanceof RouteError || hasResponseCode(error, ResponseCode.CONTROLLER_NOT_LEADER)
         if (!isLeaderless || timers.now() > deadlineMs) throw error
       }
       await pause()
@@ -183,7 +183,7 @@ export class ReplicaAdmin {
     // Apache's controller sends no body for an empty list.
     if (names.length === 0) return this.leader(options).then(() => [])
     const body = await this.#request(RequestCode.CONTROLLER_GET_SYNC_STATE_DATA, { body: names }, options)
-    return Answer.parse('the in-sync sets', body)
+    return ResponseBody.parse('the in-sync sets', body)
       .entries('replicasInfoTable')
       .map(([name, info]) => parseGroup(name, info))
   }
@@ -204,8 +204,8 @@ export class ReplicaAdmin {
   /** NaN if the broker does not report it. */
   async #logEnd(address: string, options: AdminCallOptions): Promise<number> {
     try {
-      const { body } = await this.#requests.ask(address, RequestCode.GET_BROKER_RUNTIME_INFO, {}, options)
-      return Number(Answer.parse('the runtime information', body).textEntries('table')['commitLogMaxOffset'])
+      const { body } = await this.#requests.invoke(address, RequestCode.GET_BROKER_RUNTIME_INFO, {}, options)
+      return Number(ResponseBody.parse('the runtime information', body).textEntries('table')['commitLogMaxOffset'])
     } catch (error) {
       if (options.signal?.aborted === true) throw error
       return NaN
@@ -217,7 +217,7 @@ function pause(): Promise<void> {
   return new Promise(resolve => timers.setTimeout(resolve, POLL_MS))
 }
 
-function parseGroup(brokerName: string, info: Answer): ReplicaGroup {
+function parseGroup(brokerName: string, info: ResponseBody): ReplicaGroup {
   const members = (name: string, inSync: boolean): Replica[] =>
     info.objects(name).map(each => ({
       id: each.number('brokerId'),

@@ -34,7 +34,7 @@ export interface BrokerAt {
 }
 
 /** A part of a request: header fields and body. */
-export interface Question {
+export interface RequestParts {
   readonly fields?: Readonly<Record<string, ExtField>>
   /** Sent as JSON; a text as it is. */
   readonly body?: unknown
@@ -71,10 +71,10 @@ export class AdminRequests {
    * @throws NotSupportedError when it does not know the request
    * @throws BrokerError for every other answer that is no success; ConnectionError, TimeoutError, AbortedError
    */
-  async ask(
+  async invoke(
     address: string,
     code: number,
-    { fields, body }: Question,
+    { fields, body }: RequestParts,
     options: AdminCallOptions
   ): Promise<RemotingCommand> {
     const bytes = body === undefined ? undefined : Buffer.from(typeof body === 'string' ? body : JSON.stringify(body))
@@ -95,8 +95,8 @@ export class AdminRequests {
       throw new NotSupportedError(`broker ${old.brokerName} is older than 5.0 and has no ${feature}`)
   }
 
-  /** Asks the name servers for what each of them knows. @throws as {@link ask}, and RouteError when none answers */
-  async askNameServers(
+  /** Asks the name servers for what each of them knows. @throws as {@link invoke}, and RouteError when none answers */
+  async invokeNameServer(
     code: number,
     fields: Record<string, string>,
     options: AdminCallOptions
@@ -105,8 +105,12 @@ export class AdminRequests {
   }
 
   /** Tells every name server, as they do not tell each other. */
-  async tellNameServers(code: number, question: Question, options: AdminCallOptions): Promise<RemotingCommand[]> {
-    return Promise.all(this.nameServers.map(address => this.ask(address, code, question, options)))
+  async invokeAllNameServers(
+    code: number,
+    request: RequestParts,
+    options: AdminCallOptions
+  ): Promise<RemotingCommand[]> {
+    return Promise.all(this.nameServers.map(address => this.invoke(address, code, request, options)))
   }
 
   /** The name servers, `host:port`. */
@@ -116,7 +120,7 @@ export class AdminRequests {
 
   /** All brokers, with the addresses of masters and slaves. */
   async allBrokers(options: AdminCallOptions): Promise<BrokerData[]> {
-    return parseClusterInfo((await this.askNameServers(RequestCode.GET_BROKER_CLUSTER_INFO, {}, options)).body)
+    return parseClusterInfo((await this.invokeNameServer(RequestCode.GET_BROKER_CLUSTER_INFO, {}, options)).body)
   }
 
   /**
@@ -269,15 +273,15 @@ export function isChosen({ brokers, cluster }: BrokerChoice): boolean {
 }
 
 /** Whether a broker refuses with one of these codes of `ResponseCode`. */
-export function isAnswer(error: unknown, ...codes: number[]): boolean {
+export function hasResponseCode(error: unknown, ...codes: number[]): boolean {
   return error instanceof BrokerError && codes.includes(error.responseCode)
 }
 
-async function supported(who: string, answer: Promise<RemotingCommand>): Promise<RemotingCommand> {
+async function supported(who: string, response: Promise<RemotingCommand>): Promise<RemotingCommand> {
   try {
-    return await answer
+    return await response
   } catch (error) {
-    if (!isAnswer(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) throw error
+    if (!hasResponseCode(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) throw error
     const { requestCode } = error as BrokerError
     const name = Object.entries(RequestCode).find(([, code]) => code === requestCode)?.[0]
     throw new NotSupportedError(

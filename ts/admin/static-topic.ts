@@ -2,9 +2,9 @@ import { checkNotSystemTopic, checkTopic } from '../client/validators.js'
 import { InvalidArgumentError, RouteError, quoted } from '../errors.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
-import { Answer } from './answer.js'
+import { ResponseBody } from './response-body.js'
 import type { AdminCallOptions, AdminRequests, BrokerChoice } from './requests.js'
-import { isAnswer } from './requests.js'
+import { hasResponseCode } from './requests.js'
 import { DEFAULT_TOPIC } from '../message/topics.js'
 
 /** What a broker has of a static topic (`remoting/protocol/statictopic/TopicConfigAndQueueMapping.java`). */
@@ -71,7 +71,7 @@ export async function putStaticTopic(
       force: false
     }
     const body = { topic, scope: '__global__', totalQueues: queues, bname, epoch, dirty: false, hostedQueues }
-    await requests.ask(address, RequestCode.UPDATE_AND_CREATE_STATIC_TOPIC, { fields, body }, where)
+    await requests.invoke(address, RequestCode.UPDATE_AND_CREATE_STATIC_TOPIC, { fields, body }, where)
   }
 }
 
@@ -82,14 +82,14 @@ async function placeAt(
   address: string,
   options: AdminCallOptions
 ): Promise<Place> {
-  let config: Answer
+  let config: ResponseBody
   try {
     // With `lo` (logical) the answer has the mapping.
     const fields = { topic, lo: true }
-    const { body } = await requests.ask(address, RequestCode.GET_TOPIC_CONFIG, { fields }, options)
-    config = Answer.parse('the topic configuration', body)
+    const { body } = await requests.invoke(address, RequestCode.GET_TOPIC_CONFIG, { fields }, options)
+    config = ResponseBody.parse('the topic configuration', body)
   } catch (error) {
-    if (!isAnswer(error, ResponseCode.TOPIC_NOT_EXIST)) throw error
+    if (!hasResponseCode(error, ResponseCode.TOPIC_NOT_EXIST)) throw error
     return { address, physicalQueues: 0, hostedQueues: {}, epoch: 0 }
   }
   if (!config.members['mappingDetail']) {

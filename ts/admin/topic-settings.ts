@@ -1,7 +1,7 @@
 import { checkNotSystemTopic, checkTopic } from '../client/validators.js'
 import { InvalidArgumentError, quoted } from '../errors.js'
 import { PermName } from '../route/topic-route-data.js'
-import type { Answer } from './answer.js'
+import type { ResponseBody } from './response-body.js'
 
 const MAX_QUEUES = 65_535
 
@@ -36,15 +36,15 @@ export interface TopicConfig {
 export type WantedConfig = Omit<TopicConfig, 'attributes'> & Pick<TopicSettings, 'attributes'>
 
 /** Settings as a broker tells of them. */
-export function topicConfig(answer: Answer): TopicConfig {
+export function topicConfig(response: ResponseBody): TopicConfig {
   return {
-    topic: answer.text('topicName'),
-    readQueueNums: answer.number('readQueueNums'),
-    writeQueueNums: answer.number('writeQueueNums'),
-    perm: answer.number('perm'),
-    order: answer.flag('order'),
-    topicSysFlag: answer.number('topicSysFlag'),
-    attributes: answer.textEntries('attributes')
+    topic: response.text('topicName'),
+    readQueueNums: response.number('readQueueNums'),
+    writeQueueNums: response.number('writeQueueNums'),
+    perm: response.number('perm'),
+    order: response.flag('order'),
+    topicSysFlag: response.number('topicSysFlag'),
+    attributes: response.textEntries('attributes')
   }
 }
 

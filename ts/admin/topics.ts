@@ -7,11 +7,11 @@ import { compareMessageQueues, compareText } from '../message/message-queue.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
-import { Answer } from './answer.js'
+import { ResponseBody } from './response-body.js'
 import type { NameServerAdmin } from './name-servers.js'
 import { readPages } from './pages.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice } from './requests.js'
-import { isAnswer, isChosen, orIfUnsupported } from './requests.js'
+import { hasResponseCode, isChosen, orIfUnsupported } from './requests.js'
 import { putStaticTopic } from './static-topic.js'
 import type { TopicConfig, TopicSettings, WantedConfig } from './topic-settings.js'
 import { checkTopicSettings, givenTopicSettings, topicConfig } from './topic-settings.js'
@@ -70,14 +70,14 @@ export class TopicAdmin {
     const { cluster, all = false } = options
     const [topics, system] = await Promise.all([
       cluster === undefined
-        ? this.#requests.askNameServers(RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER, {}, options)
-        : this.#requests.askNameServers(RequestCode.GET_TOPICS_BY_CLUSTER, { cluster }, options),
-      all ? undefined : this.#requests.askNameServers(RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_NS, {}, options)
+        ? this.#requests.invokeNameServer(RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER, {}, options)
+        : this.#requests.invokeNameServer(RequestCode.GET_TOPICS_BY_CLUSTER, { cluster }, options),
+      all ? undefined : this.#requests.invokeNameServer(RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_NS, {}, options)
     ])
     // Clusters and brokers are topics of their own names, and a cluster has one for replies.
-    const places = system === undefined ? [] : Answer.parse('the topic list', system.body).texts('topicList')
+    const places = system === undefined ? [] : ResponseBody.parse('the topic list', system.body).texts('topicList')
     const hidden = new Set(places.flatMap(name => [name, `${name}_REPLY_TOPIC`]))
-    const names = new Set(Answer.parse('the topic list', topics.body).texts('topicList'))
+    const names = new Set(ResponseBody.parse('the topic list', topics.body).texts('topicList'))
     return [...names].filter(name => all || (!hidden.has(name) && isOfUser(name))).sort(compareText)
   }
 
@@ -91,23 +91,23 @@ export class TopicAdmin {
   async stats(topic: string, options: AdminCallOptions = {}): Promise<TopicStats> {
     checkTopic(topic)
     const brokers = await this.#requests.mastersOf(topic, options)
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       brokers.map(async ({ address }) => {
-        const { body } = await this.#requests.ask(
+        const { body } = await this.#requests.invoke(
           address,
           RequestCode.GET_TOPIC_STATS_INFO,
           { fields: { topic } },
           options
         )
-        return Answer.parse('the topic stats', body)
+        return ResponseBody.parse('the topic stats', body)
       })
     )
-    const queues = answers.flatMap(answer =>
-      answer.queues('offsetTable').map(([queue, value]) => queueStats(queue, value))
+    const queues = responses.flatMap(response =>
+      response.queues('offsetTable').map(([queue, value]) => queueStats(queue, value))
     )
     return {
       queues: queues.sort((a, b) => compareMessageQueues(a.queue, b.queue)),
-      putTps: answers.reduce((sum, answer) => sum + answer.number('topicPutTps'), 0)
+      putTps: responses.reduce((sum, response) => sum + response.number('topicPutTps'), 0)
     }
   }
 
@@ -205,15 +205,15 @@ export class TopicAdmin {
       const brokers = await this.#requests.chosen({ ...options, cluster })
       await Promise.all(
         brokers.map(({ address }) =>
-          this.#requests.ask(address, RequestCode.DELETE_TOPIC_IN_BROKER, { fields: { topic } }, options)
+          this.#requests.invoke(address, RequestCode.DELETE_TOPIC_IN_BROKER, { fields: { topic } }, options)
         )
       )
       const fields = { topic, clusterName: cluster }
-      await this.#requests.tellNameServers(RequestCode.DELETE_TOPIC_IN_NAMESRV, { fields }, options)
+      await this.#requests.invokeAllNameServers(RequestCode.DELETE_TOPIC_IN_NAMESRV, { fields }, options)
     }
     const order = { namespace: ORDER_TOPIC_CONFIG, key: topic }
     try {
-      await this.#requests.tellNameServers(RequestCode.DELETE_KV_CONFIG, { fields: order }, options)
+      await this.#requests.invokeAllNameServers(RequestCode.DELETE_KV_CONFIG, { fields: order }, options)
     } catch (error) {
       // A name server without such a configuration has none of the topic.
       if (!(error instanceof NotSupportedError)) throw error
@@ -226,8 +226,8 @@ export class TopicAdmin {
     const groups = await Promise.all(
       (await this.#requests.mastersOf(topic, options)).map(async ({ address }) => {
         const code = RequestCode.QUERY_TOPIC_CONSUME_BY_WHO
-        const { body } = await this.#requests.ask(address, code, { fields: { topic } }, options)
-        return Answer.parse('the group list', body).texts('groupList')
+        const { body } = await this.#requests.invoke(address, code, { fields: { topic } }, options)
+        return ResponseBody.parse('the group list', body).texts('groupList')
       })
     )
     return [...new Set(groups.flat())].sort(compareText)
@@ -241,9 +241,9 @@ export class TopicAdmin {
     const { topic, queueId } = checkQueue(queue)
     const address = await this.#requests.masterAddress(queue, options)
     const fields = { topic, queueId, index: options.from ?? 0, count: options.count ?? 10 }
-    const { body } = await this.#requests.ask(address, RequestCode.QUERY_CONSUME_QUEUE, { fields }, options)
+    const { body } = await this.#requests.invoke(address, RequestCode.QUERY_CONSUME_QUEUE, { fields }, options)
     if (body.length === 0) return []
-    return Answer.parse('the consume queue', body)
+    return ResponseBody.parse('the consume queue', body)
       .objects('queueData')
       .map(entry => ({
         physicOffset: entry.long('physicOffset'),
@@ -254,9 +254,9 @@ export class TopicAdmin {
   }
 
   async #config(topic: string, address: string, options: AdminCallOptions): Promise<TopicConfig> {
-    const request = this.#requests.ask(address, RequestCode.GET_TOPIC_CONFIG, { fields: { topic } }, options)
+    const request = this.#requests.invoke(address, RequestCode.GET_TOPIC_CONFIG, { fields: { topic } }, options)
     return orIfUnsupported(
-      request.then(({ body }) => topicConfig(Answer.parse('the topic configuration', body))),
+      request.then(({ body }) => topicConfig(ResponseBody.parse('the topic configuration', body))),
       // 4.x only returns all topics at once.
       async () => {
         for await (const config of this.configs(address, options)) if (config.topic === topic) return config
@@ -289,7 +289,7 @@ export class TopicAdmin {
       await this.#config(topic, address, options)
       return true
     } catch (error) {
-      if (isAnswer(error, ResponseCode.TOPIC_NOT_EXIST)) return false
+      if (hasResponseCode(error, ResponseCode.TOPIC_NOT_EXIST)) return false
       throw error
     }
   }
@@ -310,7 +310,7 @@ export class TopicAdmin {
           topicFilterType: 'SINGLE_TAG',
           attributes: changes.join(',') || undefined
         }
-        return this.#requests.ask(
+        return this.#requests.invoke(
           address,
           RequestCode.UPDATE_AND_CREATE_TOPIC,
           { fields: { ...config, ...more } },
@@ -341,11 +341,11 @@ function isOfUser(topic: string): boolean {
 }
 
 function queueStats(queue: MessageQueue, value: unknown): QueueStats {
-  const answer = new Answer('the topic stats', value)
+  const response = new ResponseBody('the topic stats', value)
   return {
     queue,
-    minOffset: answer.long('minOffset'),
-    maxOffset: answer.long('maxOffset'),
-    lastUpdateTimestamp: answer.number('lastUpdateTimestamp')
+    minOffset: response.long('minOffset'),
+    maxOffset: response.long('maxOffset'),
+    lastUpdateTimestamp: response.number('lastUpdateTimestamp')
   }
 }

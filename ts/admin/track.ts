@@ -6,7 +6,7 @@ import type { GroupMembers } from './group-members.js'
 import type { GroupAdmin } from './groups.js'
 import { TOOLS_GROUP, queueOf } from './read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
-import { isAnswer } from './requests.js'
+import { hasResponseCode } from './requests.js'
 
 /** What became of a message in a group (`tools/admin/api/TrackType.java`). */
 export type TrackType =
@@ -118,11 +118,11 @@ async function findCopies(
     brokers.map(async ({ brokerName, address }) => {
       try {
         return messagesIn(
-          (await requests.ask(address, RequestCode.QUERY_MESSAGE, { fields }, options)).body,
+          (await requests.invoke(address, RequestCode.QUERY_MESSAGE, { fields }, options)).body,
           brokerName
         )
       } catch (error) {
-        if (isAnswer(error, ResponseCode.QUERY_NOT_FOUND)) return []
+        if (hasResponseCode(error, ResponseCode.QUERY_NOT_FOUND)) return []
         throw error
       }
     })

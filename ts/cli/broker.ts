@@ -13,7 +13,8 @@ import { addConsoleOptions, startConsole } from './console.js'
 import { RecoveryDisplay } from './recovery-display.js'
 import { type TlsFlags, addSecurityFlags, credentialsFromEnv, tlsOptions } from './server-flags.js'
 import { type LogFlags, ServerLog, addLogFlags } from './server-log.js'
-import { counted, goOnWithoutReader, grouped, print, stopSignal, untilStopped } from './terminal.js'
+import { counted, grouped } from '../format.js'
+import { goOnWithoutReader, print, stopSignal, untilStopped } from './terminal.js'
 import { VERSION } from './version.js'
 
 interface Options extends ConsoleCommandOptions, TlsFlags, LogFlags {

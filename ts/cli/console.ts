@@ -5,7 +5,7 @@ import type { Console, ConsoleOptions } from '../console/console.js'
 import { port } from './arguments.js'
 import type { Connection, ConnectionFlags } from './connection.js'
 import { clientCommand, connectionOf } from './connection.js'
-import { isLoopback } from './loopback.js'
+import { isLoopback } from '../doctor/loopback.js'
 import { goOnWithoutReader, print, printError, stopSignal, untilStopped } from './terminal.js'
 import { VERSION } from './version.js'
 

@@ -3,7 +3,8 @@ import type { MessageExt } from '../message/message-ext.js'
 import { whole } from './arguments.js'
 import type { ConnectionFlags } from './connection.js'
 import { clientCommand, connectionOf } from './connection.js'
-import { counted, leaveWithReader, print, printError, stopSignal, untilStopped, warn } from './terminal.js'
+import { counted } from '../format.js'
+import { exitOnOutputError, print, printError, stopSignal, untilStopped, warn } from './terminal.js'
 
 interface Options extends ConnectionFlags {
   readonly topic: string
@@ -36,7 +37,7 @@ export function consumeCommand(): Command {
 
 async function run(options: Options): Promise<void> {
   const stop = stopSignal()
-  leaveWithReader()
+  exitOnOutputError()
   const { PushConsumer } = await import('../consumer/push-consumer.js')
   await using consumer = new PushConsumer({
     namesrvAddr: options.nameServer,

@@ -2,10 +2,11 @@ import type { Command } from 'commander'
 import type { AdminCommandOptions } from './admin/command.js'
 import { adminCommand, withAdmin } from './admin/command.js'
 import { whole } from './arguments.js'
-import type { Finding } from './doctor/finding.js'
-import { examineReplication } from './doctor/replication.js'
-import { fault } from './doctor/finding.js'
-import { counted, inFlagTerms, print, printError } from './terminal.js'
+import type { Finding } from '../doctor/finding.js'
+import { examineReplication } from '../doctor/replication.js'
+import { fault } from '../doctor/finding.js'
+import { counted } from '../format.js'
+import { inFlagTerms, print, printError } from './terminal.js'
 
 interface Options extends AdminCommandOptions {
   readonly topic?: string
@@ -38,9 +39,9 @@ async function run(options: Options): Promise<void> {
   const { topic, group, seconds, json } = options
   await withAdmin(options, async admin => {
     const [{ examineBrokers, examineNameServers }, { examineTopic }, { examineGroup, examineGroupAtProxy }] =
-      await Promise.all([import('./doctor/servers.js'), import('./doctor/topic.js'), import('./doctor/group.js')])
+      await Promise.all([import('../doctor/servers.js'), import('../doctor/topic.js'), import('../doctor/group.js')])
     const all: Finding[] = []
-    const tell = (findings: readonly Finding[]): void => {
+    const report = (findings: readonly Finding[]): void => {
       all.push(...findings)
       if (json) return
       for (const { level, what, advice } of findings) {
@@ -49,17 +50,17 @@ async function run(options: Options): Promise<void> {
       }
     }
     const { findings, brokers, isProxy } = await examineNameServers(admin)
-    tell(findings)
-    tell(await examineBrokers(admin, brokers))
-    tell(await examineReplication(admin, brokers))
+    report(findings)
+    report(await examineBrokers(admin, brokers))
+    report(await examineReplication(admin, brokers))
     if ((brokers.length > 0 || isProxy) && topic !== undefined) {
-      tell(await examineTopic(admin, topic).catch(unexamined(`topic ${topic}`)))
+      report(await examineTopic(admin, topic).catch(unexamined(`topic ${topic}`)))
     }
     if (brokers.length > 0 && group !== undefined) {
       if (process.stderr.isTTY) printError(`        watching group ${group} for ${seconds} s`)
-      tell(await examineGroup(admin, group, topic, seconds * 1_000).catch(unexamined(`group ${group}`)))
+      report(await examineGroup(admin, group, topic, seconds * 1_000).catch(unexamined(`group ${group}`)))
     } else if (isProxy && group !== undefined) {
-      tell(await examineGroupAtProxy(admin, group).catch(unexamined(`group ${group}`)))
+      report(await examineGroupAtProxy(admin, group).catch(unexamined(`group ${group}`)))
     }
     const count = (level: Finding['level']): number => all.filter(each => each.level === level).length
     if (json) print(JSON.stringify(all))

@@ -20,7 +20,7 @@ import { addHelpCommand } from './help.js'
 import { namesrvCommand } from './namesrv.js'
 import { sendCommand } from './send.js'
 import { storeCommand } from './store.js'
-import { fail, leaveWithReader } from './terminal.js'
+import { fail, exitOnOutputError } from './terminal.js'
 import { VERSION } from './version.js'
 
 /**
@@ -65,7 +65,7 @@ for (const command of program.commands) command.helpOption('-h, --help', 'print 
 addHelpCommand(program)
 /** Help and version: `head` may have read enough of them. */
 function writeOut(text: string): void {
-  leaveWithReader()
+  exitOnOutputError()
   process.stdout.write(text)
 }
 for (const command of [program, ...program.commands, ...program.commands.flatMap(({ commands }) => commands)]) {

@@ -2,7 +2,8 @@ import { Command } from 'commander'
 import { hosts, port } from './arguments.js'
 import { type TlsFlags, addSecurityFlags, credentialsFromEnv, tlsOptions } from './server-flags.js'
 import { type LogFlags, ServerLog, addLogFlags } from './server-log.js'
-import { counted, goOnWithoutReader, print, stopSignal, untilStopped } from './terminal.js'
+import { counted } from '../format.js'
+import { goOnWithoutReader, print, stopSignal, untilStopped } from './terminal.js'
 import { VERSION } from './version.js'
 
 interface Options extends TlsFlags, LogFlags {

@@ -1,6 +1,6 @@
 import type { Progress } from '../store/inspect.js'
 import { percentOf, progressLine } from './progress-line.js'
-import { size } from './table.js'
+import { size } from '../format.js'
 
 /** Shows a bar with the time left on a terminal's standard error, nothing elsewhere. */
 export class ProgressBar {

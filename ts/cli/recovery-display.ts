@@ -1,8 +1,7 @@
 import type { WriteStream } from 'node:tty'
 import type { RecoveryProgress } from '../server/options.js'
 import { percentOf, progressLine, secondsLeft } from './progress-line.js'
-import { size } from './table.js'
-import { grouped } from './terminal.js'
+import { grouped, size } from '../format.js'
 
 /** Most starts are over before anybody wonders. */
 const SILENT_MS = 1_000

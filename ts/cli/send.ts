@@ -6,7 +6,7 @@ import type { ConnectionFlags } from './connection.js'
 import { clientCommand, connectionOf } from './connection.js'
 import { inUtf8 } from './encoding.js'
 import { linesOf } from './lines.js'
-import { leaveWithReader, print, printError, warn } from './terminal.js'
+import { exitOnOutputError, print, printError, warn } from './terminal.js'
 
 interface Options extends ConnectionFlags {
   readonly topic: string
@@ -43,7 +43,7 @@ export function sendCommand(): Command {
 }
 
 async function run(body: string | undefined, options: Options): Promise<void> {
-  leaveWithReader()
+  exitOnOutputError()
   for (const text of [body, options.tags, options.keys]) {
     // Node.js puts this in the place of what it cannot read.
     if (text?.includes('\ufffd')) throw new Error('an argument is not in UTF-8; standard input takes any bytes')

@@ -1,4 +1,4 @@
-import { STEERING } from './terminal.js'
+import { CONTROL_CHARACTERS } from './terminal.js'
 
 /** Between two columns. */
 const GAP = 2
@@ -97,20 +97,8 @@ export function shortenedTo(text: string, width: number): string {
 
 /** A name from a store as wide as it is printed. */
 function printable(text: string): string {
-  return text.replaceAll(STEERING, character => {
+  return text.replaceAll(CONTROL_CHARACTERS, character => {
     const code = character.charCodeAt(0)
     return code < 0x100 ? `\\x${code.toString(16).padStart(2, '0')}` : `\\u${code.toString(16).padStart(4, '0')}`
   })
-}
-
-/** 1234567 as `1.2 MiB`. */
-export function size(bytes: number): string {
-  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
-  let value = bytes
-  let unit = 0
-  while (value >= 1024 && unit < units.length - 1) {
-    value /= 1024
-    unit++
-  }
-  return `${unit === 0 ? value : value.toFixed(1)} ${units[unit]}`
 }

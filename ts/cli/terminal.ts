@@ -7,11 +7,11 @@ import { shortened } from '../errors.js'
  * What names, bodies and errors of others may hold and a terminal would obey: control characters of both sets, line ends first of
  * all, what turns the direction of writing, and halves of surrogate pairs.
  */
-export const STEERING = /[\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu
+export const CONTROL_CHARACTERS = /[\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu
 
-/** A line with JSON's escapes for what is {@link STEERING}: JSON stays the same value. */
-function harmless(line: string): string {
-  return line.replaceAll(STEERING, character => {
+/** A line with JSON's escapes for what is {@link CONTROL_CHARACTERS}: JSON stays the same value. */
+function escapeControls(line: string): string {
+  return line.replaceAll(CONTROL_CHARACTERS, character => {
     const escaped = JSON.stringify(character).slice(1, -1)
     return escaped === character ? `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}` : escaped
   })
@@ -19,12 +19,12 @@ function harmless(line: string): string {
 
 /** Writes a line to standard output. */
 export function print(line = ''): void {
-  process.stdout.write(`${harmless(line)}\n`)
+  process.stdout.write(`${escapeControls(line)}\n`)
 }
 
 /** Writes a line to standard error: what is no result. */
 export function printError(line: string): void {
-  process.stderr.write(`${harmless(line)}\n`)
+  process.stderr.write(`${escapeControls(line)}\n`)
 }
 
 /** The columns that a line may take. A pipe has no limit, nor has a terminal that tells a width of 0, as some containers do. */
@@ -74,7 +74,7 @@ function withoutValues(text: string): string {
  * Ends the process when standard output cannot be written: quietly with its reader, which hides no failure
  * (`process.exitCode` stays), else with what is wrong.
  */
-export function leaveWithReader(): void {
+export function exitOnOutputError(): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     failUnlessReaderLeft(error)
     process.exit()
@@ -135,14 +135,4 @@ function closeStandardStreams(): void {
 /** Waits until the signal has fired. */
 export async function untilStopped(stop: AbortSignal): Promise<void> {
   if (!stop.aborted) await once(stop, 'abort')
-}
-
-/** 1234567 as `1,234,567`; the nearest whole number. */
-export function grouped(value: number): string {
-  return Math.round(value).toLocaleString('en-US')
-}
-
-/** `1 message`, `2 messages`. */
-export function counted(count: number, noun: string): string {
-  return `${grouped(count)} ${noun}${count === 1 ? '' : 's'}`
 }

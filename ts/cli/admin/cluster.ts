@@ -1,7 +1,6 @@
 import type { Command } from 'commander'
-import { span } from '../../console/times.js'
-import { size, table } from '../table.js'
-import { grouped } from '../terminal.js'
+import { grouped, size, span } from '../../format.js'
+import { table } from '../table.js'
 import type { AdminCommandOptions } from './command.js'
 import { adminCommand, show, watchOption, withAdmin } from './command.js'
 
@@ -29,7 +28,7 @@ export function clusterCommand(): Command {
 
 async function run(options: AdminCommandOptions): Promise<void> {
   await withAdmin(options, async admin => {
-    const ask = async (): Promise<BrokerLine[]> => {
+    const load = async (): Promise<BrokerLine[]> => {
       const machines = (await admin.brokers.list()).flatMap(({ cluster, brokerName, brokerAddrs }) =>
         [...brokerAddrs].map(([brokerId, address]) => ({ cluster, brokerName, brokerId, address }))
       )
@@ -45,7 +44,7 @@ async function run(options: AdminCommandOptions): Promise<void> {
       const lag = await admin.replicas.lag()
       return (await lines).map(line => ({ ...line, lagBytes: lag.get(line.address) }))
     }
-    await show(options, ask, (brokers, width) => {
+    await show(options, load, (brokers, width) => {
       const clusters = [...new Set(brokers.map(({ cluster }) => cluster))]
       if (clusters.length === 0) return ['no broker is registered']
       const lines = clusters.flatMap((name, at) => [

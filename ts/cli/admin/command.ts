@@ -3,15 +3,16 @@ import { createInterface } from 'node:readline/promises'
 import { type Command, Option } from 'commander'
 import Long from 'long'
 import type { Admin } from '../../admin/admin.js'
-import { localTime } from '../../console/times.js'
+import { localTime } from '../../format.js'
 import { toError } from '../../errors.js'
 import { nearest } from '../../options.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
+import { addressOf } from '../../admin/broker-address.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
 import { whole } from '../arguments.js'
 import type { ConnectionFlags } from '../connection.js'
 import { clientCommand, connectionOf } from '../connection.js'
-import { leaveWithReader, print, printError, terminalWidth } from '../terminal.js'
+import { exitOnOutputError, print, printError, terminalWidth } from '../terminal.js'
 
 /** What all commands of administration have. */
 export interface AdminCommandOptions extends ConnectionFlags {
@@ -77,7 +78,7 @@ export function yesOption(): Option {
 
 /** Gives a client that runs to `work`. */
 export async function withAdmin<T>(flags: ConnectionFlags, work: (admin: Admin) => Promise<T>): Promise<T> {
-  leaveWithReader()
+  exitOnOutputError()
   const { Admin } = await import('../../admin/admin.js')
   await using admin = new Admin({
     namesrvAddr: flags.nameServer,
@@ -95,7 +96,7 @@ export async function checkKnown(admin: Admin, group: string): Promise<void> {
 }
 
 /** Tells of a broker whose part is missing in what is printed. */
-export type TellMissing = (line: string) => void
+export type ReportGap = (line: string) => void
 
 /**
  * Prints what `ask` gives: as JSON, or as the lines that `format` makes of it; again and again with `--watch`, where a failure does not end it.
@@ -104,14 +105,14 @@ export type TellMissing = (line: string) => void
  */
 export async function show<T>(
   { json, watch }: AdminCommandOptions,
-  ask: (tell: TellMissing) => Promise<T>,
+  load: (report: ReportGap) => Promise<T>,
   format: (answer: T, width: number) => string[]
 ): Promise<void> {
   const { stdout } = process
   let missing: string[] = []
   const answer = async (): Promise<string[]> => {
     missing = []
-    const given = await ask(line => missing.push(line))
+    const given = await load(line => missing.push(line))
     return json ? [toJson(given)] : format(given, terminalWidth())
   }
   if (watch === undefined) {
@@ -138,11 +139,11 @@ export async function show<T>(
  *
  * @throws Error for a cluster that there is not, and what the first one says when none answers
  */
-export async function askBrokers(
+export async function forEachBroker(
   admin: Admin,
   cluster: string | undefined,
-  ask: (broker: BrokerData, address: string) => Promise<void>,
-  tell: TellMissing
+  load: (broker: BrokerData, address: string) => Promise<void>,
+  report: ReportGap
 ): Promise<void> {
   const all = await admin.brokers.list()
   const brokers = all.filter(each => cluster === undefined || each.cluster === cluster)
@@ -150,21 +151,16 @@ export async function askBrokers(
     const names = [...new Set(all.map(each => each.cluster))]
     throw new Error(`there is no cluster ${cluster}; there are ${names.join(', ') || 'none'}`)
   }
-  const results = await Promise.allSettled(brokers.map(broker => ask(broker, addressOf(broker))))
+  const results = await Promise.allSettled(brokers.map(broker => load(broker, addressOf(broker))))
   const failures = results.flatMap((result, at) =>
     result.status === 'rejected' ? [{ name: brokers[at]!.brokerName, error: toError(result.reason) }] : []
   )
   if (failures.length > 0 && failures.length === brokers.length) throw failures[0]!.error
-  for (const { name, error } of failures) tell(`without broker ${name}: ${error.message}`)
+  for (const { name, error } of failures) report(`without broker ${name}: ${error.message}`)
   for (const [at, { brokerName, brokerAddrs }] of brokers.entries()) {
     if (brokerAddrs.has(MASTER_ID) || results[at]!.status === 'rejected') continue
-    tell(`broker ${brokerName} has no master: its part is from a slave, and may be out of date`)
+    report(`broker ${brokerName} has no master: its part is from a slave, and may be out of date`)
   }
-}
-
-/** The address of its master, or of a slave where there is none. */
-export function addressOf({ brokerAddrs }: BrokerData): string {
-  return [...brokerAddrs].sort(([a], [b]) => a - b)[0]![1]
 }
 
 /** Longs as text, as JSON numbers lose digits; maps as objects. */

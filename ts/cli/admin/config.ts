@@ -44,12 +44,12 @@ async function run(parts: readonly string[], options: Options): Promise<void> {
       await (whose === undefined ? admin.nameServers.updateConfig(set) : admin.brokers.updateConfig(whose, set))
       return done(`${Object.keys(set).join(', ')} changed at ${whose ?? admin.nameServers.addresses.join(', ')}`)
     }
-    const ask = async (): Promise<Settings> => {
+    const load = async (): Promise<Settings> => {
       if (!nameServers) return admin.brokers.config(await theBroker(admin, options))
       return [...(await admin.nameServers.config()).values()][0] ?? {}
     }
     const chosen = async (): Promise<Settings> => {
-      const all = Object.entries(await ask()).sort(([a], [b]) => (a < b ? -1 : 1))
+      const all = Object.entries(await load()).sort(([a], [b]) => (a < b ? -1 : 1))
       return Object.fromEntries(
         all.filter(([name]) => hasPart(name, parts)).map(([name, value]) => [name, printableSetting(name, value)])
       )

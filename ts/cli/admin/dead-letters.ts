@@ -4,7 +4,8 @@ import { whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
 import { ProgressBar } from '../progress-bar.js'
 import { table } from '../table.js'
-import { counted, grouped, stopSignal } from '../terminal.js'
+import { counted, grouped } from '../../format.js'
+import { stopSignal } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
 import { addDefaultCommand, adminCommand, checkKnown, show, watchOption, withAdmin } from './command.js'
 import { list as listMessages } from './messages.js'
@@ -60,7 +61,7 @@ async function list(options: Options): Promise<void> {
       if (found.length === 0) await checkKnown(admin, group)
       return listMessages(options, found)
     }
-    const ask = async (): Promise<{ group: string; letters: number; waiting: number }[]> => {
+    const load = async (): Promise<{ group: string; letters: number; waiting: number }[]> => {
       const topics = await admin.topics.list({ all: true })
       const groups = topics
         .filter(topic => topic.startsWith(DEAD_LETTER_PREFIX))
@@ -74,7 +75,7 @@ async function list(options: Options): Promise<void> {
       )
       return counts.filter(({ letters, waiting }) => (all ? letters : waiting) > 0)
     }
-    await show(options, ask, (counts, width) =>
+    await show(options, load, (counts, width) =>
       counts.length === 0
         ? [all ? 'no dead letters' : 'no dead letters but those that were sent back (--all)']
         : table(

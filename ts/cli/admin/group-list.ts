@@ -2,13 +2,13 @@ import type { Admin } from '../../admin/admin.js'
 import type { GroupConfig } from '../../admin/group-settings.js'
 import { isGroupOfUser } from '../../admin/group-settings.js'
 import { compareText } from '../../message/message-queue.js'
-import { askBrokers, type TellMissing } from './command.js'
+import { forEachBroker, type ReportGap } from './command.js'
 
 /** Groups by name, with `all` also those that brokers have for themselves. One is enabled when it gets messages of all brokers. */
 export async function listGroups(
   admin: Admin,
   { cluster, all = false }: { readonly cluster?: string; readonly all?: boolean },
-  tell: TellMissing
+  report: ReportGap
 ): Promise<GroupConfig[]> {
   const found = new Map<string, GroupConfig>()
   const add = async (_broker: unknown, address: string): Promise<void> => {
@@ -18,6 +18,6 @@ export async function listGroups(
       found.set(config.group, { ...config, consumeEnable })
     }
   }
-  await askBrokers(admin, cluster, add, tell)
+  await forEachBroker(admin, cluster, add, report)
   return [...found.values()].sort((a, b) => compareText(a.group, b.group))
 }

@@ -6,12 +6,12 @@ import type { BrokerData } from '../../route/topic-route-data.js'
 import { whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
 import { table, tableOr } from '../table.js'
-import { grouped } from '../terminal.js'
-import type { AdminCommandOptions, TellMissing } from './command.js'
+import { grouped } from '../../format.js'
+import type { AdminCommandOptions, ReportGap } from './command.js'
 import {
   addDefaultCommand,
   adminCommand,
-  askBrokers,
+  forEachBroker,
   changeCommand,
   confirm,
   done,
@@ -79,8 +79,8 @@ function settings(command: Command): Command {
 
 async function list(options: Options): Promise<void> {
   await withAdmin(options, async admin => {
-    const ask = (tell: TellMissing): Promise<GroupConfig[]> => listGroups(admin, options, tell)
-    await show(options, ask, (configs, width) => {
+    const load = (report: ReportGap): Promise<GroupConfig[]> => listGroups(admin, options, report)
+    await show(options, load, (configs, width) => {
       const rows = configs.map(config => [config.group, ...settingCells(config)])
       return tableOr('no groups', ['GROUP', ...SETTING_COLUMNS], rows, width)
     })
@@ -103,7 +103,7 @@ interface GroupDetails {
 
 async function describe(group: string, options: Options): Promise<void> {
   await withAdmin(options, async admin => {
-    const ask = async (tell: TellMissing): Promise<GroupDetails> => {
+    const load = async (report: ReportGap): Promise<GroupDetails> => {
       const configs: BrokerGroupConfig[] = []
       const add = async ({ brokerName }: BrokerData, address: string): Promise<void> => {
         const config = await admin.groups.config(group, address)
@@ -112,11 +112,11 @@ async function describe(group: string, options: Options): Promise<void> {
       const [members, lag] = await Promise.all([
         admin.groups.members(group),
         readGroup(admin, group),
-        askBrokers(admin, undefined, add, tell)
+        forEachBroker(admin, undefined, add, report)
       ])
       return { members: members ?? null, lag, configs: configs.sort((a, b) => compareText(a.brokerName, b.brokerName)) }
     }
-    await show(options, ask, ({ members, lag, configs }, width) => [
+    await show(options, load, ({ members, lag, configs }, width) => [
       ...(members === null ? ['no member is connected'] : memberLines(members, width)),
       '',
       ...lagLines(lag, width),

@@ -2,13 +2,12 @@ import type { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
 import type { GroupLag, QueueLag } from '../../admin/lag.js'
 import { expiredOf, isUnknownGroup, oldestAgeOf } from '../../admin/lag-figures.js'
-import { span } from '../../console/times.js'
+import { counted, grouped, span } from '../../format.js'
 import { toError } from '../../errors.js'
 import { compareText } from '../../message/message-queue.js'
 import { table, tableOr } from '../table.js'
-import { counted, grouped } from '../terminal.js'
-import type { AdminCommandOptions, TellMissing } from './command.js'
-import { adminCommand, askBrokers, show, watchOption, withAdmin } from './command.js'
+import type { AdminCommandOptions, ReportGap } from './command.js'
+import { adminCommand, forEachBroker, show, watchOption, withAdmin } from './command.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
 import { RETRY_PREFIX, retryTopicOf } from '../../message/topics.js'
 
@@ -44,7 +43,7 @@ async function run(options: Options): Promise<void> {
       topic === undefined ? 'no group has consumed anything' : `no group has consumed anything of topic ${topic}`
     await show(
       options,
-      tell => readOverview(admin, topic, tell),
+      report => readOverview(admin, topic, report),
       (lags, width) => overviewLines(lags, none, width)
     )
   })
@@ -90,7 +89,7 @@ interface TopicLag {
 }
 
 /** One row for each group and topic, the largest lag first. @throws Error when no lag can be read, with the cause */
-async function readOverview(admin: Admin, topic: string | undefined, tell: TellMissing): Promise<TopicLag[]> {
+async function readOverview(admin: Admin, topic: string | undefined, report: ReportGap): Promise<TopicLag[]> {
   const found = new Map<string, QueueLag[]>()
   const broadcasting = new Set<string>()
   const failures = new Map<string, number>()
@@ -111,14 +110,14 @@ async function readOverview(admin: Admin, topic: string | undefined, tell: TellM
   const addBroker = async ({ brokerName }: BrokerData, address: string): Promise<void> =>
     add(await admin.groups.list({ brokers: [brokerName] }), { brokers: [address] })
   const missing: string[] = []
-  if (topic === undefined) await askBrokers(admin, undefined, addBroker, line => missing.push(line))
+  if (topic === undefined) await forEachBroker(admin, undefined, addBroker, line => missing.push(line))
   else await add(await admin.topics.groups(topic), { topic })
 
   const [first] = failures.keys()
   if (first !== undefined && found.size === 0) throw new Error(first)
-  for (const [message, count] of failures) tell(`without ${counted(count, 'group')}: ${message}`)
-  for (const group of broadcasting) tell(`without group ${group}: ${BROADCASTS}`)
-  missing.forEach(tell)
+  for (const [message, count] of failures) report(`without ${counted(count, 'group')}: ${message}`)
+  for (const group of broadcasting) report(`without group ${group}: ${BROADCASTS}`)
+  missing.forEach(report)
   const rows: TopicLag[] = []
   await forEachGroup([...found.keys()], async group => {
     const deadLetters = missing.length > 0 ? null : await countDeadLetters(admin, group)

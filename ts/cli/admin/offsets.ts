@@ -7,7 +7,7 @@ import { subscribeQueues } from '../../route/topic-route-data.js'
 import { time } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
 import { table } from '../table.js'
-import { grouped } from '../terminal.js'
+import { grouped } from '../../format.js'
 import type { AdminCommandOptions } from './command.js'
 import { adminCommand, changeCommand, confirm, done, show, withAdmin, yesOption } from './command.js'
 

@@ -1,6 +1,7 @@
 import { Command } from 'commander'
 import { addresses, whole } from '../arguments.js'
-import { size, table } from '../table.js'
+import { size } from '../../format.js'
+import { table } from '../table.js'
 import type { AdminCommandOptions } from './command.js'
 import {
   addDefaultCommand,

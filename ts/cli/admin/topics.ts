@@ -1,4 +1,5 @@
 import { Command, InvalidArgumentError } from 'commander'
+import { addressOf } from '../../admin/broker-address.js'
 import type { TopicConfig, TopicSettings } from '../../admin/topic-settings.js'
 import type { TopicStats } from '../../admin/topics.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
@@ -6,13 +7,12 @@ import { PermName } from '../../route/topic-route-data.js'
 import { whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
 import { table, tableOr } from '../table.js'
-import { grouped } from '../terminal.js'
-import type { AdminCommandOptions, TellMissing } from './command.js'
+import { grouped } from '../../format.js'
+import type { AdminCommandOptions, ReportGap } from './command.js'
 import {
   addDefaultCommand,
-  addressOf,
   adminCommand,
-  askBrokers,
+  forEachBroker,
   changeCommand,
   clock,
   confirm,
@@ -92,13 +92,13 @@ export function permText(perm: number): string {
 
 async function list(options: Options): Promise<void> {
   await withAdmin(options, async admin => {
-    const ask = async (tell: TellMissing): Promise<ListedTopic[]> => {
+    const load = async (report: ReportGap): Promise<ListedTopic[]> => {
       const names = await admin.topics.list(options)
       const found = new Map<string, [BrokerData, TopicConfig][]>(names.map(name => [name, []]))
       const add = async (data: BrokerData, address: string): Promise<void> => {
         for await (const config of admin.topics.configs(address)) found.get(config.topic)?.push([data, config])
       }
-      await askBrokers(admin, options.cluster, add, tell)
+      await forEachBroker(admin, options.cluster, add, report)
       return [...found].map(([topic, places]) => ({
         topic,
         readQueueNums: sum(places, ({ readQueueNums }) => readQueueNums),
@@ -108,7 +108,7 @@ async function list(options: Options): Promise<void> {
         brokers: places.map(([{ brokerName }]) => brokerName).sort()
       }))
     }
-    await show(options, ask, (topics, width) => {
+    await show(options, load, (topics, width) => {
       const rows = topics.map(({ topic, readQueueNums, writeQueueNums, perm, type, brokers }) => {
         const queues =
           readQueueNums === writeQueueNums ? grouped(readQueueNums) : `${readQueueNums}r ${writeQueueNums}w`
@@ -134,7 +134,7 @@ function sum(places: readonly [BrokerData, TopicConfig][], count: (config: Topic
 
 async function describe(topic: string, options: Options): Promise<void> {
   await withAdmin(options, async admin => {
-    const ask = async (): Promise<
+    const load = async (): Promise<
       { configs: (TopicConfig & { brokerName: string })[]; groups: string[] } & TopicStats
     > => {
       const { brokerDatas } = await admin.topics.route(topic)
@@ -150,7 +150,7 @@ async function describe(topic: string, options: Options): Promise<void> {
       ])
       return { configs, groups, ...stats }
     }
-    await show(options, ask, ({ configs, groups, queues, putTps }, width) => [
+    await show(options, load, ({ configs, groups, queues, putTps }, width) => [
       ...table(
         ['BROKER', 'READ', 'WRITE', 'PERM', 'ATTRIBUTES'],
         configs.map(({ brokerName, readQueueNums, writeQueueNums, perm, order, attributes }) => {

@@ -1,5 +1,6 @@
 import type { MultiBar } from 'cli-progress'
-import { grouped, print } from '../terminal.js'
+import { grouped } from '../../format.js'
+import { print } from '../terminal.js'
 
 /** What is shown, as far as it has got. */
 export type Counters = Readonly<Record<string, () => number>>

@@ -1,5 +1,6 @@
 import { resourceUsage } from 'node:process'
-import { counted, grouped, print } from '../terminal.js'
+import { counted, grouped } from '../../format.js'
+import { print } from '../terminal.js'
 import type { Arrivals } from './arrivals.js'
 import type { SendLoad } from './send-load.js'
 

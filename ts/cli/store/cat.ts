@@ -1,7 +1,7 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import { type MessageStore, hasKey } from '../../store/message-store.js'
 import type { StoreStats } from '../../store/types.js'
-import { leaveWithReader, print } from '../terminal.js'
+import { exitOnOutputError, print } from '../terminal.js'
 import { openToRead } from './open.js'
 import { ProgressBar } from '../progress-bar.js'
 
@@ -25,7 +25,7 @@ const SILENT_MESSAGES = 10_000
 export async function cat(directory: string, options: Options): Promise<void> {
   const { topic, queue, key, max = Infinity } = options
   if (queue !== undefined && topic === undefined) throw new Error('option --queue needs --topic')
-  leaveWithReader()
+  exitOnOutputError()
   await using store = await openToRead(directory)
   const bar = new ProgressBar()
   let log: StoreStats['commitLog'] | undefined

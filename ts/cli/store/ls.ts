@@ -1,11 +1,12 @@
-import { counted, grouped, leaveWithReader, print } from '../terminal.js'
+import { counted, grouped, size } from '../../format.js'
+import { exitOnOutputError, print } from '../terminal.js'
 import { filesUnder } from '../../store/files.js'
 import { openToRead } from './open.js'
-import { size, table } from '../table.js'
+import { table } from '../table.js'
 
 /** `rocketmq-native store ls` */
 export async function ls(directory: string, options: { json?: boolean }): Promise<void> {
-  leaveWithReader()
+  exitOnOutputError()
   await using store = await openToRead(directory)
   const { queues } = await store.stats()
   const files = await filesUnder(directory)

@@ -1,11 +1,11 @@
 import { rebuild, verify } from '../../store/inspect.js'
-import { leaveWithReader, print } from '../terminal.js'
+import { exitOnOutputError, print } from '../terminal.js'
 import { ProgressBar } from '../progress-bar.js'
 import { summary } from './verify.js'
 
 /** `rocketmq-native store rebuild` */
 export async function rebuildStore(directory: string, options: { json?: boolean }): Promise<void> {
-  leaveWithReader()
+  exitOnOutputError()
   const bar = new ProgressBar()
   await rebuild(directory, bar.update).finally(() => bar.end())
   const checking = new ProgressBar()

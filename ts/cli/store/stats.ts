@@ -1,10 +1,10 @@
-import { counted, grouped, leaveWithReader, print } from '../terminal.js'
+import { counted, grouped, size } from '../../format.js'
+import { exitOnOutputError, print } from '../terminal.js'
 import { openToRead } from './open.js'
-import { size } from '../table.js'
 
 /** `rocketmq-native store stats` */
 export async function stats(directory: string, options: { json?: boolean }): Promise<void> {
-  leaveWithReader()
+  exitOnOutputError()
   await using store = await openToRead(directory)
   const found = await store.stats()
   if (options.json === true) {

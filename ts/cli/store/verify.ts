@@ -1,11 +1,11 @@
 import { type VerifyReport, verify } from '../../store/inspect.js'
-import { counted, grouped, leaveWithReader, print } from '../terminal.js'
+import { counted, grouped, size } from '../../format.js'
+import { exitOnOutputError, print } from '../terminal.js'
 import { ProgressBar } from '../progress-bar.js'
-import { size } from '../table.js'
 
 /** `rocketmq-native store verify` */
 export async function verifyStore(directory: string, options: { json?: boolean }): Promise<void> {
-  leaveWithReader()
+  exitOnOutputError()
   const bar = new ProgressBar()
   const report = await verify(directory, bar.update).finally(() => bar.end())
   if (report.faultCount > 0) process.exitCode = 1

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
 import type { BrokerRow, BrokerRuntime } from '../types.js'
-import { span } from '../times.js'
+import { span } from '../../format.js'
 import { ago, count, percent, rate } from './format.js'
 import type { Column } from './parts.js'
 import { Failure, Table } from './parts.js'

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
 import type { DelayedPage, DelayedRow } from '../types.js'
-import { span } from '../times.js'
+import { span } from '../../format.js'
 import { count, time } from './format.js'
 import { messageLink } from './messages.js'
 import type { Column } from './parts.js'

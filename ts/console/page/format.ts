@@ -1,6 +1,6 @@
 /** Numbers and times as people read them. */
 
-import { localTime, span } from '../times.js'
+import { localTime, span } from '../../format.js'
 
 const WHOLE = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 })
 const FRACTION = new Intl.NumberFormat('en-US', { maximumFractionDigits: 1 })

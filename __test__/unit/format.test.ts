@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { localTime, span } from '../../../ts/console/times.js'
+import { localTime, span } from '../../ts/format.js'
 
 it('spans of time have one unit, which fits their length', () => {
   const [second, minute, hour] = [1_000, 60_000, 3_600_000]

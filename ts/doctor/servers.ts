@@ -1,13 +1,13 @@
-import type { Admin } from '../../admin/admin.js'
-import { brokerProblems } from '../../admin/runtime-info.js'
-import { ProxyAddressError } from '../../admin/name-servers.js'
-import { BrokerError, NotSupportedError, toError } from '../../errors.js'
-import type { BrokerData } from '../../route/topic-route-data.js'
-import { MASTER_ID, PermName } from '../../route/topic-route-data.js'
-import { span } from '../../console/times.js'
+import type { Admin } from '../admin/admin.js'
+import { brokerProblems } from '../admin/runtime-info.js'
+import { ProxyAddressError } from '../admin/name-servers.js'
+import { BrokerError, NotSupportedError, toError } from '../errors.js'
+import type { BrokerData } from '../route/topic-route-data.js'
+import { MASTER_ID, PermName } from '../route/topic-route-data.js'
+import { span } from '../format.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
-import { isLoopback } from '../loopback.js'
+import { isLoopback } from './loopback.js'
 
 /** Delays and timed messages go by the broker's clock; it is told to the second. */
 const CLOCK_SKEW_MS = 3_000

@@ -5,10 +5,10 @@ import { parseFastJson } from '../route/fast-json.js'
 import { queueOfKey } from '../route/queue-table.js'
 
 /**
- * A JSON object of an answer. Members that are missing are 0, false or empty, as they are in Java's classes; one of another kind than is
+ * A JSON object of an response. Members that are missing are 0, false or empty, as they are in Java's classes; one of another kind than is
  * asked for is a ProtocolError.
  */
-export class Answer {
+export class ResponseBody {
   readonly #what: string
   readonly #members: Readonly<Record<string, unknown>>
 
@@ -20,8 +20,8 @@ export class Answer {
   }
 
   /** @throws ProtocolError when it is no JSON object */
-  static parse(what: string, body: Buffer): Answer {
-    return new Answer(what, parseFastJson(body, what))
+  static parse(what: string, body: Buffer): ResponseBody {
+    return new ResponseBody(what, parseFastJson(body, what))
   }
 
   /** The members as they came. */
@@ -56,18 +56,18 @@ export class Answer {
     return this.#list(name).map(String)
   }
 
-  object(name: string): Answer {
-    return new Answer(`${name} of ${this.#what}`, this.#members[name] ?? null)
+  object(name: string): ResponseBody {
+    return new ResponseBody(`${name} of ${this.#what}`, this.#members[name] ?? null)
   }
 
-  objects(name: string): Answer[] {
-    return this.#list(name).map(value => new Answer(`${name} of ${this.#what}`, value))
+  objects(name: string): ResponseBody[] {
+    return this.#list(name).map(value => new ResponseBody(`${name} of ${this.#what}`, value))
   }
 
   /** The members of a map. */
-  entries(name: string): [key: string, value: Answer][] {
+  entries(name: string): [key: string, value: ResponseBody][] {
     const { members } = this.object(name)
-    return Object.entries(members).map(([key, value]) => [key, new Answer(`${name} of ${this.#what}`, value)])
+    return Object.entries(members).map(([key, value]) => [key, new ResponseBody(`${name} of ${this.#what}`, value)])
   }
 
   /** The members of a map of texts. */

@@ -1,17 +1,17 @@
 import { setTimeout as pause } from 'node:timers/promises'
-import type { Admin } from '../../admin/admin.js'
-import type { ConsumerInfo } from '../../admin/clients.js'
-import { isUnknownGroup } from '../../admin/lag-figures.js'
-import type { GroupMembers, GroupSubscription } from '../../admin/group-members.js'
-import { BrokerError, NotSupportedError, toError } from '../../errors.js'
-import { subscribeQueues } from '../../route/topic-route-data.js'
-import { addressOf, checkKnown } from '../admin/command.js'
-import { counted, grouped } from '../terminal.js'
+import type { Admin } from '../admin/admin.js'
+import type { ConsumerInfo } from '../admin/clients.js'
+import { isUnknownGroup } from '../admin/lag-figures.js'
+import type { GroupMembers, GroupSubscription } from '../admin/group-members.js'
+import { BrokerError, NotSupportedError, toError } from '../errors.js'
+import { subscribeQueues } from '../route/topic-route-data.js'
+import { addressOf } from '../admin/broker-address.js'
+import { counted, grouped } from '../format.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 import { backlogFindings, failureFindings, lossFindings, readProgress } from './progress.js'
 import { routeOf } from './topic.js'
-import { RETRY_PREFIX } from '../../message/topics.js'
+import { RETRY_PREFIX } from '../message/topics.js'
 
 /** A member, and what it tells of itself. */
 interface Member {
@@ -27,7 +27,7 @@ export async function examineGroup(
   watchMs: number
 ): Promise<Finding[]> {
   try {
-    await checkKnown(admin, group)
+    await admin.groups.lag(group)
   } catch (error) {
     if (!isUnknownGroup(error)) throw error
     return [

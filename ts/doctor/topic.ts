@@ -1,14 +1,14 @@
-import type { Admin } from '../../admin/admin.js'
-import { orIfUnsupported } from '../../admin/requests.js'
-import { ClientErrorCode, RouteError } from '../../errors.js'
-import { suggestion } from '../../options.js'
-import { whyNoQueue } from '../../route/no-queue.js'
-import type { TopicRouteData } from '../../route/topic-route-data.js'
-import { PermName, publishQueues, subscribeQueues } from '../../route/topic-route-data.js'
-import { counted } from '../terminal.js'
+import type { Admin } from '../admin/admin.js'
+import { orIfUnsupported } from '../admin/requests.js'
+import { ClientErrorCode, RouteError } from '../errors.js'
+import { suggestion } from '../options.js'
+import { whyNoQueue } from '../route/no-queue.js'
+import type { TopicRouteData } from '../route/topic-route-data.js'
+import { PermName, publishQueues, subscribeQueues } from '../route/topic-route-data.js'
+import { counted } from '../format.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
-import { DEFAULT_TOPIC } from '../../message/topics.js'
+import { DEFAULT_TOPIC } from '../message/topics.js'
 
 /** Whether a topic can be sent to and read. */
 export async function examineTopic(admin: Admin, topic: string): Promise<Finding[]> {
