@@ -1,29 +1,29 @@
 import { ConfigError, quoted } from './errors.js'
 
 /**
- * Tables of options. A table says of every option its kind, its default and its limits; the type that users see, the
- * defaults and the checks all come from it, and the docstrings on its entries are what an editor shows.
+ * Option tables. A table defines each option's type, default and range. The public type, the defaults and the
+ * validation are derived from it, and editors show the docstrings of its entries.
  *
  * @packageDocumentation
  */
 
-/** One option of a table. `T` is the type of a checked value, `I` what a user may pass. */
+/** One option of a table. `T` is the type of the validated value, `I` the type of the input. */
 export interface Option<T, I = T> {
-  /** Used when the user gives nothing; `undefined` only for options typed as such. */
+  /** Used when the option is omitted. `undefined` only if `T` includes it. */
   readonly default: T
-  /** Turns what the user gave into a value, or throws a ConfigError naming `key`. */
+  /** Validates and converts the input, or throws a ConfigError that names `key`. */
   parse(key: string, given: I): T
 }
 
 /** A table of options, by name. */
 export type OptionTable = Readonly<Record<string, Option<never, never>>>
 
-/** What a user may pass for a table: every option may be left out. */
+/** The input type of a table: every option is optional. */
 export type OptionsInput<Table> = {
   [K in keyof Table]?: Table[K] extends Option<infer _T, infer I> ? I | undefined : never
 }
 
-/** The checked values of a table, defaults filled in. */
+/** The validated values of a table, with defaults applied. */
 export type OptionsOf<Table> = {
   readonly [K in keyof Table]: Table[K] extends Option<infer T, infer _I> ? T : never
 }
@@ -32,7 +32,7 @@ function fail(key: string, expected: string, given: unknown): never {
   throw new ConfigError(`option ${key} must be ${expected}, not ${quoted(given)}`)
 }
 
-/** A whole number between `min` and `max`, both included. */
+/** An integer from `min` to `max`, inclusive. */
 export function int(defaultValue: number, min: number, max = Number.MAX_SAFE_INTEGER): Option<number> {
   return {
     default: defaultValue,
@@ -44,15 +44,15 @@ export function int(defaultValue: number, min: number, max = Number.MAX_SAFE_INT
   }
 }
 
-/** The longest time a timer of Node can wait: 24.8 days. A longer one would fire at once. */
+/** The maximum delay of a Node.js timer, 24.8 days. A longer one would fire immediately. */
 export const MAX_TIMER_MS = 2 ** 31 - 1
 
-/** A time in whole milliseconds, at least `min`, at most what a timer can wait. */
+/** A duration in milliseconds, from `min` to {@link MAX_TIMER_MS}. */
 export function timeMs(defaultValue: number, min: number): Option<number> {
   return int(defaultValue, min, MAX_TIMER_MS)
 }
 
-/** A whole number between `min` and `max`, both included, or nothing. */
+/** An optional integer from `min` to `max`, inclusive. */
 export function optionalInt(min: number, max: number): Option<number | undefined> {
   const whole = int(min, min, max)
   return {
@@ -69,23 +69,23 @@ export function bool(defaultValue: boolean): Option<boolean> {
   }
 }
 
-/** A string that is not empty. */
+/** A non-empty string. */
 export function str(defaultValue: string): Option<string> {
   return {
     default: defaultValue,
-    parse: (key, given) => (typeof given === 'string' && given !== '' ? given : fail(key, 'a text', given))
+    parse: (key, given) => (typeof given === 'string' && given !== '' ? given : fail(key, 'a non-empty string', given))
   }
 }
 
-/** A string that is not empty, or nothing. */
+/** An optional non-empty string. */
 export function optionalStr(): Option<string | undefined> {
   return {
     default: undefined,
-    parse: (key, given) => (typeof given === 'string' && given !== '' ? given : fail(key, 'a text', given))
+    parse: (key, given) => (typeof given === 'string' && given !== '' ? given : fail(key, 'a non-empty string', given))
   }
 }
 
-/** A function, or nothing. */
+/** An optional function. */
 export function optionalFunction<F extends (...args: never[]) => unknown>(): Option<F | undefined> {
   return {
     default: undefined,
@@ -93,7 +93,7 @@ export function optionalFunction<F extends (...args: never[]) => unknown>(): Opt
   }
 }
 
-/** One of some words. */
+/** One of the given strings. */
 export function oneOf<const W extends readonly string[]>(words: W, defaultValue: W[number]): Option<W[number]> {
   return {
     default: defaultValue,
@@ -110,8 +110,8 @@ export function custom<T, I = T>(defaultValue: T, check: (key: string, given: I)
 }
 
 /**
- * What other clients call an option: those for Kafka, Apache's for gRPC, ali-ons, Spring. Several that may be meant are in the order
- * in which a table is asked for them; what is no name is for clients, and told as it stands here.
+ * Option names of other clients (Kafka, Apache's gRPC SDK, ali-ons, Spring), keyed by our equivalents in order of
+ * preference. A key that is not an identifier is advice, which is shown verbatim and only for clients.
  */
 const OTHER_WORDS: Readonly<Record<string, string>> = {
   'namesrvAddr, nameServers':
@@ -147,14 +147,14 @@ const OTHER_WORDS: Readonly<Record<string, string>> = {
   'dataDir, directory': 'dataDir directory dir path storePathRootDir'
 }
 
-/** `bootstrap.servers` and `bootstrapServers` are one word. */
+/** Normalizes a name, so that `bootstrap.servers` equals `bootstrapServers`. */
 function plain(word: string): string {
   return word.toLowerCase().replaceAll(/[^a-z\d]/g, '')
 }
 
 /**
- * What is meant by a name that none of these is, as the end of an error text: that which other clients call so, else the nearest. Nothing
- * where none is near.
+ * Returns a "did you mean" suffix for an unknown name: our equivalent of another client's option, else the closest
+ * name, or an empty string if none is close.
  */
 export function suggestion(word: string, names: readonly string[]): string {
   const isClient = names.includes('namesrvAddr')
@@ -168,10 +168,10 @@ export function suggestion(word: string, names: readonly string[]): string {
 }
 
 /**
- * Checks what a user passed against a table. The result is frozen; the caller's object is only read.
+ * Validates options against a table. The result is frozen, and the input is not modified.
  *
- * @param what for the error text, for example `Producer`
- * @throws ConfigError for an unknown key (naming the nearest known one), a bad value, and what is no object
+ * @param what the owner's name in error messages, such as `Producer`
+ * @throws ConfigError for an unknown key, an invalid value, or input that is not an object
  */
 export function readOptions<Table extends object>(
   what: string,
@@ -196,7 +196,7 @@ export function readOptions<Table extends object>(
   return Object.freeze(result) as OptionsOf<Table>
 }
 
-/** The candidate with the smallest edit distance to `word`, capitals ignored. */
+/** The candidate with the smallest case-insensitive edit distance to `word`. */
 export function nearest(word: string, candidates: readonly string[]): string {
   let best = ''
   let bestDistance = Infinity
@@ -210,7 +210,7 @@ export function nearest(word: string, candidates: readonly string[]): string {
   return best
 }
 
-/** How many letters must be put in, left out or replaced to make one text of the other. */
+/** The Levenshtein distance. */
 export function editDistance(a: string, b: string): number {
   let previous = Array.from({ length: b.length + 1 }, (_, i) => i)
   for (let i = 1; i <= a.length; i++) {

@@ -134,7 +134,7 @@ describe("our client on Apache's broker with ACL 2.0", () => {
     assert.equal(await signed.exited(), 0, signed.stderr)
     await using unsigned = new Cli(send)
     assert.equal(await unsigned.exited(), 1)
-    assert.match(unsigned.stderr, /takes signed requests only: set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY\)\n$/)
+    assert.match(unsigned.stderr, /requires signed requests: set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY\)\n$/)
   })
 
   for (const serializeType of ['JSON', 'ROCKETMQ'] as const) {
@@ -263,7 +263,7 @@ describe("our client on Apache's broker with ACL 2.0", () => {
     const error = await refusal({ ...ALICE, secretKey: 'a-wrong-secret' })
     assert.match(
       error.message,
-      /check signature failed\. \(signed with access key "alice": see that credentials\.secretKey/
+      /check signature failed\. \(signed with access key "alice": check that credentials\.secretKey/
     )
     assert.doesNotMatch(JSON.stringify(error) + error.stack, /a-wrong-secret/)
   })

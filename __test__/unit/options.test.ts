@@ -37,7 +37,7 @@ describe('options', () => {
     [{ retryTimes: 1.5 }, /retryTimes must be a whole number, not 1.5/],
     [{ retryTimes: '1' }, /retryTimes must be a whole number, not "1"/],
     [{ enabled: 'yes' }, /enabled must be true or false/],
-    [{ group: '' }, /group must be a text/],
+    [{ group: '' }, /group must be a non-empty string/],
     [{ type: 'BZIP' }, /type must be one of ZLIB, LZ4/]
   ]
   for (const [given, text] of wrong) {

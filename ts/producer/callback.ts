@@ -6,7 +6,7 @@ export interface ResultListener<T> {
   tell(error: RocketMQError | undefined, result: T | undefined): void
 }
 
-/** What a user gives to be called with an error, or with the result. */
+/** A Node.js-style callback that receives an error or a result. */
 export type ResultCallback<T> = (error: RocketMQError | undefined, result: T | undefined) => void
 
 /**

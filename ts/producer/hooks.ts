@@ -10,18 +10,18 @@ import { isPromise } from '../realm.js'
 import type { ProducerConfig } from './options.js'
 import type { SendResult } from './types.js'
 
-/** How a message is sent (`impl/CommunicationMode.java`): with a promise, with a callback, without an answer. */
+/** How a message is sent: with a promise, with a callback, or one-way (`impl/CommunicationMode.java`). */
 export type CommunicationMode = 'SYNC' | 'ASYNC' | 'ONEWAY'
 
-/** The attempt that a {@link CheckForbiddenHook} decides about (`client/hook/CheckForbiddenContext.java`). */
+/** The send attempt that a {@link CheckForbiddenHook} checks (`client/hook/CheckForbiddenContext.java`). */
 export interface CheckForbiddenContext {
-  /** The name servers, `;` between them. */
+  /** The name server addresses, separated by `;`. */
   readonly nameSrvAddr: string
   /** The producer group. */
   readonly group: string
   /** As in {@link SendMessageContext.message}. */
   readonly message: Message
-  /** The queue it is to be sent to. */
+  /** The target queue. */
   readonly mq: MessageQueue
   /** `host:port` of the broker. */
   readonly brokerAddr: string
@@ -29,78 +29,78 @@ export interface CheckForbiddenContext {
   readonly unitMode: boolean
 }
 
-/** Decides before each attempt whether the producer may make it (`client/hook/CheckForbiddenHook.java`). */
+/** Can veto each send attempt (`client/hook/CheckForbiddenHook.java`). */
 export interface CheckForbiddenHook {
-  /** For error texts. */
+  /** Identifies the hook in error messages. */
   readonly hookName: string
   /**
-   * Throws to forbid the attempt. The send fails at once then, with an InvalidArgumentError that has the thrown error as its cause. (Java
-   * tries again and asks again.) It must not return a promise.
+   * Throw to veto the attempt. The send then fails without a retry (Java retries), with an `InvalidArgumentError` whose
+   * `cause` is the thrown error. Must be synchronous.
    */
   checkForbidden(context: CheckForbiddenContext): void
 }
 
-/** One attempt to send (`client/hook/SendMessageContext.java`). */
+/** One send attempt (`client/hook/SendMessageContext.java`). */
 export interface SendMessageContext {
   readonly producerGroup: string
   /**
-   * A copy of the message, with its unique id as the property `UNIQ_KEY`. The producer also sends properties that a hook adds before the
-   * send. A batch is one message here. The topic has no namespace before it (for Java's hooks it has).
+   * A copy of the message, with its unique id in the property `UNIQ_KEY`. Properties that `sendMessageBefore` adds are
+   * sent. A batch appears as one message. Unlike in Java, the topic has no namespace prefix.
    */
   readonly message: Message
   readonly mq: MessageQueue
   /** `host:port` of the broker. */
   readonly brokerAddr: string
-  /** The address the client calls itself by. */
+  /** The client's IP address (`clientIP`). */
   readonly bornHost: string
   readonly communicationMode: CommunicationMode
   readonly msgType: MessageType
   /** The namespace of the producer, if it has one. */
   readonly namespace: string | undefined
-  /** Bytes of the body as it is sent: compressed, if it is. */
+  /** Size of the body in bytes, after compression. */
   readonly bodyBytes: number
-  /** After the send: the answer of the broker, if there was one. */
+  /** In `sendMessageAfter`: the result, if the broker stored the message. */
   sendResult: SendResult | undefined
-  /** After the send: the reason why there is no answer. */
+  /** In `sendMessageAfter`: the error, if the send failed. */
   exception: RocketMQError | undefined
-  /** A value that a hook wants to find again afterwards. All hooks share this place, as in Java. */
+  /** Carries a value from `sendMessageBefore` to `sendMessageAfter`. All hooks share this field, as in Java. */
   mqTraceContext: unknown
-  /** Values that hooks want to find again afterwards, by name. */
+  /** Carries named values from `sendMessageBefore` to `sendMessageAfter`. */
   props: Map<string, string> | undefined
 }
 
 /**
- * Called before and after each attempt of a send with a promise. For a send with a callback, or without an answer, it is called once, for all
- * attempts together (`client/hook/SendMessageHook.java`). If it throws, the producer reports that and goes on.
+ * Called before and after each attempt of a send with a promise, and once around all attempts of a callback or one-way
+ * send (`client/hook/SendMessageHook.java`). If the hook throws, the error is reported and the send continues.
  */
 export interface SendMessageHook {
-  /** For error texts. */
+  /** Identifies the hook in error messages. */
   readonly hookName: string
-  /** Called before the producer makes the request. */
+  /** Called before the request is sent. */
   sendMessageBefore(context: SendMessageContext): void
-  /** Called with the same context after the answer or the failure. */
+  /** Called with the same context after the response or the failure. */
   sendMessageAfter(context: SendMessageContext): void
 }
 
-/** How a local transaction ended (`client/producer/LocalTransactionState.java`). */
+/** The outcome of a local transaction (`client/producer/LocalTransactionState.java`). */
 export type EndTransactionState = 'COMMIT_MESSAGE' | 'ROLLBACK_MESSAGE' | 'UNKNOW'
 
 /** The end of a transaction (`client/hook/EndTransactionContext.java`). */
 export interface EndTransactionContext {
   readonly producerGroup: string
-  /** As it was sent, or as the broker gave it back to ask. */
+  /** The message as it was sent, or as the broker included it in a transaction check. */
   readonly message: Message | MessageExt
   readonly brokerAddr: string
   readonly msgId: string
   readonly transactionId: string | undefined
   readonly transactionState: EndTransactionState
-  /** Whether the broker asked for it. */
+  /** Whether the outcome is the response to a transaction check. */
   readonly fromTransactionCheck: boolean
 }
 
-/** Called when a transaction ends (`client/hook/EndTransactionHook.java`). If it throws, the producer reports that. */
+/** Called when a transaction ends (`client/hook/EndTransactionHook.java`). If it throws, the error is reported. */
 export interface EndTransactionHook {
-  /** For error texts. */
+  /** Identifies the hook in error messages. */
   readonly hookName: string
   endTransaction(context: EndTransactionContext): void
 }
@@ -168,11 +168,11 @@ export class ProducerHooks {
         const returned: unknown = hook.checkForbidden(context)
         if (isPromise(returned)) {
           returned.catch(() => undefined)
-          throw new InvalidArgumentError('it answered with a promise, which comes too late; it must throw')
+          throw new InvalidArgumentError('it returned a promise, but must be synchronous')
         }
       } catch (error) {
         const { mq, brokerAddr } = context
-        const what = `the hook ${hook.hookName} forbids to send to ${mq.toString()} at ${brokerAddr}`
+        const what = `the hook ${hook.hookName} forbids sending to ${mq.toString()} at ${brokerAddr}`
         throw new InvalidArgumentError(`${what}: ${toError(error).message}`, { cause: error })
       }
     }

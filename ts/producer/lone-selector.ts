@@ -44,7 +44,7 @@ function warnOnce(): void {
   if (hasWarned) return
   hasWarned = true
   process.emitWarning(
-    'A queue selector without its argument may be taken for a callback. Write send(message, selector, undefined).',
+    'A queue selector without its argument may be mistaken for a callback. Write send(message, selector, undefined).',
     { type: 'DeprecationWarning', code: 'RMQ_LONE_SELECTOR' }
   )
 }

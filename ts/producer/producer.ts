@@ -63,7 +63,7 @@ const NO_ARGUMENTS: SendArguments = {}
  * const result = await producer.send({ topic: 'TopicTest', body: 'hello', tags: 'TagA' })
  * ```
  *
- * @typeParam Body what messages are made from: text or bytes, or what the option `serializer` takes
+ * @typeParam Body the type of message bodies: a string or bytes, or the input of the `serializer` option
  */
 export class Producer<Body = MessageBody> {
   readonly #config: ProducerConfig
@@ -78,10 +78,10 @@ export class Producer<Body = MessageBody> {
   readonly #requests = new PendingRequests()
 
   /**
-   * Checks the options; connects to nothing.
+   * Validates the options. Does not connect.
    *
-   * @param registry where client instances live; for tests
-   * @throws ConfigError for an option that is unknown or wrong
+   * @param registry the registry of client instances; for tests
+   * @throws ConfigError if an option is unknown or invalid
    */
   constructor(options: ProducerOptions<Body>, registry: ClientRegistry = clientRegistry) {
     this.#config = checkProducerConfig(readOptions('Producer', PRODUCER_OPTIONS, options))
@@ -100,12 +100,14 @@ export class Producer<Body = MessageBody> {
     return this.#life.state
   }
 
-  /** The checked options. */
+  /** The validated options, with defaults applied. */
   get options(): ProducerConfig {
     return this.#config
   }
 
-  /** Whether the limits are reached, so that the next send waits or fails; see `backPressureForAsyncSendNum`. */
+  /**
+   * Whether the back-pressure limits are reached, so the next send waits or fails. See `backPressureForAsyncSendNum`.
+   */
   get writableNeedDrain(): boolean {
     return this.#backPressure.full
   }
@@ -116,10 +118,10 @@ export class Producer<Body = MessageBody> {
   }
 
   /**
-   * Gives the events of this client from now on: connections, routes, name servers, failures in the background.
+   * Returns an async iterator of future client events: connections, routes, name servers and background failures.
    *
-   * You can call it before `start()`, and several times. The loop ends when you leave it, when the signal fires, and
-   * with the producer. A loop that is slow misses the oldest events and gets their number.
+   * Can be called before `start()`, and more than once. Iteration ends when the signal is aborted or the producer shuts
+   * down. A slow reader loses the oldest events and receives a `missed` event with their count.
    *
    * ```ts
    * for await (const event of producer.status()) if (event.type === 'disconnect') console.log(event.address, event.reason)
@@ -130,24 +132,24 @@ export class Producer<Body = MessageBody> {
   }
 
   /**
-   * Starts the producer (`impl/producer/DefaultMQProducerImpl.java#start`). It connects to name servers and brokers
-   * when it first needs them. A producer starts once: make a new one after a failure or after `shutdown()`.
+   * Starts the producer (`impl/producer/DefaultMQProducerImpl.java#start`). Connections are opened on first use. A
+   * producer cannot be restarted: create a new one after a failed start or `shutdown()`.
    *
-   * @param options if the signal fires, the start fails and the producer is shut down
-   * @throws ClientStateError if it was started before, or another producer of its client instance has the same group
-   * @throws ConfigError if the name of the group is not valid
+   * @param options aborting `signal` fails the start and shuts the producer down
+   * @throws ClientStateError if it was already started, or another producer of its client instance has the same group
+   * @throws ConfigError if the group name is invalid
    * @throws RouteError if no name server is known
-   * @throws AbortedError if the signal fires first
+   * @throws AbortedError if the signal is aborted first
    */
   start(options: { signal?: AbortSignal } = {}): Promise<void> {
     return this.#life.start(options.signal)
   }
 
   /**
-   * Waits for the sends that are on their way, then closes the connections that no other client uses. New sends fail at
-   * once. If the producer is still starting, it ends the start first. Further calls do nothing.
+   * Waits for sends in flight, then closes the connections that no other client uses. New sends, sends that are waiting
+   * for an unavailable broker, and pending `request()` calls fail immediately. Idempotent.
    *
-   * @param options if the signal fires, it waits no longer: sends that are on their way fail
+   * @param options aborting `signal` stops the wait and fails the sends in flight
    */
   shutdown(options: { signal?: AbortSignal } = {}): Promise<void> {
     return this.#life.shutdown(options.signal)
@@ -159,25 +161,25 @@ export class Producer<Body = MessageBody> {
   }
 
   /**
-   * Sends a message, or a list of messages as one batch. They go to the next queue in turn, to a given queue, or to the
-   * queue that a selector chooses.
+   * Sends a message, or an array of messages as one batch. The queue is the one you pass, the one a selector returns,
+   * the one for the message's `orderingKey`, or else the next in round-robin order.
    *
-   * Without a callback it returns a promise, and tries a failed send again on other brokers, unless you chose the
-   * queue. With a callback as the last argument it returns nothing, and tries again only if the connection failed, as
-   * Java's asynchronous sends do. While no broker is there, a send waits for one as long as it has time.
+   * Without a callback it returns a promise, and retries a failed round-robin send on other brokers. With a callback as
+   * the last argument it returns nothing, and retries only connection failures, like Java's asynchronous sends. While
+   * no broker is available, a send waits for one until its timeout.
    *
-   * A single function after the message is a callback, unless its source clearly picks a queue. That form of a selector
-   * is deprecated: pass its argument, `undefined` if it needs none.
+   * A single function after the message is a callback, unless its source clearly selects a queue. That selector form is
+   * deprecated: pass the selector's argument, or `undefined` if it needs none.
    *
-   * First attempts leave for a queue in the order of the calls, whether you await them or not. Retries come later, and
-   * a broker with several threads for sends, as Apache's has by default, may store messages that travel together in
-   * another order. Await each send where the order matters.
+   * First attempts to a queue are sent in call order, whether or not you await them. Retries may arrive out of order,
+   * and a broker with several send threads (Apache's default) may reorder concurrent sends. Await each send where order
+   * matters.
    *
-   * @throws InvalidArgumentError if the message is not valid
-   * @throws RouteError if the topic cannot be found
+   * @throws InvalidArgumentError if the message is invalid
+   * @throws RouteError if the topic has no route
    * @throws SendError if all attempts failed
    * @throws NotSupportedError if the message has a timer and the broker is older than 5.0
-   * @throws BusyError if the limits are reached (see `backPressureForAsyncSendNum`)
+   * @throws BusyError if the back-pressure limits are reached (see `backPressureForAsyncSendNum`)
    * @throws TimeoutError, AbortedError, ClientStateError
    */
   // Forms with a callback come first, so that its parameters get their types.
@@ -204,7 +206,7 @@ export class Producer<Body = MessageBody> {
     mq: MessageQueue,
     limits?: SendOptions | number
   ): Promise<SendResult>
-  /** @deprecated A lone function may be taken for a callback. Write `send(message, selector, undefined)`. */
+  /** @deprecated A single function may be mistaken for a callback. Write `send(message, selector, undefined)`. */
   send(message: Sendable<Body>, selector: QueueSelector<undefined>): Promise<SendResult>
   send<A>(
     message: Sendable<Body>,
@@ -230,14 +232,14 @@ export class Producer<Body = MessageBody> {
   }
 
   /**
-   * Sends any number of messages of one topic, in batches of at most `maxBytes`, one after the other. A message that
-   * fits into no batch goes alone. Messages with an `orderingKey` go to the queue of their key.
+   * Sends any number of messages to one topic, in sequential batches of at most `maxBytes`. A message that is too large
+   * for a batch is sent individually. Messages with an `orderingKey` go to the queue for their key.
    *
-   * @returns a result for each message, in their order
-   * @throws InvalidArgumentError before it sends anything, if a message is not valid or the messages do not fit
+   * @returns one result per message, in input order
+   * @throws InvalidArgumentError before anything is sent, if a message is invalid or the messages cannot be batched
    *   together
    * @throws PartialBatchError if a request fails after some messages were stored
-   * @throws else the errors of {@link send}
+   * @throws otherwise the errors of {@link send}
    */
   async sendBatch(messages: Iterable<Sendable<Body>>, options: SendBatchOptions = {}): Promise<SendResult[]> {
     const sending = this.#running()
@@ -254,7 +256,7 @@ export class Producer<Body = MessageBody> {
       )
     }
     if (typeof messages !== 'object' || messages === null || !(Symbol.iterator in messages)) {
-      throw new InvalidArgumentError('sendBatch takes a list, or another iterable, of messages')
+      throw new InvalidArgumentError('sendBatch takes an array or another iterable of messages')
     }
     const list = checkedMessages([...messages], this.#config)
     const send = (part: readonly Message[], mq: MessageQueue | undefined): Promise<SendResult[]> =>
@@ -267,10 +269,10 @@ export class Producer<Body = MessageBody> {
   }
 
   /**
-   * Sends a message and does not ask for an answer: nobody learns whether a broker stored it, and the producer does not
-   * try again. The promise resolves when the connection has the message.
+   * Sends a message without acknowledgement or retries, so it can be lost unnoticed. Resolves when the message has been
+   * handed to the connection.
    *
-   * @throws the errors of {@link send} that are found before anything is sent
+   * @throws the errors of {@link send} that are detected before sending
    */
   sendOneway(message: Sendable<Body>): Promise<void>
   sendOneway(message: Sendable<Body>, mq: MessageQueue): Promise<void>
@@ -287,26 +289,25 @@ export class Producer<Body = MessageBody> {
     }
   }
 
-  /** Adds a hook around the attempts to send; see {@link SendMessageHook}. */
+  /** Registers a hook that runs before and after send attempts. See {@link SendMessageHook}. */
   registerSendMessageHook(hook: SendMessageHook): void {
     this.#hooks.addSendMessageHook(hook)
   }
 
-  /** Adds a hook that may forbid a send; see {@link CheckForbiddenHook}. */
+  /** Registers a hook that can veto a send. See {@link CheckForbiddenHook}. */
   registerCheckForbiddenHook(hook: CheckForbiddenHook): void {
     this.#hooks.addCheckForbiddenHook(hook)
   }
 
   /**
-   * Sends a request and waits for the reply. A consumer makes the reply with {@link createReplyMessage}, and any
-   * producer sends it. The arguments are those of {@link send}. `timeoutMs` is the time for the send and the reply
-   * together.
+   * Sends a request and waits for the reply. A consumer creates the reply with {@link createReplyMessage} and sends it
+   * with any producer. Takes the arguments of {@link send}; `timeoutMs` covers the whole round trip.
    *
-   * Without a callback it returns a promise. With a callback as the last argument it returns nothing.
+   * Returns a promise, or nothing if the last argument is a callback.
    *
-   * @throws TimeoutError if no reply came in time (`clientErrorCode` 10006), or no broker had the request by then
-   *   (10002)
-   * @throws ClientStateError if the producer is shut down meanwhile
+   * @throws TimeoutError if no reply arrived in time (`clientErrorCode` 10006), or no broker acknowledged the request
+   *   in time (10002)
+   * @throws ClientStateError if the producer is shut down before the reply arrives
    * @throws AbortedError, and the errors of {@link send}
    */
   request(message: Sendable<Body>, limits?: SendOptions | number): Promise<MessageExt>
@@ -318,7 +319,7 @@ export class Producer<Body = MessageBody> {
     limits?: SendOptions | number
   ): Promise<MessageExt>
   request(message: Sendable<Body>, callback: RequestCallback): void
-  /** @deprecated A lone function may be taken for a callback. Write `request(message, selector, undefined)`. */
+  /** @deprecated A single function may be mistaken for a callback. Write `request(message, selector, undefined)`. */
   request(message: Sendable<Body>, selector: QueueSelector<undefined>): Promise<MessageExt>
   request(message: Sendable<Body>, selector: QueueSelector<undefined>, callback: RequestCallback): void
   request(message: Sendable<Body>, limits: SendOptions | number, callback: RequestCallback): void
@@ -345,14 +346,15 @@ export class Producer<Body = MessageBody> {
   }
 
   /**
-   * Takes a delayed message back, so that the broker does not deliver it.
+   * Recalls a timer message so that the broker does not deliver it. A message that is already due may still be
+   * delivered.
    *
-   * @param recallHandle the `recallHandle` in its `SendResult`
+   * @param recallHandle the `recallHandle` of the message's `SendResult`
    * @returns the unique id of the message
    * @throws InvalidArgumentError if the handle is malformed
-   * @throws BrokerError if the broker allows no recalls (code 16, setting `recallMessageEnable`), or if it is too late
+   * @throws BrokerError if recalls are disabled (code 16, broker setting `recallMessageEnable`), or it is too late
    *   (604)
-   * @throws NotSupportedError if the broker does not know recalls
+   * @throws NotSupportedError if the broker does not support recalls
    */
   async recallMessage(topic: string, recallHandle: string, options: SendOptions = {}): Promise<string> {
     const limits: Pick<SendArguments, 'timeoutMs' | 'signal'> = {}
@@ -362,20 +364,20 @@ export class Producer<Body = MessageBody> {
   }
 
   /**
-   * A Writable in object mode that sends what is written to it: messages, and with a `topic` bodies alone. For `pipeline()`:
+   * Returns an object-mode `Writable` that sends each chunk. Chunks are messages, or plain bodies if `topic` is set.
    *
    * ```ts
    * await pipeline(lines, producer.asWritable({ topic: 'Lines' }))
    * ```
    *
-   * @throws ConfigError for an option that is unknown or wrong
+   * @throws ConfigError if an option is unknown or invalid
    */
   asWritable(options: WritableOptions = {}): MessageWritable<Body> {
     return new MessageWritable<Body>(message => this.send(message), this.#config.serializer, options)
   }
 
   /**
-   * Asks a name server for the queues of a topic that can be written to.
+   * Fetches the writable queues of a topic from a name server.
    *
    * @throws RouteError if there are none
    */
@@ -385,11 +387,11 @@ export class Producer<Body = MessageBody> {
 
   /**
    * Creates a topic on every broker that has the topic `key` (`impl/MQAdminImpl.java#createTopic`). By default all
-   * brokers have `TBW102`.
+   * brokers have `TBW102`. Resolves if at least one broker created the topic.
    *
-   * @param queueNum how many queues each broker makes, for reading and for writing
+   * @param queueNum the number of read and write queues per broker
    * @throws RouteError if no broker has `key`
-   * @throws BrokerError or another error of the last broker, if no broker created the topic
+   * @throws the last broker's error, such as a BrokerError, if no broker created the topic
    */
   async createTopic(
     key: string,
@@ -400,33 +402,33 @@ export class Producer<Body = MessageBody> {
     await createTopic(this.#running().context, key, newTopic, queueNum, options)
   }
 
-  /** Tells the first offset of a queue that was stored at or after a time. */
+  /** Returns the offset of the first message in a queue that was stored at or after `time`. */
   async searchOffset(mq: MessageQueue, time: Date | number, options: { signal?: AbortSignal } = {}): Promise<Long> {
     const { instance, table } = this.#running().context
     return searchOffset(instance, table.wireQueue(checkQueue(mq)), time, options.signal)
   }
 
-  /** Tells the offset that the next message of a queue will get. */
+  /** Returns the offset that the next message in a queue will get. */
   async maxOffset(mq: MessageQueue, options: { signal?: AbortSignal } = {}): Promise<Long> {
     const { instance, table } = this.#running().context
     return maxOffset(instance, table.wireQueue(checkQueue(mq)), options.signal)
   }
 
-  /** Tells the offset of the oldest message that a queue still has. */
+  /** Returns the offset of the oldest retained message in a queue. */
   async minOffset(mq: MessageQueue, options: { signal?: AbortSignal } = {}): Promise<Long> {
     const { instance, table } = this.#running().context
     return minOffset(instance, table.wireQueue(checkQueue(mq)), options.signal)
   }
 
-  /** What is told of its sends. */
+  /** The registered hooks. */
   protected get hooks(): ProducerHooks {
     return this.#hooks
   }
 
-  /** Called when it is known to its client instance, before any broker hears of it. */
+  /** Called after registration with the client instance, before the first heartbeat. */
   protected onStart(_context: Sender): void {}
 
-  /** Called at the end, when no send is under way any more and connections are still there. */
+  /** Called during shutdown, after all sends have finished and before the connections close. */
   protected async onEnd(_context: Sender, _signal: AbortSignal | undefined): Promise<void> {}
 
   async #open(signal: AbortSignal | undefined): Promise<void> {

@@ -6,9 +6,9 @@ import type { Message } from '../message/message.js'
 import type { MessageQueueSelector } from './types.js'
 
 /**
- * Chooses the same queue for the same argument, as long as the topic has the same queues
- * (`client/producer/selector/SelectMessageQueueByHash.java`). Java chooses the same queue for an equal argument: an integer that fits 32 bits
- * counts as Java's `Integer`; a larger one, a bigint and a Long count as `Long`.
+ * Selects a queue by the hash of `arg` (`client/producer/selector/SelectMessageQueueByHash.java`). The result is stable
+ * while the topic's queues do not change, and matches Java's for an equal argument: a 32-bit integer is hashed as an
+ * `Integer`; a larger integer, a bigint or a `Long` as a `Long`.
  */
 export function selectMessageQueueByHash(
   queues: readonly MessageQueue[],
@@ -19,19 +19,19 @@ export function selectMessageQueueByHash(
   return queues[Math.abs(javaHashCode(arg) % queues.length)]!
 }
 
-/** Chooses any queue (`client/producer/selector/SelectMessageQueueByRandom.java`). */
+/** Selects a random queue (`client/producer/selector/SelectMessageQueueByRandom.java`). */
 export function selectMessageQueueByRandom(queues: readonly MessageQueue[]): MessageQueue {
   return queues[Math.floor(Math.random() * queues.length)]!
 }
 
 /**
- * Makes a selector that takes only queues of brokers in these machine rooms. Such a broker has the name `room@broker`
- * (`client/consumer/rebalance/AllocateMessageQueueByMachineRoom.java`). The argument decides among them as in {@link selectMessageQueueByHash};
- * without an argument the selector takes any of them.
+ * Creates a selector that uses only brokers in the given machine rooms (data centers). Their names have the form
+ * `room@broker` (`client/consumer/rebalance/AllocateMessageQueueByMachineRoom.java`). Among their queues it selects
+ * like {@link selectMessageQueueByHash}, or at random if there is no argument.
  *
- * Java's `SelectMessageQueueByMachineRoom` has the list of rooms (`consumeridcs`) too, but chooses no queue at all.
+ * Java's `SelectMessageQueueByMachineRoom` takes the same list (`consumeridcs`), but never returns a queue.
  *
- * @throws InvalidArgumentError from the selector, if no queue is in one of the rooms
+ * @throws InvalidArgumentError from the selector, if none of the rooms has a queue
  */
 export function selectMessageQueueByMachineRoom(
   consumeridcs: Iterable<string>

@@ -25,7 +25,7 @@ export function decodeRecallHandle(handle: string): RecallMessageHandle {
     typeof handle === 'string' && /^[\w-]+={0,2}$/.test(handle) ? Buffer.from(handle, 'base64url').toString() : ''
   const [version, topic, brokerName, timestamp, messageId] = text.split(' ')
   if (version !== 'v1' || !topic || !brokerName || !timestamp || !messageId) {
-    throw new InvalidArgumentError(`the recall handle ${quoted(handle)} is invalid; take that of a SendResult`)
+    throw new InvalidArgumentError(`the recall handle ${quoted(handle)} is invalid; pass the recallHandle of a SendResult`)
   }
   return { topic, brokerName, timestampMs: Number(timestamp), messageId }
 }
@@ -44,7 +44,7 @@ export async function recallMessage(
   const topic = table.wireTopic(name)
   checkTopic(topic)
   if (topic.startsWith(RETRY_PREFIX) || topic.startsWith(DEAD_LETTER_PREFIX)) {
-    throw new InvalidArgumentError(`nothing can be recalled from topic ${topic}`)
+    throw new InvalidArgumentError(`messages cannot be recalled from topic ${topic}`)
   }
   const { brokerName } = decodeRecallHandle(recallHandle)
   if (table.get(topic) === undefined) await table.find(topic)

@@ -18,7 +18,7 @@ export async function fetchPublishQueues(
   const route = await instance.nameServerApi.getTopicRoute(table.wireTopic(topic), instance.waitOptions(signal))
   const queues = route === undefined ? [] : publishQueues(topic, route)
   if (queues.length === 0) {
-    const reason = route === undefined ? 'name servers know no such topic (yet)' : 'no queue of it may be written to'
+    const reason = route === undefined ? 'the name servers have no route for it' : 'none of its queues is writable'
     throw new RouteError(`topic ${topic} has no queues: ${reason}`, {
       clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION
     })
@@ -44,7 +44,7 @@ export async function createTopic(
   const route = await instance.nameServerApi.getTopicRoute(key, instance.waitOptions(options.signal))
   const addresses = (route?.brokerDatas ?? []).flatMap(broker => broker.brokerAddrs.get(MASTER_ID) ?? [])
   if (addresses.length === 0)
-    throw new RouteError(`no broker has the topic ${key}, whose settings ${newTopic} should take over`)
+    throw new RouteError(`no broker has the topic ${key}, the template for ${newTopic}`)
   const settings = {
     topic,
     readQueueNums: queueNum,

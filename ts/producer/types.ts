@@ -4,15 +4,15 @@ import type { Message } from '../message/message.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { ResponseCode } from '../remoting/request-code.js'
 
-/** How safely a broker has stored a message (`client/producer/SendStatus.java`). */
+/** Whether a stored message met the broker's durability settings (`client/producer/SendStatus.java`). */
 export const SendStatus = {
-  /** As safely as the broker's settings want. */
+  /** Stored, and flushed and replicated as the broker's settings require. */
   SEND_OK: 'SEND_OK',
-  /** Stored, but not on disk in time. */
+  /** Stored, but not flushed to disk in time. */
   FLUSH_DISK_TIMEOUT: 'FLUSH_DISK_TIMEOUT',
-  /** Stored, but not on the slave in time. */
+  /** Stored, but not replicated in time. */
   FLUSH_SLAVE_TIMEOUT: 'FLUSH_SLAVE_TIMEOUT',
-  /** Stored, but there is no slave. */
+  /** Stored, but no slave was available. */
   SLAVE_NOT_AVAILABLE: 'SLAVE_NOT_AVAILABLE'
 } as const
 /** One of {@link SendStatus}. */
@@ -34,42 +34,40 @@ export function sendStatusOf(code: number): SendStatus | undefined {
   }
 }
 
-/** The answer to a send (`client/producer/SendResult.java`). */
+/** The result of a send (`client/producer/SendResult.java`). */
 export interface SendResult {
-  /** `SEND_OK`, or what is less safe than the broker should make it. */
+  /** `SEND_OK`, or the durability requirement that was not met. */
   readonly sendStatus: SendStatus
-  /** The unique id that this client gave to the message. A batch has those of all its messages, separated by commas. */
+  /** The unique id that this client assigned. For a batch, the ids of all messages, separated by commas. */
   readonly msgId: string
-  /**
-   * The broker's address and the place in its commit log. A batch has those of all its messages, separated by commas.
-   */
+  /** Encodes the broker's address and the commit log offset. For a batch, one per message, separated by commas. */
   readonly offsetMsgId: string
-  /** The queue that the message is in. */
+  /** The queue that stored the message. */
   readonly messageQueue: MessageQueue
-  /** Its place in the queue, for a batch that of the first message. */
+  /** The offset in the queue. For a batch, the offset of the first message. */
   readonly queueOffset: Long
-  /** The id of its transaction, as the broker answered it; Apache's answers with the `msgId`. */
+  /** The transaction id from the broker's response. Apache's broker returns the `msgId`. */
   readonly transactionId: string
-  /** What `recallMessage()` needs to take a delayed message back. */
+  /** For a timer message: the handle to pass to `recallMessage()`. */
   readonly recallHandle: string | undefined
   /** The region of the broker. */
   readonly regionId: string
-  /** Whether the broker wants message traces. */
+  /** Whether the broker has message trace enabled. */
   readonly traceOn: boolean
 }
 
-/** Called at the end of a send, with an error or a result. */
+/** Called when a send completes, with an error or a result. */
 export type SendCallback = (error: RocketMQError | undefined, result: SendResult | undefined) => void
 
-/** Limits of one send. */
+/** Options for one send. */
 export interface SendOptions {
-  /** Time that the send may take with all its attempts, in milliseconds. @default the producer's `sendMsgTimeout` */
+  /** Timeout for the send, including retries, in milliseconds. @default the producer's `sendMsgTimeout` */
   timeoutMs?: number | undefined
-  /** Ends the send with an `AbortedError`. The message may still be stored. */
+  /** Aborts the send with an `AbortedError`. The message may still be stored. */
   signal?: AbortSignal | undefined
 }
 
-/** Chooses the queue for a message (`client/producer/MessageQueueSelector.java`). */
+/** Selects the queue for a message (`client/producer/MessageQueueSelector.java`). */
 export type MessageQueueSelector<A> = (queues: readonly MessageQueue[], message: Message, arg: A) => MessageQueue
 
 /** A selector: a function, or an object with the method `select`, as in Java. */

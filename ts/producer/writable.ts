@@ -10,30 +10,30 @@ import type { SendResult } from './types.js'
 
 /** Options of `Producer.asWritable()`. */
 export const WRITABLE_OPTIONS = {
-  /** The topic for bodies, and for messages that name no topic. @default none */
+  /** The topic for plain bodies and for messages without a topic. @default none */
   topic: optionalStr(),
-  /** How many messages may be on their way before a write waits for an acknowledgement. @default 1024 */
+  /** Maximum number of unacknowledged messages before the stream applies back-pressure. @default 1024 */
   maxInFlightMessages: int(1_024, 1),
-  /** How many bytes of bodies may be on their way before a write waits for an acknowledgement. @default 16777216 */
+  /** Maximum unacknowledged body bytes before the stream applies back-pressure. @default 16777216 */
   maxInFlightBytes: int(16 * 1024 * 1024, 1)
 }
 
-/** What `Producer.asWritable()` takes. @interface */
+/** The options of `Producer.asWritable()`. @interface */
 export type WritableOptions = OptionsInput<typeof WRITABLE_OPTIONS> & {
-  /** Destroys the stream; messages that are on their way may still be stored. */
+  /** Destroys the stream when aborted. Messages in flight may still be stored. */
   signal?: AbortSignal | undefined
 }
 
-/** What a program may write: a message, the fields of a message, or a body if the stream has a topic. */
+/** A chunk: a `Message`, a message object, or a plain body if the stream has a topic. */
 export type WritableChunk<Body = MessageBody> =
   Message | (Omit<MessageInit<Body>, 'topic'> & { topic?: string | undefined }) | Body
 
 /**
- * A Writable in object mode that sends what is written to it.
+ * An object-mode `Writable` that sends each chunk.
  *
- * A write ends at once while the messages on their way are within the limits of the options. `finish` comes when
- * brokers have acknowledged everything. The first message that fails destroys the stream with a `WriteError`, which has
- * the message. Other messages may still be on their way then. {@link acknowledgedUpTo} tells where to go on.
+ * Writes complete immediately while the messages in flight are within the limits. `finish` is emitted once every
+ * message is acknowledged. The first failure destroys the stream with a `WriteError` that contains the message; other
+ * messages may still be in flight. Resume from {@link acknowledgedUpTo}.
  */
 export class MessageWritable<Body = MessageBody> extends Writable {
   readonly #send: (message: Message) => Promise<SendResult>
@@ -49,8 +49,8 @@ export class MessageWritable<Body = MessageBody> extends Writable {
 
   /**
    * @param send sends a message
-   * @param serializer makes bodies of what is written, where the producer has one
-   * @throws ConfigError for an option that is unknown or wrong
+   * @param serializer the producer's serializer, if it has one
+   * @throws ConfigError if an option is unknown or invalid
    */
   constructor(
     send: (message: Message) => Promise<SendResult>,
@@ -65,14 +65,14 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     this.#options = checked
   }
 
-  /** How many messages brokers have acknowledged, in any order. */
+  /** The number of acknowledged messages, in any order. */
   get acknowledged(): number {
     return this.#written - this.#unacknowledged.size
   }
 
   /**
-   * How many messages brokers have acknowledged without a gap, counted from the first one. After a failure, an import
-   * that skips so many loses nothing. The number can still grow then; it is final after the producer's `shutdown()`.
+   * The number of consecutive acknowledged messages from the start of the stream. After a failure, an import can skip
+   * this many without loss. It can still grow after the failure, and is final after the producer's `shutdown()`.
    */
   get acknowledgedUpTo(): number {
     const [first = this.#written] = this.#unacknowledged
@@ -129,7 +129,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     if (chunk instanceof Message) return chunk
     const init = hasBody(chunk) ? chunk : { body: chunk as Body }
     const topic = init.topic ?? this.#options.topic
-    if (topic === undefined) throw new InvalidArgumentError('the message has no topic, and the stream has none either')
+    if (topic === undefined) throw new InvalidArgumentError('the message has no topic: set one on the message or in asWritable({ topic })')
     return toMessage(init.topic === topic ? (init as MessageInit<Body>) : { ...init, topic }, this.#serializer)
   }
 }

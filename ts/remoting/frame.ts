@@ -11,7 +11,7 @@ export interface Frame {
   readonly language: number
   /** Ordinal of `MQVersion`. */
   readonly version: number
-  /** Correlates an answer with its request. */
+  /** Correlates a response with its request. */
   readonly opaque: number
   /** Bit 0: response; bit 1: oneway. */
   readonly flag: number
@@ -21,8 +21,8 @@ export interface Frame {
 }
 
 /**
- * Encodes a frame with its length. A code beyond 16 bits makes the header JSON, whatever was asked for.
- * @throws InvalidArgumentError if the frame is above 16 MiB, a header name is above 32,767 bytes, or a field is malformed
+ * Encodes a frame, including its length prefix. A code that exceeds 16 bits forces a JSON header.
+ * @throws InvalidArgumentError if the frame exceeds 16 MiB, a header name exceeds 32,767 bytes, or a field is invalid
  */
 export function encodeFrame(frame: Frame): Buffer {
   const { remark, body, ...rest } = frame

@@ -41,7 +41,7 @@ export class PendingPromise<T> implements PendingCall, AbortListener {
   }
 
   onSent(): void {
-    this.onFailed(new ProtocolError(`${this.#what} was answered as if it were a send`))
+    this.onFailed(new ProtocolError(`${this.#what} received an unexpected send response`))
   }
 
   onFailed(error: RocketMQError): void {

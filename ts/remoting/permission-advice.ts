@@ -54,15 +54,15 @@ export function permissionAdvice(
   requestCode: number
 ): string | undefined {
   if (/username cannot be null|no accesskey is configured/i.test(remark)) {
-    return 'the broker takes signed requests only: give the option credentials'
+    return 'the broker requires signed requests: give the option credentials'
   }
   if (accessKey === undefined) return undefined
   const signedAs = `signed with access key ${quoted(accessKey)}`
-  if (/signature/i.test(remark)) return `${signedAs}: see that credentials.secretKey is the key of this user`
+  if (/signature/i.test(remark)) return `${signedAs}: check that credentials.secretKey is this user's password`
   if (/^User:.* is not found\.|^User:.* not found\.|no acl config for/i.test(remark)) {
-    return `${signedAs}, which the broker does not know: rocketmq-native users create or mqadmin createUser makes users`
+    return `${signedAs}, which the broker does not know: create the user with rocketmq-native users create or mqadmin createUser`
   }
-  if (/^User:.* is disabled\./.test(remark)) return `${signedAs}: mqadmin updateUser -s enable lets the user in again`
+  if (/^User:.* is disabled\./.test(remark)) return `${signedAs}: enable the user with mqadmin updateUser -s enable`
   const denied = /has no permission to access (Topic|Group|Cluster)?(\S*) from/.exec(remark)
   if (denied !== null) {
     const [, kind, name] = denied

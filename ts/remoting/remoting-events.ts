@@ -3,27 +3,27 @@ import { Tracing } from '../diagnostics.js'
 import type { RemotingCommand, RemotingRequest } from './types.js'
 
 /**
- * What the tracing channel `rocketmq-native:request` says of a request to a broker or name server that waits for its
- * answer; one object from start to end. Sends of messages and pulls have a way of their own and are not among them.
+ * The event of the tracing channel `rocketmq-native:request`, for requests that expect a response, except sends and
+ * pulls. The same object is published from start to end.
  */
 export interface RequestEvent {
-  /** `host:port` of who is asked. */
+  /** `host:port` of the broker or name server. */
   readonly address: string
   /** `RequestCode`. */
   readonly code: number
-  /** Bytes of the body of the request. */
+  /** Size of the request body, in bytes. */
   readonly bodyBytes: number
-  /** At the end: the code of the answer, `ResponseCode`; undefined when none came. */
+  /** Set on completion: the `ResponseCode`, or undefined if no response arrived. */
   responseCode?: number | undefined
-  /** At the end: why no answer came. */
+  /** Set if no response arrived. */
   error?: unknown
 }
 
-/** What the channel `rocketmq-native:connection:closed` says when a connection has ended. */
+/** The event of the channel `rocketmq-native:connection:closed`. */
 export interface ConnectionClosedEvent {
-  /** `host:port` of the other side. */
+  /** `host:port` of the peer. */
   readonly address: string
-  /** Why, in words. */
+  /** A description of why the connection closed. */
   readonly reason: string
 }
 

@@ -99,7 +99,7 @@ export function sendCodeOf({ batch, reply = false }: { readonly batch: boolean; 
   return batch ? RequestCode.SEND_BATCH_MESSAGE : RequestCode.SEND_MESSAGE_V2
 }
 
-/** What is answered: the codes of `remoting/protocol/ResponseCode.java` that this package acts on by name. */
+/** The response codes that this package handles (`remoting/protocol/ResponseCode.java`). */
 export const ResponseCode = {
   SUCCESS: 0,
   SYSTEM_ERROR: 1,

@@ -12,13 +12,13 @@ export interface HookedRequest {
 }
 
 /**
- * Sees each request of a client to brokers and name servers, and the answer (`remoting/RPCHook.java`). Sends have the one-letter names
- * of SendMessageRequestHeaderV2, and cost some microseconds more with a hook. Answers to pulls come without their messages. If a hook
- * throws before a request, the request fails; if it throws after an answer, the call that waits for the answer fails.
+ * Intercepts each request to a broker or name server, and its response (`remoting/RPCHook.java`). Sends use the
+ * one-letter field names of SendMessageRequestHeaderV2, and a hook adds a few microseconds to each. Pull responses are
+ * passed without their messages. If either method throws, the request fails.
  */
 export interface RPCHook {
-  /** Called before a request leaves. */
+  /** Called before a request is sent. */
   doBeforeRequest(remoteAddr: string, request: HookedRequest): void
-  /** Called after the answer came, whatever its code. Requests without an answer have no such call. */
+  /** Called for every response, whatever its code. Not called for one-way requests or when no response arrives. */
   doAfterResponse(remoteAddr: string, request: HookedRequest, response: RemotingCommand): void
 }

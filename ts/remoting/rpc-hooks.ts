@@ -63,7 +63,7 @@ export class HookedSend implements SendWaiter {
   }
 
   onSent(): void {
-    this.onFailed(new ProtocolError(`a request to ${this.#address} was answered as if it were a send`))
+    this.onFailed(new ProtocolError(`a request to ${this.#address} received an unexpected send response`))
   }
 
   onResponse(response: RemotingCommand): void {

@@ -3,13 +3,13 @@ import { ConfigError } from '../errors.js'
 import type { NativeCredentials } from '../native.js'
 import { suggestion } from '../options.js'
 
-/** What credentials are made of. */
+/** The fields of {@link SessionCredentials}. */
 export interface SessionCredentialsInit {
-  /** The name of the user; ACL 1.0 calls it the access key. */
+  /** The user name, called the access key in ACL 1.0. */
   readonly accessKey: string
-  /** What only the user and the broker know; it is never sent. */
+  /** The user's password. It signs requests and is never sent. */
   readonly secretKey: string
-  /** Sent and signed along, where temporary keys come with one. @default none */
+  /** The token of temporary credentials. It is sent with each request and covered by the signature. @default none */
   readonly securityToken?: string | undefined
 }
 
@@ -19,8 +19,8 @@ export let revealCredentials: (credentials: SessionCredentials) => NativeCredent
 export let credentialsVersion: (credentials: SessionCredentials) => number
 
 /**
- * The keys by which clients sign their requests (`acl/common/SessionCredentials.java`). Many clients can share one object, and
- * `update()` changes the keys of all of them. Neither its printed form nor its JSON has a secret in it.
+ * Credentials for signing requests (`acl/common/SessionCredentials.java`). Clients can share one object, and `update()`
+ * rotates the keys for all of them. Secrets are omitted from its inspected form and its JSON.
  */
 export class SessionCredentials {
   #values: NativeCredentials
@@ -31,7 +31,7 @@ export class SessionCredentials {
     credentialsVersion = credentials => credentials.#version
   }
 
-  /** @throws ConfigError when a part is missing or no text */
+  /** @throws ConfigError if a key is missing or is not a non-empty string */
   constructor(init: SessionCredentialsInit) {
     this.#values = checked(init)
   }
@@ -42,28 +42,28 @@ export class SessionCredentials {
   }
 
   /**
-   * Replaces the keys (`SessionCredentials.java#updateContent`). Requests made before are sent with the old ones.
+   * Replaces the keys (`SessionCredentials.java#updateContent`). Earlier requests keep the old signature.
    *
-   * @throws ConfigError as the constructor; the keys in use stay
+   * @throws ConfigError if a key is invalid; the current keys are kept
    */
   update(init: SessionCredentialsInit): void {
     this.#values = checked(init)
     this.#version++
   }
 
-  /** Whether both sign alike. */
+  /** Whether both have the same keys and token. */
   equals(other: SessionCredentials): boolean {
     const { accessKey, secretKey, securityToken } = other.#values
     const mine = this.#values
     return mine.accessKey === accessKey && mine.secretKey === secretKey && mine.securityToken === securityToken
   }
 
-  /** Without the secrets. */
+  /** Omits the secrets. */
   toJSON(): { accessKey: string } {
     return { accessKey: this.accessKey }
   }
 
-  /** Without the secrets. */
+  /** Omits the secrets. */
   [inspect.custom](): string {
     return `SessionCredentials { accessKey: ${inspect(this.accessKey)} }`
   }
@@ -76,10 +76,10 @@ function isText(value: unknown): boolean {
 /** No text of these errors has a value in it: it might be a secret in the wrong place. */
 function checked(init: SessionCredentialsInit): NativeCredentials {
   const { accessKey, secretKey, securityToken } = init
-  if (!isText(accessKey)) throw new ConfigError('credentials.accessKey must be a text')
-  if (!isText(secretKey)) throw new ConfigError('credentials.secretKey must be a text')
+  if (!isText(accessKey)) throw new ConfigError('credentials.accessKey must be a non-empty string')
+  if (!isText(secretKey)) throw new ConfigError('credentials.secretKey must be a non-empty string')
   if (securityToken === undefined) return { accessKey, secretKey }
-  if (!isText(securityToken)) throw new ConfigError('credentials.securityToken must be a text, or be left out')
+  if (!isText(securityToken)) throw new ConfigError('credentials.securityToken must be a non-empty string, or omitted')
   return { accessKey, secretKey, securityToken }
 }
 

@@ -8,36 +8,29 @@ import { type OptionsInput, bool, custom, readOptions } from '../options.js'
 import { isUint8Array } from '../realm.js'
 
 /**
- * PEM, or the name of a file with PEM in it. A text is PEM when it has a `-----BEGIN` line, as it is or in base64; it may have `\\n`
- * for its line ends, as environment variables do.
+ * PEM data, or the path of a PEM file. A string is PEM data if it contains `-----BEGIN`, directly or after base64
+ * decoding. Line breaks may be escaped as `\n`, as is common in environment variables.
  */
 export type PemSource = string | Uint8Array
 
-/** How a client speaks TLS. The names and meanings are those of node:tls. */
+/** Client TLS options, named as in `node:tls`. */
 export const TLS_OPTIONS = {
   /**
-   * Certificates of the authorities that the client trusts, or of the servers themselves. They replace the default
-   * ones.
-   * @default those that Node.js trusts, `NODE_EXTRA_CA_CERTS` included
+   * Trusted CA certificates, or the servers' own certificates. They replace the default CAs.
+   * @default the CAs of Node.js, including `NODE_EXTRA_CA_CERTS`
    */
   ca: custom<PemSource | readonly PemSource[] | undefined>(undefined, (_, given) => given),
-  /**
-   * The certificate of this client, for servers that ask for one, with those between it and its authority.
-   * @default none
-   */
+  /** The client certificate, followed by any intermediates, for mutual TLS. @default none */
   cert: custom<PemSource | undefined>(undefined, (_, given) => given),
   /** The private key of `cert`. @default none */
   key: custom<PemSource | undefined>(undefined, (_, given) => given),
   /** The passphrase of `key`. @default none */
   passphrase: custom<string | undefined>(undefined, (_, given) => {
     // The value is not told: it is a secret.
-    if (typeof given !== 'string') throw new ConfigError('option tls.passphrase must be a text')
+    if (typeof given !== 'string') throw new ConfigError('option tls.passphrase must be a string')
     return given
   }),
-  /**
-   * The name that every server's certificate must have, where that is not the host connected to.
-   * @default the host connected to
-   */
+  /** The name to verify in every server's certificate. @default the host connected to */
   servername: custom<string | undefined, string>(undefined, (key, given) => {
     if (typeof given !== 'string' || !/^[\w.:-]{1,253}$/.test(given)) {
       throw new ConfigError(`option tls.${key} must be a host name or an IP address, not ${quoted(given)}`)
@@ -45,26 +38,22 @@ export const TLS_OPTIONS = {
     return given
   }),
   /**
-   * The client verifies servers. With `false` it takes whoever answers, and a third party can read everything. The
-   * environment variable `NODE_TLS_REJECT_UNAUTHORIZED` has no effect.
+   * Verifies server certificates. With `false`, a man in the middle can read all traffic.
+   * `NODE_TLS_REJECT_UNAUTHORIZED` has no effect.
    * @default true
    */
   rejectUnauthorized: bool(true),
-  /**
-   * With `false`, a trusted authority must have signed a server's certificate, but the name in it may be any. Apache's
-   * clients never compare names.
-   * @default true
-   */
+  /** With `false`, the certificate chain is verified but the host name is not, as in Apache's clients. @default true */
   checkServerIdentity: bool(true)
 }
 
-/** What the option `tls` may be besides true and false. @interface */
+/** The object form of the `tls` option. @interface */
 export type TlsOptions = OptionsInput<typeof TLS_OPTIONS>
 
 /** The settings themselves, for the addon alone. */
 export let revealTls: (settings: TlsSettings) => NativeTls
 
-/** TLS settings that were found good. Nothing that is printed of them has the private key in it. */
+/** Validated TLS settings. The private key is omitted from their inspected form and their JSON. */
 export class TlsSettings {
   readonly #native: NativeTls
 
@@ -72,7 +61,7 @@ export class TlsSettings {
     revealTls = settings => settings.#native
   }
 
-  /** @throws ConfigError for what cannot be read or does not go together */
+  /** @throws ConfigError if a certificate or key is unreadable, or they do not match */
   constructor(options: TlsOptions) {
     const given = readOptions('tls', TLS_OPTIONS, options)
     const { ca, servername } = given
@@ -89,18 +78,18 @@ export class TlsSettings {
     }
   }
 
-  /** Whether both connect alike. */
+  /** Whether both have the same settings. */
   equals(other: TlsSettings): boolean {
     return formOf(this.#native) === formOf(other.#native)
   }
 
-  /** What can be told. */
+  /** Omits certificates and keys. */
   toJSON(): { servername: string | undefined; rejectUnauthorized: boolean; checkServerIdentity: boolean } {
     const { serverName, verifyCertificate, verifyName } = this.#native
     return { servername: serverName, rejectUnauthorized: verifyCertificate, checkServerIdentity: verifyName }
   }
 
-  /** What can be told. */
+  /** Omits certificates and keys. */
   [inspect.custom](): string {
     return `TlsSettings ${inspect(this.toJSON())}`
   }
@@ -139,7 +128,7 @@ function ownCertificate(
 ): Pick<NativeTls, 'certificate' | 'privateKey'> {
   if (cert === undefined && key === undefined) return {}
   if (cert === undefined || key === undefined) {
-    throw new ConfigError('options tls.cert and tls.key go together: one of them is missing')
+    throw new ConfigError('options tls.cert and tls.key must be set together: one of them is missing')
   }
   const chain = certificates('option tls.cert', cert)
   const privateKey = readKey(key, passphrase)
@@ -159,7 +148,7 @@ function readKey(key: PemSource, passphrase: string | undefined): KeyObject {
     const advice = !encrypted
       ? ''
       : passphrase === undefined
-        ? ' (it is encrypted: give tls.passphrase)'
+        ? ' (it is encrypted: set tls.passphrase)'
         : ' (is tls.passphrase right?)'
     throw new ConfigError(`option tls.key cannot be read: ${toError(error).message}${advice}`, { cause: error })
   }
@@ -187,7 +176,7 @@ function readPem(name: string, source: PemSource): { pem: string; file: string }
     const text = Buffer.from(source.buffer, source.byteOffset, source.length).toString()
     return { pem: pemIn(text) ?? text, file: '' }
   }
-  if (typeof source !== 'string') throw new ConfigError(`${name} must be PEM or the name of a file with PEM`)
+  if (typeof source !== 'string') throw new ConfigError(`${name} must be PEM data or the path of a PEM file`)
   const given = pemIn(source)
   if (given !== undefined) return { pem: given, file: '' }
   try {

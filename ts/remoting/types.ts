@@ -5,13 +5,13 @@ import type { RPCHook } from './rpc-hook.js'
 import type { SessionCredentials } from './session-credentials.js'
 import type { TlsSettings } from './tls-settings.js'
 
-/** One remoting frame as JavaScript sees it. Header values travel as strings, as they do on the wire. */
+/** A decoded remoting frame. Header values are strings, as on the wire. */
 export interface RemotingCommand {
   /** Request or response code (`RequestCode`, `ResponseCode`). */
   readonly code: number
   /** Ordinal of the sender's version (`MQVersion`), 0 when unknown. */
   readonly version: number
-  /** Free text, the reason of an error as a rule. */
+  /** Free text, usually an error message. */
   readonly remark: string | undefined
   /** Header fields by their names on the wire. */
   readonly extFields: Readonly<Record<string, string>>
@@ -19,7 +19,7 @@ export interface RemotingCommand {
   readonly body: Buffer
 }
 
-/** A value of a request's header. `undefined` is not sent; everything else is sent as its text. */
+/** A request header value. `undefined` is omitted; other values are converted to strings. */
 export type ExtField = string | number | bigint | boolean | Long | undefined
 
 /** A request to be sent. */

@@ -26,10 +26,10 @@ export interface QueueMapping {
 
 /** The logical queues of a static topic, 0 to `count` − 1. Topics of several scopes have several of these. */
 export interface LogicalQueues {
-  /** The broker name that all of them have. */
+  /** The placeholder broker name that the queues share. */
   readonly brokerName: string
   readonly count: number
-  /** Names of the real brokers, by number of the queue. */
+  /** The real broker names, by queue id. */
   readonly brokers: ReadonlyMap<number, string>
 }
 

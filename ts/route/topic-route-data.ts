@@ -19,7 +19,7 @@ export interface QueueData {
   readonly perm: number
 }
 
-/** A broker, master and slaves (`remoting/protocol/route/BrokerData.java`). */
+/** A master and its slaves (`remoting/protocol/route/BrokerData.java`). */
 export interface BrokerData {
   readonly cluster: string
   readonly brokerName: string
@@ -27,13 +27,13 @@ export interface BrokerData {
   readonly brokerAddrs: ReadonlyMap<number, string>
 }
 
-/** Where a topic lives (`remoting/protocol/route/TopicRouteData.java`). */
+/** The brokers and queues of a topic (`remoting/protocol/route/TopicRouteData.java`). */
 export interface TopicRouteData {
-  /** `broker:n;broker:n` for topics whose messages have one global order. */
+  /** The fixed queue counts of an ordered topic, as `broker:n;broker:n`. */
   readonly orderTopicConf: string | undefined
   readonly queueDatas: readonly QueueData[]
   readonly brokerDatas: readonly BrokerData[]
-  /** The queues of a static topic, which stand in the place of `queueDatas`. */
+  /** The queues of a static topic. They take precedence over `queueDatas`. */
   readonly logicalQueues?: readonly LogicalQueues[] | undefined
 }
 
@@ -217,8 +217,8 @@ function listQueues(topic: string, counts: readonly QueueCount[]): MessageQueue[
   if (total > MAX_TOPIC_QUEUES) {
     const [brokerName, most] = counts.reduce((largest, each) => (each[1] > largest[1] ? each : largest))
     throw new RouteError(
-      `the route of topic ${topic} has ${total} queues, ${most} of them on broker ${brokerName}, and a client takes at most ` +
-        `${MAX_TOPIC_QUEUES}; give the topic fewer (mqadmin updateTopic -r -w, or updateOrderConf if it is an ordered one)`
+      `the route of topic ${topic} has ${total} queues, ${most} of them on broker ${brokerName}, and a client supports at most ` +
+        `${MAX_TOPIC_QUEUES}; reduce the count (mqadmin updateTopic -r -w, or updateOrderConf for an ordered topic)`
     )
   }
   return counts.flatMap(([brokerName, count]) =>

@@ -20,13 +20,13 @@ export function checkObject(what: string, value: unknown): void {
 
 /** A text. */
 export function checkText(what: string, value: unknown): void {
-  if (typeof value !== 'string') refuse(what, 'a text', value)
+  if (typeof value !== 'string') refuse(what, 'a string', value)
 }
 
 /** A text or several. */
 export function checkTexts(what: string, value: unknown): void {
   if (typeof value === 'string') return
-  if (!Array.isArray(value)) refuse(what, 'a text or an array of texts', value)
+  if (!Array.isArray(value)) refuse(what, 'a string or an array of strings', value)
   for (const text of value) checkText(`each of ${what}`, text)
 }
 
@@ -40,7 +40,7 @@ export function checkProperties(value: unknown): void {
 
 /** What names a queue. */
 export function checkQueue(topic: string, queueId: number): void {
-  if (typeof topic !== 'string') refuse('topic', 'a text', topic)
+  if (typeof topic !== 'string') refuse('topic', 'a string', topic)
   if (typeof queueId !== 'number' || (queueId | 0) !== queueId || queueId < 0) {
     refuse('queueId', 'a whole number from 0 to 2147483647', queueId)
   }
@@ -48,18 +48,18 @@ export function checkQueue(topic: string, queueId: number): void {
 
 /** A topic that has a form in UTF-8: half a surrogate pair would be stored as another text. */
 export function checkWellFormed(topic: string): void {
-  if (/\p{Surrogate}/u.test(topic)) refuse('topic', 'a text without lone surrogates', topic)
+  if (/\p{Surrogate}/u.test(topic)) refuse('topic', 'a string without lone surrogates', topic)
 }
 
 /** A whole number of 32 bits. */
 export function int32(what: string, value: number): number {
-  if (typeof value !== 'number' || (value | 0) !== value) refuse(what, 'a whole number of 32 bits', value)
+  if (typeof value !== 'number' || (value | 0) !== value) refuse(what, 'a 32-bit integer', value)
   return value
 }
 
 /** A limit, 1 or more; one beyond 32 bits is as good as none. */
 export function limit(what: string, value: number): number {
-  if (typeof value !== 'number' || !(value >= 1)) refuse(what, 'a number from 1', value)
+  if (typeof value !== 'number' || !(value >= 1)) refuse(what, 'a number of at least 1', value)
   return Math.min(Math.floor(value), 0xffffffff)
 }
 

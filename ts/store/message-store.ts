@@ -54,10 +54,10 @@ const DEFAULT_BYTES = 256 * 1024
 const ITERATION_COUNT = 256
 
 /**
- * Writes and reads Apache's store files in this process, without a broker.
+ * Reads and writes Apache's store files in this process, without a broker.
  *
- * Puts and gets run at once, on the calling thread. A put copies to the page cache, and a get reads mapped files. Only
- * opening, closing and waiting for the disk use other threads.
+ * Puts and gets run synchronously on the calling thread: a put copies to the page cache, and a get reads memory-mapped
+ * files. Only opening, closing and flushing use other threads.
  *
  * ```ts
  * await using store = await MessageStore.open({ directory: 'data' })
@@ -98,11 +98,11 @@ export class MessageStore {
   }
 
   /**
-   * Opens a store, or makes a new one. The promise resolves when recovery has ended.
+   * Opens or creates a store. Resolves when recovery is complete.
    *
-   * @throws ConfigError for a wrong option
-   * @throws StoreError if another process uses the directory, if it cannot be read or written, if its files have
-   *   another size than you gave, or if recovery would have to cut acknowledged messages
+   * @throws ConfigError if an option is unknown or invalid
+   * @throws StoreError if another process has locked the directory, it cannot be read or written, its file sizes differ
+   *   from the options, or recovery would have to truncate acknowledged messages
    */
   static async open(options: MessageStoreOptions): Promise<MessageStore> {
     const settings = readOptions('MessageStore', STORE_OPTIONS, options ?? {})
@@ -129,16 +129,16 @@ export class MessageStore {
   }
 
   /**
-   * Stores a message. With `ASYNC_FLUSH` the promise resolves at once, with `SYNC_FLUSH` when the message is on disk.
-   * All puts of a tick share one fdatasync.
+   * Stores a message. Resolves immediately with `ASYNC_FLUSH`, and once the message is on disk with `SYNC_FLUSH`. All
+   * puts of one tick share an fdatasync.
    *
-   * If the fdatasync takes longer than `syncFlushTimeoutMs`, the message is stored all the same, and the result has the
-   * status `FLUSH_DISK_TIMEOUT`. A put does not wait for a message with `waitStoreMsgOK: false`
-   * (`store/CommitLog.java#handleDiskFlush`); the disk has it within `flushIntervalMs`.
+   * If the fdatasync exceeds `syncFlushTimeoutMs`, the message is still stored and the status is `FLUSH_DISK_TIMEOUT`.
+   * A message with `waitStoreMsgOK: false` does not wait for the disk (`store/CommitLog.java#handleDiskFlush`), and is
+   * flushed within `flushIntervalMs`.
    *
-   * @throws InvalidArgumentError if the message cannot be stored; nothing is stored then
-   * @throws StoreError if the message could not be written, or if the fdatasync failed: then the message can be read,
-   *   but may not be on disk
+   * @throws InvalidArgumentError if the message is invalid; nothing is stored
+   * @throws StoreError if the write failed, or if the fdatasync failed, in which case the message is readable but may
+   *   not be on disk
    */
   async put(message: StoreMessage): Promise<PutResult> {
     const result = this.append(message)
@@ -146,7 +146,7 @@ export class MessageStore {
     return result
   }
 
-  /** Stores several messages, or none if one of them fails. All else is as in {@link put}. */
+  /** Stores all of the messages or none. Otherwise the same as {@link put}. */
   async putBatch(messages: readonly StoreMessage[]): Promise<PutResult[]> {
     const results = this.appendBatch(messages)
     if (this.#waitsForDisk && this.#waits && results.length > 0) {
@@ -157,10 +157,10 @@ export class MessageStore {
   }
 
   /**
-   * Stores a message in the page cache, whatever `flushDiskType` says. The message can be read, and outlives this
-   * process, but not yet a power cut. See {@link flush}.
+   * Stores a message in the page cache, regardless of `flushDiskType`. The message is readable and survives a process
+   * crash, but not a power failure until it is flushed. See {@link flush}.
    *
-   * @throws as {@link put}
+   * @throws the errors of {@link put}
    */
   append(message: StoreMessage): PutResult {
     this.#writable()
@@ -174,7 +174,7 @@ export class MessageStore {
     }
   }
 
-  /** Stores several messages in the page cache, or none if one of them fails. All else is as in {@link append}. */
+  /** Stores all of the messages in the page cache or none. Otherwise the same as {@link append}. */
   appendBatch(messages: readonly StoreMessage[]): PutResult[] {
     this.#writable()
     if (!Array.isArray(messages)) refuse('messages', 'an array', messages)
@@ -202,12 +202,12 @@ export class MessageStore {
   /**
    * Resolves when everything stored so far is on disk.
    *
-   * @throws StoreError if the disk fails, or does not answer within `syncFlushTimeoutMs`
+   * @throws StoreError if the flush fails or exceeds `syncFlushTimeoutMs`
    */
   async flush(): Promise<void> {
     this.#open()
     if ((await this.#flush.until(this.#end)) === 'PUT_OK') return
-    throw new StoreError(`what was stored in ${this.directory} was not on disk within ${this.#syncFlushTimeoutMs} ms`)
+    throw new StoreError(`the store in ${this.directory} was not flushed to disk within ${this.#syncFlushTimeoutMs} ms`)
   }
 
   async #waitFlushed(position: number): Promise<PutMessageStatus> {
@@ -217,12 +217,12 @@ export class MessageStore {
   }
 
   /**
-   * Reads the messages of a queue from an offset on. They are views of a shared buffer; to keep one for long, keep its
-   * `clone()`. Compressed bodies are decompressed. If that fails, the message has its body as stored, and the flag
-   * `COMPRESSED` in its `sysFlag`.
+   * Reads messages from a queue, starting at an offset. They are views of a shared buffer, so `clone()` those that you
+   * keep. Compressed bodies are decompressed; if that fails, the message keeps its stored body and the `COMPRESSED` bit
+   * of its `sysFlag`.
    *
-   * @throws InvalidArgumentError if the request is malformed
-   * @throws StoreError if a file cannot be read or a record is damaged
+   * @throws InvalidArgumentError if the request is invalid
+   * @throws StoreError if a file cannot be read or a record is corrupt
    */
   get(request: GetRequest): GetMessageResult {
     this.#open()
@@ -244,9 +244,7 @@ export class MessageStore {
     return { status: GET_STATUSES[status]!, messages, nextBeginOffset: next, minOffset: min, maxOffset: max }
   }
 
-  /**
-   * Reads the message at a place in the commit log, or with an offset message id; undefined if no message begins there.
-   */
+  /** Reads the message with a commit log offset or an `offsetMsgId`. Returns `undefined` if no message starts there. */
   messageAt(place: LongLike | string): MessageExt | undefined {
     this.#open()
     const { low, high } =
@@ -256,21 +254,21 @@ export class MessageStore {
   }
 
   /**
-   * Finds messages by one of their keys, or by their unique key, with the index.
+   * Looks messages up in the index by key or unique id.
    *
-   * A store that is open for writing finds everything that was put before, unless the index is more than 32 MiB of log
-   * behind. In a read-only store whose index is behind, each call catches up with 32 MiB of log, in memory.
-   * `indexLastUpdatePhyOffset` says how far the index reaches.
+   * A writable store finds all earlier puts, unless the index is more than 32 MiB behind the commit log. If the index
+   * of a read-only store is behind, each call indexes another 32 MiB in memory. `indexLastUpdatePhyOffset` reports the
+   * progress.
    *
-   * @throws InvalidArgumentError if the request is malformed
-   * @throws StoreError if the index or the log cannot be read
+   * @throws InvalidArgumentError if the request is invalid
+   * @throws StoreError if the index or the commit log cannot be read
    */
   query(request: QueryRequest): QueryMessageResult {
     this.#open()
     checkObject('request', request)
     const { topic, key, maxCount = DEFAULT_COUNT, begin = 0, end = Number.MAX_SAFE_INTEGER } = request
     checkText('topic', topic)
-    if (typeof key !== 'string' || key === '') refuse('key', 'a text that is not empty', key)
+    if (typeof key !== 'string' || key === '') refuse('key', 'a non-empty string', key)
     checkTime('begin', begin)
     checkTime('end', end)
     const count = limit('maxCount', maxCount)
@@ -284,10 +282,10 @@ export class MessageStore {
   }
 
   /**
-   * Tells the offset of the first message that was stored at or after a time, or with `'upper'` of the last one at or
-   * before it; 0 if there is no such queue.
+   * Returns the offset of the first message stored at or after a time, or with `'upper'` of the last one stored at or
+   * before it. Returns 0 if the queue does not exist.
    *
-   * @throws InvalidArgumentError if the queue, the time or the boundary is malformed
+   * @throws InvalidArgumentError if the queue, the time or the boundary is invalid
    */
   offsetByTime(topic: string, queueId: number, timestampMs: number, boundary: 'lower' | 'upper' = 'lower'): Long {
     this.#open()
@@ -298,17 +296,17 @@ export class MessageStore {
     return toLongOf(attempt(() => this.#native.offsetByTime(number, queueId, timestampMs, boundary === 'upper')))
   }
 
-  /** Tells the first offset of a queue; 0 if there is no such queue. */
+  /** Returns the oldest retained offset of a queue, or 0 if the queue does not exist. */
   minOffset(topic: string, queueId = 0): Long {
     return this.#offsets(topic, queueId)?.minOffset ?? Long.ZERO
   }
 
-  /** Tells the offset that the next message of a queue will get; 0 if there is no such queue. */
+  /** Returns the offset that the next message in a queue will get, or 0 if the queue does not exist. */
   maxOffset(topic: string, queueId = 0): Long {
     return this.#offsets(topic, queueId)?.maxOffset ?? Long.ZERO
   }
 
-  /** Lists all queues that have, or had, a message, by topic and number. */
+  /** Lists all queues that have ever had a message, by topic and queue id. */
   queues(): StoredQueue[] {
     this.#open()
     // One at 0 was made for a message that was refused, or that no queue has: a prepared one.
@@ -320,7 +318,7 @@ export class MessageStore {
     return [...new Set(this.queues().map(({ topic }) => topic))]
   }
 
-  /** Gives the messages of a queue, one after the other. It leaves out offsets whose messages are deleted. */
+  /** Iterates over the messages of a queue. Skips deleted messages. */
   async *queue(topic: string, queueId = 0, range: Range = {}): AsyncGenerator<MessageExt, void, void> {
     checkObject('range', range)
     const end = range.to === undefined ? this.maxOffset(topic, queueId) : toLong('to', range.to)
@@ -338,10 +336,10 @@ export class MessageStore {
   }
 
   /**
-   * Gives all records of the commit log, one after the other, those of all queues and prepared messages too.
+   * Iterates over the commit log: the messages of all queues, and prepared transaction messages.
    *
-   * @throws InvalidArgumentError if no record begins at `from`
-   * @throws StoreError if a file cannot be read or a record is damaged
+   * @throws InvalidArgumentError if no record starts at `from`
+   * @throws StoreError if a file cannot be read or a record is corrupt
    */
   async *log(range: Range = {}): AsyncGenerator<MessageExt, void, void> {
     this.#open()
@@ -368,7 +366,7 @@ export class MessageStore {
     }
   }
 
-  /** Measures the store and each of its queues. */
+  /** Returns the sizes and offsets of the store and each of its queues. */
   async stats(): Promise<StoreStats> {
     this.#open()
     const { min, max, flushed } = this.#native.positions()
@@ -396,17 +394,16 @@ export class MessageStore {
   }
 
   /**
-   * Flushes everything and gives the directory free. The store refuses all calls from then on. Further calls of
-   * `close()` do nothing.
+   * Flushes the store and unlocks the directory. Other methods throw afterwards. Idempotent.
    *
-   * @throws StoreError if something could not be flushed; the next start recovers
+   * @throws StoreError if the flush failed; the next open runs recovery
    */
   close(): Promise<void> {
     this.#closed ??= this.#native.close().catch(rethrow)
     return this.#closed
   }
 
-  /** `close()`. */
+  /** The same as {@link close}, for `await using`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close()
   }

@@ -12,62 +12,58 @@ import {
   str
 } from '../options.js'
 
-/** Options of {@link MessageStore.open}. Apache's names of settings stand in brackets. */
+/** Options of {@link MessageStore.open}. The equivalent Apache settings are in brackets. */
 export const STORE_OPTIONS = {
-  /** The directory of the store, made if missing [`storePathRootDir`]. Required. */
+  /** The store directory, created if missing [`storePathRootDir`]. Required. */
   directory: custom('', (key, given) => {
     if (typeof given === 'string' && given !== '' && !given.includes('\n')) return given
-    throw new ConfigError(`option ${key} must be the name of a directory, not ${quoted(given)}`)
+    throw new ConfigError(`option ${key} must be a directory path, not ${quoted(given)}`)
   }),
-  /** Opens a stopped store to read it. The process writes, makes and locks nothing in the directory. @default false */
+  /** Opens a stopped store without writing, creating or locking any file. @default false */
   readOnly: bool(false),
   /**
-   * What `put()` waits for: the page cache, or with `'SYNC_FLUSH'` an fdatasync [`flushDiskType`].
+   * With `'SYNC_FLUSH'`, `put()` waits for an fdatasync; otherwise only for the page cache [`flushDiskType`].
    * @default 'ASYNC_FLUSH'
    */
   flushDiskType: oneOf(['ASYNC_FLUSH', 'SYNC_FLUSH'] as const, 'ASYNC_FLUSH'),
   /**
-   * Time that `put()` waits for the fdatasync, in milliseconds. After it the result has the status `FLUSH_DISK_TIMEOUT`
+   * How long `put()` waits for the fdatasync before it returns `FLUSH_DISK_TIMEOUT`, in milliseconds
    * [`syncFlushTimeout`].
    * @default 5000
    */
   syncFlushTimeoutMs: int(5_000, 1, 2 ** 31 - 1),
-  /**
-   * Time between two flushes of the commit log when nobody waits for one, in milliseconds [`flushIntervalCommitLog`].
-   * @default 500
-   */
+  /** Interval of background commit log flushes, in milliseconds [`flushIntervalCommitLog`]. @default 500 */
   flushIntervalMs: int(500, 1, 2 ** 31 - 1),
-  /** Length of a commit log file [`mappedFileSizeCommitLog`]. @default that of the existing files, else 1 GiB */
+  /**
+   * Size of a commit log file, in bytes [`mappedFileSizeCommitLog`].
+   * @default the size of existing files, else 1 GiB
+   */
   commitLogFileBytes: optionalInt(1_024, 2 ** 31 - 1),
   /**
-   * Length of a consume queue file [`mappedFileSizeConsumeQueue`].
-   * @default that of the existing files, else 6,000,000
+   * Size of a consume queue file, in bytes [`mappedFileSizeConsumeQueue`].
+   * @default the size of existing files, else 6,000,000
    */
   consumeQueueFileBytes: optionalInt(20, 2 ** 40),
   /**
-   * The store deletes a commit log file so many hours after its last write, by the rules of a broker, and earlier when
-   * the disk fills up [`fileReservedTime`].
-   * @default none: the store deletes nothing
+   * Retention of a commit log file after its last write, in hours. As on a broker, files are deleted earlier if the
+   * disk fills up [`fileReservedTime`].
+   * @default none: nothing is deleted
    */
   fileReservedTimeHours: optionalInt(0, 2 ** 31 - 1),
   /**
-   * The store refuses puts while more than so many percent of the disk are used; with 100 it takes them until a write
-   * fails.
-   * @default as a broker: above 90 percent, until at most 85 are used [`diskSpaceWarningLevelRatio`]
+   * Disk usage in percent above which puts are rejected. With 100 they are accepted until a write fails.
+   * @default as on a broker: from 90% until usage is back at 85% [`diskSpaceWarningLevelRatio`]
    */
   diskFullRatio: optionalInt(1, 100),
-  /**
-   * The store calls it while it recovers from an unclean stop: when a phase begins, then at most every 200 ms.
-   * @default none
-   */
+  /** Reports the progress of crash recovery: at the start of each phase, then at most every 200 ms. @default none */
   onRecovery: optionalFunction<(progress: NativeRecoveryProgress) => void>(),
-  /** The largest body, in bytes [`maxMessageSize`]. @default 4194304 */
+  /** Maximum body size, in bytes [`maxMessageSize`]. @default 4194304 */
   maxMessageBytes: int(4 * 1024 * 1024, 1, 2 ** 30),
-  /** The born host and store host, as `ip:port`, of messages that name none. @default '127.0.0.1:10911' */
+  /** Default born host and store host of messages, as `ip:port`. @default '127.0.0.1:10911' */
   storeHost: str('127.0.0.1:10911')
 }
 
-/** How a store is opened. @interface */
+/** The options of {@link MessageStore.open}. @interface */
 export type MessageStoreOptions = OptionsInput<typeof STORE_OPTIONS> & { directory: string }
 
 /** The checked options. */

@@ -190,8 +190,8 @@ export class PutWriter {
       const entries = isMap(properties) ? properties : Object.entries(properties)
       for (const [name, value] of entries as Iterable<[string, string]>) {
         if (name === MessageConst.UNIQ_KEY) continue
-        if (typeof name !== 'string' || name === '') refuse('the name of a property', 'a text that is not empty', name)
-        if (typeof value !== 'string' || value === '') refuse(`property ${name}`, 'a text that is not empty', value)
+        if (typeof name !== 'string' || name === '') refuse('the name of a property', 'a non-empty string', name)
+        if (typeof value !== 'string' || value === '') refuse(`property ${name}`, 'a non-empty string', value)
         const one = encodeProperty(checkPropertyText('the name of a property', name), checkPropertyText(name, value))
         at = this.#text(at, one)
         // Of two the last counts for every reader.

@@ -4,28 +4,27 @@ import { encodeOffsetMessageId } from '../message/message-id.js'
 import { type Host, hostBytes } from './host.js'
 import type { LongLike } from '../message/record.js'
 
-/** A message to be stored. It can have the fields that a producer or a broker fills in. */
+/** A message to store. It can include the fields that a producer or broker would normally set. */
 export interface StoreMessage {
   readonly topic: string
   /** @default 0 */
   readonly queueId?: number | undefined
   /**
-   * Text, which is stored as UTF-8, or bytes. The store does not compress: compress the body yourself, and say so in
-   * `sysFlag`.
+   * A string, stored as UTF-8, or bytes. The store does not compress: compress the body yourself and set `sysFlag`
+   * accordingly.
    */
   readonly body: string | Uint8Array
   readonly tags?: string | undefined
-  /** The key or keys by which the message can be found. */
+  /** The key or keys to index the message by. */
   readonly keys?: string | readonly string[] | undefined
   /**
-   * Further properties, reserved ones too, but not those of inner batches (`INNER_NUM`) and light queues
-   * (`INNER_MULTI_DISPATCH` with a `%LMQ%` name). A message without `UNIQ_KEY` gets a new unique key, as from a
-   * producer.
+   * Additional properties. Reserved ones are allowed, except those of inner batches (`INNER_NUM`) and light queues
+   * (`INNER_MULTI_DISPATCH` with a `%LMQ%` name). `UNIQ_KEY` is generated if missing.
    */
   readonly properties?: Readonly<Record<string, string>> | ReadonlyMap<string, string> | undefined
-  /** A number of yours. @default 0 */
+  /** An application-defined 32-bit integer. @default 0 */
   readonly flag?: number | undefined
-  /** Bits of `MessageSysFlag`, but not those of inner batches. The store sets those of the hosts itself. @default 0 */
+  /** `MessageSysFlag` bits, except those of inner batches. The store sets the IPv6 host bits itself. @default 0 */
   readonly sysFlag?: number | undefined
   /** Milliseconds since 1970. @default now */
   readonly bornTimestamp?: number | undefined
@@ -45,16 +44,16 @@ export interface StoreMessage {
 }
 
 /**
- * How a put ended, in Apache's words (`store/PutMessageStatus.java`). `FLUSH_DISK_TIMEOUT`: the message is stored and
- * can be read, but with `SYNC_FLUSH` the disk did not have it in time.
+ * The status of a put (`store/PutMessageStatus.java`). `FLUSH_DISK_TIMEOUT` means that the message is stored and
+ * readable, but `SYNC_FLUSH` did not complete in time.
  */
 export type PutMessageStatus = 'PUT_OK' | 'FLUSH_DISK_TIMEOUT'
 
-/** The place of a stored message. */
+/** The status and position of a stored message. */
 export class PutResult {
-  /** Whether the message is as safe as `flushDiskType` wants. */
+  /** Whether the message was flushed as `flushDiskType` requires. */
   readonly status: PutMessageStatus = 'PUT_OK'
-  /** The time at which it was stored, in milliseconds since 1970. */
+  /** The store time, in milliseconds since 1970. */
   readonly storeTimestamp: number
   /** The unique key of the message. */
   readonly msgId: string
@@ -74,24 +73,24 @@ export class PutResult {
     this.#host = host
   }
 
-  /** Its place in the queue; 0 for prepared and rolled back messages, which are in no queue. */
+  /** The offset in the queue. 0 for prepared and rolled-back messages, which are in no queue. */
   get queueOffset(): Long {
     return new Long(this.#queueLow, this.#queueHigh)
   }
 
-  /** Its place in the commit log. */
+  /** The offset in the commit log. */
   get commitLogOffset(): Long {
     return new Long(this.#low, this.#high)
   }
 
-  /** The store host and the place in the commit log, in one text. {@link MessageStore.messageAt} takes it. */
+  /** Encodes the store host and the commit log offset. {@link MessageStore.messageAt} accepts it. */
   get offsetMsgId(): string {
     const { address, port } = typeof this.#host === 'string' ? hostBytes('storeHost', this.#host) : this.#host
     return encodeOffsetMessageId(address, port, this.commitLogOffset)
   }
 }
 
-/** How a get ended, in Apache's words (`GetMessageStatus`), in the order of the addon. */
+/** The values of Apache's `GetMessageStatus`, in the addon's order. */
 export const GET_STATUSES = [
   'FOUND',
   'NO_MATCHED_MESSAGE',
@@ -103,7 +102,7 @@ export const GET_STATUSES = [
   'NO_MATCHED_LOGIC_QUEUE',
   'NO_MESSAGE_IN_QUEUE'
 ] as const
-/** How a get ended, in Apache's words. */
+/** The status of a get, as in Apache's `GetMessageStatus`. */
 export type GetMessageStatus = (typeof GET_STATUSES)[number]
 
 /** Which messages to read from a queue. */
@@ -113,9 +112,9 @@ export interface GetRequest {
   readonly queueId?: number | undefined
   /** The offset of the first message. */
   readonly offset: LongLike
-  /** How many messages at most. @default 32 */
+  /** Maximum number of messages. @default 32 */
   readonly maxCount?: number | undefined
-  /** How many bytes of stored records at most, but always one message. @default 262144 */
+  /** Maximum bytes of stored records. At least one message is returned. @default 262144 */
   readonly maxBytes?: number | undefined
   /** Only messages with one of these tags. */
   readonly tags?: string | readonly string[] | undefined
@@ -137,7 +136,7 @@ export interface QueryRequest {
   readonly topic: string
   /** One of the message's keys, or its unique key. */
   readonly key: string
-  /** How many messages at most, the newest ones. @default 32 */
+  /** Maximum number of messages; the newest are returned. @default 32 */
   readonly maxCount?: number | undefined
   /** Only messages that were stored at this time or later, in milliseconds since 1970. @default 0 */
   readonly begin?: number | undefined
@@ -147,19 +146,19 @@ export interface QueryRequest {
 
 /** The messages that a query found (`QueryMessageResult`). */
 export interface QueryMessageResult {
-  /** In the order of the commit log. */
+  /** In commit log order. */
   readonly messages: MessageExt[]
-  /** The time at which the last indexed message was stored, in milliseconds since 1970; 0 if there is none. */
+  /** The store time of the last indexed message, in milliseconds since 1970, or 0 if there is none. */
   readonly indexLastUpdateTimestamp: number
-  /** Its place in the commit log. */
+  /** The commit log offset of the last indexed message. */
   readonly indexLastUpdatePhyOffset: Long
 }
 
-/** A part of a queue or of the commit log. */
+/** A range of offsets in a queue or in the commit log. */
 export interface Range {
   /** The first offset. @default the oldest */
   readonly from?: LongLike | undefined
-  /** The first offset behind the part. @default the end at the start of the loop */
+  /** The end offset, exclusive. @default the end when iteration starts */
   readonly to?: LongLike | undefined
 }
 
@@ -172,7 +171,7 @@ export interface StoredQueue {
   readonly maxOffset: Long
 }
 
-/** Figures of a store. */
+/** Statistics of a store. */
 export interface StoreStats {
   readonly directory: string
   readonly commitLog: {
@@ -181,16 +180,16 @@ export interface StoreStats {
     /** Everything below this offset is on disk. */
     readonly flushedOffset: Long
     readonly files: number
-    /** Length of its files. */
+    /** Total size of the files. */
     readonly bytes: number
   }
   readonly consumeQueue: { readonly files: number; readonly bytes: number }
   readonly index: { readonly files: number; readonly bytes: number }
   readonly topics: number
-  /** How many messages all queues have together. */
+  /** The number of messages in all queues. */
   readonly depth: Long
   readonly queues: readonly (StoredQueue & {
-    /** How many messages the queue has. */
+    /** The number of messages in the queue. */
     readonly depth: Long
   })[]
 }

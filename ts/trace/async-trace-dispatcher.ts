@@ -103,7 +103,7 @@ export class AsyncTraceDispatcher {
     try {
       await this.#sender.shutdown(signal)
     } catch (error) {
-      this.#report(toError(error), 'ending the message trace')
+      this.#report(toError(error), 'stopping the message trace')
     }
   }
 
@@ -111,7 +111,7 @@ export class AsyncTraceDispatcher {
     // One report for each time the queue fills up.
     if (this.#dropped++ > 0) return
     this.#report(
-      new BusyError(`${MAX_WAITING} trace records wait for ${this.traceTopicName}, more are dropped`),
+      new BusyError(`${MAX_WAITING} trace records are queued for ${this.traceTopicName}; further records are dropped`),
       'tracing messages'
     )
   }

@@ -100,7 +100,7 @@ describe('back-pressure', () => {
       (error: unknown) =>
         error instanceof BusyError &&
         error.retryable &&
-        /10 sends with 10 bytes are under way.*backPressureForAsyncSendNum 10/.test(error.message)
+        /10 sends with 10 bytes are in flight.*backPressureForAsyncSendNum 10/.test(error.message)
     )
     const errors: unknown[] = []
     producer.send({ topic: 'T', body: 'b' }, error => errors.push(error))
@@ -116,7 +116,7 @@ describe('back-pressure', () => {
   it('ends the wait of a send when its time is over, and says so', async t => {
     mockTimers(t)
     const { remoting, producer, sends } = await busy()
-    const late = assert.rejects(producer.send({ topic: 'T', body: 'late' }, 50), /waited 50 ms for its turn/)
+    const late = assert.rejects(producer.send({ topic: 'T', body: 'late' }, 50), /waited 50 ms under back-pressure/)
     t.mock.timers.tick(50)
     await late
     remoting.sends.forEach(stored)

@@ -272,7 +272,7 @@ describe('a CheckForbiddenHook', () => {
     })
     const forbidden = (error: unknown): boolean => {
       assert.ok(error instanceof InvalidArgumentError)
-      assert.match(error.message, /the hook guard forbids to send to MessageQueue \[topic=T.*: not on Sundays/)
+      assert.match(error.message, /the hook guard forbids sending to MessageQueue \[topic=T.*: not on Sundays/)
       assert.equal(error.cause, reason)
       return true
     }
@@ -293,6 +293,6 @@ describe('a CheckForbiddenHook', () => {
   it('cannot decide later', async () => {
     await using at = await scene(send => stored(send))
     at.producer.registerCheckForbiddenHook({ hookName: 'late', checkForbidden: async () => assert.fail('too late') })
-    await assert.rejects(at.producer.send(MESSAGE), /the hook late forbids.*promise, which comes too late/)
+    await assert.rejects(at.producer.send(MESSAGE), /the hook late forbids.*promise, but must be synchronous/)
   })
 })

@@ -116,7 +116,7 @@ describe('the life of a producer', () => {
   it('does not wait at its end for what was refused', async () => {
     const producer = await started(routed())
     const anything = producer.send.bind(producer) as (...args: unknown[]) => Promise<SendResult>
-    await assert.rejects(anything([{ topic: 'T', body: 'b' }], firstQueue, 0), /a batch cannot be sent by a selector/)
+    await assert.rejects(anything([{ topic: 'T', body: 'b' }], firstQueue, 0), /a batch cannot be sent with a selector/)
     await producer.shutdown()
     assert.equal(producer.state, 'SHUTDOWN_ALREADY')
   })

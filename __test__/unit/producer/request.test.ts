@@ -126,7 +126,7 @@ describe('a request', () => {
     mockTimers(t)
     const requesting = producer.request(MESSAGE, 700)
     const failed = assert.rejects(requesting, (error: Error) => {
-      assert.match(error.message, /was sent, but got no reply within 700 ms: nobody consumes it/)
+      assert.match(error.message, /was sent, but got no reply within 700 ms: no consumer received it/)
       return error instanceof TimeoutError && error.clientErrorCode === 10006 && error.timeoutMs === 700
     })
     await settle()

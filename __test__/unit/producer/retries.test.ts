@@ -248,7 +248,7 @@ describe('a send that returns a promise', () => {
         send => send.pending.onResponse({ code: 0, version: 0, remark: undefined, extFields, body: Buffer.alloc(0) }),
         { retryTimesWhenSendFailed: 0 }
       )
-      await assert.rejects(producer.send(MESSAGE), /answered a send with no place that can be read/)
+      await assert.rejects(producer.send(MESSAGE), /returned an invalid send response/)
       await producer.shutdown()
     })
   }

@@ -54,9 +54,9 @@ describe('session credentials', () => {
     const wrong: [unknown, RegExp][] = [
       ['the-secret', /option credentials must be an object with accessKey and secretKey/],
       [null, /must be an object/],
-      [{ accessKey: 'alice' }, /credentials\.secretKey must be a text/],
-      [{ ...INIT, accessKey: ['the-secret'] }, /credentials\.accessKey must be a text/],
-      [{ ...INIT, securityToken: '' }, /credentials\.securityToken must be a text, or be left out/],
+      [{ accessKey: 'alice' }, /credentials\.secretKey must be a non-empty string/],
+      [{ ...INIT, accessKey: ['the-secret'] }, /credentials\.accessKey must be a non-empty string/],
+      [{ ...INIT, securityToken: '' }, /credentials\.securityToken must be a non-empty string, or omitted/],
       [{ ...INIT, secret: 'the-secret' }, /but no secret/]
     ]
     for (const [given, text] of wrong) {

@@ -141,12 +141,12 @@ describe('TLS settings', () => {
       [{ cA: CA }, /tls has no option cA; did you mean ca/],
       [{ ca: 'nowhere.pem' }, /option tls\.ca is neither PEM nor a file that can be read: ENOENT.*nowhere\.pem/],
       [{ ca: KEY }, /option tls\.ca has no PEM certificate in it \(.*client\.key\)/],
-      [{ ca: 7 }, /option tls\.ca must be PEM or the name of a file/],
+      [{ ca: 7 }, /option tls\.ca must be PEM data or the path of a PEM file/],
       [{ ca: [CA, broken] }, /certificate 1 of option tls\.ca \(.*broken\.pem\) cannot be read/],
-      [{ cert: CERT }, /tls\.cert and tls\.key go together/],
-      [{ key: KEY }, /tls\.cert and tls\.key go together/],
+      [{ cert: CERT }, /tls\.cert and tls\.key must be set together/],
+      [{ key: KEY }, /tls\.cert and tls\.key must be set together/],
       [{ cert: CERT, key: fixture('server.key') }, /tls\.key is not the key of the first certificate of tls\.cert/],
-      [{ cert: CERT, key: fixture('client-encrypted.key') }, /it is encrypted: give tls\.passphrase/],
+      [{ cert: CERT, key: fixture('client-encrypted.key') }, /it is encrypted: set tls\.passphrase/],
       [{ cert: CERT, key: fixture('client-encrypted.key'), passphrase: 'wrong word' }, /is tls\.passphrase right/],
       [{ rejectUnauthorized: 'no' }, /rejectUnauthorized must be true or false/]
     ]

@@ -97,7 +97,7 @@ export class AccumulatedBatch {
     if (offsetMsgIds !== undefined && offsetMsgIds.length !== count) {
       const { brokerName } = result.messageQueue
       this.fail(
-        new ProtocolError(`broker ${brokerName} answered a batch of ${count} messages with ${offsetMsgIds.length} ids`)
+        new ProtocolError(`broker ${brokerName} returned ${offsetMsgIds.length} ids for a batch of ${count} messages`)
       )
       return
     }

@@ -5,19 +5,19 @@ import type { MessageQueue } from '../../message/message-queue.js'
 import { splitBatch } from '../../message/batch.js'
 import type { SendOptions, SendResult } from '../types.js'
 
-/** Options of `sendBatch()`. `timeoutMs` holds for each of its requests. */
+/** Options of `sendBatch()`. `timeoutMs` applies to each request. */
 export interface SendBatchOptions extends SendOptions {
-  /** The queue for all messages. @default the next in turn for each request */
+  /** The queue for all messages. @default by `orderingKey`, else round-robin per request */
   readonly messageQueue?: MessageQueue | undefined
-  /** The largest body of a request, in bytes. @default the producer's `maxMessageSize` */
+  /** Maximum size of a request body, in bytes. @default the producer's `maxMessageSize` */
   readonly maxBytes?: number | undefined
 }
 
-/** `sendBatch()` failed after brokers had stored some of the messages. `cause` says why the last request failed. */
+/** `sendBatch()` failed after some of the messages were stored. `cause` is the error of the failed request. */
 export class PartialBatchError extends SendError {
-  /** The results of the stored messages, in the order of the list. */
+  /** The results of the stored messages, in input order. */
   readonly results: readonly SendResult[]
-  /** The places of the stored messages in the list, from 0, ascending. */
+  /** The indexes of the stored messages in the input, ascending. */
   readonly stored: readonly number[]
 
   /** @param stored by default the first ones */
@@ -30,7 +30,7 @@ export class PartialBatchError extends SendError {
   ) {
     const attempts = cause instanceof SendError ? cause.attempts : []
     super(
-      `${results.length} of ${count} messages were stored, then it failed: ${cause.message}`,
+      `${results.length} of ${count} messages were stored before a request failed: ${cause.message}`,
       topic,
       attempts,
       cause

@@ -4,8 +4,7 @@ import type { MessageExt } from '../../message/message-ext.js'
 import { MessageConst, REPLY_MESSAGE_FLAG } from '../../message/properties.js'
 
 /**
- * Makes the message that answers a request. Any producer can send it
- * (`client/utils/MessageUtil.java#createReplyMessage`).
+ * Creates the reply to a request. Any producer can send it (`client/utils/MessageUtil.java#createReplyMessage`).
  *
  * ```ts
  * consumer.eachMessage(async request => {
@@ -13,14 +12,14 @@ import { MessageConst, REPLY_MESSAGE_FLAG } from '../../message/properties.js'
  * })
  * ```
  *
- * @param request what was received
- * @throws InvalidArgumentError (10007) if the request does not name its cluster, which the broker adds
+ * @param request the received message
+ * @throws InvalidArgumentError (10007) if the request lacks the `CLUSTER` property, which the broker adds
  */
 export function createReplyMessage(request: Message | MessageExt, body: string | Uint8Array): Message {
   const cluster = request?.getProperty(MessageConst.CLUSTER)
   if (cluster === undefined) {
     throw new InvalidArgumentError(
-      `no reply can be made: ${request === undefined ? 'the request is missing' : 'the message has no property CLUSTER'}`,
+      `cannot create a reply: ${request === undefined ? 'the request is missing' : 'the message has no property CLUSTER'}`,
       { clientErrorCode: ClientErrorCode.CREATE_REPLY_MESSAGE_EXCEPTION }
     )
   }
@@ -33,7 +32,7 @@ export function createReplyMessage(request: Message | MessageExt, body: string |
   })
 }
 
-/** The id of the client that waits for the reply to this request; undefined if the message is not a request. */
+/** Returns the id of the client that is waiting for the reply, or `undefined` if the message is not a request. */
 export function getReplyToClient(request: Message | MessageExt): string | undefined {
   return request.getProperty(MessageConst.MESSAGE_REPLY_TO_CLIENT)
 }

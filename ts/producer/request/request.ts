@@ -15,7 +15,7 @@ import type { SendArguments } from '../send/arguments.js'
 import type { SendCallback } from '../types.js'
 import { timers } from '../../timers.js'
 
-/** Told the end of a request: an error, or the reply (`client/producer/RequestCallback.java`). */
+/** Called when a request completes, with an error or the reply (`client/producer/RequestCallback.java`). */
 export type RequestCallback = ResultCallback<MessageExt>
 
 /** Sends a message to where the arguments say, with these limits; tells the end, and nothing at once. */
@@ -160,7 +160,7 @@ class PendingRequest implements ReplyWaiter, AbortListener {
     const within = `within ${this.#timeoutMs} ms`
     if (this.progress === 'SENT') {
       return new TimeoutError(
-        `${what} was sent, but got no reply ${within}: nobody consumes it, or the reply came later or failed at the replier`,
+        `${what} was sent, but got no reply ${within}: no consumer received it, or the consumer was too slow or failed to reply`,
         this.#timeoutMs,
         { clientErrorCode: ClientErrorCode.REQUEST_TIMEOUT_EXCEPTION }
       )
@@ -176,13 +176,13 @@ class PendingRequest implements ReplyWaiter, AbortListener {
     }
     if (this.progress === 'GREETING') {
       return (
-        `was not sent: not every broker has answered ${within} the heartbeat that makes this client known to it; check that ` +
-        'the brokers this client knows run and can be reached'
+        `was not sent: not every broker responded to this client's heartbeat ${within}; check that ` +
+        'the brokers are running and reachable'
       )
     }
     return (
-      `failed to be sent: no broker acknowledged it ${within}, so it may be stored or not; check that the brokers of the ` +
-      'topic run and can be reached, or allow more time'
+      `failed to be sent: no broker acknowledged it ${within}, so it may or may not be stored; check that the brokers of the ` +
+      'topic are running and reachable, or raise timeoutMs'
     )
   }
 }

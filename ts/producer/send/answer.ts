@@ -23,7 +23,7 @@ export function readSendResult(
   const { msgId, queueId, queueOffset, transactionId, recallHandle, batchUniqId, MSG_REGION, TRACE_ON } = fields
   if (msgId === undefined || !isWhole(queueId) || !isWhole(queueOffset)) {
     const what = `queueId ${queueId}, queueOffset ${queueOffset}, msgId ${msgId}`
-    return new ProtocolError(`broker ${mq.brokerName} answered a send with no place that can be read: ${what}`)
+    return new ProtocolError(`broker ${mq.brokerName} returned an invalid send response: ${what}`)
   }
   return {
     sendStatus,

@@ -52,7 +52,7 @@ export function readSendArguments(args: readonly unknown[], count: number, into:
   if (count > next) readLimits(args[next++], into)
   if (count > next) {
     throw new InvalidArgumentError(
-      'these arguments fit no form of send: (message [, MessageQueue | selector [, arg]] [, timeoutMs | options] [, callback])'
+      'invalid arguments; expected (message [, MessageQueue | selector [, arg]] [, timeoutMs | options] [, callback])'
     )
   }
 }
@@ -80,7 +80,7 @@ export function readLimits(given: unknown, into: Pick<SendArguments, 'timeoutMs'
   const options: SendOptions = typeof given === 'number' ? { timeoutMs: given } : (given as SendOptions)
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {
     throw new InvalidArgumentError(
-      `the limits of a send must be a timeout in milliseconds or an object of options, not ${quoted(given)}`
+      `the options of a send must be a timeout in milliseconds or an object, not ${quoted(given)}`
     )
   }
   if ('brokerName' in options || 'queueId' in options) {

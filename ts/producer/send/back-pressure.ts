@@ -78,11 +78,11 @@ export class BackPressure {
     choose: ChooseQueue | undefined
   ): void {
     if (this.#waits) {
-      const fail = (): void => send.fail(this.#busy(`waited ${timeoutMs} ms for its turn`))
+      const fail = (): void => send.fail(this.#busy(`waited ${timeoutMs} ms under back-pressure`))
       this.#waiting.set(send, { mq, choose, timer: timers.setTimeout(fail, timeoutMs) })
     } else {
       // Never during the call: a callback is called later, always.
-      void Promise.resolve().then(() => send.fail(this.#busy('was refused')))
+      void Promise.resolve().then(() => send.fail(this.#busy('was rejected')))
     }
   }
 
@@ -101,7 +101,7 @@ export class BackPressure {
 
   #busy(what: string): BusyError {
     return new BusyError(
-      `the send ${what}: ${this.#sends} sends with ${this.#bytes} bytes are under way, the limits are ` +
+      `the send ${what}: ${this.#sends} sends with ${this.#bytes} bytes are in flight; the limits are ` +
         `backPressureForAsyncSendNum ${this.#maxSends} and backPressureForAsyncSendSize ${this.#maxBytes}`
     )
   }

@@ -43,7 +43,7 @@ export function chooser(
       throw new InvalidArgumentError('the queue selector threw', { cause: error })
     }
     if (mq?.topic !== topic) {
-      throw new InvalidArgumentError(`the selector chose no queue of topic ${topic}: ${String(mq)}`)
+      throw new InvalidArgumentError(`the selector did not return a queue of topic ${topic}: ${String(mq)}`)
     }
     return mq
   }
@@ -58,7 +58,7 @@ export function batchChooser(
   { mq, selector }: SendArguments,
   messages: readonly Pick<MessageInit, 'orderingKey'>[]
 ): ChooseQueue | undefined {
-  if (selector !== undefined) throw new InvalidArgumentError('a batch cannot be sent by a selector')
+  if (selector !== undefined) throw new InvalidArgumentError('a batch cannot be sent with a selector')
   // What is missing in the list is refused later, with a word on it.
   const first = messages.find(message => message?.orderingKey !== undefined)?.orderingKey
   if (mq !== undefined || first === undefined) return undefined
@@ -69,8 +69,8 @@ export function batchChooser(
     )
     if (other === undefined) return chosen
     throw new InvalidArgumentError(
-      `the ordering keys ${quoted(first)} and ${quoted(other.orderingKey)} belong to different queues, and a batch goes to one; ` +
-        'sendBatch() sends each message to its own'
+      `the ordering keys ${quoted(first)} and ${quoted(other.orderingKey)} belong to different queues, but a batch goes to one queue; ` +
+        'use sendBatch(), which splits messages by queue'
     )
   }
 }

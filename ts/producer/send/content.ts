@@ -19,15 +19,15 @@ import { COMPRESSION_TYPE_FLAGS, MessageSysFlag } from '../../message/sys-flag.j
 import type { ProducerConfig } from '../options.js'
 
 /**
- * A message, or what one is made from. `Body` is what the producer's serializer takes; the body of a `Message` is bytes
- * already and goes as it is. Of a received message (`MessageExt`) topic, body, tags, keys, flag and the user's properties are
- * sent, as a new message.
+ * Anything that can be sent. `Body` is the input of the producer's serializer; the body of a `Message` is already bytes
+ * and is not serialized. A received message (`MessageExt`) is sent as a new message with the same topic, body, tags,
+ * keys, flag and user properties.
  */
 export type Sendable<Body = MessageBody> = Message | MessageExt | MessageInit<Body>
 
 /**
- * Several messages, to be sent as one batch. That a list has no `body` and no `properties` is said for the compiler: it tells which
- * field of a message is wrong, where it would else blame the body for not being a Buffer.
+ * Messages to send as one batch. `body` and `properties` are declared as `never` so that the compiler reports the
+ * invalid field of a single message, instead of reporting that its body is not a Buffer.
  */
 export interface MessageList<Body = MessageBody> extends ReadonlyArray<Sendable<Body>> {
   readonly body?: never

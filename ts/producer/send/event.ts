@@ -12,33 +12,33 @@ import type { Sendable } from './content.js'
 import { isList, toMessage } from './content.js'
 import type { SendResult } from '../types.js'
 
-/** What the tracing channel `rocketmq-native:send` says of a send; one object from start to end. */
+/** The event of the tracing channel `rocketmq-native:send`. The same object is published from start to end. */
 export interface SendEvent {
   /** `ip@instanceName` of the client. */
   readonly clientId: string
   readonly producerGroup: string
   readonly topic: string
-  /** What is sent: one message, or those of a batch. */
+  /** The message, or the messages of a batch. */
   readonly messages: readonly Message[]
-  /** Whether a list was given. */
+  /** Whether an array was passed. */
   readonly batch: boolean
   readonly communicationMode: CommunicationMode
-  /** Bytes of all bodies, before compression. */
+  /** Total size of the bodies in bytes, before compression. */
   readonly bodyBytes: number
   /**
-   * For listeners to `start`: what they put here becomes a property of each message, unless the message has one of that
-   * name. The caller's messages are not changed.
+   * Entries that `start` subscribers add here become properties of each message, unless the message already has that
+   * property. The caller's messages are not modified.
    */
   readonly properties: Record<string, string>
   /** The queue of the last attempt. */
   messageQueue: MessageQueue | undefined
   /** `host:port` of the broker of the last attempt. */
   brokerAddr: string | undefined
-  /** Attempts that were made. */
+  /** The number of attempts so far. */
   attempts: number
-  /** At the end: the answer. Undefined after an error, and after a oneway send. */
+  /** Set on completion. Undefined after an error or a one-way send. */
   result?: SendResult | undefined
-  /** At the end: why it failed. */
+  /** Set on failure. */
   error?: RocketMQError | undefined
 }
 

@@ -68,7 +68,7 @@ export function unsentError(
   if (mq === undefined) {
     return new TimeoutError(`the send to topic ${topic} found no route ${within}: ${awaited}`, timeoutMs, { cause })
   }
-  const text = `the send to topic ${topic} could not be handed to broker ${mq.brokerName} ${within}`
+  const text = `the send to topic ${topic} was not dispatched to broker ${mq.brokerName} ${within}`
   return routes.masterAddress(mq.brokerName) === undefined
     ? new TimeoutError(`${text}, whose address is not known: ${awaited}`, timeoutMs, { cause })
     : new TimeoutError(text, timeoutMs)
