@@ -28,7 +28,7 @@ const TSCONFIG = {
     noUncheckedIndexedAccess: true,
     skipLibCheck: false
   },
-  files: ['esm.mts', 'cjs.cts', 'readme.mts']
+  files: ['esm.mts', 'cjs.cts', ...READMES.map(name => `${name}.mts`)]
 }
 
 const USE = `
@@ -55,11 +55,13 @@ function installPackage(project: string, tarball: string, manifest: Manifest): P
   return run('tar', ['-xzf', tarball, '-C', installed, '--strip-components', '1'])
 }
 
-/** The program in the README, behind the comment that marks it. */
-function readmeExample(): string {
-  const readme = readFileSync(join(repositoryRoot, 'README.md'), 'utf8')
+const READMES = ['README.md', 'README.zh-CN.md']
+
+/** The program that follows the `example` marker in a README. */
+function readmeExample(name: string): string {
+  const readme = readFileSync(join(repositoryRoot, name), 'utf8')
   const code = /<!-- example -->\s*```ts\n(.*?)```/s.exec(readme)?.[1]
-  assert.ok(code, 'the README has an example')
+  assert.ok(code, `${name} has an example`)
   return code
 }
 
@@ -79,7 +81,7 @@ describe('the packed package', () => {
     const required = `import rocketmq = require('rocketmq-native')\nconst { Producer, startServer } = rocketmq\n`
     const types = `type SendResult = rocketmq.SendResult\ntype Server = rocketmq.Server\n`
     writeFileSync(join(project, 'cjs.cts'), `${required}${types}${USE}`)
-    writeFileSync(join(project, 'readme.mts'), readmeExample())
+    for (const name of READMES) writeFileSync(join(project, `${name}.mts`), readmeExample(name))
     writeFileSync(join(project, 'tsconfig.json'), JSON.stringify(TSCONFIG))
     writeFileSync(join(project, 'package.json'), JSON.stringify({ name: 'project', private: true }))
     await run(process.execPath, [tsc, '-p', project]).catch((error: { stdout: string }) => assert.fail(error.stdout))
@@ -134,7 +136,11 @@ describe('the packed package', () => {
     assert.equal(await node(main, '--version'), `${manifest.version}\n`)
   })
 
-  it('does what the README shows', async () => {
-    assert.match(await node('readme.mjs'), /^sent SEND_OK [0-9A-F]{32}\nreceived paid order 1\n$/)
-  })
+  for (const name of READMES) {
+    it(`runs the example of ${name}`, async () => {
+      // The message can arrive before the send resolves.
+      const lines = (await node(`${name}.mjs`)).trimEnd().split('\n').sort()
+      assert.match(lines.join('\n'), /^received paid order 1\nsent SEND_OK [0-9A-F]{32}$/)
+    })
+  }
 })

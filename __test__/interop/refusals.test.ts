@@ -131,10 +131,7 @@ describe('a topic whose permission to write is taken away', () => {
       )
     )
     assert.ok(error instanceof RouteError, String(error))
-    assert.match(
-      error.message,
-      /it is not writable on any broker \(broker-apache: perm 4\).*mqadmin updateTopicPerm/
-    )
+    assert.match(error.message, /it is not writable on any broker \(broker-apache: perm 4\).*mqadmin updateTopicPerm/)
     // Only routes say it: Apache's broker takes what comes all the same (AbstractSendMessageProcessor.java#msgCheck).
     assert.equal((await informed.send({ topic, body: 'x' }, messageQueue)).sendStatus, 'SEND_OK')
     await updateTopic(broker.port, { topic, perm: 6, queues: 2 })

@@ -18,7 +18,8 @@ const read = (path: string): string => readFileSync(join(root, path), 'utf8')
 const docs = readdirSync(join(root, 'docs'))
   .filter(name => name.endsWith('.md'))
   .map(name => `docs/${name}`)
-const pages = ['README.md', 'CHANGELOG.md', 'ARCHITECTURE.md', 'CONTRIBUTING.md', ...docs]
+const readmes = ['README.md', 'README.zh-CN.md']
+const pages = [...readmes, 'CHANGELOG.md', 'ARCHITECTURE.md', 'CONTRIBUTING.md', ...docs]
 
 /** A page without its programs. */
 function prose(path: string): string {
@@ -69,12 +70,26 @@ describe('the documentation', () => {
     )
   })
 
-  it('is led to by the README', () => {
-    const led = new Set(links('README.md').map(({ target }) => target))
-    assert.deepEqual(
-      pages.filter(page => page !== 'README.md' && !led.has(page)),
-      []
-    )
+  for (const readme of readmes) {
+    it(`is linked from ${readme}, page by page`, () => {
+      const linked = new Set(links(readme).map(({ target }) => target))
+      assert.deepEqual(
+        pages.filter(page => page !== readme && !linked.has(page)),
+        []
+      )
+    })
+  }
+
+  it('has the same code and figures in both READMEs', () => {
+    const [english, chinese] = readmes.map(readme => ({
+      code: read(readme)
+        .match(/^```.*?^```/gms)!
+        .map(block => block.replaceAll(/ +(?:#|\/\/) .*/g, '')),
+      figures: prose(readme)
+        .match(/\d+(?:,\d{3})+|\d+ MB/g)!
+        .sort()
+    }))
+    assert.deepEqual(chinese, english)
   })
 
   it('tells the default of every option as it is', () => {

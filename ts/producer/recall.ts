@@ -25,7 +25,9 @@ export function decodeRecallHandle(handle: string): RecallMessageHandle {
     typeof handle === 'string' && /^[\w-]+={0,2}$/.test(handle) ? Buffer.from(handle, 'base64url').toString() : ''
   const [version, topic, brokerName, timestamp, messageId] = text.split(' ')
   if (version !== 'v1' || !topic || !brokerName || !timestamp || !messageId) {
-    throw new InvalidArgumentError(`the recall handle ${quoted(handle)} is invalid; pass the recallHandle of a SendResult`)
+    throw new InvalidArgumentError(
+      `the recall handle ${quoted(handle)} is invalid; pass the recallHandle of a SendResult`
+    )
   }
   return { topic, brokerName, timestampMs: Number(timestamp), messageId }
 }

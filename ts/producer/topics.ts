@@ -43,8 +43,7 @@ export async function createTopic(
   }
   const route = await instance.nameServerApi.getTopicRoute(key, instance.waitOptions(options.signal))
   const addresses = (route?.brokerDatas ?? []).flatMap(broker => broker.brokerAddrs.get(MASTER_ID) ?? [])
-  if (addresses.length === 0)
-    throw new RouteError(`no broker has the topic ${key}, the template for ${newTopic}`)
+  if (addresses.length === 0) throw new RouteError(`no broker has the topic ${key}, the template for ${newTopic}`)
   const settings = {
     topic,
     readQueueNums: queueNum,

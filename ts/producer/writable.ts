@@ -129,7 +129,8 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     if (chunk instanceof Message) return chunk
     const init = hasBody(chunk) ? chunk : { body: chunk as Body }
     const topic = init.topic ?? this.#options.topic
-    if (topic === undefined) throw new InvalidArgumentError('the message has no topic: set one on the message or in asWritable({ topic })')
+    if (topic === undefined)
+      throw new InvalidArgumentError('the message has no topic: set one on the message or in asWritable({ topic })')
     return toMessage(init.topic === topic ? (init as MessageInit<Body>) : { ...init, topic }, this.#serializer)
   }
 }

@@ -7,7 +7,10 @@ const DENIED = 'User:alice has no permission to access Topic:Orders from 10.0.0.
 
 it('advice on a refusal names who signed and what helps', () => {
   assert.match(permissionAdvice('username cannot be null.', undefined, SEND)!, /give the option credentials/)
-  assert.match(permissionAdvice('check signature failed.', 'alice', SEND)!, /"alice": check that credentials\.secretKey/)
+  assert.match(
+    permissionAdvice('check signature failed.', 'alice', SEND)!,
+    /"alice": check that credentials\.secretKey/
+  )
   assert.match(permissionAdvice('Check signature failed for accessKey=alice', 'alice', SEND)!, /credentials\.secretKey/)
   assert.match(permissionAdvice('User:alice is not found.', 'alice', SEND)!, /mqadmin createUser/)
   assert.match(permissionAdvice('No acl config for alice', 'alice', SEND)!, /mqadmin createUser/)

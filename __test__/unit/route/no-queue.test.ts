@@ -20,11 +20,7 @@ describe('a topic without a queue to send to', () => {
       /does not exist, and no broker creates topics automatically .*route of TBW102.*mqadmin updateTopic/
     ],
     ['has no queue at all', route(undefined), /has no queues/],
-    [
-      'may not be written to',
-      route({ perm: 4 }),
-      /it is not writable on any broker \(b: perm 4\).*updateTopicPerm/
-    ],
+    ['may not be written to', route({ perm: 4 }), /it is not writable on any broker \(b: perm 4\).*updateTopicPerm/],
     ['has no queue for writing', route({ writeQueueNums: 0 }), /0 write queues/],
     ['is on a broker without a master', route({}, 1), /the broker b has no master/]
   ]

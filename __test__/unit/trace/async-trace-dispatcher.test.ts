@@ -160,7 +160,9 @@ describe('the trace dispatcher', () => {
     await settle()
     assert.equal(sender.sent.length, 128)
     assert.equal(append(3000), 2028)
-    assert.deepEqual(reports, ['tracing messages: 2048 trace records are queued for RMQ_SYS_TRACE_TOPIC; further records are dropped'])
+    assert.deepEqual(reports, [
+      'tracing messages: 2048 trace records are queued for RMQ_SYS_TRACE_TOPIC; further records are dropped'
+    ])
     while (held.length > 0) {
       for (const release of held.splice(0)) release()
       await settle()

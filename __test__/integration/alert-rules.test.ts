@@ -1,0 +1,38 @@
+/** The Prometheus alert rules in examples/deployment. */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { type TestContext, describe, it } from 'node:test'
+import { startServer } from '../../ts/index.js'
+import { repositoryRoot } from '../interop/helpers/repository.js'
+
+const rules = join(repositoryRoot, 'examples/deployment/alerts.yaml')
+
+/** Skips the test if promtool is not installed, unless REQUIRE_PROMTOOL is set. */
+function promtool(t: TestContext, ...args: string[]): void {
+  const { error, status, stdout, stderr } = spawnSync('promtool', args, { encoding: 'utf8' })
+  if (error !== undefined && !process.env['REQUIRE_PROMTOOL']) return t.skip('promtool is not installed')
+  assert.ifError(error)
+  assert.equal(status, 0, stdout + stderr)
+}
+
+describe('the alert rules', () => {
+  it('use only metrics that the broker exports', async () => {
+    // Only a broker with a role exports the replication metrics.
+    await using server = await startServer({ metricsPort: 0, config: { brokerRole: 'SYNC_MASTER' } })
+    const page = await (await fetch(`http://${server.metricsAddress}/metrics`)).text()
+    // A counter without samples has only its TYPE line.
+    const exported = new Set(page.match(/(?<=^|^# TYPE )rocketmq_\w+/gm))
+    const used = readFileSync(rules, 'utf8').match(/rocketmq_\w+/g)!
+    assert.deepEqual(
+      used.filter(name => !exported.has(name)),
+      []
+    )
+  })
+
+  it('pass promtool check', t => promtool(t, 'check', 'rules', rules))
+
+  it('fire on failures, and stay silent on a healthy cluster', t =>
+    promtool(t, 'test', 'rules', join(repositoryRoot, '__test__/fixtures/alerts.test.yaml')))
+})

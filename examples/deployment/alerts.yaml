@@ -1,0 +1,76 @@
+# Prometheus alert rules for brokers that are scraped as the job "rocketmq". Adjust the thresholds to your workload.
+groups:
+  - name: rocketmq
+    rules:
+      - alert: RocketMQBrokerDown
+        expr: up{job="rocketmq"} == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Broker {{ $labels.instance }} is unreachable.
+
+      - alert: RocketMQServiceStalled
+        expr: rocketmq_service_stalled == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The {{ $labels.service }} service of {{ $labels.instance }} is stalled. The broker's log has the cause.
+
+      # This counter has no sample until its first increment, which increase() alone would miss.
+      - alert: RocketMQMessagesDropped
+        expr: |
+          increase(rocketmq_dropped_messages_total[15m]) > 0
+            or (rocketmq_dropped_messages_total > 0 unless rocketmq_dropped_messages_total offset 15m)
+        labels: { severity: critical }
+        annotations:
+          summary: Broker {{ $labels.instance }} dropped acknowledged messages for {{ $labels.topic }}.
+
+      - alert: RocketMQMessagesExpired
+        expr: max by (cluster, node_id, consumer_group, topic) (rocketmq_consumer_expired_messages) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: Retention deleted messages in {{ $labels.topic }} before {{ $labels.consumer_group }} consumed them.
+
+      - alert: RocketMQConsumerLag
+        expr: |
+          max by (cluster, consumer_group, topic) (rocketmq_consumer_lag_latency_milliseconds{is_system="false"}) > 300000
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Group {{ $labels.consumer_group }} is more than 5 minutes behind on {{ $labels.topic }}.
+
+      # This counter also has no sample until its first increment.
+      - alert: RocketMQDeadLetters
+        expr: |
+          increase(rocketmq_send_to_dlq_messages_total[15m]) > 0
+            or (rocketmq_send_to_dlq_messages_total > 0 unless rocketmq_send_to_dlq_messages_total offset 15m)
+        labels: { severity: warning }
+        annotations:
+          summary: Group {{ $labels.consumer_group }} has new dead letters. List them with "rocketmq-native dlq".
+
+      - alert: RocketMQSlowFlush
+        expr: |
+          rate(rocketmq_storage_flush_latency_milliseconds_sum[5m])
+            / rate(rocketmq_storage_flush_latency_milliseconds_count[5m]) > 1000
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Disk flushes on {{ $labels.instance }} take more than a second on average.
+
+  # Only replicated brokers have these metrics. Replicas share the node_id label, which is their brokerName.
+  - name: rocketmq-replication
+    rules:
+      - alert: RocketMQNoMaster
+        expr: min by (cluster, node_id) (abs(rocketmq_broker_id)) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Broker {{ $labels.node_id }} has no master and does not accept sends.
+
+      # Replace 3 with your number of replicas.
+      - alert: RocketMQUnderReplicated
+        expr: rocketmq_in_sync_replicas < 3 and rocketmq_broker_id == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Broker {{ $labels.node_id }} has only {{ $value }} in-sync replicas.
