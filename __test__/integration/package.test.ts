@@ -16,6 +16,8 @@ interface Manifest {
   readonly dependencies: Readonly<Record<string, string>>
 }
 
+const READMES = ['README.md', 'README.zh-CN.md']
+
 /** What a TypeScript project with the strictest settings has. */
 const TSCONFIG = {
   compilerOptions: {
@@ -54,8 +56,6 @@ function installPackage(project: string, tarball: string, manifest: Manifest): P
   }
   return run('tar', ['-xzf', tarball, '-C', installed, '--strip-components', '1'])
 }
-
-const READMES = ['README.md', 'README.zh-CN.md']
 
 /** The program that follows the `example` marker in a README. */
 function readmeExample(name: string): string {

@@ -241,8 +241,8 @@ describe('the options of servers', () => {
     [{ nameServers: ['a:b'] }, /option nameServers must name servers as host:port, not "a:b"/],
     [{ config: null }, /option config must be an object/],
     [{ config: { listenPort: {} } }, /option config must have texts, .* not object for listenPort/],
-    [{ configText: {} }, /option configText must be a non-empty string/],
-    [{ configText: null }, /option configText must be a non-empty string/],
+    [{ configText: {} }, /option configText must be a string/],
+    [{ configText: null }, /option configText must be a string/],
     [{ onEvent: 5 }, /option onEvent must be a function, not 5/],
     [{ onRecovery: 'x' }, /option onRecovery must be a function/]
   ]

@@ -58,7 +58,7 @@ export const BROKER_OPTIONS = {
   }),
   /** The text of a broker.conf. @default none */
   configText: custom('', (key, given) => {
-    if (typeof given !== 'string') throw new ConfigError(`option ${key} must be a text, not ${quoted(given)}`)
+    if (typeof given !== 'string') throw new ConfigError(`option ${key} must be a string, not ${quoted(given)}`)
     checkConf(given, `option ${key}`)
     return given
   }),

@@ -379,7 +379,7 @@ describe('automatic batching', () => {
     remoting.onSend = ({ pending }) => pending.onSent(0, 0, 1, 0, 'A,B,C', true, undefined)
     await assert.rejects(
       producer.send({ topic: 'T', body: 'b' }),
-      (error: unknown) => error instanceof ProtocolError && /1 messages with 3 ids/.test(error.message)
+      (error: unknown) => error instanceof ProtocolError && /3 ids for a batch of 1 /.test(error.message)
     )
     await producer.shutdown()
   })
