@@ -10,10 +10,12 @@ use rocketmq_store::{EpochFile, MessageStore};
 
 use crate::clients::Clients;
 use crate::meta::Meta;
+use crate::meta::pop_locks::PopLocks;
 use crate::pipeline::half_message::LatestEnds;
 use crate::pipeline::parsed_properties::BrokerProperties;
 use crate::pipeline::waiters::QueueWaiters;
 use crate::pipeline::writer::Writer;
+use crate::services::pop::Checkpoints;
 use crate::services::timer::Timers;
 use crate::stats::BrokerStats;
 
@@ -39,6 +41,8 @@ pub struct Core {
     pub stopping: AtomicBool,
     /// `None` if they are switched off.
     pub(crate) timers: Option<Arc<Mutex<Timers>>>,
+    pub(crate) checkpoints: Arc<Checkpoints>,
+    pub(crate) pop_locks: PopLocks,
     pub(crate) latest_ends: LatestEnds,
     pub(crate) broker_properties: BrokerProperties,
     pub(crate) unique_ids: UniqueIdGenerator,

@@ -59,13 +59,6 @@ pub enum BrokerEvent {
         /// How many queues were asked for.
         asked: i32,
     },
-    /// A group was set to pop the messages of a topic. This broker has no POP, so its members pull them.
-    PullsInsteadOfPop {
-        /// Which topic.
-        topic: String,
-        /// Which group.
-        group: String,
-    },
     /// The store refused a write: the disk is full or broken. Sends are answered SERVICE_NOT_AVAILABLE.
     StoreFailed {
         /// Why.
@@ -187,11 +180,6 @@ impl fmt::Display for BrokerEvent {
                 "topic {topic} keeps its queues though {asked} were asked for: to take queues away set fewer to write than to read \
                  (mqadmin updateTopic -w), and when the others are empty, as many to read"
             ),
-            Self::PullsInsteadOfPop { topic, group } => write!(
-                f,
-                "group {group} is set to pop the messages of {topic}, which this broker cannot: its members pull them, and no more \
-                 of them have messages than there are queues"
-            ),
             Self::StoreFailed { cause } => write!(f, "the store refuses writes: {cause}"),
             Self::LeftOver { what, topic, count } => write!(
                 f,
@@ -252,7 +240,6 @@ impl BrokerEvent {
             }
             Self::PreviousVersionLoaded { file, .. } => warn!(event = "previous_version_loaded", file, "{self}"),
             Self::QueuesKept { topic, .. } => warn!(event = "queues_kept", topic, "{self}"),
-            Self::PullsInsteadOfPop { topic, group } => warn!(event = "pulls_instead_of_pop", topic, group, "{self}"),
             Self::LeftOver { topic, count, .. } => warn!(event = "left_over", topic, count, "{self}"),
             Self::OnewaysRefused { topic, count, .. } => warn!(event = "oneways_refused", topic, count, "{self}"),
             Self::VipPortNotListenedOn { address, .. } => warn!(event = "vip_port_unavailable", %address, "{self}"),

@@ -16,6 +16,8 @@ pub const MAX_FILTER_BYTES: usize = 256 * 1024;
 pub const MAX_FILTER_OPERATORS: usize = 2_048;
 /// Tags of one subscription.
 pub const MAX_FILTER_TAGS: usize = 16_384;
+/// Pops, and changes of an invisible time, with a message that is not acknowledged; each takes about 65 bytes.
+pub const MAX_OPEN_CHECKPOINTS: usize = 16 * 1024 * 1024;
 
 /// Refuses a `count` of `what` above `limit`.
 pub fn check(count: usize, limit: usize, what: impl std::fmt::Display) -> Result<(), Refusal> {

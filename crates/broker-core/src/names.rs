@@ -1,6 +1,10 @@
 //! Names of topics and groups: what is allowed, what is reserved (`common/topic/TopicValidator.java`,
 //! `common/MixAll.java`).
 
+use std::borrow::Cow;
+
+use rocketmq_codec::message::RetryKind;
+
 /// Prefix of a group's retry topic.
 pub const RETRY_GROUP_TOPIC_PREFIX: &str = "%RETRY%";
 /// Prefix of a group's dead letter topic.
@@ -19,6 +23,12 @@ pub const TRANS_CHECK_MAX_TIME_TOPIC: &str = "TRANS_CHECK_MAX_TIME_TOPIC";
 pub const TRANS_CHECK_GROUP: &str = "CID_RMQ_SYS_TRANS";
 /// Where timer messages wait.
 pub const TIMER_TOPIC: &str = "rmq_sys_wheel_timer";
+/// Prefix of the topic with the checkpoints and acks of POP; the cluster's name follows.
+const REVIVE_TOPIC_PREFIX: &str = "rmq_sys_REVIVE_LOG_";
+/// The group whose offsets record the last finished record of each revive queue (`PopAckConstants.java`).
+pub const REVIVE_GROUP: &str = "CID_RMQ_SYS_REVIVE_GROUP";
+/// The group whose offsets record up to which checkpoint the offsets of all other groups have moved. Apache's broker does not use it.
+pub const POP_OFFSETS_GROUP: &str = "CID_RMQ_SYS_POP_OFFSETS";
 /// Prefix of topics that belong to the system.
 pub const SYSTEM_TOPIC_PREFIX: &str = "rmq_sys_";
 /// Prefix of the system's own consumer groups.
@@ -61,6 +71,35 @@ const NOT_ALLOWED_SEND_TOPICS: [&str; 8] = [
 /// The retry topic of a consumer group.
 pub fn retry_topic(group: &str) -> String {
     format!("{RETRY_GROUP_TOPIC_PREFIX}{group}")
+}
+
+/// The topic that holds what a group pops: `topic` itself, or a retry topic (`KeyBuilder#buildPopRetryTopic`).
+pub fn pop_topic<'a>(topic: &'a str, group: &str, retry: RetryKind) -> Cow<'a, str> {
+    match retry {
+        RetryKind::None => topic.into(),
+        RetryKind::V1 => [RETRY_GROUP_TOPIC_PREFIX, group, "_", topic].concat().into(),
+        RetryKind::V2 => [RETRY_GROUP_TOPIC_PREFIX, group, "+", topic].concat().into(),
+    }
+}
+
+/// The inverse of [`pop_topic`].
+pub fn pop_origin<'a>(topic: &'a str, group: &str) -> (&'a str, RetryKind) {
+    let rest = topic.strip_prefix(RETRY_GROUP_TOPIC_PREFIX).and_then(|rest| rest.strip_prefix(group));
+    match rest.and_then(|rest| rest.split_at_checked(1)) {
+        Some(("_", origin)) => (origin, RetryKind::V1),
+        Some(("+", origin)) => (origin, RetryKind::V2),
+        _ => (topic, RetryKind::None),
+    }
+}
+
+/// The topic with the POP checkpoints of a cluster's brokers.
+pub fn revive_topic(cluster: &str) -> String {
+    format!("{REVIVE_TOPIC_PREFIX}{cluster}")
+}
+
+/// Whether a topic holds POP checkpoints, of whichever cluster.
+pub fn is_revive_topic(topic: &str) -> bool {
+    topic.starts_with(REVIVE_TOPIC_PREFIX)
 }
 
 /// The dead letter topic of a consumer group.

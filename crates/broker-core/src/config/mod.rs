@@ -11,7 +11,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::PathBuf;
 
 use rocketmq_auth::SecurityConfig;
-use rocketmq_codec::body::perm;
+use rocketmq_codec::body::{MessageRequestMode, perm};
 use rocketmq_store::StoreConfig;
 
 pub use file::{BrokerConfigFile, ConfigError};
@@ -63,8 +63,28 @@ pub struct BrokerConfig {
     pub trace_on: bool,
     /// `regionId`: the region that producers hear of. Default: `DefaultRegion`.
     pub region_id: String,
-    /// `reviveQueueNum`: queues of the topic in which POP consumption notes what is taken. Default: `8`.
+    /// `reviveQueueNum`: queues of the topic that holds the checkpoints of POP. Default: `8`.
     pub revive_queue_num: i32,
+    /// `defaultMessageRequestMode`: whether consumers that let the broker assign their queues `PULL` or `POP`, unless
+    /// `mqadmin setConsumeMode` says otherwise. Default: `PULL`.
+    pub default_message_request_mode: MessageRequestMode,
+    /// `defaultPopShareQueueNum`: with how many other members such a POP consumer shares its queues; -1 means all.
+    /// Default: `-1`.
+    pub default_pop_share_queue_num: i32,
+    /// `popPollingSize`: how many pops of one group may wait for one topic. Default: `1024`.
+    pub pop_polling_size: usize,
+    /// `enableRetryTopicV2`: new POP retry topics are named `%RETRY%group+topic` instead of `%RETRY%group_topic`.
+    /// Default: `false`.
+    pub enable_retry_topic_v2: bool,
+    /// `popFromRetryProbability`: the percentage of pops that read the retry topic first. Default: `20`.
+    pub pop_from_retry_probability: u8,
+    /// `popFromRetryProbabilityForPriority`: the same on priority topics. Default: `0`.
+    pub pop_from_retry_probability_for_priority: u8,
+    /// `priorityOrderAsc`: on a priority topic a larger number is a higher priority. Default: `true`.
+    pub priority_order_asc: bool,
+    /// `useSeparateRetryQueue`: a POP retry topic has a queue for each queue of its topic, so that redeliveries keep
+    /// their priority. Default: `false`.
+    pub use_separate_retry_queue: bool,
     /// `timerWheelEnable`: the broker takes messages with a delay in seconds or milliseconds, or with a time of
     /// delivery. Default: `true`.
     pub timer_wheel_enable: bool,
@@ -195,6 +215,14 @@ impl BrokerConfig {
             trace_on: true,
             region_id: "DefaultRegion".to_owned(),
             revive_queue_num: 8,
+            default_message_request_mode: MessageRequestMode::Pull,
+            default_pop_share_queue_num: -1,
+            pop_polling_size: 1_024,
+            enable_retry_topic_v2: false,
+            pop_from_retry_probability: 20,
+            pop_from_retry_probability_for_priority: 0,
+            priority_order_asc: true,
+            use_separate_retry_queue: false,
             timer_wheel_enable: true,
             timer_precision_ms: 1_000,
             timer_max_delay_sec: 3 * 24 * 3_600,

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ipnet::IpNet;
+use rocketmq_codec::body::MessageRequestMode;
 use rocketmq_store::FlushDiskType;
 
 use super::{BrokerConfig, BrokerRole, MetricsExporterType};
@@ -68,6 +69,22 @@ pub(crate) const SETTINGS: &[Setting] = &[
     setting!("traceOn", trace_on),
     setting!("regionId", region_id),
     setting!("reviveQueueNum", revive_queue_num),
+    setting!("defaultMessageRequestMode", default_message_request_mode, while running),
+    Setting {
+        key: "defaultPopShareQueueNum",
+        set: |config, value| {
+            config.default_pop_share_queue_num = if value == "-1" { -1 } else { Value::read(value)? };
+            Ok(())
+        },
+        show: |config| config.default_pop_share_queue_num.show(),
+        changes_while_running: true,
+    },
+    setting!("popPollingSize", pop_polling_size, while running),
+    setting!("enableRetryTopicV2", enable_retry_topic_v2, while running),
+    setting!("popFromRetryProbability", pop_from_retry_probability, while running),
+    setting!("popFromRetryProbabilityForPriority", pop_from_retry_probability_for_priority, while running),
+    setting!("priorityOrderAsc", priority_order_asc, while running),
+    setting!("useSeparateRetryQueue", use_separate_retry_queue, while running),
     setting!("timerWheelEnable", timer_wheel_enable),
     Setting {
         key: "timerPrecisionMs",
@@ -301,6 +318,16 @@ impl Value for FlushDiskType {
 
     fn show(&self) -> String {
         if *self == Self::SyncFlush { "SYNC_FLUSH" } else { "ASYNC_FLUSH" }.to_owned()
+    }
+}
+
+impl Value for MessageRequestMode {
+    fn read(text: &str) -> Result<Self, &'static str> {
+        [Self::Pull, Self::Pop].into_iter().find(|mode| mode.name() == text).ok_or("PULL or POP")
+    }
+
+    fn show(&self) -> String {
+        self.name().to_owned()
     }
 }
 

@@ -6,6 +6,13 @@ use std::collections::BTreeMap;
 /// Attribute values by name.
 pub type Attributes = BTreeMap<String, String>;
 
+/// The topic attribute that says which kind of messages it is for.
+pub const MESSAGE_TYPE: &str = "message.type";
+/// The group attribute that says which percentage of its pops heeds the priorities of a topic.
+pub(crate) const PRIORITY_FACTOR: &str = "priority.factor";
+/// The attribute of a group that consumes lite topics.
+pub(crate) const LITE_BIND_TOPIC: &str = "lite.bind.topic";
+
 /// Kinds of messages a topic may be marked for (`TopicMessageType.java`); LITE needs light-weight topics, which are not
 /// there.
 const MESSAGE_TYPES: [&str; 6] = ["UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY"];
@@ -35,9 +42,16 @@ pub fn alter_topic_attributes(current: Option<Attributes>, changes: &Attributes)
     alter(current, changes, verify_topic_attribute)
 }
 
-/// The attributes of a subscription group after `changes`. Apache's only ones belong to light-weight topics.
+/// The attributes of a subscription group after `changes`.
 pub fn alter_group_attributes(current: Option<Attributes>, changes: &Attributes) -> Result<Attributes, String> {
-    alter(current, changes, |key, _, _| Err(format!("unsupported key: {key}")))
+    alter(current, changes, |key, value, _| match key {
+        PRIORITY_FACTOR if value.is_none_or(|value| value.parse::<u8>().is_ok_and(|percent| percent <= 100)) => Ok(()),
+        PRIORITY_FACTOR => Err("value is not in range(0, 100)".to_owned()),
+        _ if key.starts_with("lite.") => {
+            Err(format!("unsupported key: {key}; this broker does not support lite topics"))
+        }
+        _ => Err(format!("unsupported key: {key}")),
+    })
 }
 
 /// `verify(key, value, is_new)`; the value is absent for a deletion.
@@ -85,7 +99,10 @@ fn verify_topic_attribute(key: &str, value: Option<&str>, is_new: bool) -> Resul
             Err("cleanup.policy=COMPACTION is not supported by this broker".to_owned())
         }
         "cleanup.policy" => one_of(&["DELETE"]),
-        "message.type" => one_of(&MESSAGE_TYPES),
+        MESSAGE_TYPE if value == Some("LITE") => {
+            Err("message.type=LITE: this broker does not support lite topics".to_owned())
+        }
+        MESSAGE_TYPE => one_of(&MESSAGE_TYPES),
         "reserve.time" => Err("Update topic reserveTime not supported".to_owned()),
         _ => Err(format!("unsupported key: {key}")),
     }

@@ -8,6 +8,8 @@ pub mod groups;
 pub(crate) mod live_config;
 pub mod locks;
 pub mod offsets;
+pub(crate) mod order_info;
+pub(crate) mod pop_locks;
 pub mod request_modes;
 pub mod routes;
 pub mod static_topics;
@@ -39,6 +41,7 @@ use groups::SubscriptionGroupManager;
 use live_config::LiveConfig;
 use locks::RebalanceLockManager;
 use offsets::ConsumerOffsetManager;
+use order_info::OrderInfos;
 use request_modes::RequestModes;
 use routes::RouteUpdates;
 use static_topics::StaticTopics;
@@ -69,6 +72,8 @@ pub struct Meta {
     pub locks: RebalanceLockManager,
     /// Committed offsets.
     pub offsets: ConsumerOffsetManager,
+    /// The batches of orderly pops.
+    pub(crate) order_infos: Snapshot<OrderInfos>,
     /// Progress of the delay levels.
     pub delay_offsets: Snapshot<DelayOffsets>,
     /// The latest timer checkpoint of the master, which may be this broker, in the format of `config/timercheck`.
@@ -98,6 +103,7 @@ impl Meta {
         let table_file = |name| TableFile::new(file(name), writer.clone());
         let delays = file("delayOffset.json").after_flush_of(store);
         let delays_lost = "how far delayed messages are delivered: the last ones are duplicated";
+        let batches = file("consumerOrderInfo.json").after_flush_of(store);
         Ok(Self {
             topics: TopicConfigManager::load(&config, table_file("topics.json"), routes.clone())?,
             static_topics: StaticTopics::load(table_file("topicQueueMapping.json"))?,
@@ -105,6 +111,8 @@ impl Meta {
             request_modes: RequestModes::load(table_file("messageRequestMode.json"))?,
             locks: RebalanceLockManager::load(Arc::clone(clock), table_file("queueLocks.json")),
             offsets: ConsumerOffsetManager::load(&config, file("consumerOffset.json").after_flush_of(store))?,
+            // Without the file, the queues only open early.
+            order_infos: Snapshot::new(batches.load().ok().flatten().unwrap_or_default(), batches, None),
             delay_offsets: Snapshot::new(delays.load()?.unwrap_or_default(), delays, Some(delays_lost)),
             consumer_filters: ConsumerFilters::load(file("consumerFilter.json")),
             live_config,
@@ -127,6 +135,7 @@ impl Meta {
             (&self.request_modes, OnChange),
             (&self.locks, OnChange),
             (&self.offsets, Periodic),
+            (&self.order_infos, Periodic),
             (&self.delay_offsets, Periodic),
             (&self.consumer_filters.table, Periodic),
             (&stats.half_messages, Periodic),

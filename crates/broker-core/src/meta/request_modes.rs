@@ -8,7 +8,9 @@ use rocketmq_codec::body::MessageRequestMode;
 use rocketmq_codec::json;
 use serde::{Deserialize, Serialize};
 
+use crate::config::BrokerConfig;
 use crate::error::BrokerError;
+use crate::names;
 use crate::persist::table_file::TableFile;
 use crate::persist::{Table, Written};
 
@@ -18,10 +20,11 @@ use crate::persist::{Table, Written};
 pub struct RequestMode {
     /// The group.
     pub consumer_group: String,
-    pub(crate) mode: MessageRequestMode,
-    /// With POP: how many members more have each queue.
+    /// Whether its members pull or pop.
+    pub mode: MessageRequestMode,
+    /// With POP: how many other members share each queue; all of them unless it is positive.
     #[serde(default)]
-    pop_share_queue_num: i32,
+    pub pop_share_queue_num: i32,
     /// The topic.
     pub topic: String,
 }
@@ -34,7 +37,7 @@ pub struct RequestModeFile {
     message_request_mode_map: BTreeMap<String, BTreeMap<String, RequestMode>>,
 }
 
-/// What was set. This broker has no POP: who is to pop pulls, and Apache's broker finds the mode when it takes the directory over.
+/// The modes that were set.
 #[derive(Debug)]
 pub struct RequestModes {
     modes: Mutex<RequestModeFile>,
@@ -56,6 +59,18 @@ impl RequestModes {
     /// The whole table.
     pub fn snapshot(&self) -> impl Serialize + use<> {
         self.modes.lock().clone()
+    }
+
+    /// The mode of a group on a topic, or the default of the settings. A retry topic is always pulled.
+    pub fn get(&self, config: &BrokerConfig, group: &str, topic: &str) -> RequestMode {
+        let set = self.modes.lock().message_request_mode_map.get(topic).and_then(|groups| groups.get(group)).cloned();
+        let is_retry = topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX);
+        set.unwrap_or_else(|| RequestMode {
+            consumer_group: group.to_owned(),
+            mode: if is_retry { MessageRequestMode::Pull } else { config.default_message_request_mode },
+            pop_share_queue_num: config.default_pop_share_queue_num,
+            topic: topic.to_owned(),
+        })
     }
 
     pub(crate) fn replace(&self, master: RequestModeFile) {

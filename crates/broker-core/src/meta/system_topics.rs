@@ -36,7 +36,7 @@ pub(super) fn system_topics(config: &BrokerConfig) -> Vec<TopicConfig> {
         plain("OFFSET_MOVED_EVENT", 1, READ_WRITE),
         plain(names::RMQ_SYS_SCHEDULE_TOPIC, 18, READ_WRITE),
         plain(&format!("{cluster}_REPLY_TOPIC"), 1, READ_WRITE),
-        plain(&format!("rmq_sys_REVIVE_LOG_{cluster}"), config.revive_queue_num, READ_WRITE),
+        plain(&names::revive_topic(cluster), config.revive_queue_num, READ_WRITE),
         plain(&format!("rmq_sys_SYNC_BROKER_MEMBER_{}", config.broker_name), 1, perm::INHERIT),
         plain("RMQ_SYS_TRANS_HALF_TOPIC", 1, READ_WRITE),
         plain("RMQ_SYS_TRANS_OP_HALF_TOPIC", 1, READ_WRITE),

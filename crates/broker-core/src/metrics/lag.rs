@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use rocketmq_codec::message::RetryKind;
+
 use crate::context::Core;
 use crate::names;
 use crate::stats::page::{Kind, Page, flag};
@@ -23,8 +25,25 @@ struct Lag {
     expired: i64,
 }
 
+impl Lag {
+    /// Apache's broker lists a POP retry topic under the topic that was popped.
+    fn origin(&self, core: &Core) -> &str {
+        let (origin, kind) = names::pop_origin(&self.topic, &self.group);
+        // Two series must not have the same labels.
+        let has_both =
+            kind == RetryKind::V1 && core.meta.topics.contains(&names::pop_topic(origin, &self.group, RetryKind::V2));
+        if has_both { &self.topic } else { origin }
+    }
+}
+
 /// Name of a metric, what it is, and its value.
 type Gauge = (&'static str, &'static str, fn(&Lag) -> i64);
+
+/// How many messages a group has popped from a queue and not acknowledged. They lie before its offset, unlike those of a pull or of an
+/// orderly pop.
+pub fn popped_in_flight(core: &Core, group: &str, topic: &str, queue_id: i32) -> i64 {
+    core.checkpoints.in_flight(group, topic, queue_id)
+}
 
 pub(super) fn write_lags(core: &Core, page: &mut Page) {
     let mut pairs: BTreeSet<(String, String)> = core.meta.offsets.pairs().collect();
@@ -54,7 +73,7 @@ pub(super) fn write_lags(core: &Core, page: &mut Page) {
             let is_system = names::is_system_topic(&lag.topic) || names::is_system_group(&lag.group);
             let labels = [
                 ("consumer_group", lag.group.as_str()),
-                ("topic", &lag.topic),
+                ("topic", lag.origin(core)),
                 ("is_retry", flag(lag.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX))),
                 ("is_system", flag(is_system)),
             ];
@@ -82,10 +101,11 @@ fn lag(core: &Core, group: String, topic: String) -> Option<Lag> {
             Ok(Some(stored_ms)) if offset < max => now_ms - stored_ms,
             _ => 0,
         };
-        all.lag_ms = all.lag_ms.max(waits_ms(consumed));
+        let popped = popped_in_flight(core, &all.group, &all.topic, queue_id);
+        all.lag_ms = all.lag_ms.max(waits_ms((consumed - popped).max(min)));
         all.queueing_ms = all.queueing_ms.max(waits_ms(pulled));
-        all.lag += max - consumed;
-        all.inflight += pulled - consumed;
+        all.lag += max - consumed + popped;
+        all.inflight += pulled - consumed + popped;
         all.ready += max - pulled;
     }
     Some(all)

@@ -1,6 +1,6 @@
 //! Read-only views of the broker for monitoring.
 
-mod lag;
+pub mod lag;
 pub mod lookup;
 pub mod prometheus;
 mod replication;

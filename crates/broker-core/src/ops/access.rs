@@ -23,7 +23,10 @@ const INTERNAL_TOPICS: [&str; 5] = [
 
 /// Whether reading or writing a resource would bypass the permissions of other topics.
 pub fn is_internal(resource: Resource<'_>) -> bool {
-    resource.name() == names::TRANS_CHECK_GROUP || INTERNAL_TOPICS.contains(&resource.name())
+    resource.name() == names::TRANS_CHECK_GROUP
+        || INTERNAL_TOPICS.contains(&resource.name())
+        || [names::REVIVE_GROUP, names::POP_OFFSETS_GROUP].contains(&resource.name())
+        || names::is_revive_topic(resource.name())
 }
 
 /// As [`User::authorize`], but no policy grants more than Get on an internal resource.

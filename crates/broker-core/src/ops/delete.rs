@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use rocketmq_codec::Refusal;
+use rocketmq_codec::message::RetryKind;
 
 use super::background::{in_background, save_offsets};
 use super::topics::{invalid, refuse_system_topic};
@@ -20,9 +21,8 @@ pub fn topic(core: &Arc<Core>, topic: &str, then: Written) -> Result<(), Refusal
     let mut topics = vec![topic.to_owned()];
     if core.meta.config().clear_retry_topic_when_delete_topic {
         let groups = core.meta.offsets.groups_of(topic);
-        // Both names that pop retry topics have had (`KeyBuilder#buildPopRetryTopic`).
         let retry_topics = groups.iter().flat_map(|group| {
-            ['+', '_'].map(|separator| format!("{}{group}{separator}{topic}", names::RETRY_GROUP_TOPIC_PREFIX))
+            [RetryKind::V1, RetryKind::V2].map(|kind| names::pop_topic(topic, group, kind).into_owned())
         });
         topics.extend(retry_topics.filter(|topic| core.meta.topics.contains(topic)));
     }
@@ -37,6 +37,8 @@ pub fn topic(core: &Arc<Core>, topic: &str, then: Written) -> Result<(), Refusal
             }
         }
     }
+    core.checkpoints.discard(|source| topics.iter().any(|topic| *topic == source.topic));
+    core.meta.order_infos.lock().forget(|_, deleted| deleted == topic);
     // Waiting consumers learn that their queues are gone, so that they start over in a new topic of the same name.
     core.waiters.wake_if(|interest| topics.contains(&interest.subscription.data.topic));
     delete_when_written(core, topics, then);

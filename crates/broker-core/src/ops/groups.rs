@@ -1,10 +1,9 @@
 //! Administering consumer groups (`broker/processor/AdminBrokerProcessor.java`). Each operation calls `then` when its change is on disk.
 
-use rocketmq_codec::body::{MessageRequestMode, SubscriptionGroupConfig};
+use rocketmq_codec::body::SubscriptionGroupConfig;
 use rocketmq_codec::{Refusal, response_code};
 
 use crate::context::Core;
-use crate::event::BrokerEvent;
 use crate::meta::request_modes::RequestMode;
 use crate::persist::Written;
 use crate::stats::measures::{Created, Creation};
@@ -26,12 +25,14 @@ pub fn update(core: &Core, configs: Vec<SubscriptionGroupConfig>, then: Written)
     Ok(())
 }
 
-/// Deletes a group, and its offsets if `clean_offsets`.
+/// Deletes a group, and its offsets and popped messages if `clean_offsets`.
 pub fn delete(core: &Core, group: &str, clean_offsets: bool, then: Written) {
     core.meta.groups.delete(group);
     core.meta.topics.all().iter().filter_map(|topic| topic.known_stats()).for_each(|stats| stats.forget_group(group));
     if clean_offsets {
         core.meta.offsets.clean_group(group);
+        core.checkpoints.discard(|source| source.group == group);
+        core.meta.order_infos.lock().forget(|deleted, _| deleted == group);
     }
     core.meta.groups.when_written(then);
 }
@@ -48,10 +49,6 @@ pub fn set_request_mode(core: &Core, asked: RequestMode, then: Written) -> Resul
     if core.meta.groups.find(&asked.consumer_group).is_none() {
         let remark = "subscription group does not exist";
         return Err(Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, remark));
-    }
-    if asked.mode == MessageRequestMode::Pop {
-        let (topic, group) = (asked.topic.clone(), asked.consumer_group.clone());
-        core.meta.config().events.emit(BrokerEvent::PullsInsteadOfPop { topic, group });
     }
     core.meta.request_modes.set(asked);
     core.meta.request_modes.when_written(then);

@@ -28,15 +28,19 @@ pub fn query(core: &Core, asked: &QueryConsumerOffsetRequestHeader<'_>) -> Resul
     if min == max && core.meta.topics.contains(topic) {
         return Ok(max);
     }
-    // `DefaultMessageStore#checkInMemByConsumeOffset`
-    let is_in_memory = |first: &QueueEntry| {
-        MEMORY_FOR_MESSAGES.is_none_or(|memory| core.store.max_physical_offset() - first.physical_offset <= memory)
-    };
-    let first = core.store.entries(topic, asked.queue_id, 0, 1).map_err(store_error)?;
-    if min == 0 && first.iter().any(is_in_memory) && !core.clients.consumers.starts_at_timestamp(group) {
+    if min == 0 && starts_in_memory(core, topic, asked.queue_id)? && !core.clients.consumers.starts_at_timestamp(group)
+    {
         return Ok(0);
     }
     not_found("Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first")
+}
+
+/// Whether the first message of a queue is young enough to count as being in memory (`DefaultMessageStore#checkInMemByConsumeOffset`).
+pub(super) fn starts_in_memory(core: &Core, topic: &str, queue_id: i32) -> Result<bool, Refusal> {
+    let is_in_memory = |first: &QueueEntry| {
+        MEMORY_FOR_MESSAGES.is_none_or(|memory| core.store.max_physical_offset() - first.physical_offset <= memory)
+    };
+    Ok(core.store.entries(topic, queue_id, 0, 1).map_err(store_error)?.iter().any(is_in_memory))
 }
 
 /// Stores an offset. Returns false, and stores nothing, while a reset of the queue is pending.

@@ -38,6 +38,7 @@ pub fn reset(
     if is_server_side && !is_broadcasting {
         for (queue_id, offset) in offsets {
             core.meta.offsets.reset(group, topic, queue_id, offset);
+            core.meta.order_infos.lock().remove(group, topic, queue_id);
         }
         core.waiters.wake_if(|interest| interest.group == group && interest.subscription.data.topic == topic);
         return Ok(by_queue);

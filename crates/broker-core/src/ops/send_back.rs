@@ -39,7 +39,8 @@ pub fn send_back(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Re
     let Some(message) = read_record(&core.store, back.offset, &mut buffer)? else {
         return Err(Refusal::system_error(format_args!("look message by offset failed, {}", back.offset)));
     };
-    let origin = properties::get(&message.properties, name::RETRY_TOPIC).unwrap_or(&message.topic);
+    let origin = properties::get(&message.properties, name::RETRY_TOPIC)
+        .unwrap_or(names::pop_origin(&message.topic, &back.group).0);
     let copy = |topic, queue_id, delay_level: i32| {
         let mut text = message.properties.to_string();
         properties::set(&mut text, name::RETRY_TOPIC, origin);

@@ -15,6 +15,7 @@ use super::batch::{Batch, InnerMessage};
 use super::parsed_properties::ParsedProperties;
 use super::routing::{destination, waiting_queue};
 use super::writer::{Ticket, Writer};
+use crate::meta::topic::Topic;
 use crate::names;
 
 /// A service handles at most this many messages in one batch.
@@ -98,20 +99,29 @@ impl<'w> Delivery<'w> {
 
     /// Adds a message that does not wait. If its queue was removed meanwhile, it goes to one that consumers still read.
     pub(crate) fn add(&mut self, message: InnerMessage<'_>) -> Result<(), NotAdded> {
-        let Writer { store, meta, .. } = self.writer;
-        let topic = meta.topics.select(message.topic);
+        let topic = self.writer.meta.topics.select(message.topic);
         let readable = topic
             .as_ref()
             .filter(|_| message.topic != names::RMQ_SYS_SCHEDULE_TOPIC)
             .map_or(0, |topic| topic.config().read_queue_nums);
         let queue_id = if readable > 0 { message.queue_id % readable } else { message.queue_id };
-        let queue = store.queue(message.topic, queue_id).map_err(|error| match error {
+        self.push(topic.as_deref(), InnerMessage { queue_id, ..message })
+    }
+
+    /// Adds a record that only the broker reads, to exactly the queue that it names.
+    pub(crate) fn add_to_queue(&mut self, message: InnerMessage<'_>) -> Result<(), NotAdded> {
+        self.push(None, message)
+    }
+
+    fn push(&mut self, topic: Option<&Topic>, message: InnerMessage<'_>) -> Result<(), NotAdded> {
+        let store = &self.writer.store;
+        let queue = store.queue(message.topic, message.queue_id).map_err(|error| match error {
             StoreError::IllegalTopic { .. } | StoreError::BatchConsumeQueue { .. } => {
                 NotAdded::Permanent(store_error(error))
             }
             _ => NotAdded::Transient(store_error(error)),
         })?;
-        let pushed = self.batch.push(store, topic.as_deref(), &queue, message);
+        let pushed = self.batch.push(store, topic, &queue, message);
         pushed.map_err(|error| NotAdded::Permanent(self.writer.put_refused(error)))
     }
 

@@ -39,6 +39,16 @@ impl Ticket {
         !self.awaits_flush && !self.awaits_topic && self.awaits_slaves.is_none()
     }
 
+    /// The ticket that waits for both writes.
+    pub fn and(self, other: Self) -> Self {
+        Self {
+            end: self.end.max(other.end),
+            awaits_flush: self.awaits_flush || other.awaits_flush,
+            awaits_slaves: self.awaits_slaves.or(other.awaits_slaves),
+            awaits_topic: self.awaits_topic || other.awaits_topic,
+        }
+    }
+
     /// The ticket of one request in a batch. `no_wait` is its property WAIT=false.
     pub(crate) fn of_request(self, no_wait: bool, awaits_topic: bool) -> Self {
         Self {

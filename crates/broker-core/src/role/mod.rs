@@ -17,6 +17,7 @@ use crate::config::BrokerConfig;
 use crate::context::Core;
 use crate::error::BrokerError;
 use crate::meta::routes::RouteUpdates;
+use crate::services::pop::Reviver;
 use crate::services::runner::start_service;
 use crate::services::transaction_check::TransactionCheck;
 use crate::services::{delay_levels, housekeeping};
@@ -45,8 +46,10 @@ impl Runtime {
         let Core { meta, stats, writer, clients, .. } = &*core;
         let offsets = housekeeping::write_offsets(clock.clone(), meta.clone(), stats.clone(), clients.clone());
         let counters = housekeeping::sample_counters(clock.clone(), meta.clone(), stats.clone());
+        let expiry = Parker::new(clock);
+        core.waiters.set_alarm(expiry.unparker());
         let housekeeping = vec![
-            start_service("expiry", Parker::new(clock), stats, housekeeping::expire(writer.clone(), clients.clone()))?,
+            start_service("expiry", expiry, stats, housekeeping::expire(writer.clone(), clients.clone()))?,
             start_service("stats", Parker::new(clock), stats, counters)?,
             start_service("offsets", Parker::new(clock), stats, offsets)?,
             start_service("config", table_writer, stats, housekeeping::write_changes(meta.clone(), stats.clone()))?,
@@ -69,25 +72,38 @@ impl Runtime {
     /// Makes a master writable or read-only. A read-only broker serves pulls, refuses writes, and keeps delayed messages, timers and
     /// transactions waiting. Blocks until the services have stopped and no write is in flight.
     pub fn set_writable(&self, writable: bool) -> Result<(), BrokerError> {
-        let Core { clock, stats, writer, clients, timers, .. } = &*self.core;
+        let Core { clock, stats, writer, clients, timers, checkpoints, waiters, .. } = &*self.core;
         let mut writing = self.writing.lock();
         writing.clear();
         let is_master = writer.replicas.is_leading();
         let writable = writable && is_master;
         writer.set_writable(writable);
+        checkpoints.unload();
         if writable {
+            let parker = Parker::new(clock);
+            // Before the first pop can arrive. After a failure the service retries, and reports it.
+            let _ = checkpoints.load(&parker.unparker());
+            let mut reviver = Reviver::new(checkpoints.clone(), parker.unparker());
+            writing.push(start_service("revive", parker, stats, move |last| reviver.round(last))?);
             writing.push(start_service("delays", Parker::new(clock), stats, delay_levels::service(writer.clone()))?);
             let mut check = TransactionCheck::new(writer.clone(), clients.clone());
             writing.push(start_service("transactions", Parker::new(clock), stats, move |last| check.round(last))?);
             if let Some(timers) = timers.clone() {
-                writing
-                    .push(start_service("timers", Parker::new(clock), stats, move |last| timers.lock().round(last))?);
+                let checkpoints = checkpoints.clone();
+                let round = move |last| {
+                    let outcome = timers.lock().round(last);
+                    checkpoints.timers_advanced();
+                    outcome
+                };
+                writing.push(start_service("timers", Parker::new(clock), stats, round)?);
             }
         } else if let Some(timers) =
             timers.clone().filter(|_| !is_master && !self.core.stopping.load(Ordering::Acquire))
         {
             writing.push(start_service("timers", Parker::new(clock), stats, move |_| timers.lock().follow())?);
         }
+        // Held pops learn at once that this broker no longer serves them.
+        waiters.serve_all();
         Ok(())
     }
 

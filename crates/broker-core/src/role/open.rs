@@ -17,6 +17,7 @@ use crate::error::BrokerError;
 use crate::event::BrokerEvent;
 use crate::meta::Meta;
 use crate::meta::live_config::LiveConfig;
+use crate::meta::pop_locks::PopLocks;
 use crate::meta::routes::RouteUpdates;
 use crate::names;
 use crate::persist::config_file::ConfigFile;
@@ -25,6 +26,7 @@ use crate::pipeline::half_message::LatestEnds;
 use crate::pipeline::parsed_properties::BrokerProperties;
 use crate::pipeline::waiters::QueueWaiters;
 use crate::pipeline::writer::Writer;
+use crate::services::pop::Checkpoints;
 use crate::services::timer::Timers;
 use crate::services::{delay_levels, transaction_check};
 use crate::stats::BrokerStats;
@@ -80,9 +82,10 @@ fn assemble(
     writer.store_times.observe(&store, &*clock);
     let timers = config.timer_wheel_enable.then(|| Timers::load(Arc::clone(&writer), fs)).transpose()?;
     let timers = timers.map(|timers| Arc::new(Mutex::new(timers)));
-    guard_waiting_messages(&writer, timers.as_ref());
+    let checkpoints = Arc::new(Checkpoints::new(Arc::clone(&writer)));
+    guard_waiting_messages(&writer, timers.as_ref(), &checkpoints);
     reconcile_offsets(&store, &meta, started_ms)?;
-    left_over::report(&store, &meta.offsets, &**fs, &config);
+    left_over::report(&store, &**fs, &config);
     for (table, _) in meta.tables(&stats) {
         table.persist();
     }
@@ -103,6 +106,8 @@ fn assemble(
         waiters,
         stopping: AtomicBool::new(false),
         timers,
+        checkpoints,
+        pop_locks: PopLocks::default(),
         latest_ends: LatestEnds::default(),
         broker_properties: BrokerProperties::new(&config.region_id, config.trace_on, &config.broker_cluster_name),
         unique_ids: UniqueIdGenerator::new(config.bind_address, std::process::id(), loader),
@@ -111,11 +116,15 @@ fn assemble(
 }
 
 /// Keeps retention from deleting a file in which a message still waits. The services then carry those messages forward.
-fn guard_waiting_messages(writer: &Arc<Writer>, timers: Option<&Arc<Mutex<Timers>>>) {
+fn guard_waiting_messages(writer: &Arc<Writer>, timers: Option<&Arc<Mutex<Timers>>>, checkpoints: &Arc<Checkpoints>) {
     let (weak_writer, timers) = (Arc::downgrade(writer), timers.map(Arc::downgrade));
+    let checkpoints = Arc::downgrade(checkpoints);
     writer.store.set_retention_guard(move |end| {
-        let Some(writer) = weak_writer.upgrade() else { return Ok(true) };
-        if delay_levels::waits_before(&writer, end)? || transaction_check::waits_before(&writer, end)? {
+        let Some((writer, checkpoints)) = weak_writer.upgrade().zip(checkpoints.upgrade()) else { return Ok(true) };
+        if delay_levels::waits_before(&writer, end)?
+            || transaction_check::waits_before(&writer, end)?
+            || checkpoints.waits_before(end)?
+        {
             return Ok(true);
         }
         let Some(timers) = &timers else { return Ok(false) };

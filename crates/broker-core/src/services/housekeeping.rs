@@ -34,7 +34,7 @@ pub(crate) fn expire(writer: Arc<Writer>, clients: Arc<Clients>) -> impl FnMut(b
             }
         }
         writer.stats.health.report_hanging();
-        Ok(writer.acks.expire(now).min(SECOND))
+        Ok(writer.waiters.recheck_lines(now, writer.acks.expire(now).min(SECOND)))
     }
 }
 

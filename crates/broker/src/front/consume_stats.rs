@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::meta::topic::Topic;
+use rocketmq_broker_core::metrics::lag::popped_in_flight;
+use rocketmq_broker_core::names;
 use rocketmq_codec::body::MessageQueueKey;
 use rocketmq_codec::{Command, Refusal};
 use rocketmq_remoting::reply::{Handled, field, succeed_with_json};
@@ -73,7 +75,7 @@ pub(super) fn get_broker_consume_stats(Call { core, request, out, .. }: Call<'_>
             let Some(topic) = core.meta.topics.select(&name).filter(|topic| !is_order || topic.config().order) else {
                 continue;
             };
-            if !core.clients.consumers.subscribes_only_to_others(&group, &name) {
+            if !core.clients.consumers.subscribes_only_to_others(&group, names::pop_origin(&name, &group).0) {
                 let stats = consume_stats(core, &group, &topic, topic.config().read_queue_nums, &mut queues)?;
                 for queue in stats.offset_table.values() {
                     list.total_diff += queue.broker_offset - queue.consumer_offset;
@@ -99,12 +101,14 @@ fn consume_stats(
     check_stats_queues(*queues)?;
     let mut stats = ConsumeStats::default();
     for queue_id in 0..queue_nums {
-        let consumer_offset = core.meta.offsets.query(group, topic.name(), queue_id).unwrap_or(0);
+        let committed = core.meta.offsets.query(group, topic.name(), queue_id).unwrap_or(0);
+        // A pop moves the offset at once. Tools take these differences for lag and in-flight count, so they must include what it took.
+        let consumer_offset = (committed - popped_in_flight(core, group, topic.name(), queue_id)).max(0);
         let wrapper = OffsetWrapper {
             broker_offset: core.store.max_offset(topic.name(), queue_id).map_err(Refusal::system_error)?,
             consumer_offset,
             last_timestamp: store_time(core, topic.name(), queue_id, consumer_offset - 1)?,
-            pull_offset: topic.stats().pulled_to(group, queue_id).max(consumer_offset),
+            pull_offset: topic.stats().pulled_to(group, queue_id).max(committed),
         };
         stats.offset_table.insert(core.meta.queue_key(topic.name(), queue_id), wrapper);
     }
@@ -122,6 +126,6 @@ fn topics_for_consume_stats(core: &Core, request: &Command<'_>, group: &str) -> 
         return list.split(';').filter(|topic| !topic.is_empty()).map(str::to_owned).collect();
     }
     let mut topics = given("topic").map_or_else(|| core.meta.offsets.topics_of(group), |topic| vec![topic.to_owned()]);
-    topics.retain(|topic| !core.clients.consumers.subscribes_only_to_others(group, topic));
+    topics.retain(|topic| !core.clients.consumers.subscribes_only_to_others(group, names::pop_origin(topic, group).0));
     topics
 }

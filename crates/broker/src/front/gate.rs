@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 
 use rocketmq_auth::{AuditKind, Denied};
 use rocketmq_broker_core::ops::access::authorize;
+use rocketmq_broker_core::ops::pop::lite_topics_unsupported;
 use rocketmq_codec::response_code::SERVICE_NOT_AVAILABLE;
 use rocketmq_codec::{Refusal, request_code};
 use rocketmq_remoting::Trust;
@@ -60,7 +61,10 @@ pub(super) fn admit(call: Call<'_>, row: Option<&Row>) -> Handled {
 }
 
 fn handle(call: Call<'_>, row: Option<&Row>) -> Handled {
-    let row = row.ok_or_else(|| Refusal::not_supported(call.request.code))?;
+    let row = row.ok_or_else(|| match call.request.code {
+        request_code::POP_LITE_MESSAGE..=request_code::TRIGGER_LITE_DISPATCH => lite_topics_unsupported(),
+        code => Refusal::not_supported(code),
+    })?;
     if matches!(row.class, Class::Send | Class::Data) && call.core.stopping.load(Ordering::Acquire) {
         return Err(Refusal::new(SERVICE_NOT_AVAILABLE, "the broker is shutting down"));
     }

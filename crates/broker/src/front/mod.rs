@@ -17,6 +17,8 @@ mod gate;
 mod offsets;
 pub(crate) mod oneways;
 mod permission;
+mod pop;
+mod pop_ack;
 mod pull;
 mod query;
 mod query_assignment;

@@ -5,9 +5,11 @@
 use rocketmq_auth::{Actions, Resource};
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::meta::request_modes::RequestMode;
+use rocketmq_broker_core::names;
 use rocketmq_broker_core::ops::access::{is_internal, topic_of_record};
 use rocketmq_codec::body::{
-    CheckClientRequestBody, HeartbeatData, LockBatchRequestBody, QueryAssignmentRequestBody, SubscriptionGroupConfig,
+    BatchAckMessageRequestBody, CheckClientRequestBody, HeartbeatData, LockBatchRequestBody,
+    QueryAssignmentRequestBody, SubscriptionGroupConfig,
 };
 use rocketmq_codec::message::message_id::decode_offset_id;
 use rocketmq_codec::{Command, Refusal};
@@ -96,6 +98,18 @@ pub(super) fn checked_filter(_: &Core, request: &Command<'_>, visit: Visit<'_>) 
 pub(super) fn assignment(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
     let body: QueryAssignmentRequestBody = json_body(request)?;
     group_and_topics(&body.consumer_group, [&body.topic], visit)
+}
+
+/// A POP retry topic has the permissions of the topic that was popped.
+pub(super) fn acked_topic(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    let [group, topic] = ["consumerGroup", "topic"].map(|key| request.ext.get(key).unwrap_or_default());
+    visit(Resource::group(group))?;
+    visit(Resource::topic(names::pop_origin(topic, group).0))
+}
+
+pub(super) fn batch_acks(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    let body: BatchAckMessageRequestBody = json_body(request)?;
+    body.acks.iter().try_for_each(|ack| group_and_topics(&ack.consumer_group, [&ack.topic], visit))
 }
 
 pub(super) fn locked_queues(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {

@@ -1,9 +1,10 @@
 //! Which queues a consumer gets that leaves it to the broker (`clientRebalance=false`): 400
-//! (`broker/processor/QueryAssignmentProcessor.java`). There is no POP here, so all queues are pulled.
+//! (`broker/processor/QueryAssignmentProcessor.java`).
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use rocketmq_broker_core::meta::request_modes::RequestMode;
 use rocketmq_codec::body::{
     MessageModel, MessageQueue, MessageQueueAssignment, MessageRequestMode, QueryAssignmentRequestBody,
     QueryAssignmentResponseBody, TopicRouteData, perm,
@@ -27,6 +28,7 @@ pub(super) fn query_assignment(Call { front, core, connection, request, .. }: Ca
     }
     let mut client_ids = core.clients.consumers.client_ids(&asked.consumer_group);
     client_ids.sort_unstable();
+    let mode = core.meta.request_modes.get(&core.meta.config(), &asked.consumer_group, &asked.topic);
     let (client, config, connection) =
         (front.name_server_client.upgrade(), Arc::clone(&core.meta.config()), Arc::clone(connection));
     let (serialize_type, opaque, is_oneway) = (request.serialize_type, request.opaque, request.is_oneway());
@@ -36,8 +38,8 @@ pub(super) fn query_assignment(Call { front, core, connection, request, .. }: Ca
             Some(client) => readable_queues(&client, &config.namesrv_addrs, &asked.topic).await,
             None => None,
         };
-        let allocated = queues.and_then(|queues| allocate(&asked, &queues, &client_ids));
-        let assign = |message_queue| MessageQueueAssignment { message_queue, mode: MessageRequestMode::Pull };
+        let allocated = queues.and_then(|queues| assign_queues(&asked, &mode, &queues, &client_ids));
+        let assign = |message_queue| MessageQueueAssignment { message_queue, mode: mode.mode };
         let body = QueryAssignmentResponseBody {
             message_queue_assignments: allocated.map(|queues| queues.into_iter().map(assign).collect()),
         };
@@ -89,8 +91,9 @@ fn queues_of(topic: &str, route: &TopicRouteData) -> Option<Vec<MessageQueue>> {
 
 /// The queues of the client that asks, of all `queues`; `client_ids` are those of its group. Both are sorted. `None`: it is to
 /// keep those it has.
-fn allocate(
+fn assign_queues(
     asked: &QueryAssignmentRequestBody,
+    mode: &RequestMode,
     queues: &[MessageQueue],
     client_ids: &[String],
 ) -> Option<Vec<MessageQueue>> {
@@ -98,19 +101,49 @@ fn allocate(
         return Some(queues.to_vec());
     }
     let index = client_ids.iter().position(|client_id| *client_id == asked.client_id);
-    let per_client = queues.len().checked_div(client_ids.len())?;
-    match asked.strategy_name.as_str() {
+    let share = |index| allocate(&asked.strategy_name, queues, client_ids.len(), index);
+    let own = share(index)?;
+    if mode.mode == MessageRequestMode::Pull {
+        return Some(own);
+    }
+    // `QueryAssignmentProcessor#allocate4Pop`
+    let others =
+        usize::try_from(mode.pop_share_queue_num).ok().filter(|others| (1..client_ids.len() - 1).contains(others));
+    Some(match (others, index) {
+        (None, _) => {
+            let mut brokers: Vec<_> =
+                queues.iter().map(|queue| MessageQueue { queue_id: -1, ..queue.clone() }).collect();
+            brokers.dedup();
+            brokers
+        }
+        (Some(_), None) => Vec::new(),
+        (Some(_), Some(index)) if client_ids.len() > queues.len() => vec![queues[index % queues.len()].clone()],
+        (Some(others), Some(index)) => {
+            (index..=index + others).filter_map(|index| share(Some(index % client_ids.len()))).flatten().collect()
+        }
+    })
+}
+
+/// The share of the member at `index` when each queue has one owner; `None` for an unknown strategy, or without queues or members.
+fn allocate(
+    strategy: &str,
+    queues: &[MessageQueue],
+    members: usize,
+    index: Option<usize>,
+) -> Option<Vec<MessageQueue>> {
+    let per_client = queues.len().checked_div(members)?;
+    match strategy {
         _ if queues.is_empty() => None,
         // `AllocateMessageQueueAveragely`: runs, of which the first are longer by one if it does not come out even.
         "AVG" => Some(index.map_or_else(Vec::new, |index| {
-            let longer = queues.len() % client_ids.len();
+            let longer = queues.len() % members;
             let start = index * per_client + index.min(longer);
             queues[start..start + per_client + usize::from(index < longer)].to_vec()
         })),
         // `AllocateMessageQueueAveragelyByCircle`.
-        "AVG_BY_CIRCLE" => Some(
-            index.map_or_else(Vec::new, |index| queues.iter().skip(index).step_by(client_ids.len()).cloned().collect()),
-        ),
+        "AVG_BY_CIRCLE" => {
+            Some(index.map_or_else(Vec::new, |index| queues.iter().skip(index).step_by(members).cloned().collect()))
+        }
         _ => None,
     }
 }
@@ -123,6 +156,17 @@ mod tests {
 
     /// The ids of the queues that each client gets, of so many queues.
     fn shares(strategy: &str, queue_count: i32, client_ids: &[&str]) -> Vec<Vec<i32>> {
+        shares_in(MessageRequestMode::Pull, 0, strategy, queue_count, client_ids)
+    }
+
+    fn shares_in(
+        mode: MessageRequestMode,
+        pop_share_queue_num: i32,
+        strategy: &str,
+        queue_count: i32,
+        client_ids: &[&str],
+    ) -> Vec<Vec<i32>> {
+        let mode = RequestMode { consumer_group: String::new(), mode, pop_share_queue_num, topic: String::new() };
         let queues: Vec<_> =
             (0..queue_count).map(|queue_id| MessageQueue { queue_id, ..MessageQueue::default() }).collect();
         let members: Vec<_> = client_ids.iter().map(|client_id| (*client_id).to_owned()).collect();
@@ -133,7 +177,11 @@ mod tests {
                 strategy_name: strategy.to_owned(),
                 ..QueryAssignmentRequestBody::default()
             };
-            allocate(&asked, &queues, &members).unwrap_or_default().iter().map(|queue| queue.queue_id).collect()
+            assign_queues(&asked, &mode, &queues, &members)
+                .unwrap_or_default()
+                .iter()
+                .map(|queue| queue.queue_id)
+                .collect()
         };
         members.iter().map(share).collect()
     }
@@ -144,6 +192,15 @@ mod tests {
         let route = |queue_datas| TopicRouteData { queue_datas, ..TopicRouteData::default() };
         assert_eq!(queues_of("T", &route(vec![data(2), data(-1)])).map(|queues| queues.len()), Some(2));
         assert_eq!(queues_of("T", &route(vec![data(i32::MAX), data(-i32::MAX)])), None);
+    }
+
+    #[test]
+    fn members_that_pop_share_all_queues_or_those_of_their_neighbours() {
+        let pop = |others, queues| shares_in(MessageRequestMode::Pop, others, "AVG", queues, &["a", "b", "c"]);
+        assert_eq!(pop(-1, 4), [[-1], [-1], [-1]]);
+        assert_eq!(pop(2, 4), [[-1], [-1], [-1]]);
+        assert_eq!(pop(1, 3), [[0, 1], [1, 2], [2, 0]]);
+        assert_eq!(pop(1, 2), [[0], [1], [0]]);
     }
 
     #[test]

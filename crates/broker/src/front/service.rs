@@ -101,9 +101,12 @@ impl Service for Front {
     }
 }
 
-/// What a request counts as that was dealt with, and what it wrote. A pull that is held counts when it is answered.
+/// What a request counts as that was dealt with, and what it wrote. A pull or pop that is held counts when it is answered.
 fn served(request: &Command<'_>, handled: &Handled, answer: &[u8]) -> Option<Served> {
-    let is_pull = matches!(request.code, request_code::PULL_MESSAGE | request_code::LITE_PULL_MESSAGE);
+    let is_pull = matches!(
+        request.code,
+        request_code::PULL_MESSAGE | request_code::LITE_PULL_MESSAGE | request_code::POP_MESSAGE
+    );
     let code = match handled {
         Err(refusal) => refusal.code,
         Ok(()) if is_pull && answer.is_empty() => return None,

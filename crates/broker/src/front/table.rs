@@ -7,12 +7,12 @@ use rocketmq_remoting::reply::Handled;
 
 use super::context::Call;
 use super::permission::{
-    Target, assignment, checked_filter, cloned_offsets, group_config, group_configs, locked_queues, named_topics,
-    request_mode, subscriptions, topic_configs,
+    Target, acked_topic, assignment, batch_acks, checked_filter, cloned_offsets, group_config, group_configs,
+    locked_queues, named_topics, request_mode, subscriptions, topic_configs,
 };
 use super::{
     admin_groups, admin_offsets, admin_settings, admin_stats, admin_topics, admin_users, call_consumer, clients,
-    consume_stats, offsets, pull, query, query_assignment, query_queue, replication, reply_message, send,
+    consume_stats, offsets, pop, pop_ack, pull, query, query_assignment, query_queue, replication, reply_message, send,
 };
 
 /// How the gate and the batching treat a request.
@@ -87,6 +87,13 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         SEND_MESSAGE => row(Send, PUB, &[Destination("topic")], send::send_message),
         SEND_MESSAGE_V2 | SEND_BATCH_MESSAGE => row(Send, PUB, &[Destination("b")], send::send_message),
         PULL_MESSAGE | LITE_PULL_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], pull::pull_message),
+        POP_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], pop::pop_message),
+        PEEK_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], pop::peek_message),
+        NOTIFICATION => row(Data, SUB, &[TOPIC, CONSUMERS], pop::notification),
+        POLLING_INFO => row(Data, SUB, &[TOPIC, CONSUMERS], pop::polling_info),
+        ACK_MESSAGE => row(Data, SUB, &[Each(acked_topic)], pop_ack::ack_message),
+        BATCH_ACK_MESSAGE => row(Data, SUB, &[Each(batch_acks)], pop_ack::batch_ack_message),
+        CHANGE_MESSAGE_INVISIBLETIME => row(Data, SUB, &[Each(acked_topic)], pop_ack::change_invisible_time),
         CONSUMER_SEND_MSG_BACK => row(Data, SUB, &[GROUP, RecordAt("offset")], send::consumer_send_msg_back),
         RECALL_MESSAGE => row(Data, PUB, &[TOPIC], send::recall_message),
         END_TRANSACTION => row(Data, PUB, &[RecordAt("commitLogOffset")], send::end_transaction),

@@ -53,23 +53,17 @@ fn told(directory: &Arc<TempDir>) -> Vec<(&'static str, i64)> {
 #[test]
 fn what_waits_in_a_directory_and_is_not_delivered_is_told_at_the_start() {
     let directory = Arc::new(TempDir::new().unwrap());
-    let revive = "rmq_sys_REVIVE_LOG_DefaultCluster";
-    let mut messages = vec![("rmq_sys_wheel_timer", 0, "x"); 6];
-    messages.extend([(revive, 1, "x"); 3]);
-    store(directory.path(), &messages);
+    store(directory.path(), &[("rmq_sys_wheel_timer", 0, "x"); 6]);
     let file = |name: &str, content: &[u8]| {
         std::fs::create_dir_all(directory.path().join("config")).unwrap();
         std::fs::write(directory.path().join("config").join(name), content).unwrap();
     };
-    // Three were read into the wheel, of which two were delivered.
+    // Four were read into the wheel, of which two were delivered.
     let metrics = br#"{"timingCount":{"T":{"count":1,"timeStamp":1},"rmq_sys_REVIVE_LOG_DefaultCluster":{"count":1}}}"#;
     file("timermetrics", metrics);
     let check: Vec<u8> = [1_i64, 2, 4].iter().flat_map(|number| number.to_be_bytes()).collect();
     file("timercheck", &check);
-    let offsets = r#"{"offsetTable":{"rmq_sys_REVIVE_LOG_DefaultCluster@CID_RMQ_SYS_REVIVE_GROUP":{1:2}}}"#;
-    file("consumerOffset.json", offsets.as_bytes());
-    let expected = [("rmq_sys_wheel_timer", 2 + 1), ("rmq_sys_REVIVE_LOG_", 1 + 1)];
-    assert_eq!(told(&directory), expected);
+    assert_eq!(told(&directory), [("rmq_sys_wheel_timer", 2 + 2)]);
 }
 
 #[test]

@@ -66,6 +66,10 @@ pub mod name {
     pub const CLUSTER: &str = "CLUSTER";
     /// Handle of a popped message.
     pub const POP_CK: &str = "POP_CK";
+    /// When a redelivered message was first popped.
+    pub const FIRST_POP_TIME: &str = "1ST_POP_TIME";
+    /// The group for which a popped message was copied to a retry topic.
+    pub const ORIGIN_GROUP: &str = "ORIGIN_GROUP";
     /// Key that picks the queue of an ordered message.
     pub const SHARDING_KEY: &str = "__SHARDINGKEY";
     /// Instance of the client.

@@ -22,6 +22,7 @@ const RIGHTS: &[(&str, &[&str], &[i32])] = &[
     ("Get", GROUP, &[203, 307, 343]),
     ("Create", GROUP, &[200, 225]),
     ("Sub", BOTH, &[11, 361, 34, 36, 41, 42, 46, 309, 400]),
+    ("Sub", BOTH, &[200_050, 200_051, 200_052, 200_053, 200_054, 200_055, 200_151]),
     ("Sub,Get", BOTH, &[14]),
     ("Sub,Update", BOTH, &[15]),
     ("Get", BOTH, &[208, 223, 303, 308, 321, 345]),
@@ -52,6 +53,7 @@ fn request(peer: &mut Peer, code: i32, (id, offset): &(String, String)) -> Recei
         "topic": "T", "group": "CG", "consumerGroup": "CG", "groupName": "CG", "mode": "PULL",
         "subscriptionData": {"topic": "T"}, "mqSet": [{"topic": "T"}],
         "topicConfigList": [{"topicName": "T"}], "groupConfigList": [{"groupName": "CG"}],
+        "acks": [{"c": "CG", "t": "T"}],
         "consumerDataSet": [{"groupName": "CG", "subscriptionDataSet": [{"topic": "T"}]}],
     });
     peer.call(code, &fields, body.to_string().as_bytes())

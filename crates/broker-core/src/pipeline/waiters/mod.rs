@@ -1,5 +1,7 @@
 //! Whoever waits for a message to arrive in a queue (`broker/longpolling/PullRequestHoldService.java`).
 
+mod lines;
+
 use std::collections::HashMap;
 use std::mem;
 use std::sync::Arc;
@@ -14,6 +16,8 @@ use smol_str::SmolStr;
 
 use crate::clients::channel::ClientChannel;
 use crate::subscription::Subscription;
+use lines::Lines;
+pub(crate) use lines::{LineKey, Recheck};
 
 /// What a waiter waits for.
 #[derive(Debug)]
@@ -43,6 +47,12 @@ pub(crate) trait Waiter: Send {
     fn interest(&self) -> &Interest;
     /// Called once, outside all locks. `buffer` is memory to reuse.
     fn wake(self: Box<Self>, buffer: &mut Vec<u8>);
+
+    /// As [`wake`](Self::wake), for the first of a line. Returns whether the next one may find something too.
+    fn take_turn(self: Box<Self>, buffer: &mut Vec<u8>) -> bool {
+        self.wake(buffer);
+        true
+    }
 }
 
 /// Why a waiter was not added.
@@ -59,6 +69,7 @@ type Queues = HashMap<i32, Vec<Box<dyn Waiter>>>;
 #[derive(Default)]
 pub struct QueueWaiters {
     topics: Mutex<HashMap<SmolStr, Queues>>,
+    lines: Mutex<Lines>,
     count: AtomicUsize,
     limit: usize,
     arrivals: Mutex<Vec<PendingArrival>>,
@@ -96,6 +107,7 @@ impl QueueWaiters {
         let woken =
             self.unconfirmed.lock().extract_if(.., |(at, _)| *at < confirmed).map(|(_, waiter)| waiter).collect();
         self.wake(woken, &mut Vec::new());
+        self.serve_confirmed(confirmed);
     }
 
     /// Where the message at `offset` is, if the confirm offset may hide it. An error is left to the pull's own read.
@@ -170,7 +182,13 @@ impl QueueWaiters {
             self.has_arrivals.store(false, Ordering::Release);
             mem::take(&mut *arrivals)
         };
-        let mut woken = Vec::new();
+        let (mut woken, mut lines) = (Vec::new(), Vec::new());
+        {
+            let all = self.lines.lock();
+            arrivals
+                .iter()
+                .for_each(|arrival| all.waiting_for(arrival.queue.topic(), arrival.queue.queue_id(), &mut lines));
+        }
         let mut topics = self.topics.lock();
         for PendingArrival { queue, tags_code, max_queue_offset } in arrivals {
             let Some(waiters) = topics.get_mut(queue.topic()).and_then(|queues| queues.get_mut(&queue.queue_id()))
@@ -184,6 +202,7 @@ impl QueueWaiters {
         }
         drop(topics);
         self.wake(woken, buffer);
+        self.serve(lines, buffer);
     }
 
     /// Wakes the selected waiters although nothing has arrived, and returns how many they were.
@@ -202,6 +221,7 @@ impl QueueWaiters {
             });
             !queues.is_empty()
         });
+        self.lines.lock().extract_if(is_selected, &mut woken);
         self.wake(woken, &mut Vec::new())
     }
 

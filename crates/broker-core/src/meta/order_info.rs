@@ -1,0 +1,147 @@
+//! The batch that each queue has delivered to an orderly pop and that is not acknowledged yet
+//! (`broker/pop/orderly/QueueLevelConsumerManager.java`). The group's offset stays at its first unacknowledged message.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// `config/consumerOrderInfo.json`.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct OrderInfos {
+    /// By `topic@group` and queue.
+    table: BTreeMap<String, BTreeMap<i32, OrderInfo>>,
+}
+
+/// One batch. Times are milliseconds since the epoch.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct OrderInfo {
+    #[serde(rename = "a", skip_serializing_if = "Option::is_none")]
+    attempt_id: Option<String>,
+    /// A bit for each message that is acknowledged.
+    #[serde(rename = "cm")]
+    acked: i64,
+    #[serde(rename = "i")]
+    invisible_time: i64,
+    #[serde(rename = "l")]
+    last_changed: i64,
+    /// The first offset, and then each other's distance from it.
+    #[serde(rename = "o")]
+    offsets: Vec<i64>,
+    /// Redeliveries by offset.
+    #[serde(rename = "oc", skip_serializing_if = "BTreeMap::is_empty")]
+    redeliveries: BTreeMap<i64, i32>,
+    /// By offset, for the messages whose invisible time was changed.
+    #[serde(rename = "ot", skip_serializing_if = "BTreeMap::is_empty")]
+    visible_at: BTreeMap<i64, i64>,
+    #[serde(rename = "popTime")]
+    pub(crate) pop_time: i64,
+}
+
+impl OrderInfos {
+    /// The batches of a group on a topic, by queue.
+    pub(crate) fn batches(&mut self, group: &str, topic: &str) -> Option<&mut BTreeMap<i32, OrderInfo>> {
+        self.table.get_mut(&format!("{topic}@{group}"))
+    }
+
+    pub(crate) fn batch(&mut self, group: &str, topic: &str, queue_id: i32) -> Option<&mut OrderInfo> {
+        self.batches(group, topic)?.get_mut(&queue_id)
+    }
+
+    /// Replaces a queue's batch. A message that was in the previous one counts as redelivered, unless the attempt is the same.
+    pub(crate) fn replace(&mut self, group: &str, topic: &str, queue_id: i32, mut batch: OrderInfo) -> &OrderInfo {
+        let current = self.table.entry(format!("{topic}@{group}")).or_default().entry(queue_id).or_default();
+        let increment = i32::from(!current.is_attempt(batch.attempt_id.as_deref()));
+        let repeated = batch.all_offsets().filter(|offset| current.all_offsets().any(|other| other == *offset));
+        batch.redeliveries =
+            repeated.map(|offset| (offset, current.redeliveries(offset).saturating_add(increment))).collect();
+        *current = batch;
+        current
+    }
+
+    pub(crate) fn remove(&mut self, group: &str, topic: &str, queue_id: i32) {
+        self.batches(group, topic).map(|batches| batches.remove(&queue_id));
+    }
+
+    /// Forgets the batches for which `is_deleted(group, topic)` holds.
+    pub(crate) fn forget(&mut self, is_deleted: impl Fn(&str, &str) -> bool) {
+        self.table.retain(|key, _| key.split_once('@').is_some_and(|(topic, group)| !is_deleted(group, topic)));
+    }
+}
+
+impl OrderInfo {
+    /// Takes ascending offsets.
+    pub(crate) fn new(
+        offsets: &[i64],
+        attempt_id: Option<&str>,
+        pop_time: i64,
+        invisible_time: i64,
+        now_ms: i64,
+    ) -> Self {
+        let distances = offsets.iter().skip(1).map(|offset| offset - offsets[0]);
+        Self {
+            attempt_id: attempt_id.map(str::to_owned),
+            invisible_time,
+            last_changed: now_ms,
+            offsets: offsets.iter().take(1).copied().chain(distances).collect(),
+            pop_time,
+            ..Self::default()
+        }
+    }
+
+    fn all_offsets(&self) -> impl Iterator<Item = i64> {
+        let listed = self.offsets.iter().take(64).enumerate();
+        listed.map(|(index, offset)| if index == 0 { *offset } else { self.offsets[0].saturating_add(*offset) })
+    }
+
+    /// The offsets that are not acknowledged.
+    pub(crate) fn pending(&self) -> impl Iterator<Item = i64> {
+        self.all_offsets().zip(0..).filter(|(_, index)| self.acked >> index & 1 == 0).map(|(offset, _)| offset)
+    }
+
+    pub(crate) fn redeliveries(&self, offset: i64) -> i32 {
+        self.redeliveries.get(&offset).copied().unwrap_or(0)
+    }
+
+    fn is_attempt(&self, attempt_id: Option<&str>) -> bool {
+        attempt_id.is_some_and(|id| !id.is_empty()) && self.attempt_id.as_deref() == attempt_id
+    }
+
+    fn visible_at(&self, offset: i64) -> i64 {
+        self.visible_at.get(&offset).copied().unwrap_or(self.pop_time.saturating_add(self.invisible_time))
+    }
+
+    /// For how many more milliseconds the queue is closed to a pop; `None` if it is open.
+    pub(crate) fn blocks_for(&mut self, attempt_id: Option<&str>, now_ms: i64) -> Option<i64> {
+        self.follow_clock(now_ms);
+        let left_ms = self.pending().map(|offset| self.visible_at(offset)).max()?.saturating_sub(now_ms);
+        (left_ms > 0 && !self.is_attempt(attempt_id)).then_some(left_ms)
+    }
+
+    /// A wall clock that was set back must not keep the queue closed for longer.
+    fn follow_clock(&mut self, now_ms: i64) {
+        let step_ms = self.last_changed.saturating_sub(now_ms);
+        if step_ms > 0 {
+            self.visible_at =
+                self.pending().map(|offset| (offset, self.visible_at(offset).saturating_sub(step_ms))).collect();
+            self.last_changed = now_ms;
+        }
+    }
+
+    /// Returns where the group continues; `None` if the message is not in the batch.
+    pub(crate) fn ack(&mut self, offset: i64) -> Option<i64> {
+        let index = self.all_offsets().position(|other| other == offset)?;
+        self.acked |= 1 << index;
+        self.pending().next().or_else(|| Some(self.all_offsets().last()?.saturating_add(1)))
+    }
+
+    /// Makes a pending message visible `invisible_time` from now.
+    pub(crate) fn change_invisible_time(&mut self, offset: i64, invisible_time: i64, now_ms: i64) {
+        self.follow_clock(now_ms);
+        if self.pending().any(|other| other == offset) {
+            self.visible_at.insert(offset, now_ms.saturating_add(invisible_time));
+            self.last_changed = now_ms;
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! What a consumer does with a popped message (`AckMessageProcessor.java`, `ChangeInvisibleTimeProcessor.java`).
+//!
+//! `topic` is always the topic that was popped; a handle says whether its message came from a retry topic. Respond when the returned ticket
+//! allows it.
+
+use rocketmq_codec::header::ConsumerSendMsgBackRequestHeader;
+use rocketmq_codec::message::{ReceiptHandle, RetryKind};
+use rocketmq_codec::{Refusal, response_code};
+
+use super::pop::check_invisible_time;
+use super::pop_check::find_topic;
+use super::send_back::send_back;
+use super::send_check::no_such_group;
+use crate::context::Core;
+use crate::names;
+use crate::pipeline::delivery::{read_record, store_error};
+use crate::pipeline::writer::Ticket;
+use crate::services::pop::{SourceName, is_retry_for};
+
+/// Acknowledges messages in one write. A handle that is acknowledged already, replaced or expired has no effect.
+///
+/// # Errors
+/// That of the first handle that names no message; the others are acknowledged all the same.
+pub fn ack(core: &Core, group: &str, topic: &str, handles: &[ReceiptHandle<'_>]) -> Result<Ticket, Refusal> {
+    let (ticket, invalid) = ack_existing(core, group, topic, handles)?;
+    invalid.map_or(Ok(ticket), Err)
+}
+
+/// As [`ack`], but it fails only if the write does. The refusal of the first invalid handle comes with the ticket.
+pub fn ack_existing(
+    core: &Core,
+    group: &str,
+    topic: &str,
+    handles: &[ReceiptHandle<'_>],
+) -> Result<(Ticket, Option<Refusal>), Refusal> {
+    core.checkpoints.check_loaded()?;
+    core.writer.acks.check_capacity()?;
+    let (mut acks, mut outcome) = (Vec::with_capacity(handles.len()), Ok(()));
+    for same_queue in handles.chunk_by(|a, b| (a.retry, a.queue_id) == (b.retry, b.queue_id)) {
+        let located = locate(core, group, topic, &same_queue[0]);
+        for handle in same_queue {
+            let checked = located
+                .clone()
+                .and_then(|(source, queue)| check_offset(&source, handle, queue.0..queue.1 + 1).map(|()| source));
+            match checked {
+                Ok(source) if handle.is_orderly() => outcome = outcome.and(ack_orderly(core, &source, handle)),
+                Ok(source) => acks.push((source, *handle)),
+                Err(refusal) => outcome = outcome.and(Err(refusal)),
+            }
+        }
+    }
+    let ticket = if acks.is_empty() { Ticket::default() } else { core.checkpoints.ack(&acks)? };
+    Ok((ticket, outcome.err()))
+}
+
+/// Makes a message visible `invisible_time` milliseconds from now, and returns its new handle. With `suspend` the redelivery does not count
+/// as an attempt, except in an orderly queue.
+pub fn change_invisible_time<'a>(
+    core: &Core,
+    group: &str,
+    topic: &str,
+    handle: &ReceiptHandle<'a>,
+    invisible_time: i64,
+    suspend: bool,
+) -> Result<(ReceiptHandle<'a>, Ticket), Refusal> {
+    check_invisible_time(invisible_time)?;
+    core.writer.acks.check_capacity()?;
+    let (source, (min, max)) = locate(core, group, topic, handle)?;
+    check_offset(&source, handle, min..max)?;
+    core.meta.groups.find(group).ok_or_else(|| no_such_group(group))?;
+    if handle.is_orderly() {
+        core.checkpoints.check_loaded()?;
+        let now_ms = core.clock.now_ms();
+        let mut infos = core.meta.order_infos.lock();
+        if let Some(batch) =
+            infos.batch(group, &source.topic, source.queue_id).filter(|batch| batch.pop_time == handle.pop_time)
+        {
+            batch.change_invisible_time(handle.queue_offset, invisible_time, now_ms);
+        }
+        drop(infos);
+        core.waiters.serve_queue(group, &source.topic, source.queue_id);
+        let invisible_time = now_ms.saturating_add(invisible_time).saturating_sub(handle.pop_time).max(0);
+        return Ok((ReceiptHandle { invisible_time, ..*handle }, Ticket::default()));
+    }
+    let receipt = core.checkpoints.renew(source, handle, invisible_time, suspend)?;
+    let (pop_time, revive_queue_id) = (receipt.pop_time, receipt.revive_queue_id);
+    let renewed =
+        ReceiptHandle { start_offset: handle.queue_offset, pop_time, invisible_time, revive_queue_id, ..*handle };
+    Ok((renewed, receipt.ticket))
+}
+
+/// Copies a message to the group's dead letter topic, and then acknowledges it.
+pub fn dead_letter(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle<'_>) -> Result<Ticket, Refusal> {
+    let (source, (min, max)) = locate(core, group, topic, handle)?;
+    check_offset(&source, handle, min..max)?;
+    // The commit log offset in a handle is the client's word, and could name a message of any topic.
+    let entries = core.store.entries(&source.topic, source.queue_id, handle.queue_offset, 1).map_err(store_error)?;
+    let position = entries
+        .first()
+        .filter(|entry| entry.queue_offset == handle.queue_offset)
+        .map_or(-1, |entry| entry.physical_offset);
+    let is_own =
+        |properties: &str| handle.retry == RetryKind::None || is_retry_for(properties.as_bytes(), &source.topic, group);
+    if !read_record(&core.store, position, &mut Vec::new())?.is_some_and(|record| is_own(&record.properties)) {
+        let remark = format!("group {group} has no message at offset {} of {}", handle.queue_offset, source.topic);
+        return Err(Refusal::new(response_code::NO_MESSAGE, remark));
+    }
+    let back = ConsumerSendMsgBackRequestHeader {
+        offset: position,
+        group: group.into(),
+        delay_level: -1,
+        origin_msg_id: None,
+        origin_topic: None,
+        unit_mode: false,
+        max_reconsume_times: None,
+    };
+    let copied = send_back(core, &back)?;
+    Ok(copied.and(ack(core, group, topic, &[*handle])?))
+}
+
+/// The queue of a handle, with its min and max offset.
+fn locate(
+    core: &Core,
+    group: &str,
+    topic: &str,
+    handle: &ReceiptHandle<'_>,
+) -> Result<(SourceName, (i64, i64)), Refusal> {
+    let (topic, queue_id) = (find_topic(core, &names::pop_topic(topic, group, handle.retry))?, handle.queue_id);
+    // A queue that was removed from the topic may still have messages in flight.
+    let queue = core.store.find_queue(topic.name(), queue_id).map_err(store_error)?;
+    let count = topic.config().read_queue_nums;
+    if queue.is_none() && !(0..count).contains(&queue_id) {
+        let remark =
+            format!("queueId[{queue_id}] is illegal, topic:[{}] topicConfig.readQueueNums:[{count}]", topic.name());
+        return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
+    }
+    Ok((SourceName::new(group, topic.name(), queue_id), queue.map_or((0, 0), |queue| core.store.offsets(&queue))))
+}
+
+fn check_offset(source: &SourceName, handle: &ReceiptHandle<'_>, valid: std::ops::Range<i64>) -> Result<(), Refusal> {
+    let (SourceName { topic, queue_id, .. }, offset) = (source, handle.queue_offset);
+    if !valid.contains(&offset) {
+        let remark =
+            format!("queue {queue_id} of topic {topic} has no message at offset {offset}; it may have expired");
+        return Err(Refusal::new(response_code::NO_MESSAGE, remark));
+    }
+    Ok(())
+}
+
+/// Moves the group's offset to the first unacknowledged message of the batch (`AckMessageProcessor#ackOrderly`).
+fn ack_orderly(core: &Core, source: &SourceName, handle: &ReceiptHandle<'_>) -> Result<(), Refusal> {
+    let (group, topic, queue_id, offset) = (&*source.group, &*source.topic, source.queue_id, handle.queue_offset);
+    {
+        let _exclusive = core.pop_locks.lock(group, topic);
+        let Some(committed) = core.meta.offsets.query(group, topic, queue_id).filter(|committed| *committed <= offset)
+        else {
+            return Ok(());
+        };
+        let mut infos = core.meta.order_infos.lock();
+        let (next_offset, is_done) = match infos.batch(group, topic, queue_id) {
+            Some(batch) if batch.pop_time != handle.pop_time => return Ok(()),
+            Some(batch) => {
+                let next_offset = batch.ack(offset).ok_or_else(|| {
+                    let remark =
+                        format!("offset {offset} is not in the last batch of queue {queue_id} of topic {topic}");
+                    Refusal::new(response_code::MESSAGE_ILLEGAL, remark)
+                })?;
+                (next_offset, batch.pending().next().is_none())
+            }
+            // A crash or a failover lost the batch. Apache's broker moves past any offset then, and so skips unacknowledged messages.
+            None if offset == committed => (offset + 1, true),
+            None => return Ok(()),
+        };
+        core.meta.offsets.commit(group, topic, queue_id, next_offset);
+        if is_done {
+            infos.remove(group, topic, queue_id);
+        }
+    }
+    core.waiters.serve_queue(group, topic, queue_id);
+    Ok(())
+}

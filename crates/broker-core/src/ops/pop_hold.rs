@@ -1,0 +1,234 @@
+//! Long polling for POP: a pop or a notification that finds nothing waits in line (`PopLongPollingService.java`,
+//! `NotificationProcessor.java`, `PollingInfoProcessor.java`).
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use rocketmq_codec::{Refusal, response_code};
+
+use super::pop::{PopRequest, Popped, blocked_for, peek, pop_once};
+use super::pop_check::check_pop;
+use crate::clients::channel::ClientChannel;
+use crate::context::Core;
+use crate::pipeline::delivery::store_error;
+use crate::pipeline::waiters::{Interest, LineKey, Recheck, Waiter};
+use crate::pipeline::writer::Ticket;
+
+/// Receives the result of a pop, and its records. It runs on any thread and must not block.
+pub type OnPopped = Box<dyn FnOnce(Result<Popped, Refusal>, &[u8]) + Send>;
+
+/// Receives whether there are messages to pop.
+pub type OnNotified = Box<dyn FnOnce(Result<bool, Refusal>) + Send>;
+
+/// Pops into `records`. Returns `None` if the pop is held, or waits for its checkpoint to be durable; the callback that `later` creates
+/// gets the result then. A held pop whose channel closes is dropped.
+pub fn pop_or_hold(
+    core: &Arc<Core>,
+    channel: &Arc<dyn ClientChannel>,
+    request: PopRequest,
+    records: &mut Vec<u8>,
+    later: impl FnOnce() -> OnPopped,
+) -> Result<Option<Popped>, Refusal> {
+    let (popped, ticket) = pop_once(core, &request, records)?;
+    if popped.messages.is_empty() && !request.wait.is_zero() {
+        hold(core, channel, request, true, || Respond::Pop(later()))?;
+    } else if ticket.is_ready() {
+        return Ok(Some(popped));
+    } else {
+        deliver(core, popped, ticket, records, later());
+    }
+    Ok(None)
+}
+
+/// Whether a pop would find a message. Returns `None` if the request is held until one does.
+pub fn notify_or_hold(
+    core: &Arc<Core>,
+    channel: &Arc<dyn ClientChannel>,
+    request: PopRequest,
+    later: impl FnOnce() -> OnNotified,
+) -> Result<Option<bool>, Refusal> {
+    let request = PopRequest { max_messages: 1, ..request };
+    let has_messages = has_messages(core, &request, &mut Vec::new())?;
+    if has_messages || request.wait.is_zero() {
+        return Ok(Some(has_messages));
+    }
+    hold(core, channel, request, false, || Respond::Notification(later()))?;
+    Ok(None)
+}
+
+/// How many pops of a group are held for a queue, or for all queues of a topic.
+pub fn held_pops(core: &Core, request: &PopRequest) -> Result<usize, Refusal> {
+    check_pop(core, request)?;
+    let length = |is_orderly| core.waiters.line_length(&LineKey { is_orderly, ..line_of(request, true) });
+    Ok(length(false) + length(true))
+}
+
+fn has_messages(core: &Core, request: &PopRequest, records: &mut Vec<u8>) -> Result<bool, Refusal> {
+    let peeked = peek(core, request, records)?;
+    // Only a pop can move past a long run of messages that the filter skips.
+    Ok(!peeked.messages.is_empty() || peeked.is_incomplete)
+}
+
+fn line_of(request: &PopRequest, takes_messages: bool) -> LineKey {
+    let PopRequest { group, queue_id, orderly, .. } = request;
+    LineKey {
+        topic: request.topic().into(),
+        group: group.clone(),
+        queue_id: *queue_id,
+        is_orderly: *orderly,
+        takes_messages,
+    }
+}
+
+fn hold(
+    core: &Arc<Core>,
+    channel: &Arc<dyn ClientChannel>,
+    request: PopRequest,
+    takes_messages: bool,
+    respond: impl FnOnce() -> Respond,
+) -> Result<(), Refusal> {
+    let (line, limit) = (line_of(&request, takes_messages), core.meta.config().pop_polling_size);
+    if core.waiters.is_full() || core.waiters.line_length(&line) >= limit {
+        let LineKey { group, topic, .. } = line;
+        let remark =
+            format!("too many pops of group {group} wait for topic {topic} (popPollingSize is {limit}); retry later");
+        return Err(Refusal::new(response_code::POLLING_FULL, remark));
+    }
+    let interest = Interest {
+        channel: Arc::clone(channel),
+        group: request.group.clone(),
+        subscription: Arc::clone(&request.subscription),
+        offset: 0,
+        deadline: core.clock.uptime().saturating_add(request.wait),
+    };
+    let held = HeldPop { core: Arc::downgrade(core), request: Arc::new(request), interest, respond: respond() };
+    Box::new(held).wait(core, false);
+    Ok(())
+}
+
+/// Responds once the checkpoints are durable. If they never are, the messages are delivered all the same: the group's offset is not
+/// durable either then, so the worst outcome is a duplicate.
+fn deliver(core: &Core, popped: Popped, ticket: Ticket, records: &[u8], respond: OnPopped) {
+    if ticket.is_ready() {
+        return respond(Ok(popped), records);
+    }
+    let records = records.to_vec();
+    core.writer.acknowledge(ticket, records.len(), Box::new(move |_durable| respond(Ok(popped), &records)));
+}
+
+/// What a waiter has to look at again without an arrival: messages that came while it joined the line, unconfirmed ones, closed queues.
+fn recheck(core: &Core, request: &PopRequest, takes_messages: bool) -> Result<Recheck, Refusal> {
+    let (now, mut recheck, mut is_ready) = (core.clock.uptime(), Recheck::default(), false);
+    for source in check_pop(core, request)? {
+        let (name, confirmed) = (source.topic.name(), core.waiters.confirmed());
+        let committed = core.meta.offsets.on_topic(&request.group, name);
+        for queue_id in source.queue_ids {
+            let (min, max) = core.store.offsets(&*source.topic.queue(&core.store, queue_id).map_err(store_error)?);
+            let offset = committed.get(&queue_id).map_or(min, |offset| min.max(*offset));
+            if offset >= max {
+                continue;
+            }
+            if let Some(left_ms) = blocked_for(core, request, queue_id) {
+                let opens = now.saturating_add(Duration::from_millis(left_ms.unsigned_abs()));
+                recheck.at = Some(recheck.at.map_or(opens, |at| at.min(opens)));
+                continue;
+            }
+            // A notification cannot move past what its filter skips, so any message behind that may be the one to wait for.
+            let hidden = |offset| {
+                let entries = core.store.entries(name, queue_id, offset, 1).map_err(store_error)?;
+                Ok::<_, Refusal>(
+                    entries
+                        .iter()
+                        .any(|entry| (confirmed..core.store.max_physical_offset()).contains(&entry.physical_offset)),
+                )
+            };
+            if confirmed != i64::MAX && hidden(max - 1)? {
+                recheck.unconfirmed = Some(confirmed);
+            }
+            is_ready |= confirmed == i64::MAX || !hidden(offset)?;
+        }
+    }
+    if is_ready && (takes_messages || has_messages(core, request, &mut Vec::new())?) {
+        recheck.at = Some(Duration::ZERO);
+    }
+    Ok(recheck)
+}
+
+enum Respond {
+    Pop(OnPopped),
+    Notification(OnNotified),
+}
+
+impl Respond {
+    /// Responds that nothing was found, or with a refusal.
+    fn without_messages(self, outcome: Result<(), Refusal>) {
+        match self {
+            Self::Pop(respond) => respond(outcome.map(|()| Popped::default()), &[]),
+            Self::Notification(respond) => respond(outcome.map(|()| false)),
+        }
+    }
+}
+
+struct HeldPop {
+    core: Weak<Core>,
+    request: Arc<PopRequest>,
+    interest: Interest,
+    respond: Respond,
+}
+
+impl HeldPop {
+    fn wait(self: Box<Self>, core: &Core, had_turn: bool) {
+        let (request, takes_messages) = (Arc::clone(&self.request), matches!(self.respond, Respond::Pop(_)));
+        // After an error, or once the shutdown has begun, the waiter's next turn responds.
+        let look = || {
+            let recheck =
+                recheck(core, &request, takes_messages).ok().filter(|_| !core.stopping.load(Ordering::Acquire));
+            recheck.unwrap_or(Recheck { at: Some(Duration::ZERO), unconfirmed: None })
+        };
+        core.waiters.wait_in_line(&line_of(&request, takes_messages), self, had_turn, look);
+    }
+}
+
+impl Waiter for HeldPop {
+    fn interest(&self) -> &Interest {
+        &self.interest
+    }
+
+    fn wake(self: Box<Self>, records: &mut Vec<u8>) {
+        self.take_turn(records);
+    }
+
+    fn take_turn(self: Box<Self>, records: &mut Vec<u8>) -> bool {
+        let Some(core) = self.core.upgrade().filter(|_| self.interest.channel.is_open()) else { return true };
+        // Messages for a client that does not read would only wait for their invisible time.
+        if self.interest.channel.is_congested() || core.stopping.load(Ordering::Acquire) {
+            self.respond.without_messages(Ok(()));
+            return true;
+        }
+        let found = self.interest.authorize().and_then(|()| match self.respond {
+            Respond::Pop(_) => pop_once(&core, &self.request, records)
+                .map(|popped| Some(popped).filter(|(popped, _)| !popped.messages.is_empty())),
+            Respond::Notification(_) => {
+                has_messages(&core, &self.request, records).map(|has| has.then(Default::default))
+            }
+        });
+        match found {
+            Ok(Some((popped, ticket))) => match self.respond {
+                Respond::Pop(respond) => {
+                    // After an orderly pop the next waiter has to learn when the queue opens again.
+                    let has_more = popped.rest > 0 || self.request.orderly;
+                    deliver(&core, popped, ticket, records, respond);
+                    return has_more;
+                }
+                Respond::Notification(respond) => respond(Ok(true)),
+            },
+            Ok(None) if core.clock.uptime() < self.interest.deadline => {
+                self.wait(&core, true);
+                return false;
+            }
+            outcome => self.respond.without_messages(outcome.map(drop)),
+        }
+        true
+    }
+}

@@ -1,0 +1,278 @@
+//! Popped messages that are not acknowledged yet (`PopBufferMergeService.java`, `PopReviveService.java`).
+//!
+//! The revive topic is the truth: a pop appends a checkpoint to it, and an acknowledgement or a revival appends an ack. Memory holds the
+//! checkpoints that are still open, and is rebuilt from the topic whenever the broker becomes writable.
+//!
+//! Apache's broker sends the same records through the timer wheel, which writes each twice and makes revivals late. It reads these all the
+//! same, and those that it left in the wheel are merged here when they come out.
+
+mod in_flight;
+mod record;
+mod replay;
+mod revive;
+mod revive_log;
+
+use std::sync::Arc;
+
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
+use rocketmq_codec::message::ReceiptHandle;
+use rocketmq_codec::{Refusal, response_code};
+use rocketmq_env::Unparker;
+use rocketmq_store::StoreError;
+
+use super::runner::Attempt;
+use crate::limits;
+use crate::pipeline::writer::{Ticket, Writer};
+pub(crate) use in_flight::SourceName;
+use in_flight::{Checkpoint, InFlight};
+pub(crate) use revive::{Reviver, is_retry_for};
+use revive_log::{Records, ReviveLog};
+
+/// Messages that a pop took from one queue.
+pub(crate) struct Taken<'a> {
+    pub(crate) source: SourceName,
+    /// Ascending; from 1 to 32.
+    pub(crate) offsets: &'a [i64],
+    /// Where the group continues in the queue.
+    pub(crate) next_offset: i64,
+}
+
+/// What the handles of a new checkpoint say, and the proof of its write.
+pub(crate) struct Receipt {
+    pub(crate) pop_time: i64,
+    pub(crate) revive_queue_id: i32,
+    pub(crate) ticket: Ticket,
+}
+
+/// The open checkpoints of all groups.
+pub(crate) struct Checkpoints {
+    writer: Arc<Writer>,
+    /// `None` unless the broker is writable. Held over each append, so that memory changes in the order of the log.
+    state: Mutex<Option<State>>,
+}
+
+struct State {
+    in_flight: InFlight,
+    log: ReviveLog,
+    /// When it was loaded, in milliseconds since the epoch. Apache's broker may have popped what is older.
+    loaded_ms: i64,
+    reviver: Unparker,
+    /// The uptime in milliseconds at which the reviver wakes by itself.
+    reviver_wakes_ms: i64,
+    /// A replayed checkpoint is due, but the timer service has not come that far.
+    awaits_timers: bool,
+}
+
+impl State {
+    fn insert(&mut self, lane: usize, checkpoint: Checkpoint) {
+        if checkpoint.due_ms < self.reviver_wakes_ms {
+            self.reviver_wakes_ms = checkpoint.due_ms;
+            self.reviver.unpark();
+        }
+        self.in_flight.insert(self.log.place(lane), checkpoint);
+    }
+
+    /// The first pop time from `earliest` on that makes the checkpoints distinct from all open ones.
+    fn unused_pop_time<'a>(&self, earliest: i64, starts: impl Iterator<Item = (&'a SourceName, i64)> + Clone) -> i64 {
+        let is_used = |time| starts.clone().any(|(source, start)| self.in_flight.find(source, start, time).is_some());
+        (earliest..).find(|time| !is_used(*time)).unwrap_or(earliest)
+    }
+
+    fn check_room(&self) -> Result<(), Refusal> {
+        if self.in_flight.len() < limits::MAX_OPEN_CHECKPOINTS {
+            return Ok(());
+        }
+        let remark = format!(
+            "{} pops are unacknowledged, which is this broker's limit; acknowledge messages or shorten their invisible time",
+            limits::MAX_OPEN_CHECKPOINTS
+        );
+        Err(Refusal::new(response_code::POLLING_FULL, remark))
+    }
+}
+
+impl Checkpoints {
+    pub(crate) fn new(writer: Arc<Writer>) -> Self {
+        Self { writer, state: Mutex::default() }
+    }
+
+    /// Rebuilds the open checkpoints from the revive topic, unless that is done. Blocks.
+    pub(crate) fn load(&self, reviver: &Unparker) -> Attempt {
+        if self.state.lock().is_none() {
+            let (mut log, mut in_flight) = (ReviveLog::open(&self.writer)?, InFlight::default());
+            replay::read_log(&self.writer, &mut log, &mut in_flight, replay::Scope::Everything)?;
+            let (loaded_ms, reviver) = (self.writer.clock.now_ms(), reviver.clone());
+            *self.state.lock() =
+                Some(State { in_flight, log, loaded_ms, reviver, reviver_wakes_ms: 0, awaits_timers: false });
+        }
+        Ok(())
+    }
+
+    /// Frees the memory and refuses pops from now on. The reviver has stopped.
+    pub(crate) fn unload(&self) {
+        if let Some(state) = self.state.lock().take() {
+            state.log.save_progress(&self.writer, &state.in_flight);
+        }
+    }
+
+    fn lock(&self) -> Result<MappedMutexGuard<'_, State>, Refusal> {
+        MutexGuard::try_map(self.state.lock(), Option::as_mut).map_err(|_unloaded| {
+            let remark =
+                format!("broker {} is read-only now, and POP needs to write", self.writer.meta.config().broker_name);
+            Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark)
+        })
+    }
+
+    /// Refuses unless this broker serves POP now.
+    pub(crate) fn check_loaded(&self) -> Result<(), Refusal> {
+        self.lock().map(drop)
+    }
+
+    /// Stores a checkpoint for each queue, and only then moves the group's offsets.
+    pub(crate) fn add(&self, taken: &[Taken<'_>], invisible_time: i64) -> Result<Receipt, Refusal> {
+        let (writer, mut state) = (&*self.writer, self.lock()?);
+        state.check_room()?;
+        let starts = taken.iter().map(|taken| (&taken.source, taken.offsets[0]));
+        let pop_time = state.unused_pop_time(writer.clock.now_ms(), starts);
+        let (lane, due_ms) = (state.log.lane_for(invisible_time), uptime_ms(writer).saturating_add(invisible_time));
+        let (mut records, mut added) = (Records::new(writer), Vec::with_capacity(taken.len()));
+        for Taken { source, offsets, next_offset } in taken {
+            let checkpoint = Checkpoint::new(state.in_flight.source(source), offsets, pop_time, due_ms);
+            records.checkpoint(&state.log, lane, &checkpoint, invisible_time, Some(*next_offset))?;
+            added.push(checkpoint);
+        }
+        let stored = records.store()?;
+        added.into_iter().for_each(|checkpoint| state.insert(lane, checkpoint));
+        state.log.skip(&stored);
+        for Taken { source, next_offset, .. } in taken {
+            writer.meta.offsets.commit(&source.group, &source.topic, source.queue_id, *next_offset);
+        }
+        state.log.mark_offsets_moved(writer, lane, &stored);
+        Ok(Receipt { pop_time, revive_queue_id: state.log.queue_id(lane), ticket: stored.ticket })
+    }
+
+    /// Ends messages. Consecutive handles of one checkpoint share a record; those of no open checkpoint are ignored.
+    pub(crate) fn ack(&self, acks: &[(SourceName, ReceiptHandle<'_>)]) -> Result<Ticket, Refusal> {
+        let mut state = self.lock()?;
+        self.store_with_acks(&mut state, Records::new(&self.writer), acks, None)
+    }
+
+    /// Moves a message to a checkpoint of its own, which is due `invisible_time` from now.
+    pub(crate) fn renew(
+        &self,
+        source: SourceName,
+        handle: &ReceiptHandle<'_>,
+        invisible_time: i64,
+        suspend: bool,
+    ) -> Result<Receipt, Refusal> {
+        let (writer, mut state) = (&*self.writer, self.lock()?);
+        if state.in_flight.find(&source, handle.start_offset, handle.pop_time).is_none() {
+            state.check_room()?;
+        }
+        // Within one millisecond the new handle could equal an older one, whose ack would then end the message.
+        let now_ms = writer.clock.now_ms();
+        let earliest = if (now_ms..now_ms + 1_000).contains(&handle.pop_time) { handle.pop_time + 1 } else { now_ms };
+        let pop_time = state.unused_pop_time(earliest, std::iter::once((&source, handle.queue_offset)));
+        let (lane, due_ms) = (state.log.lane_for(invisible_time), uptime_ms(writer).saturating_add(invisible_time));
+        let checkpoint = Checkpoint::new(state.in_flight.source(&source), &[handle.queue_offset], pop_time, due_ms)
+            .suspended(suspend);
+        let mut records = Records::new(writer);
+        // First, so that a crash between the two records duplicates the message instead of losing it.
+        records.checkpoint(&state.log, lane, &checkpoint, invisible_time, None)?;
+        let ticket = self.store_with_acks(&mut state, records, &[(source, *handle)], Some((lane, checkpoint)))?;
+        Ok(Receipt { pop_time, revive_queue_id: state.log.queue_id(lane), ticket })
+    }
+
+    fn store_with_acks(
+        &self,
+        state: &mut State,
+        mut records: Records<'_>,
+        acks: &[(SourceName, ReceiptHandle<'_>)],
+        added: Option<(usize, Checkpoint)>,
+    ) -> Result<Ticket, Refusal> {
+        let mut ended = Vec::new();
+        let same_checkpoint = |(a, first): &(SourceName, ReceiptHandle<'_>),
+                               (b, second): &(SourceName, ReceiptHandle<'_>)| {
+            (first.start_offset, first.pop_time, a) == (second.start_offset, second.pop_time, b)
+        };
+        for run in acks.chunk_by(same_checkpoint) {
+            let (source, handle) = &run[0];
+            match state.in_flight.find(source, handle.start_offset, handle.pop_time) {
+                Some((lane, checkpoint)) => {
+                    let bits = checkpoint.pending_among(run.iter().map(|(_, handle)| handle.queue_offset));
+                    records.ack(&state.log, lane, checkpoint, bits)?;
+                    ended.push((source, handle, bits));
+                }
+                None if handle.pop_time <= state.loaded_ms && replay::has_timers(&self.writer) => {
+                    run.iter().try_for_each(|(_, handle)| records.timed_ack(&state.log, source, handle))?;
+                }
+                None => {}
+            }
+        }
+        let stored = records.store()?;
+        if let Some((lane, checkpoint)) = added {
+            state.insert(lane, checkpoint);
+        }
+        for (source, handle, bits) in ended {
+            state.in_flight.end(source, handle.start_offset, handle.pop_time, bits);
+        }
+        state.log.skip(&stored);
+        Ok(stored.ticket)
+    }
+
+    /// Ends checkpoints for good. Memory forgets them even if the write fails: a restart then redelivers their messages.
+    fn close(&self, state: &mut State, checkpoints: &[Checkpoint]) -> Result<(), Refusal> {
+        let (mut records, mut outcome) = (Records::new(&self.writer), Ok(()));
+        for Checkpoint { source, start_offset, pop_time, .. } in checkpoints {
+            if let Some((lane, open)) = state.in_flight.find(&source.name, *start_offset, *pop_time) {
+                outcome = outcome.and(records.ack(&state.log, lane, open, open.pending));
+                state.in_flight.end(&source.name, *start_offset, *pop_time, u32::MAX);
+            }
+        }
+        outcome.and(records.store()).map(|stored| state.log.skip(&stored))
+    }
+
+    /// Ends the messages in flight of a deleted topic or group.
+    pub(crate) fn discard(&self, is_deleted: impl Fn(&SourceName) -> bool) {
+        while let Ok(mut state) = self.lock() {
+            let selected = state.in_flight.iter().filter(|checkpoint| is_deleted(&checkpoint.source.name));
+            let checkpoints: Vec<_> = selected.take(16 * 1024).cloned().collect();
+            if checkpoints.is_empty() {
+                return;
+            }
+            if let Err(refusal) = self.close(&mut state, &checkpoints) {
+                tracing::warn!(cause = refusal.remark, "a restart may redeliver popped messages of a deleted group");
+            }
+        }
+    }
+
+    /// How many messages a group has popped from a queue and not acknowledged. Orderly pops are not counted.
+    pub(crate) fn in_flight(&self, group: &str, topic: &str, queue_id: i32) -> i64 {
+        self.lock().map_or(0, |state| state.in_flight.count(&SourceName::new(group, topic, queue_id)))
+    }
+
+    /// Whether an open checkpoint, or one of its messages, lies before this position of the commit log.
+    pub(crate) fn waits_before(&self, position: i64) -> Result<bool, StoreError> {
+        let Writer { store, replicas, .. } = &*self.writer;
+        let Ok(state) = self.lock() else {
+            // A master carries checkpoints forward before it deletes a file.
+            let is_gone_at_master = !replicas.is_leading() && position <= replicas.upstream.lock().log_start;
+            return Ok(!is_gone_at_master && ReviveLog::open(&self.writer)?.has_unread(store)?);
+        };
+        Ok(state.log.is_needed_before(store, &state.in_flight, position)?
+            || !revive::with_messages_before(store, &state.in_flight, position, 1)?.is_empty())
+    }
+
+    /// Called after each round of the timer service, which may have delivered records of Apache's broker.
+    pub(crate) fn timers_advanced(&self) {
+        if let Ok(state) = self.lock()
+            && (state.awaits_timers || state.log.has_unread(&self.writer.store).unwrap_or(true))
+        {
+            state.reviver.unpark();
+        }
+    }
+}
+
+/// Invisible times run on the monotonic clock, so that a step of the wall clock neither ends nor prolongs them.
+fn uptime_ms(writer: &Writer) -> i64 {
+    i64::try_from(writer.clock.uptime().as_millis()).unwrap_or(i64::MAX)
+}

@@ -1,0 +1,114 @@
+//! Reads the revive topic into memory (`PopReviveService#consumeReviveMessage`).
+
+use rocketmq_codec::json;
+use rocketmq_codec::message::MessageRecord;
+use rocketmq_codec::message::properties::{self, name};
+
+use super::in_flight::{Checkpoint, InFlight, Place, SourceName};
+use super::record::{ACK_TAG, AckRecord, BATCH_ACK_TAG, CHECKPOINT_TAG, CheckpointRecord};
+use super::revive_log::ReviveLog;
+use super::uptime_ms;
+use crate::names;
+use crate::pipeline::delivery::{CHUNK, Delivery};
+use crate::pipeline::writer::Writer;
+use crate::services::runner::Attempt;
+
+/// Which records are new to memory.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// All: the broker is becoming writable.
+    Everything,
+    /// Those that came through the timer wheel or from a client. One chunk of each lane is read, because pops wait meanwhile.
+    Foreign,
+}
+
+/// Whether the timer wheel may hold checkpoints and acks of Apache's broker.
+pub(super) fn has_timers(writer: &Writer) -> bool {
+    writer.meta.config().timer_wheel_enable && writer.store.max_offset(names::TIMER_TOPIC, 0).is_ok_and(|max| max > 0)
+}
+
+/// Applies unread records, and returns whether that was all of them.
+pub(super) fn read_log(writer: &Writer, log: &mut ReviveLog, in_flight: &mut InFlight, scope: Scope) -> Attempt<bool> {
+    let (mut delivery, mut buffer, mut is_complete) = (Delivery::new(writer), Vec::new(), true);
+    for (index, lane) in log.lanes.iter_mut().enumerate() {
+        let moved_to = lane.committed(writer, names::POP_OFFSETS_GROUP).unwrap_or(0);
+        loop {
+            let entries = writer.store.entries(&lane.topic, lane.queue_id, lane.next, CHUNK)?;
+            for entry in &entries {
+                if let Some(message) = delivery.read(&lane.topic, entry.physical_offset, &mut buffer)?
+                    && (scope == Scope::Everything || properties::get(&message.properties, name::UNIQ_KEY).is_some())
+                {
+                    let place = Place { lane: index, offset: entry.queue_offset, is_replayed: true };
+                    let moves_offset = scope == Scope::Everything && entry.queue_offset >= moved_to;
+                    if apply(writer, in_flight, &message, place, moves_offset).is_none() {
+                        delivery.drop_message(&lane.topic, "the record is not a valid POP checkpoint or ack");
+                    }
+                }
+                lane.next = entry.queue_offset + 1;
+            }
+            if entries.is_empty() {
+                break;
+            }
+            if scope == Scope::Foreign {
+                is_complete &= entries.len() < CHUNK;
+                break;
+            }
+        }
+        if scope == Scope::Everything && lane.next > 0 {
+            lane.commit(writer, names::POP_OFFSETS_GROUP, lane.next);
+        }
+    }
+    delivery.commit()?;
+    Ok(is_complete)
+}
+
+/// `None` if the record is invalid.
+fn apply(
+    writer: &Writer,
+    in_flight: &mut InFlight,
+    message: &MessageRecord<'_>,
+    place: Place,
+    moves_offset: bool,
+) -> Option<()> {
+    match properties::get(&message.properties, name::TAGS)? {
+        CHECKPOINT_TAG => {
+            let record: CheckpointRecord<'_> = json::from_slice(message.body).ok()?;
+            let (source, offsets) = (SourceName::new(&record.group, &record.topic, record.queue_id), record.offsets()?);
+            if writer.store.is_deleted(&source.topic, message.physical_offset) {
+                return Some(());
+            }
+            let committed = || writer.meta.offsets.query(&source.group, &source.topic, source.queue_id);
+            if let Some(next_offset) = record.next_offset.filter(|next| moves_offset && committed() < Some(*next)) {
+                writer.meta.offsets.commit(&source.group, &source.topic, source.queue_id, next_offset);
+            }
+            // The wall clock may have been set back since the pop.
+            let elapsed_ms = writer.clock.now_ms().saturating_sub(record.pop_time).max(0);
+            let due_ms = uptime_ms(writer).saturating_add(record.invisible_time.saturating_sub(elapsed_ms));
+            let mut checkpoint = Checkpoint::starting_at(
+                in_flight.source(&source),
+                record.start_offset,
+                &offsets,
+                record.pop_time,
+                due_ms,
+            )
+            .suspended(record.is_suspended);
+            checkpoint.pending &= !record.acked.cast_unsigned();
+            // One that was carried forward replaces its older record.
+            in_flight.end(&source, record.start_offset, record.pop_time, u32::MAX);
+            if checkpoint.pending != 0 {
+                in_flight.insert(place, checkpoint);
+            }
+        }
+        tag @ (ACK_TAG | BATCH_ACK_TAG) => {
+            let record: AckRecord<'_> = json::from_slice(message.body).ok()?;
+            let source = SourceName::new(&record.group, &record.topic, record.queue_id);
+            if let Some((_, checkpoint)) = in_flight.find(&source, record.start_offset, record.pop_time) {
+                let offsets = if tag == ACK_TAG { &[record.offset][..] } else { &record.batch };
+                let bits = checkpoint.pending_among(offsets.iter().copied());
+                in_flight.end(&source, record.start_offset, record.pop_time, bits);
+            }
+        }
+        _ => return None,
+    }
+    Some(())
+}

@@ -1,0 +1,298 @@
+//! The revive service: copies messages whose invisible time has passed to their group's retry topic (`PopReviveService#reviveRetry`), and
+//! keeps the revive topic short.
+
+use std::collections::HashMap;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use rocketmq_codec::body::TopicConfig;
+use rocketmq_codec::message::RetryKind;
+use rocketmq_codec::message::properties::{self, name};
+use rocketmq_env::Unparker;
+use rocketmq_store::{MessageStore, StoreError};
+
+use super::in_flight::{Checkpoint, InFlight, SourceName};
+use super::replay::{Scope, has_timers, read_log};
+use super::revive_log::{Records, is_before};
+use super::{Checkpoints, State, uptime_ms};
+use crate::meta::topic::Topic;
+use crate::names;
+use crate::pipeline::batch::InnerMessage;
+use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded};
+use crate::pipeline::writer::Writer;
+use crate::services::runner::Attempt;
+
+/// How often progress is committed; also the delay before a failed revival is retried.
+const INTERVAL_MS: i64 = 1_000;
+/// Revivals that are due within this time share a round.
+const MIN_PAUSE_MS: i64 = 5;
+/// Covers the rounding between the wall clock, on which timers run, and the uptime.
+const TIMER_MARGIN_MS: i64 = 2;
+/// A checkpoint is carried forward when more records lie behind it than this plus 8 for each open one. That bounds a replay.
+const REPLAY_RECORDS: i64 = 200_000;
+/// How long retention waits for messages in flight before they are revived early.
+const RETENTION_GRACE_MS: i64 = 3_600_000;
+const TOPIC_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The state of the service.
+pub(crate) struct Reviver {
+    checkpoints: Arc<Checkpoints>,
+    unparker: Unparker,
+    next_upkeep_ms: i64,
+    /// Since when messages in flight keep retention from deleting a file.
+    blocks_retention_since_ms: Option<i64>,
+}
+
+impl Reviver {
+    /// `unparker` wakes the service's thread.
+    pub(crate) fn new(checkpoints: Arc<Checkpoints>, unparker: Unparker) -> Self {
+        Self { checkpoints, unparker, next_upkeep_ms: 0, blocks_retention_since_ms: None }
+    }
+
+    /// Revives one batch, and returns the time until the next is due.
+    pub(crate) fn round(&mut self, is_last: bool) -> Attempt<Duration> {
+        if is_last {
+            return Ok(Duration::MAX);
+        }
+        let checkpoints = Arc::clone(&self.checkpoints);
+        let writer = &*checkpoints.writer;
+        checkpoints.load(&self.unparker)?;
+        let now_ms = uptime_ms(writer);
+        // Read before the topic: an ack that the timers have delivered by now is then applied before its checkpoint is due.
+        let replayed_ms = if has_timers(writer) {
+            let delivered_ms = writer.stats.timers.progress.lock().delivered_ms;
+            now_ms - (writer.clock.now_ms() - delivered_ms).max(0) - TIMER_MARGIN_MS
+        } else {
+            now_ms
+        };
+        let due = {
+            let State { log, in_flight, reviver_wakes_ms, .. } = &mut *checkpoints.lock()?;
+            *reviver_wakes_ms = 0;
+            let is_read = read_log(writer, log, in_flight, Scope::Foreign)?;
+            let replayed_ms = if is_read { replayed_ms } else { i64::MIN };
+            in_flight.due(|is_replayed| if is_replayed { replayed_ms } else { now_ms }, CHUNK / 8)
+        };
+        let revived = revive(&checkpoints, &due);
+        let mut state = checkpoints.lock()?;
+        if now_ms >= self.next_upkeep_ms {
+            let has_more = carry_forward(writer, &mut state)?;
+            self.next_upkeep_ms = now_ms + if has_more { MIN_PAUSE_MS } else { INTERVAL_MS };
+            self.release_retention(writer, &mut state.in_flight, now_ms)?;
+            state.log.save_progress(writer, &state.in_flight);
+            state.in_flight.shrink();
+        }
+        let (own, replayed) = (state.in_flight.earliest_ms(false), state.in_flight.earliest_ms(true));
+        let awaits_timers = replayed <= now_ms && replayed > replayed_ms;
+        let next_ms = own.min(if awaits_timers { i64::MAX } else { replayed }).min(self.next_upkeep_ms);
+        let has_backlog = next_ms <= now_ms || state.log.has_unread(&writer.store)?;
+        let pause_ms = if has_backlog { 0 } else { (next_ms - now_ms).max(MIN_PAUSE_MS) };
+        state.reviver_wakes_ms = now_ms + pause_ms;
+        state.awaits_timers = awaits_timers;
+        revived.map(|()| Duration::from_millis(pause_ms.unsigned_abs()))
+    }
+
+    /// Revives messages early rather than let them fill the disk or be deleted.
+    fn release_retention(&mut self, writer: &Writer, in_flight: &mut InFlight, now_ms: i64) -> Attempt {
+        let (store, wanted) = (&writer.store, writer.store.wanted_log_start());
+        let is_wanted = wanted > store.min_physical_offset();
+        if !is_wanted || with_messages_before(store, in_flight, wanted, 1)?.is_empty() {
+            self.blocks_retention_since_ms = None;
+        } else if now_ms - *self.blocks_retention_since_ms.get_or_insert(now_ms) >= RETENTION_GRACE_MS
+            || store.writable().is_err()
+        {
+            for checkpoint in with_messages_before(store, in_flight, wanted, 64 * CHUNK)? {
+                in_flight.reschedule(&checkpoint, now_ms.min(checkpoint.due_ms));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Copies the messages of due checkpoints, and then closes those. It holds no lock while it reads and wakes consumers.
+fn revive(checkpoints: &Checkpoints, due: &[Checkpoint]) -> Attempt {
+    let writer = &*checkpoints.writer;
+    let (mut remaining, mut buffer, mut outcome) = (due.iter().peekable(), Vec::new(), Ok(()));
+    while remaining.peek().is_some() {
+        let (mut delivery, mut copied) = (Delivery::new(writer), Vec::new());
+        while let Some(checkpoint) = remaining.next_if(|_| !delivery.is_full()) {
+            let before = delivery.batch.records.len();
+            match copy_messages(writer, &mut delivery, checkpoint, &mut buffer) {
+                Ok(()) => copied.push(checkpoint.clone()),
+                // One group's trouble must not hold up the others.
+                Err(error) => {
+                    delivery.batch.records.truncate(before);
+                    checkpoints.lock()?.in_flight.reschedule(checkpoint, uptime_ms(writer) + INTERVAL_MS);
+                    outcome = Err(error);
+                }
+            }
+        }
+        delivery.commit()?;
+        checkpoints.close(&mut *checkpoints.lock()?, &copied)?;
+    }
+    outcome
+}
+
+fn copy_messages(
+    writer: &Writer,
+    delivery: &mut Delivery<'_>,
+    checkpoint: &Checkpoint,
+    buffer: &mut Vec<u8>,
+) -> Attempt {
+    let Writer { store, meta, .. } = writer;
+    let SourceName { group, topic, queue_id } = &checkpoint.source.name;
+    let (origin, retry) = names::pop_origin(topic, group);
+    let Some(original) = meta.topics.select(origin) else {
+        checkpoint.offsets(checkpoint.pending).for_each(|_| delivery.drop_message(origin, "the topic was deleted"));
+        return Ok(());
+    };
+    let retry_topic = ensure_retry_topic(writer, &original, group, retry)?;
+    let retry_queue_id = if meta.config().use_separate_retry_queue { *queue_id } else { 0 };
+    for offset in checkpoint.offsets(checkpoint.pending) {
+        let entries = store.entries(topic, *queue_id, offset, 1)?;
+        let Some(entry) = entries.first().filter(|entry| entry.queue_offset == offset) else {
+            delivery.drop_message(origin, "the popped message was deleted before its invisible time had passed");
+            continue;
+        };
+        let Some(message) = delivery.read(topic, entry.physical_offset, buffer)? else { continue };
+        if retry != RetryKind::None && !is_retry_for(message.properties.as_bytes(), topic, group) {
+            continue;
+        }
+        if entry.physical_offset < store.wanted_log_start() {
+            delivery.batch.records.use_disk_reserve();
+        }
+        let mut text = message.properties.to_string();
+        if retry == RetryKind::None || properties::get(&text, name::FIRST_POP_TIME).is_none() {
+            properties::set(&mut text, name::FIRST_POP_TIME, &checkpoint.pop_time.to_string());
+        }
+        properties::set(&mut text, name::ORIGIN_GROUP, group);
+        let copy = |text| InnerMessage {
+            store_host: meta.advertised().store_host,
+            reconsume_times: message.reconsume_times.saturating_add((!checkpoint.is_suspended()).into()),
+            ..InnerMessage::of(&message, retry_topic.name(), retry_queue_id, text)
+        };
+        match delivery.add(copy(text)) {
+            // Its properties may leave no room for more.
+            Err(NotAdded::Permanent(_)) => {
+                let mut text = message.properties.to_string();
+                properties::remove(&mut text, name::ORIGIN_GROUP);
+                delivery.deliver(copy(text))?;
+            }
+            Err(NotAdded::Transient(refusal)) => return Err(refusal.into()),
+            Ok(()) => {}
+        }
+    }
+    Ok(())
+}
+
+/// Whether a message in a retry topic belongs to a group. `%RETRY%a_b_c` is shared by group `a` on topic `b_c`, group `a_b` on topic `c`,
+/// and the pull consumers of group `a_b_c`, whose retries come through a delay level.
+pub(crate) fn is_retry_for(message_properties: &[u8], retry_topic: &str, group: &str) -> bool {
+    match properties::bytes_of_each(message_properties, [name::ORIGIN_GROUP, name::REAL_TOPIC]) {
+        [Some(origin), _] => origin == group.as_bytes(),
+        [None, destination] => destination != Some(retry_topic.as_bytes()),
+    }
+}
+
+/// The retry topic, once a restart would know it: pops would not find the copies otherwise.
+fn ensure_retry_topic(writer: &Writer, original: &Topic, group: &str, retry: RetryKind) -> Attempt<Arc<Topic>> {
+    let (topics, config) = (&writer.meta.topics, writer.meta.config());
+    let kind = match retry {
+        RetryKind::None if config.enable_retry_topic_v2 => RetryKind::V2,
+        RetryKind::None => RetryKind::V1,
+        kind => kind,
+    };
+    let name = names::pop_topic(original.name(), group, kind);
+    let queues = if config.use_separate_retry_queue { original.config().write_queue_nums.max(1) } else { 1 };
+    let topic = topics.ensure(&name, queues, false, 0)?;
+    if topic.config().read_queue_nums < queues {
+        let wider = TopicConfig {
+            read_queue_nums: queues,
+            write_queue_nums: queues,
+            attributes: [].into(),
+            ..topic.config().clone()
+        };
+        topics.update(wider, |_| true)?;
+        writer.meta.routes.publish(None);
+    } else if topics.is_on_disk(&topic) {
+        return Ok(topic);
+    }
+    // The lag of the retry topic shows from now on.
+    for queue_id in (0..queues).filter(|queue_id| writer.meta.offsets.query(group, &name, *queue_id).is_none()) {
+        writer.meta.offsets.commit(group, &name, queue_id, 0);
+    }
+    let (sender, written) = mpsc::channel();
+    topics.when_written(Box::new(move |outcome| drop(sender.send(outcome))));
+    let outcome = written.recv_timeout(TOPIC_WRITE_TIMEOUT).unwrap_or_else(|timeout| Err(timeout.to_string()));
+    outcome.map_err(|cause| format!("the retry topic {name} is not on disk yet: {cause}"))?;
+    Ok(topic)
+}
+
+/// Appends one batch of checkpoints again that make a replay long or are in the way of retention; false if there is none.
+fn carry_forward(writer: &Writer, State { log, in_flight, .. }: &mut State) -> Attempt<bool> {
+    let window = REPLAY_RECORDS + 8 * in_flight.len() as i64;
+    for (index, start) in log.replay_starts(in_flight).into_iter().enumerate() {
+        let lane = &log.lanes[index];
+        let keep_from = if start == lane.next {
+            continue;
+        } else if is_before(&writer.store, &lane.topic, lane.queue_id, start, writer.store.wanted_log_start())? {
+            first_offset_from(&writer.store, &lane.topic, lane.queue_id, writer.store.wanted_log_start())?
+                .min(lane.next)
+        } else if lane.next - start > window {
+            lane.next - window
+        } else {
+            continue;
+        };
+        let (carried, mut records) = (in_flight.before(index, keep_from, CHUNK), Records::new(writer));
+        for checkpoint in &carried {
+            let elapsed_ms = writer.clock.now_ms().saturating_sub(checkpoint.pop_time).max(0);
+            let left_ms = checkpoint.due_ms.saturating_sub(uptime_ms(writer)).max(0);
+            records.checkpoint(log, index, checkpoint, elapsed_ms.saturating_add(left_ms), None)?;
+        }
+        let stored = records.store()?;
+        for checkpoint in carried {
+            in_flight.end(&checkpoint.source.name, checkpoint.start_offset, checkpoint.pop_time, u32::MAX);
+            in_flight.insert(log.place(index), checkpoint);
+        }
+        log.skip(&stored);
+        return Ok(true);
+    }
+    Ok(false)
+}
+
+/// At most `limit` checkpoints with an unacknowledged message before a position of the commit log.
+pub(super) fn with_messages_before(
+    store: &MessageStore,
+    in_flight: &InFlight,
+    position: i64,
+    limit: usize,
+) -> Result<Vec<Checkpoint>, StoreError> {
+    let (mut bounds, mut found) = (HashMap::new(), Vec::new());
+    for checkpoint in in_flight.iter() {
+        let (source, key) = (&checkpoint.source.name, Arc::as_ptr(&checkpoint.source));
+        let bound = match bounds.get(&key) {
+            Some(bound) => *bound,
+            None => *bounds.entry(key).or_insert(first_offset_from(store, &source.topic, source.queue_id, position)?),
+        };
+        if checkpoint.offsets(checkpoint.pending).next().is_some_and(|offset| offset < bound) {
+            found.push(checkpoint.clone());
+            if found.len() == limit {
+                break;
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// The offset of a queue's first message at or behind a position of the commit log.
+fn first_offset_from(store: &MessageStore, topic: &str, queue_id: i32, position: i64) -> Result<i64, StoreError> {
+    let (mut low, mut high) = (store.min_offset(topic, queue_id)?, store.max_offset(topic, queue_id)?);
+    while low < high {
+        let middle = low + (high - low) / 2;
+        if is_before(store, topic, queue_id, middle, position)? {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    Ok(low)
+}

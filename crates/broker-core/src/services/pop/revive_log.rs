@@ -1,0 +1,292 @@
+//! The queues of the revive topic: how far each is read, and how records are appended to them.
+
+use std::collections::BTreeSet;
+
+use rocketmq_codec::message::ReceiptHandle;
+use rocketmq_codec::message::properties::{self, name};
+use rocketmq_codec::{Refusal, json};
+use rocketmq_store::{MessageStore, StoreError};
+
+use super::in_flight::{Checkpoint, InFlight, Place, SourceName};
+use super::record::{ACK_TAG, AckRecord, BATCH_ACK_TAG, CHECKPOINT_TAG, CheckpointRecord};
+use crate::names;
+use crate::pipeline::batch::InnerMessage;
+use crate::pipeline::delivery::Delivery;
+use crate::pipeline::writer::{Ticket, Writer};
+
+/// Checkpoints go to a queue by their invisible time, up to so many seconds. Apache's broker revives each queue in order, so a long one
+/// would delay the short ones behind it.
+const LANE_SECONDS: [i64; 7] = [5, 15, 30, 60, 300, 1_800, 7_200];
+
+/// One queue of a revive topic.
+#[derive(Debug)]
+pub(super) struct Lane {
+    pub(super) topic: String,
+    pub(super) queue_id: i32,
+    /// Memory reflects all records before this offset.
+    pub(super) next: i64,
+}
+
+/// The lanes: first those that are written, then those of an earlier cluster name or `reviveQueueNum`.
+#[derive(Debug)]
+pub(super) struct ReviveLog {
+    pub(super) lanes: Vec<Lane>,
+    written: usize,
+}
+
+impl ReviveLog {
+    /// Finds the lanes, each at its oldest record that may matter.
+    pub(super) fn open(writer: &Writer) -> Result<Self, StoreError> {
+        let Writer { store, meta, .. } = writer;
+        let own = names::revive_topic(&meta.config().broker_cluster_name);
+        let written = meta.config().revive_queue_num.clamp(1, LANE_SECONDS.len() as i32 + 1);
+        let mut others = BTreeSet::new();
+        for queue in store.queues().iter().filter(|queue| names::is_revive_topic(queue.topic())) {
+            others.insert((queue.topic().to_owned(), queue.queue_id()));
+        }
+        // The timer wheel may hold records for a queue that is still empty.
+        for topic in meta.topics.all().iter().filter(|topic| names::is_revive_topic(topic.name())) {
+            others.extend((0..topic.config().read_queue_nums.min(1_024)).map(|id| (topic.name().to_owned(), id)));
+        }
+        others.retain(|(topic, queue_id)| *topic != own || *queue_id >= written);
+        let mut lanes = Vec::new();
+        for (topic, queue_id) in (0..written).map(|queue_id| (own.clone(), queue_id)).chain(others) {
+            let (min, max) = (store.min_offset(&topic, queue_id)?, store.max_offset(&topic, queue_id)?);
+            // Apache's offset is that of the last finished record. One beyond the end belongs to another log.
+            let finished = meta.offsets.query(names::REVIVE_GROUP, &topic, queue_id).filter(|offset| *offset < max);
+            lanes.push(Lane { next: finished.map_or(min, |offset| min.max(offset + 1)), topic, queue_id });
+        }
+        Ok(Self { lanes, written: written as usize })
+    }
+
+    pub(super) fn lane_for(&self, invisible_time: i64) -> usize {
+        LANE_SECONDS.partition_point(|seconds| seconds * 1_000 < invisible_time).min(self.written - 1)
+    }
+
+    pub(super) fn queue_id(&self, lane: usize) -> i32 {
+        self.lanes[lane].queue_id
+    }
+
+    /// The place of a record that was just appended, before [`skip`](Self::skip).
+    pub(super) fn place(&self, lane: usize) -> Place {
+        Place { lane, offset: self.lanes[lane].next, is_replayed: false }
+    }
+
+    /// Moves past records that memory already reflects. Behind an unread record of someone else they are left to the reader.
+    pub(super) fn skip(&mut self, stored: &Stored) {
+        for &(lane, offset) in &stored.offsets {
+            let next = &mut self.lanes[lane].next;
+            *next += i64::from(*next == offset);
+        }
+    }
+
+    pub(super) fn has_unread(&self, store: &MessageStore) -> Result<bool, StoreError> {
+        self.lanes
+            .iter()
+            .try_fold(false, |any, lane| Ok(any || store.max_offset(&lane.topic, lane.queue_id)? > lane.next))
+    }
+
+    /// For each lane, where a replay has to start.
+    pub(super) fn replay_starts(&self, in_flight: &InFlight) -> Vec<i64> {
+        let mut starts: Vec<_> = self.lanes.iter().map(|lane| lane.next).collect();
+        in_flight.lower_to_oldest(&mut starts);
+        starts
+    }
+
+    /// Whether a replay needs a record before this position of the commit log.
+    pub(super) fn is_needed_before(
+        &self,
+        store: &MessageStore,
+        in_flight: &InFlight,
+        position: i64,
+    ) -> Result<bool, StoreError> {
+        for (lane, start) in self.lanes.iter().zip(self.replay_starts(in_flight)) {
+            if is_before(store, &lane.topic, lane.queue_id, start, position)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Records that the groups' offsets include the pops up to these records. The mark is in the same table as those offsets, so after a
+    /// crash or a failover it tells exactly which pops the table lacks.
+    pub(super) fn mark_offsets_moved(&self, writer: &Writer, lane: usize, stored: &Stored) {
+        if let Some((_, offset)) = stored.offsets.last() {
+            self.lanes[lane].commit(writer, names::POP_OFFSETS_GROUP, offset + 1);
+        }
+    }
+
+    /// Commits where the next replay starts.
+    pub(super) fn save_progress(&self, writer: &Writer, in_flight: &InFlight) {
+        for (lane, start) in self.lanes.iter().zip(self.replay_starts(in_flight)).filter(|(lane, _)| lane.next > 0) {
+            if lane.committed(writer, names::POP_OFFSETS_GROUP) < Some(lane.next) {
+                lane.commit(writer, names::POP_OFFSETS_GROUP, lane.next);
+            }
+            if lane.committed(writer, names::REVIVE_GROUP).unwrap_or(-1) != start - 1 {
+                lane.commit(writer, names::REVIVE_GROUP, start - 1);
+            }
+        }
+    }
+}
+
+impl Lane {
+    pub(super) fn committed(&self, writer: &Writer, group: &str) -> Option<i64> {
+        writer.meta.offsets.query(group, &self.topic, self.queue_id)
+    }
+
+    pub(super) fn commit(&self, writer: &Writer, group: &str, offset: i64) {
+        // No consumer would ever take a pending reset of these groups.
+        writer.meta.offsets.take_reset(group, &self.topic, self.queue_id, -1);
+        writer.meta.offsets.commit(group, &self.topic, self.queue_id, offset);
+    }
+}
+
+/// Whether the message at a queue offset, or the first one left behind it, lies before a position of the commit log.
+pub(super) fn is_before(
+    store: &MessageStore,
+    topic: &str,
+    queue_id: i32,
+    offset: i64,
+    position: i64,
+) -> Result<bool, StoreError> {
+    Ok(store.entries(topic, queue_id, offset, 1)?.iter().any(|entry| entry.physical_offset < position))
+}
+
+/// Records that are appended together.
+pub(super) struct Records<'w> {
+    writer: &'w Writer,
+    delivery: Delivery<'w>,
+    /// The index in the batch and the lane of each record that memory will reflect.
+    lanes: Vec<(usize, usize)>,
+}
+
+/// The outcome of an append.
+pub(super) struct Stored {
+    pub(super) ticket: Ticket,
+    /// Lane and queue offset of each record that memory reflects.
+    offsets: Vec<(usize, i64)>,
+}
+
+impl<'w> Records<'w> {
+    pub(super) fn new(writer: &'w Writer) -> Self {
+        Self { writer, delivery: Delivery::new(writer), lanes: Vec::new() }
+    }
+
+    pub(super) fn checkpoint(
+        &mut self,
+        log: &ReviveLog,
+        lane: usize,
+        checkpoint: &Checkpoint,
+        invisible_time: i64,
+        next_offset: Option<i64>,
+    ) -> Result<(), Refusal> {
+        let (config, source) = (self.writer.meta.config(), &checkpoint.source.name);
+        let unused = checkpoint.pending.leading_zeros();
+        let record = CheckpointRecord {
+            acked: (!checkpoint.pending & u32::MAX >> unused).cast_signed(),
+            broker_name: Some(config.broker_name.as_str().into()),
+            group: source.group.as_str().into(),
+            distances: (0..u32::BITS - unused).map(|index| checkpoint.distance(index)).collect(),
+            invisible_time,
+            count: (u32::BITS - unused) as u8,
+            next_offset,
+            pop_time: checkpoint.pop_time,
+            queue_id: source.queue_id,
+            start_offset: checkpoint.start_offset,
+            is_suspended: checkpoint.is_suspended(),
+            topic: source.topic.as_str().into(),
+        };
+        self.push(log, lane, CHECKPOINT_TAG, &json::to_vec(&record))
+    }
+
+    /// Adds an ack of the messages with these bits, if there are any.
+    pub(super) fn ack(
+        &mut self,
+        log: &ReviveLog,
+        lane: usize,
+        checkpoint: &Checkpoint,
+        bits: u32,
+    ) -> Result<(), Refusal> {
+        let offsets: Vec<_> = checkpoint.offsets(bits).collect();
+        let (tag, offset, batch) = match offsets[..] {
+            [] => return Ok(()),
+            [offset] => (ACK_TAG, offset, Vec::new()),
+            _ => (BATCH_ACK_TAG, -1, offsets),
+        };
+        let body = self.ack_body(&checkpoint.source.name, checkpoint.start_offset, checkpoint.pop_time, offset, batch);
+        self.push(log, lane, tag, &body)
+    }
+
+    /// Adds an ack as Apache's broker writes it, for a checkpoint that may still be in the timer wheel: it comes out behind that.
+    pub(super) fn timed_ack(
+        &mut self,
+        log: &ReviveLog,
+        source: &SourceName,
+        handle: &ReceiptHandle<'_>,
+    ) -> Result<(), Refusal> {
+        let Writer { clock, meta, .. } = self.writer;
+        let Some(lane) = log.lanes.iter().find(|lane| lane.queue_id == handle.revive_queue_id) else { return Ok(()) };
+        let ReceiptHandle { start_offset, pop_time, queue_offset, queue_id, .. } = *handle;
+        let body = self.ack_body(source, start_offset, pop_time, queue_offset, Vec::new());
+        let latest_ms = clock.now_ms().saturating_add(meta.config().timer_max_delay_sec.saturating_mul(1_000));
+        let mut text = tagged(ACK_TAG, handle.visible_at().min(latest_ms));
+        let key = format!("{}@{queue_id}@{queue_offset}@{}@{pop_time}@{ACK_TAG}", source.topic, source.group);
+        properties::append(&mut text, name::UNIQ_KEY, &key);
+        Ok(self.delivery.schedule(self.message(lane, &body, text))?)
+    }
+
+    fn ack_body(&self, source: &SourceName, start_offset: i64, pop_time: i64, offset: i64, batch: Vec<i64>) -> Vec<u8> {
+        let config = self.writer.meta.config();
+        json::to_vec(&AckRecord {
+            offset,
+            batch,
+            broker_name: Some(config.broker_name.as_str().into()),
+            group: source.group.as_str().into(),
+            pop_time,
+            queue_id: source.queue_id,
+            start_offset,
+            topic: source.topic.as_str().into(),
+        })
+    }
+
+    /// The record has no `UNIQ_KEY`: that keeps it out of the key index, and tells it from the records of others.
+    fn push(&mut self, log: &ReviveLog, lane: usize, tag: &str, body: &[u8]) -> Result<(), Refusal> {
+        let message = self.message(&log.lanes[lane], body, tagged(tag, self.writer.clock.now_ms()));
+        self.lanes.push((self.delivery.batch.records.len(), lane));
+        Ok(self.delivery.add_to_queue(message)?)
+    }
+
+    fn message<'a>(&self, lane: &'a Lane, body: &'a [u8], properties: String) -> InnerMessage<'a> {
+        let (host, now_ms) = (self.writer.meta.advertised().store_host, self.writer.clock.now_ms());
+        InnerMessage {
+            queue_id: lane.queue_id,
+            is_counted: false,
+            ..InnerMessage::new(&lane.topic, body, properties, host, now_ms)
+        }
+    }
+
+    /// Appends the records. It wakes no waiter, so the caller may hold locks.
+    pub(super) fn store(mut self) -> Result<Stored, Refusal> {
+        let batch = &mut self.delivery.batch;
+        if batch.records.is_empty() {
+            // A repeated ack must not be confirmed before the first one is durable.
+            return Ok(Stored {
+                ticket: self.writer.ticket(self.writer.store.max_physical_offset()),
+                offsets: Vec::new(),
+            });
+        }
+        // Consumers have to be able to drain a broker whose disk is nearly full.
+        batch.records.use_disk_reserve();
+        let ticket = self.writer.append(batch)?;
+        let offset_of = |(index, lane)| Some((lane, batch.records.outcome(index)?.queue_offset));
+        Ok(Stored { ticket, offsets: self.lanes.into_iter().filter_map(offset_of).collect() })
+    }
+}
+
+/// Apache's broker takes the latest delivery time that it has read for the present.
+fn tagged(tag: &str, deliver_ms: i64) -> String {
+    let mut text = String::with_capacity(64);
+    properties::append(&mut text, name::TAGS, tag);
+    properties::append(&mut text, name::TIMER_DELIVER_MS, &deliver_ms.to_string());
+    text
+}

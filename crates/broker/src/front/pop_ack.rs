@@ -1,0 +1,92 @@
+//! Acknowledging popped messages and changing their invisible time: 200051, 200151, 200053.
+
+use rocketmq_broker_core::names;
+use rocketmq_broker_core::ops::pop::lite_topics_unsupported;
+use rocketmq_broker_core::ops::pop_ack;
+use rocketmq_broker_core::pipeline::writer::Ticket;
+use rocketmq_codec::body::{BatchAck, BatchAckMessageRequestBody};
+use rocketmq_codec::header::{AckMessageRequestHeader, ChangeInvisibleTimeResponseHeader};
+use rocketmq_codec::message::{InvalidHandle, ReceiptHandle};
+use rocketmq_codec::{Refusal, response_code};
+use rocketmq_remoting::reply::{Handled, header, json_body, needed};
+
+use super::context::Call;
+use super::deferred::acknowledge;
+
+/// Messages of one batch acknowledgement.
+const MAX_BATCH_MESSAGES: usize = 65_536;
+
+pub(super) fn ack_message(call: Call<'_>) -> Handled {
+    let asked: AckMessageRequestHeader<'_> = header(call.request)?;
+    let (topic, handle) = handle_of(&asked)?;
+    let ticket = pop_ack::ack(call.core, &asked.consumer_group, topic, &[handle])?;
+    acknowledge(call, ticket, |_| {})
+}
+
+pub(super) fn batch_ack_message(call: Call<'_>) -> Handled {
+    let acks = if call.request.body.is_empty() {
+        Vec::new()
+    } else {
+        json_body::<BatchAckMessageRequestBody>(call.request)?.acks
+    };
+    if acks.is_empty() {
+        return Err(Refusal::new(response_code::NO_MESSAGE, "the batch acknowledges no message"));
+    }
+    if acks.iter().flat_map(BatchAck::offsets).nth(MAX_BATCH_MESSAGES).is_some() {
+        let remark = format!("a batch acknowledges at most {MAX_BATCH_MESSAGES} messages; split it");
+        return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
+    }
+    let mut ticket = Ticket::default();
+    for same_topic in acks.chunk_by(|a, b| (&a.consumer_group, &a.topic) == (&b.consumer_group, &b.topic)) {
+        let mut handles = Vec::new();
+        for ack in same_topic {
+            let retry = ack.retry.parse().map_err(invalid_handle)?;
+            handles.extend(ack.offsets().map(|queue_offset| ReceiptHandle {
+                start_offset: ack.start_offset,
+                pop_time: ack.pop_time,
+                invisible_time: ack.invisible_time,
+                revive_queue_id: ack.revive_queue_id,
+                retry,
+                broker_name: "",
+                queue_id: ack.queue_id,
+                queue_offset,
+                physical_offset: None,
+            }));
+        }
+        // As Apache's broker does, it passes over messages that no longer exist.
+        ticket = ticket
+            .and(pop_ack::ack_existing(call.core, &same_topic[0].consumer_group, &same_topic[0].topic, &handles)?.0);
+    }
+    acknowledge(call, ticket, |_| {})
+}
+
+pub(super) fn change_invisible_time(call: Call<'_>) -> Handled {
+    let asked: AckMessageRequestHeader<'_> = header(call.request)?;
+    let ((topic, handle), invisible_time) = (handle_of(&asked)?, needed(asked.invisible_time, "invisibleTime")?);
+    let (renewed, ticket) = pop_ack::change_invisible_time(
+        call.core,
+        &asked.consumer_group,
+        topic,
+        &handle,
+        invisible_time,
+        asked.suspend,
+    )?;
+    let ReceiptHandle { pop_time, invisible_time, revive_queue_id, .. } = renewed;
+    let response = ChangeInvisibleTimeResponseHeader { pop_time, invisible_time, revive_qid: revive_queue_id };
+    acknowledge(call, ticket, |frame| frame.header(&response))
+}
+
+/// The topic that was popped, and the handle. The header's topic decides whether the message came from a retry topic.
+fn handle_of<'a>(asked: &'a AckMessageRequestHeader<'_>) -> Result<(&'a str, ReceiptHandle<'a>), Refusal> {
+    if asked.lite_topic.as_deref().is_some_and(|topic| !topic.is_empty()) {
+        return Err(lite_topics_unsupported());
+    }
+    let handle =
+        ReceiptHandle::from_extra_info(&asked.extra_info, asked.queue_id, asked.offset).map_err(invalid_handle)?;
+    let (topic, retry) = names::pop_origin(&asked.topic, &asked.consumer_group);
+    Ok((topic, ReceiptHandle { retry, ..handle }))
+}
+
+fn invalid_handle(error: InvalidHandle) -> Refusal {
+    Refusal::new(response_code::INVALID_PARAMETER, error.to_string())
+}

@@ -1,0 +1,85 @@
+//! POP: 200050 to 200055.
+
+use std::borrow::Cow;
+
+use super::headers;
+
+headers! {
+    /// Request header of POP_MESSAGE (200050), `PopMessageRequestHeader.java`. PEEK_MESSAGE (200052), NOTIFICATION (200054) and
+    /// POLLING_INFO (200055) each have a part of its fields.
+    pub struct PopMessageRequestHeader<'a> {
+        /// Consumer group.
+        consumer_group: Cow<'a, str> = "consumerGroup",
+        /// Topic.
+        topic: Cow<'a, str> = "topic",
+        /// Queue; negative for all.
+        queue_id: i32 = "queueId" or 0,
+        /// Messages wanted at most.
+        max_msg_nums: i32 = "maxMsgNums" or 0,
+        /// Milliseconds until an unacknowledged message is redelivered.
+        invisible_time: i64 = "invisibleTime" or 0,
+        /// How long the broker may hold the request, in milliseconds.
+        poll_time: i64 = "pollTime" or 0,
+        /// When the request was sent, in milliseconds since the epoch; 0 means now.
+        born_time: i64 = "bornTime" or 0,
+        /// Where a new group starts: 0 at the first message, 1 at the last.
+        init_mode: i32 = "initMode" or 0,
+        /// `TAG` or `SQL92`.
+        exp_type: Option<Cow<'a, str>> = "expType",
+        /// Filter expression.
+        exp: Option<Cow<'a, str>> = "exp",
+        /// A queue delivers nothing more until its last batch is acknowledged.
+        order: bool = "order" or false,
+        /// An orderly pop with the id of the previous one gets the same batch again.
+        attempt_id: Option<Cow<'a, str>> = "attemptId",
+    }
+
+    /// Response header of 200050 and 200052, `PopMessageResponseHeader.java`.
+    pub struct PopMessageResponseHeader<'a> {
+        /// Milliseconds since the epoch.
+        pop_time: i64 = "popTime",
+        /// Milliseconds.
+        invisible_time: i64 = "invisibleTime",
+        /// Revive queue.
+        revive_qid: i32 = "reviveQid",
+        /// Messages left in the queues.
+        rest_num: i64 = "restNum",
+        /// For each queue `retryKind queueId startOffset`, separated by `;`.
+        start_offset_info: Option<Cow<'a, str>> = "startOffsetInfo",
+        /// For each queue `retryKind queueId offset,offset`.
+        msg_offset_info: Option<Cow<'a, str>> = "msgOffsetInfo",
+        /// Redeliveries of an orderly pop: `retryKind queueId count` and `retryKind qo<queueId>%<offset> count`.
+        order_count_info: Option<Cow<'a, str>> = "orderCountInfo",
+    }
+
+    /// Request header of ACK_MESSAGE (200051), `AckMessageRequestHeader.java`. CHANGE_MESSAGE_INVISIBLETIME (200053) adds the last
+    /// two fields.
+    pub struct AckMessageRequestHeader<'a> {
+        /// Consumer group.
+        consumer_group: Cow<'a, str> = "consumerGroup",
+        /// Topic; for a redelivered message the retry topic.
+        topic: Cow<'a, str> = "topic",
+        /// Queue.
+        queue_id: i32 = "queueId",
+        /// The receipt handle.
+        extra_info: Cow<'a, str> = "extraInfo",
+        /// Queue offset of the message.
+        offset: i64 = "offset",
+        /// Lite topic.
+        lite_topic: Option<Cow<'a, str>> = "liteTopic",
+        /// Milliseconds from now until the message is redelivered.
+        invisible_time: Option<i64> = "invisibleTime",
+        /// The redelivery does not count as an attempt.
+        suspend: bool = "suspend" or false,
+    }
+
+    /// Response header of 200053, `ChangeInvisibleTimeResponseHeader.java`: the fields of the new handle.
+    pub struct ChangeInvisibleTimeResponseHeader {
+        /// Milliseconds since the epoch.
+        pop_time: i64 = "popTime",
+        /// Milliseconds.
+        invisible_time: i64 = "invisibleTime",
+        /// Revive queue.
+        revive_qid: i32 = "reviveQid",
+    }
+}
