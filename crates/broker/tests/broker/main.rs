@@ -15,6 +15,7 @@ mod long_polling;
 mod needed_fields;
 mod old_clients;
 mod oneways;
+mod pop;
 mod query;
 mod read_only;
 mod registration;

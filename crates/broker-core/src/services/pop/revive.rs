@@ -85,7 +85,8 @@ impl Reviver {
         let awaits_timers = replayed <= now_ms && replayed > replayed_ms;
         let next_ms = own.min(if awaits_timers { i64::MAX } else { replayed }).min(self.next_upkeep_ms);
         let has_backlog = next_ms <= now_ms || state.log.has_unread(&writer.store)?;
-        let pause_ms = if has_backlog { 0 } else { (next_ms - now_ms).max(MIN_PAUSE_MS) };
+        let least_ms = if due.is_empty() { 0 } else { MIN_PAUSE_MS };
+        let pause_ms = if has_backlog { 0 } else { (next_ms - now_ms).max(least_ms) };
         state.reviver_wakes_ms = now_ms + pause_ms;
         state.awaits_timers = awaits_timers;
         revived.map(|()| Duration::from_millis(pause_ms.unsigned_abs()))

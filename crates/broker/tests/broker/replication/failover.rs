@@ -4,7 +4,7 @@ use super::scripted_controller::Controller;
 use super::*;
 
 /// Replica 1 as master, and 2 in sync.
-fn pair(settings: &str) -> (Controller, Replica, Replica) {
+pub(super) fn pair(settings: &str) -> (Controller, Replica, Replica) {
     let controller = Controller::default();
     let [a, b] = [1, 2].map(|id| controller.start(id, Arc::default(), settings));
     controller.elect(1, &a);

@@ -3,6 +3,7 @@
 mod access;
 mod classic;
 mod failover;
+mod pop;
 mod random_faults;
 mod scripted_controller;
 

@@ -103,7 +103,9 @@ fn every_request_is_refused_unsigned_and_with_a_replaced_password() {
         peer.signer = signer;
         for serialize_type in [SerializeType::Json, SerializeType::RocketMq] {
             peer.serialize_type = serialize_type;
-            codes.iter().for_each(|code| assert_refused(&request(&mut peer, *code, &record), cause));
+            // The binary header has 16 bits for the code.
+            let fits = |code: &&i32| serialize_type == SerializeType::Json || i16::try_from(**code).is_ok();
+            codes.iter().filter(fits).for_each(|code| assert_refused(&request(&mut peer, *code, &record), cause));
         }
     }
     assert_succeeds(&signed(&secured.broker, "shop", "replaced").send("T", 0, b"x", ""));

@@ -1,0 +1,52 @@
+//! POP across a failover.
+
+use rocketmq_codec::response_code::POLLING_TIMEOUT;
+
+use super::failover::pair;
+use super::scripted_controller::Controller;
+use super::*;
+use crate::pop::client::{bodies, jobs, pop_fields};
+
+const FOR_AN_HOUR: [(&str, &str); 1] = [("invisibleTime", "3600000")];
+
+#[test]
+fn the_new_master_knows_what_is_in_flight_and_takes_its_handles() {
+    let (controller, a, b) = pair("");
+    ["acked", "acked later", "failed", "new"].into_iter().for_each(|body| assert_eq!(a.send(body), SUCCESS));
+    let popped = a.peer().pop(&[FOR_AN_HOUR[0], ("maxMsgNums", "3")]);
+    a.peer().ack(&popped[0]);
+    assert_eq!(b.call(POP_MESSAGE, &pop_fields(&[])).code, SERVICE_NOT_AVAILABLE);
+    controller.0.lock().cut_off.insert(1);
+    let fs = a.power_cut();
+    controller.elect(2, &b);
+    let mut worker = b.peer();
+    assert_eq!(worker.backlog(), (3, 2));
+    worker.ack(&popped[1]);
+    assert_eq!(bodies(&worker.pop(&FOR_AN_HOUR)), ["new"]);
+    worker.change(&popped[2], "0", &[]);
+    let again = worker.pop_waiting(&FOR_AN_HOUR);
+    assert_eq!(bodies(&again), ["failed"]);
+
+    controller.0.lock().cut_off.clear();
+    let a = controller.start(1, fs, "");
+    controller.until_in_sync(&[1, 2]);
+    worker.ack(&again[0]);
+    controller.elect(1, &a);
+    assert_eq!((a.peer().pop(&[]).len(), a.peer().backlog()), (0, (1, 1)));
+}
+
+#[test]
+fn a_message_is_popped_only_once_it_is_confirmed() {
+    let controller = Controller::default();
+    controller.0.lock().loses_response = true;
+    let [a, b] = [1, 2].map(|id| controller.start(id, Arc::default(), "slaveTimeout=200"));
+    controller.elect(1, &a);
+    controller.until_in_sync(&[1, 2]);
+    b.stop();
+    assert_eq!(a.send("unconfirmed"), SERVICE_NOT_AVAILABLE);
+    assert_eq!(a.call(POP_MESSAGE, &pop_fields(&[])).code, POLLING_TIMEOUT);
+    let mut worker = a.peer();
+    worker.hold(POP_MESSAGE, &[("pollTime", "600000")]);
+    controller.0.lock().cut_off.clear();
+    assert_eq!(bodies(&jobs(&worker.receive())), ["unconfirmed"]);
+}
