@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rocketmq_codec::message::message_id::UniqueIdGenerator;
 use rocketmq_env::Clock;
@@ -44,7 +45,7 @@ pub struct Core {
     pub(crate) checkpoints: Arc<Checkpoints>,
     pub(crate) pop_locks: PopLocks,
     pub(crate) latest_ends: LatestEnds,
-    pub(crate) broker_properties: BrokerProperties,
+    pub(crate) broker_properties: ArcSwap<BrokerProperties>,
     pub(crate) unique_ids: UniqueIdGenerator,
     pub(crate) started_ms: i64,
 }

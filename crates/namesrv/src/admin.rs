@@ -8,8 +8,21 @@ use rocketmq_remoting::reply::{
     Handled, Refusal, Written, field, succeed, succeed_empty, succeed_when, succeed_with_body, succeed_with_json,
 };
 
+use crate::NameServerConfig;
+use crate::kept::BLACK_LIST;
 use crate::kept::UpdateError;
 use crate::processor::NameServerService;
+
+/// The other keys of Apache's `NamesrvConfig` and `NettyServerConfig`, as this name server behaves. 0 stands for a thread pool, queue or
+/// buffer size that it does not have.
+const FIXED_SETTINGS: &str = "rocketmqHome= productEnvName=center clusterTest=false supportActingMaster=false \
+    notifyMinBrokerIdChanged=false needWaitForService=false waitSecondsForService=0 deleteTopicWithBrokerRegistration=false \
+    clientRequestThreadPoolNums=0 clientRequestThreadPoolQueueCapacity=0 defaultThreadPoolNums=0 \
+    defaultThreadPoolQueueCapacity=0 unRegisterBrokerQueueCapacity=0 serverWorkerThreads=0 serverSelectorThreads=0 \
+    serverCallbackExecutorThreads=0 serverOnewaySemaphoreValue=0 serverAsyncSemaphoreValue=0 serverSocketSndBufSize=0 \
+    serverSocketRcvBufSize=0 writeBufferHighWaterMark=0 writeBufferLowWaterMark=0 serverNettyWorkerGroupEnable=false \
+    serverPooledByteBufAllocatorEnable=false useEpollNativeSelector=false enableShutdownGracefully=false \
+    shutdownWaitTimeSeconds=0";
 
 impl NameServerService {
     pub(crate) fn put_kv_config(&self, from: &Arc<Connection>, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
@@ -41,13 +54,25 @@ impl NameServerService {
     }
 
     pub(crate) fn get_config(&self, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
-        let listen = self.config.listen;
-        let interval_ms = self.config.scan_not_active_broker_interval.as_millis();
-        let mut text = format!(
-            "bindAddress={}\nlistenPort={}\nscanNotActiveBrokerInterval={interval_ms}\n",
-            listen.ip(),
-            listen.port()
-        );
+        let NameServerConfig { listen, directory, server, scan_not_active_broker_interval, .. } = &self.config;
+        let path = directory
+            .as_ref()
+            .map(|directory| directory.join("kvConfig.json").display().to_string())
+            .unwrap_or_default();
+        let configured = [
+            ("bindAddress", listen.ip().to_string()),
+            ("listenPort", listen.port().to_string()),
+            ("scanNotActiveBrokerInterval", scan_not_active_broker_interval.as_millis().to_string()),
+            // Tools read the response as a properties file, in which a backslash escapes.
+            ("kvConfigPath", path.replace('\\', r"\\")),
+            ("configStorePath", path.replace('\\', r"\\")),
+            ("configBlackList", BLACK_LIST.join(";")),
+            ("enableControllerInNamesrv", self.controller.is_some().to_string()),
+            ("serverChannelMaxIdleTimeSeconds", server.max_idle.as_secs().to_string()),
+            ("serverSocketBacklog", server.backlog.to_string()),
+        ];
+        let mut text: String = configured.iter().map(|(name, value)| format!("{name}={value}\n")).collect();
+        text.extend(FIXED_SETTINGS.split(' ').flat_map(|setting| [setting, "\n"]));
         for (name, value) in self.kept.settings().named() {
             text.push_str(&format!("{name}={value}\n"));
         }

@@ -19,7 +19,7 @@ use crate::{NameServerConfig, limits};
 /// Topics whose queues each have their place, with `broker:queues;...` (`NamesrvUtil.java`).
 pub(crate) const ORDER_TOPIC_CONFIG: &str = "ORDER_TOPIC_CONFIG";
 /// What nobody may change from outside (`DefaultRequestProcessor#initConfigBlackList`).
-const BLACK_LIST: [&str; 4] = ["configBlackList", "configStorePath", "kvConfigPath", "rocketmqHome"];
+pub(crate) const BLACK_LIST: [&str; 4] = ["configBlackList", "configStorePath", "kvConfigPath", "rocketmqHome"];
 
 /// `kvConfig.json`, in Apache's form but for the settings.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -43,6 +43,20 @@ fn frames_of_apache_and_others_are_decoded_or_refused() {
 }
 
 #[test]
+fn damaged_receipt_handles_are_refused_or_written_back_the_same() {
+    const CHARACTERS: &[u8] = b"0129 -+.e\"{=\xff";
+    run_seeds("receipt_handle", |seed| {
+        run_random(5_000, 8, |edits| {
+            let mut bytes = seed.to_vec();
+            for [at, character] in edits.as_chunks().0 {
+                bytes[usize::from(*at) % seed.len()] = CHARACTERS[usize::from(*character) % CHARACTERS.len()];
+            }
+            fuzz::receipt_handle(&bytes);
+        });
+    });
+}
+
+#[test]
 fn files_of_any_bytes_open_or_are_refused() {
     run_seeds("recovery", fuzz::recovery);
     run_random(300, 2_600, fuzz::recovery);

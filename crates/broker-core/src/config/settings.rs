@@ -9,6 +9,7 @@ use rocketmq_codec::body::MessageRequestMode;
 use rocketmq_store::FlushDiskType;
 
 use super::{BrokerConfig, BrokerRole, MetricsExporterType};
+use crate::limits::MAX_QUEUES_PER_TOPIC;
 
 /// A setting.
 pub(crate) struct Setting {
@@ -58,16 +59,25 @@ pub(crate) const SETTINGS: &[Setting] = &[
     setting!("advertisedPort", advertised_port),
     setting!("namesrvAddr", namesrv_addrs),
     setting!("brokerPermission", broker_permission, while running),
-    setting!("defaultTopicQueueNums", default_topic_queue_nums),
+    Setting {
+        key: "defaultTopicQueueNums",
+        set: |config, value| {
+            let count = Some(i32::read(value)?).filter(|count| *count as usize <= MAX_QUEUES_PER_TOPIC);
+            config.default_topic_queue_nums = count.ok_or("a number up to 65536")?;
+            Ok(())
+        },
+        show: |config| config.default_topic_queue_nums.show(),
+        changes_while_running: true,
+    },
     setting!("autoCreateTopicEnable", auto_create_topic_enable, while running),
     setting!("autoCreateSubscriptionGroup", auto_create_subscription_group, while running),
-    setting!("clusterTopicEnable", cluster_topic_enable),
-    setting!("brokerTopicEnable", broker_topic_enable),
+    setting!("clusterTopicEnable", cluster_topic_enable, while running),
+    setting!("brokerTopicEnable", broker_topic_enable, while running),
     setting!("defaultQueryMaxNum", default_query_max_num, while running),
-    setting!("traceTopicEnable", trace_topic_enable),
+    setting!("traceTopicEnable", trace_topic_enable, while running),
     setting!("msgTraceTopicName", msg_trace_topic_name),
-    setting!("traceOn", trace_on),
-    setting!("regionId", region_id),
+    setting!("traceOn", trace_on, while running),
+    setting!("regionId", region_id, while running),
     setting!("reviveQueueNum", revive_queue_num),
     setting!("defaultMessageRequestMode", default_message_request_mode, while running),
     Setting {
@@ -109,11 +119,11 @@ pub(crate) const SETTINGS: &[Setting] = &[
             Ok(())
         },
         show: |config| config.timer_roll_window_slot.show(),
-        changes_while_running: false,
+        changes_while_running: true,
     },
-    setting!("timerCongestNumEachSlot", timer_congest_num_each_slot),
+    setting!("timerCongestNumEachSlot", timer_congest_num_each_slot, while running),
     setting!("mappedFileSizeTimerLog", mapped_file_size_timer_log),
-    setting!("appendTopicForTimerDeleteKey", append_topic_for_timer_delete_key),
+    setting!("appendTopicForTimerDeleteKey", append_topic_for_timer_delete_key, while running),
     setting!("recallMessageEnable", recall_message_enable, while running),
     setting!("startAcceptSendRequestTimeStamp", start_accept_send_request_timestamp, while running),
     setting!("longPollingEnable", long_polling_enable, while running),
@@ -125,10 +135,10 @@ pub(crate) const SETTINGS: &[Setting] = &[
     setting!("notifyConsumerIdsChangedEnable", notify_consumer_ids_changed_enable, while running),
     setting!("channelExpiredTimeout", channel_expired_timeout, while running),
     setting!("flushConsumerOffsetInterval", flush_consumer_offset_interval, while running),
-    setting!("consumerOffsetUpdateVersionStep", consumer_offset_update_version_step),
+    setting!("consumerOffsetUpdateVersionStep", consumer_offset_update_version_step, while running),
     setting!("registerNameServerPeriod", register_name_server_period, while running),
     setting!("registerBrokerTimeoutMills", register_broker_timeout_mills, while running),
-    setting!("syncFlushTimeout", sync_flush_timeout),
+    setting!("syncFlushTimeout", sync_flush_timeout, while running),
     setting!("rejectTransactionMessage", reject_transaction_message, while running),
     setting!("transactionTimeOut", transaction_time_out, while running),
     setting!("transactionCheckInterval", transaction_check_interval, while running),
@@ -165,8 +175,8 @@ pub(crate) const SETTINGS: &[Setting] = &[
     setting!("haMasterAddress", replication.master_address),
     setting!("haAllowedAddresses", replication.allowed_addresses),
     setting!("inSyncReplicas", replication.in_sync_replicas),
-    setting!("slaveTimeout", replication.slave_timeout),
-    setting!("slaveReadEnable", replication.slave_read_enable),
+    setting!("slaveTimeout", replication.slave_timeout, while running),
+    setting!("slaveReadEnable", replication.slave_read_enable, while running),
     setting!("haTransferBatchSize", replication.transfer_batch_bytes),
     setting!("haSendHeartbeatInterval", replication.link_heartbeat_interval),
     setting!("haHousekeepingInterval", replication.link_timeout),

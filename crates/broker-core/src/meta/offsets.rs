@@ -1,7 +1,7 @@
 //! Offsets that consumers committed (`broker/offset/ConsumerOffsetManager.java`).
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use rocketmq_codec::body::DataVersion;
@@ -53,7 +53,7 @@ pub struct ConsumerOffsetManager {
     /// Held during a write.
     writing: Mutex<()>,
     file: ConfigFile,
-    version_step: u64,
+    version_step: AtomicU64,
 }
 
 impl ConsumerOffsetManager {
@@ -76,8 +76,13 @@ impl ConsumerOffsetManager {
             writing: Mutex::default(),
             dirty: AtomicBool::new(false),
             file,
-            version_step: config.consumer_offset_update_version_step.max(1),
+            version_step: AtomicU64::new(config.consumer_offset_update_version_step),
         })
+    }
+
+    /// After how many commits the table gets a new version.
+    pub(crate) fn set_version_step(&self, step: u64) {
+        self.version_step.store(step, Ordering::Relaxed);
     }
 
     /// Stores an offset, a lower one too (`#commitOffset`). Returns false, and stores nothing, while a reset is pending.
@@ -102,7 +107,7 @@ impl ConsumerOffsetManager {
             }
         }
         table.commits += 1;
-        if table.commits.is_multiple_of(self.version_step) {
+        if table.commits.is_multiple_of(self.version_step.load(Ordering::Relaxed).max(1)) {
             table.data_version.next(0, self.file.now_ms());
         }
         self.dirty.store(true, Ordering::Release);

@@ -295,11 +295,22 @@ impl TopicConfigManager {
         attributes::alter_topic_attributes(current, &config.attributes).map(drop)
     }
 
-    /// Whether a send to an unknown topic creates it from now on.
-    pub fn set_auto_create(&self, config: &BrokerConfig) {
+    /// Applies changed settings to the system topics. One that no changed setting describes stays as an administrator left it.
+    pub(crate) fn reconfigure(&self, before: &BrokerConfig, config: &BrokerConfig) {
         self.auto_create_topic_enable.store(config.auto_create_topic_enable, Ordering::Relaxed);
         let _changing = self.changes.lock();
-        if config.auto_create_topic_enable && !self.contains(names::AUTO_CREATE_TOPIC_KEY_TOPIC) {
+        let previous = system_topics(before);
+        for topic in system_topics(config) {
+            let was = previous.iter().find(|other| other.topic_name == topic.topic_name);
+            if was.is_some_and(|was| *was != topic) || !self.contains(&topic.topic_name) {
+                self.put(topic);
+            }
+        }
+        // The template outlives `autoCreateTopicEnable=false`, and is used again when that is reverted.
+        if !(before.auto_create_topic_enable && config.auto_create_topic_enable)
+            && before.default_topic_queue_nums != config.default_topic_queue_nums
+            && self.contains(names::AUTO_CREATE_TOPIC_KEY_TOPIC)
+        {
             self.put(auto_create_template(config));
         }
     }

@@ -240,6 +240,9 @@ fn write_messages(page: &mut Page, topics: &[std::sync::Arc<Topic>]) {
         ("rocketmq_send_to_dlq_messages_total", "Messages that became dead letters", |group| {
             group.dead_letters.total()
         }),
+        ("rocketmq_pop_revive_retry_messages_total", "Popped messages whose invisible time passed", |group| {
+            group.revivals.load(std::sync::atomic::Ordering::Relaxed)
+        }),
     ] {
         let mut metric = page.metric(name, Kind::Counter, help);
         for (topic, stats) in &counted {

@@ -175,7 +175,7 @@ impl SendBatch {
         let dead_letters;
         let mut topic = topic;
         let source = header.properties.as_deref().unwrap_or_default();
-        let mut parsed = core.broker_properties.edit(source, &mut self.properties);
+        let mut parsed = core.broker_properties.load().edit(source, &mut self.properties);
         if header.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX)
             && let Some(found) = dead_letter_topic(core, topic, header)?
         {
@@ -266,7 +266,7 @@ impl SendBatch {
             return Err(core.writer.message_illegal());
         }
         let outer = header.properties.as_deref().unwrap_or_default();
-        let parsed = core.broker_properties.edit(outer, &mut self.properties);
+        let parsed = core.broker_properties.load().edit(outer, &mut self.properties);
         let uniq_key_start = self.uniq_keys.len();
         if let Some(value) = parsed.uniq_key.clone().and_then(|range| self.properties.get(range)) {
             self.uniq_keys.push_str(value);

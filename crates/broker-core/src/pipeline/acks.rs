@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -46,7 +46,7 @@ impl PendingAck {
 
 /// All waiting acknowledgements.
 pub(crate) struct PendingAcks {
-    timeout: Duration,
+    timeout_ms: AtomicU64,
     /// Response code and remark after the timeout.
     timed_out: (i32, &'static str),
     max_bytes: usize,
@@ -55,35 +55,45 @@ pub(crate) struct PendingAcks {
     pending: Mutex<VecDeque<Arc<PendingAck>>>,
 }
 
+fn timeout_ms(config: &BrokerConfig) -> u64 {
+    let for_slaves = u64::try_from(config.replication.slave_timeout.as_millis()).unwrap_or(u64::MAX);
+    match (config.replication.ack_rule(), config.store.flush_disk_type) {
+        (AckRule::MasterOnly, _) => config.sync_flush_timeout,
+        (_, FlushDiskType::SyncFlush) => for_slaves.max(config.sync_flush_timeout),
+        _ => for_slaves,
+    }
+    .max(1)
+}
+
 impl PendingAcks {
     pub(super) fn new(config: &BrokerConfig) -> Self {
-        let (replication, for_disk) = (&config.replication, Duration::from_millis(config.sync_flush_timeout.max(1)));
-        let (timeout, timed_out) = if replication.ack_rule() == AckRule::MasterOnly {
-            (for_disk, (response_code::FLUSH_DISK_TIMEOUT, ""))
+        let timed_out = if config.replication.ack_rule() == AckRule::MasterOnly {
+            (response_code::FLUSH_DISK_TIMEOUT, "")
         } else {
             // Clients take FLUSH_SLAVE_TIMEOUT for "stored", but a failover may truncate the message.
-            let code = if replication.controller_mode {
+            let code = if config.replication.controller_mode {
                 response_code::SERVICE_NOT_AVAILABLE
             } else {
                 response_code::FLUSH_SLAVE_TIMEOUT
             };
-            let at_least = if config.store.flush_disk_type == FlushDiskType::SyncFlush {
-                for_disk
-            } else {
-                Duration::from_millis(1)
-            };
-            (
-                replication.slave_timeout.max(at_least),
-                (code, "the slaves did not confirm the message within slaveTimeout"),
-            )
+            (code, "the slaves did not confirm the message within slaveTimeout")
         };
         Self {
-            timeout,
+            timeout_ms: AtomicU64::new(timeout_ms(config)),
             timed_out,
             max_bytes: config.max_deferred_reply_bytes,
             total: Arc::default(),
             pending: Mutex::default(),
         }
+    }
+
+    /// Acknowledgements that wait already keep their deadline, and no later one fails before them.
+    pub(crate) fn reconfigure(&self, config: &BrokerConfig) {
+        self.timeout_ms.store(timeout_ms(config), Ordering::Relaxed);
+    }
+
+    fn timeout(&self) -> Duration {
+        Duration::from_millis(self.timeout_ms.load(Ordering::Relaxed))
     }
 
     /// Refuses new writes while too many responses wait.
@@ -100,7 +110,7 @@ impl PendingAcks {
     pub(super) fn add(&self, now: Duration, bytes: usize, then: OnAck) -> Arc<PendingAck> {
         self.total.bytes.fetch_add(bytes, Ordering::AcqRel);
         let (then, total) = (Mutex::new(Some(then)), Arc::clone(&self.total));
-        let ack = Arc::new(PendingAck { then, deadline: now + self.timeout, bytes, total });
+        let ack = Arc::new(PendingAck { then, deadline: now + self.timeout(), bytes, total });
         let mut pending = self.pending.lock();
         while pending.front().is_some_and(|ack| ack.is_complete()) {
             pending.pop_front();
@@ -114,7 +124,7 @@ impl PendingAcks {
         let mut pending = self.pending.lock();
         let count = pending.iter().take_while(|ack| ack.deadline <= now).count();
         let expired: Vec<_> = pending.drain(..count).collect();
-        let next = pending.front().map_or(self.timeout, |ack| ack.deadline - now);
+        let next = pending.front().map_or(self.timeout(), |ack| ack.deadline - now);
         drop(pending);
         for ack in expired {
             ack.complete(Err(Refusal::new(self.timed_out.0, self.timed_out.1)));

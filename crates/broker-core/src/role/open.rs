@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rocketmq_codec::message::message_id::UniqueIdGenerator;
 use rocketmq_env::{Clock, Fs, Unparker};
@@ -109,7 +110,11 @@ fn assemble(
         checkpoints,
         pop_locks: PopLocks::default(),
         latest_ends: LatestEnds::default(),
-        broker_properties: BrokerProperties::new(&config.region_id, config.trace_on, &config.broker_cluster_name),
+        broker_properties: ArcSwap::from_pointee(BrokerProperties::new(
+            &config.region_id,
+            config.trace_on,
+            &config.broker_cluster_name,
+        )),
         unique_ids: UniqueIdGenerator::new(config.bind_address, std::process::id(), loader),
         started_ms,
     })

@@ -46,6 +46,8 @@ pub struct GroupStats {
     pub(crate) send_backs: StatsItem,
     /// Those that became dead letters.
     pub(crate) dead_letters: StatsItem,
+    /// Popped messages whose invisible time passed.
+    pub(crate) revivals: AtomicU64,
     queues: BTreeMap<i32, Box<QueueStats>>,
 }
 

@@ -217,3 +217,19 @@ fn settings_are_shown_as_the_file_has_them() {
     }
     assert!(!shown.iter().any(|line| line.contains("password")), "{shown:?}");
 }
+
+#[test]
+fn changed_defaults_apply_to_the_next_topic_and_message() {
+    let server = TestBroker::start();
+    let mut peer = server.connect();
+    let changes =
+        b"defaultTopicQueueNums=2\ntraceTopicEnable=true\ntraceOn=false\nregionId=Elsewhere\nsyncFlushTimeout=100";
+    let response = peer.call(request_code::UPDATE_BROKER_CONFIG, &[], changes);
+    assert_eq!(response.code, response_code::SUCCESS, "{}", response.remark);
+    peer.send("T", 0, b"x", "");
+    assert!(
+        peer.pull("T", 0, 0, "*").records()[0].properties.contains("MSG_REGION\u{1}Elsewhere\u{2}TRACE_ON\u{1}false")
+    );
+    assert!(peer.pull("T", 2, 0, "*").remark.contains("readQueueNums:[2]"));
+    assert_eq!(peer.pull("RMQ_SYS_TRACE_TOPIC", 0, 0, "*").code, response_code::PULL_NOT_FOUND);
+}

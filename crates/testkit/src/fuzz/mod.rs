@@ -4,6 +4,7 @@
 
 mod derived;
 mod frame;
+mod receipt_handle;
 mod record;
 mod recovery;
 mod security;
@@ -14,6 +15,7 @@ use rocketmq_env::{Fs, OpenMode};
 
 pub use derived::derived;
 pub use frame::frame;
+pub use receipt_handle::receipt_handle;
 pub use record::record;
 pub use recovery::recovery;
 pub use security::{plain_acl, security_settings, users};

@@ -2,6 +2,7 @@
 //! keeps the revive topic short.
 
 use std::collections::HashMap;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
@@ -128,6 +129,14 @@ fn revive(checkpoints: &Checkpoints, due: &[Checkpoint]) -> Attempt {
             }
         }
         delivery.commit()?;
+        for Checkpoint { source, pending, .. } in &copied {
+            let SourceName { group, topic, .. } = &source.name;
+            if let Some(topic) = writer.meta.topics.select(names::pop_origin(topic, group).0) {
+                topic.stats().count_group(group, |group| {
+                    _ = group.revivals.fetch_add(pending.count_ones().into(), Ordering::Relaxed)
+                });
+            }
+        }
         checkpoints.close(&mut *checkpoints.lock()?, &copied)?;
     }
     outcome

@@ -150,6 +150,9 @@ fn metrics_count_messages_in_flight_as_lag() {
         ["lag", "inflight", "ready"].map(|kind| value(&format!("rocketmq_consumer_{kind}_messages"))),
         [3.0, 2.0, 1.0]
     );
+    scene.revived_after(30_000, 0);
+    let is_counted = |line: &str| line.starts_with("rocketmq_pop_revive_retry_messages_total") && line.ends_with(" 2");
+    assert!(scene.server.get("/metrics").lines().any(is_counted));
 }
 
 #[test]
