@@ -77,6 +77,10 @@ impl Runtime {
         writing.clear();
         let is_master = writer.replicas.is_leading();
         let writable = writable && is_master;
+        // A replica's last records would not reach the others, and be truncated after the failover.
+        if self.core.stopping.load(Ordering::Acquire) && !writer.meta.config().replication.is_enabled() {
+            checkpoints.hand_over();
+        }
         writer.set_writable(writable);
         checkpoints.unload();
         if writable {

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::BuildHasher;
+use std::num::NonZeroI64;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -55,6 +56,7 @@ struct Details {
     /// Each message's distance from the start offset; empty if they are consecutive.
     distances: Box<[i32]>,
     is_suspended: bool,
+    timer_copy: Option<NonZeroI64>,
 }
 
 impl Checkpoint {
@@ -73,7 +75,7 @@ impl Checkpoint {
     ) -> Self {
         let distances = offsets.iter().map(|offset| (offset - start_offset) as i32);
         let has_gaps = distances.clone().zip(0..).any(|(distance, index)| distance != index);
-        let details = has_gaps.then(|| Box::new(Details { distances: distances.collect(), is_suspended: false }));
+        let details = has_gaps.then(|| Box::new(Details { distances: distances.collect(), ..Details::default() }));
         Self { source, start_offset, pop_time, due_ms, pending: u32::MAX >> (32 - offsets.len()), key_hash: 0, details }
     }
 
@@ -87,6 +89,17 @@ impl Checkpoint {
 
     pub(super) fn is_suspended(&self) -> bool {
         self.details.as_ref().is_some_and(|details| details.is_suspended)
+    }
+
+    /// If the timer wheel holds a copy of it: when that is due, in milliseconds since the epoch.
+    pub(super) fn timer_copy(&self) -> Option<i64> {
+        self.details.as_ref()?.timer_copy.map(NonZeroI64::get)
+    }
+
+    pub(super) fn set_timer_copy(&mut self, due_ms: Option<i64>) {
+        if self.timer_copy() != due_ms {
+            self.details.get_or_insert_default().timer_copy = due_ms.and_then(NonZeroI64::new);
+        }
     }
 
     pub(super) fn distance(&self, index: u32) -> i32 {
@@ -268,6 +281,12 @@ impl InFlight {
         }
         due.sort_by_key(|checkpoint| checkpoint.due_ms);
         due
+    }
+
+    /// Notes that the copy of a checkpoint has left the timer wheel; false if the checkpoint is not open.
+    pub(super) fn copy_arrived(&mut self, name: &SourceName, start_offset: i64, pop_time: i64) -> bool {
+        let place = self.locate(name, start_offset, pop_time);
+        place.map(|(id, at)| self.blocks[id as usize].checkpoints[at].set_timer_copy(None)).is_some()
     }
 
     /// Changes when a checkpoint is due.

@@ -4,8 +4,9 @@
 //! checkpoints that are still open, and is rebuilt from the topic whenever the broker becomes writable.
 //!
 //! Apache's broker sends the same records through the timer wheel, which writes each twice and makes revivals late. It reads these all the
-//! same, and those that it left in the wheel are merged here when they come out.
+//! same, and those that it left in the wheel are merged here when they come out. See also [`carry::hand_over`].
 
+mod carry;
 mod in_flight;
 mod record;
 mod replay;
@@ -105,6 +106,15 @@ impl Checkpoints {
                 Some(State { in_flight, log, loaded_ms, reviver, reviver_wakes_ms: 0, awaits_timers: false });
         }
         Ok(())
+    }
+
+    /// Called at a clean shutdown, while writes are still allowed. Without it nothing is lost, but Apache's broker may revive late.
+    pub(crate) fn hand_over(&self) {
+        if let Ok(mut state) = self.lock()
+            && let Err(refusal) = carry::hand_over(&self.writer, &mut state)
+        {
+            tracing::warn!(cause = refusal.remark, "cannot copy the open POP checkpoints to the timer wheel");
+        }
     }
 
     /// Frees the memory and refuses pops from now on. The reviver has stopped.

@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 
 /// Tags of the records.
 pub(super) const CHECKPOINT_TAG: &str = "ck";
+/// A checkpoint that has a copy in the timer wheel. Apache's broker skips this tag, and waits for the copy.
+pub(super) const COPIED_CHECKPOINT_TAG: &str = "ckCopied";
 pub(super) const ACK_TAG: &str = "ack";
 pub(super) const BATCH_ACK_TAG: &str = "bAck";
 
@@ -40,6 +42,9 @@ pub(super) struct CheckpointRecord<'a> {
     pub(super) is_suspended: bool,
     #[serde(rename = "t")]
     pub(super) topic: Cow<'a, str>,
+    /// When its copy in the timer wheel is due.
+    #[serde(rename = "tc", skip_serializing_if = "Option::is_none")]
+    pub(super) timer_copy: Option<i64>,
 }
 
 impl CheckpointRecord<'_> {

@@ -5,7 +5,7 @@ use rocketmq_codec::message::MessageRecord;
 use rocketmq_codec::message::properties::{self, name};
 
 use super::in_flight::{Checkpoint, InFlight, Place, SourceName};
-use super::record::{ACK_TAG, AckRecord, BATCH_ACK_TAG, CHECKPOINT_TAG, CheckpointRecord};
+use super::record::{ACK_TAG, AckRecord, BATCH_ACK_TAG, CHECKPOINT_TAG, COPIED_CHECKPOINT_TAG, CheckpointRecord};
 use super::revive_log::ReviveLog;
 use super::uptime_ms;
 use crate::names;
@@ -36,7 +36,7 @@ pub(super) fn read_log(writer: &Writer, log: &mut ReviveLog, in_flight: &mut InF
             let entries = writer.store.entries(&lane.topic, lane.queue_id, lane.next, CHUNK)?;
             for entry in &entries {
                 if let Some(message) = delivery.read(&lane.topic, entry.physical_offset, &mut buffer)?
-                    && (scope == Scope::Everything || properties::get(&message.properties, name::UNIQ_KEY).is_some())
+                    && (scope == Scope::Everything || is_foreign(&message))
                 {
                     let place = Place { lane: index, offset: entry.queue_offset, is_replayed: true };
                     let moves_offset = scope == Scope::Everything && entry.queue_offset >= moved_to;
@@ -62,6 +62,11 @@ pub(super) fn read_log(writer: &Writer, log: &mut ReviveLog, in_flight: &mut InF
     Ok(is_complete)
 }
 
+/// Whether a record came through the timer wheel or from a client.
+fn is_foreign(message: &MessageRecord<'_>) -> bool {
+    properties::get(&message.properties, name::UNIQ_KEY).is_some()
+}
+
 /// `None` if the record is invalid.
 fn apply(
     writer: &Writer,
@@ -71,10 +76,12 @@ fn apply(
     moves_offset: bool,
 ) -> Option<()> {
     match properties::get(&message.properties, name::TAGS)? {
-        CHECKPOINT_TAG => {
+        CHECKPOINT_TAG | COPIED_CHECKPOINT_TAG => {
             let record: CheckpointRecord<'_> = json::from_slice(message.body).ok()?;
             let (source, offsets) = (SourceName::new(&record.group, &record.topic, record.queue_id), record.offsets()?);
-            if writer.store.is_deleted(&source.topic, message.physical_offset) {
+            if writer.store.is_deleted(&source.topic, message.physical_offset)
+                || is_foreign(message) && in_flight.copy_arrived(&source, record.start_offset, record.pop_time)
+            {
                 return Some(());
             }
             let committed = || writer.meta.offsets.query(&source.group, &source.topic, source.queue_id);
@@ -92,6 +99,7 @@ fn apply(
                 due_ms,
             )
             .suspended(record.is_suspended);
+            checkpoint.set_timer_copy(record.timer_copy);
             checkpoint.pending &= !record.acked.cast_unsigned();
             // One that was carried forward replaces its older record.
             in_flight.end(&source, record.start_offset, record.pop_time, u32::MAX);

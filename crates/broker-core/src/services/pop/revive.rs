@@ -12,9 +12,10 @@ use rocketmq_codec::message::properties::{self, name};
 use rocketmq_env::Unparker;
 use rocketmq_store::{MessageStore, StoreError};
 
+use super::carry::carry_forward;
 use super::in_flight::{Checkpoint, InFlight, SourceName};
 use super::replay::{Scope, has_timers, read_log};
-use super::revive_log::{Records, is_before};
+use super::revive_log::first_offset_from;
 use super::{Checkpoints, State, uptime_ms};
 use crate::meta::topic::Topic;
 use crate::names;
@@ -27,10 +28,8 @@ use crate::services::runner::Attempt;
 const INTERVAL_MS: i64 = 1_000;
 /// Revivals that are due within this time share a round.
 const MIN_PAUSE_MS: i64 = 5;
-/// Covers the rounding between the wall clock, on which timers run, and the uptime.
+/// Covers the rounding between a real wall clock, on which timers run, and the uptime.
 const TIMER_MARGIN_MS: i64 = 2;
-/// A checkpoint is carried forward when more records lie behind it than this plus 8 for each open one. That bounds a replay.
-const REPLAY_RECORDS: i64 = 200_000;
 /// How long retention waits for messages in flight before they are revived early.
 const RETENTION_GRACE_MS: i64 = 3_600_000;
 const TOPIC_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -62,7 +61,8 @@ impl Reviver {
         // Read before the topic: an ack that the timers have delivered by now is then applied before its checkpoint is due.
         let replayed_ms = if has_timers(writer) {
             let delivered_ms = writer.stats.timers.progress.lock().delivered_ms;
-            now_ms - (writer.clock.now_ms() - delivered_ms).max(0) - TIMER_MARGIN_MS
+            let margin_ms = writer.clock.instant_at(Duration::ZERO).map_or(0, |_| TIMER_MARGIN_MS);
+            now_ms - (writer.clock.now_ms() - delivered_ms).max(0) - margin_ms
         } else {
             now_ms
         };
@@ -237,38 +237,6 @@ fn ensure_retry_topic(writer: &Writer, original: &Topic, group: &str, retry: Ret
     Ok(topic)
 }
 
-/// Appends one batch of checkpoints again that make a replay long or are in the way of retention; false if there is none.
-fn carry_forward(writer: &Writer, State { log, in_flight, .. }: &mut State) -> Attempt<bool> {
-    let window = REPLAY_RECORDS + 8 * in_flight.len() as i64;
-    for (index, start) in log.replay_starts(in_flight).into_iter().enumerate() {
-        let lane = &log.lanes[index];
-        let keep_from = if start == lane.next {
-            continue;
-        } else if is_before(&writer.store, &lane.topic, lane.queue_id, start, writer.store.wanted_log_start())? {
-            first_offset_from(&writer.store, &lane.topic, lane.queue_id, writer.store.wanted_log_start())?
-                .min(lane.next)
-        } else if lane.next - start > window {
-            lane.next - window
-        } else {
-            continue;
-        };
-        let (carried, mut records) = (in_flight.before(index, keep_from, CHUNK), Records::new(writer));
-        for checkpoint in &carried {
-            let elapsed_ms = writer.clock.now_ms().saturating_sub(checkpoint.pop_time).max(0);
-            let left_ms = checkpoint.due_ms.saturating_sub(uptime_ms(writer)).max(0);
-            records.checkpoint(log, index, checkpoint, elapsed_ms.saturating_add(left_ms), None)?;
-        }
-        let stored = records.store()?;
-        for checkpoint in carried {
-            in_flight.end(&checkpoint.source.name, checkpoint.start_offset, checkpoint.pop_time, u32::MAX);
-            in_flight.insert(log.place(index), checkpoint);
-        }
-        log.skip(&stored);
-        return Ok(true);
-    }
-    Ok(false)
-}
-
 /// At most `limit` checkpoints with an unacknowledged message before a position of the commit log.
 pub(super) fn with_messages_before(
     store: &MessageStore,
@@ -291,18 +259,4 @@ pub(super) fn with_messages_before(
         }
     }
     Ok(found)
-}
-
-/// The offset of a queue's first message at or behind a position of the commit log.
-fn first_offset_from(store: &MessageStore, topic: &str, queue_id: i32, position: i64) -> Result<i64, StoreError> {
-    let (mut low, mut high) = (store.min_offset(topic, queue_id)?, store.max_offset(topic, queue_id)?);
-    while low < high {
-        let middle = low + (high - low) / 2;
-        if is_before(store, topic, queue_id, middle, position)? {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    Ok(low)
 }

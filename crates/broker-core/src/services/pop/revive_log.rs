@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use rocketmq_codec::message::ReceiptHandle;
 use rocketmq_codec::message::properties::{self, name};
+use rocketmq_codec::message::{ReceiptHandle, body_crc};
 use rocketmq_codec::{Refusal, json};
 use rocketmq_store::{MessageStore, StoreError};
 
 use super::in_flight::{Checkpoint, InFlight, Place, SourceName};
-use super::record::{ACK_TAG, AckRecord, BATCH_ACK_TAG, CHECKPOINT_TAG, CheckpointRecord};
+use super::record::{ACK_TAG, AckRecord, BATCH_ACK_TAG, CHECKPOINT_TAG, COPIED_CHECKPOINT_TAG, CheckpointRecord};
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::Delivery;
@@ -17,6 +17,9 @@ use crate::pipeline::writer::{Ticket, Writer};
 /// Checkpoints go to a queue by their invisible time, up to so many seconds. Apache's broker revives each queue in order, so a long one
 /// would delay the short ones behind it.
 const LANE_SECONDS: [i64; 7] = [5, 15, 30, 60, 300, 1_800, 7_200];
+
+/// In the timer wheel a checkpoint is due so long before its messages are (`PopAckConstants.ackTimeInterval`).
+pub(super) const CHECKPOINT_LEAD_MS: i64 = 1_000;
 
 /// One queue of a revive topic.
 #[derive(Debug)]
@@ -152,6 +155,25 @@ pub(super) fn is_before(
     Ok(store.entries(topic, queue_id, offset, 1)?.iter().any(|entry| entry.physical_offset < position))
 }
 
+/// The offset of a queue's first message at or behind a position of the commit log.
+pub(super) fn first_offset_from(
+    store: &MessageStore,
+    topic: &str,
+    queue_id: i32,
+    position: i64,
+) -> Result<i64, StoreError> {
+    let (mut low, mut high) = (store.min_offset(topic, queue_id)?, store.max_offset(topic, queue_id)?);
+    while low < high {
+        let middle = low + (high - low) / 2;
+        if is_before(store, topic, queue_id, middle, position)? {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    Ok(low)
+}
+
 /// Records that are appended together.
 pub(super) struct Records<'w> {
     writer: &'w Writer,
@@ -180,6 +202,23 @@ impl<'w> Records<'w> {
         invisible_time: i64,
         next_offset: Option<i64>,
     ) -> Result<(), Refusal> {
+        let tag = checkpoint.timer_copy().map_or(CHECKPOINT_TAG, |_| COPIED_CHECKPOINT_TAG);
+        self.push(log, lane, tag, &self.checkpoint_body(checkpoint, invisible_time, next_offset))
+    }
+
+    /// Adds a checkpoint as Apache's broker writes it, which leaves the timer wheel shortly before `due_ms`.
+    pub(super) fn timer_copy(
+        &mut self,
+        log: &ReviveLog,
+        lane: usize,
+        checkpoint: &Checkpoint,
+        due_ms: i64,
+    ) -> Result<(), Refusal> {
+        let body = self.checkpoint_body(checkpoint, due_ms.saturating_sub(checkpoint.pop_time), None);
+        self.schedule(&log.lanes[lane], CHECKPOINT_TAG, &body, due_ms - CHECKPOINT_LEAD_MS)
+    }
+
+    fn checkpoint_body(&self, checkpoint: &Checkpoint, invisible_time: i64, next_offset: Option<i64>) -> Vec<u8> {
         let (config, source) = (self.writer.meta.config(), &checkpoint.source.name);
         let unused = checkpoint.pending.leading_zeros();
         let record = CheckpointRecord {
@@ -195,8 +234,9 @@ impl<'w> Records<'w> {
             start_offset: checkpoint.start_offset,
             is_suspended: checkpoint.is_suspended(),
             topic: source.topic.as_str().into(),
+            timer_copy: checkpoint.timer_copy(),
         };
-        self.push(log, lane, CHECKPOINT_TAG, &json::to_vec(&record))
+        json::to_vec(&record)
     }
 
     /// Adds an ack of the messages with these bits, if there are any.
@@ -214,6 +254,11 @@ impl<'w> Records<'w> {
             _ => (BATCH_ACK_TAG, -1, offsets),
         };
         let body = self.ack_body(&checkpoint.source.name, checkpoint.start_offset, checkpoint.pop_time, offset, batch);
+        // The copy knows nothing of this ack, so another follows it through the wheel.
+        if let Some(due_ms) = checkpoint.timer_copy().filter(|_| self.writer.meta.config().timer_wheel_enable) {
+            let behind_copy_ms = (due_ms - CHECKPOINT_LEAD_MS / 2).max(self.writer.clock.now_ms() + 10);
+            self.schedule(&log.lanes[lane], tag, &body, behind_copy_ms)?;
+        }
         self.push(log, lane, tag, &body)
     }
 
@@ -224,15 +269,19 @@ impl<'w> Records<'w> {
         source: &SourceName,
         handle: &ReceiptHandle<'_>,
     ) -> Result<(), Refusal> {
-        let Writer { clock, meta, .. } = self.writer;
         let Some(lane) = log.lanes.iter().find(|lane| lane.queue_id == handle.revive_queue_id) else { return Ok(()) };
-        let ReceiptHandle { start_offset, pop_time, queue_offset, queue_id, .. } = *handle;
+        let ReceiptHandle { start_offset, pop_time, queue_offset, .. } = *handle;
         let body = self.ack_body(source, start_offset, pop_time, queue_offset, Vec::new());
+        self.schedule(lane, ACK_TAG, &body, handle.visible_at())
+    }
+
+    /// Adds a record that reaches its lane through the timer wheel, and memory when it is read from there.
+    fn schedule(&mut self, lane: &Lane, tag: &str, body: &[u8], due_ms: i64) -> Result<(), Refusal> {
+        let Writer { clock, meta, .. } = self.writer;
         let latest_ms = clock.now_ms().saturating_add(meta.config().timer_max_delay_sec.saturating_mul(1_000));
-        let mut text = tagged(ACK_TAG, handle.visible_at().min(latest_ms));
-        let key = format!("{}@{queue_id}@{queue_offset}@{}@{pop_time}@{ACK_TAG}", source.topic, source.group);
-        properties::append(&mut text, name::UNIQ_KEY, &key);
-        Ok(self.delivery.schedule(self.message(lane, &body, text))?)
+        let mut text = tagged(tag, due_ms.min(latest_ms));
+        properties::append(&mut text, name::UNIQ_KEY, &format!("{:08X}@{due_ms}@{tag}", body_crc(body)));
+        Ok(self.delivery.schedule(self.message(lane, body, text))?)
     }
 
     fn ack_body(&self, source: &SourceName, start_offset: i64, pop_time: i64, offset: i64, batch: Vec<i64>) -> Vec<u8> {

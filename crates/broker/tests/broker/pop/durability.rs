@@ -80,6 +80,24 @@ fn changed_settings_strand_no_message() {
 }
 
 #[test]
+fn the_copy_that_a_shutdown_leaves_in_the_timer_wheel_revives_nothing_twice() {
+    let mut scene = Scene::start("");
+    scene.send(&["acked", "expires", "last"]);
+    let [acked, ..] =
+        ["30000", "30000", "60000"].map(|ms| scene.peer.pop(&[("maxMsgNums", "1"), ("invisibleTime", ms)]));
+    let mut scene = scene.restart("").restart("");
+    assert_eq!(scene.peer.pull("rmq_sys_wheel_timer", 0, 0, "ck").records().len(), 3);
+    scene.clock.set_wall_ms(START_MS - 10_000);
+    scene.peer.ack(&acked[0]);
+    let expired = scene.revived_after(30_000, 1);
+    assert_eq!(bodies(&expired), ["expires"]);
+    scene.peer.ack(&expired[0]);
+    scene.advance(30_000);
+    assert_eq!(bodies(&scene.peer.pop_waiting(&[])), ["last"]);
+    until("nothing else is left", || scene.peer.backlog() == (1, 1));
+}
+
+#[test]
 fn a_crash_does_not_undo_a_reset() {
     let mut scene = Scene::start("");
     scene.send(&["a", "b", "c"]);

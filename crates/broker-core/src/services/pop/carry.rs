@@ -1,0 +1,81 @@
+//! Appends open checkpoints again, so that the records before them are no longer needed.
+
+use rocketmq_codec::Refusal;
+
+use super::in_flight::{Checkpoint, Place};
+use super::revive_log::{CHECKPOINT_LEAD_MS, Records, first_offset_from, is_before};
+use super::{State, uptime_ms};
+use crate::pipeline::delivery::CHUNK;
+use crate::pipeline::writer::Writer;
+use crate::services::runner::Attempt;
+
+/// A checkpoint is carried forward when more records lie behind it than this plus 8 for each open one. That bounds a replay.
+const REPLAY_RECORDS: i64 = 200_000;
+/// A checkpoint that is due sooner than this delays nothing much at Apache's broker.
+const MIN_TIMER_COPY_MS: i64 = 5_000;
+
+/// Carries one batch of checkpoints that make a replay long or are in the way of retention; false if there is none.
+pub(super) fn carry_forward(writer: &Writer, state: &mut State) -> Attempt<bool> {
+    let (store, window) = (&writer.store, REPLAY_RECORDS + 8 * state.in_flight.len() as i64);
+    for (index, start) in state.log.replay_starts(&state.in_flight).into_iter().enumerate() {
+        let lane = &state.log.lanes[index];
+        let keep_from = if start == lane.next {
+            continue;
+        } else if is_before(store, &lane.topic, lane.queue_id, start, store.wanted_log_start())? {
+            first_offset_from(store, &lane.topic, lane.queue_id, store.wanted_log_start())?.min(lane.next)
+        } else if lane.next - start > window {
+            lane.next - window
+        } else {
+            continue;
+        };
+        let checkpoints = state.in_flight.before(index, keep_from, CHUNK);
+        carry(writer, state, index, checkpoints, false)?;
+        return Ok(true);
+    }
+    Ok(false)
+}
+
+/// Prepares the directory for whichever broker opens it next. Apache's revives each queue strictly in order, so a checkpoint that is due
+/// in an hour would hold up all later ones. It gets a copy in the timer wheel instead, and a record in the queue that only this broker reads.
+pub(super) fn hand_over(writer: &Writer, state: &mut State) -> Result<(), Refusal> {
+    for lane in 0..state.log.lanes.len() {
+        let end = state.log.lanes[lane].next;
+        for checkpoints in state.in_flight.before(lane, end, usize::MAX).chunks(CHUNK) {
+            carry(writer, state, lane, checkpoints.to_vec(), true)?;
+        }
+    }
+    Ok(())
+}
+
+fn carry(
+    writer: &Writer,
+    state: &mut State,
+    lane: usize,
+    mut checkpoints: Vec<Checkpoint>,
+    to_timers: bool,
+) -> Result<(), Refusal> {
+    let (State { log, in_flight, .. }, config) = (state, writer.meta.config());
+    let (mut records, now_ms) = (Records::new(writer), writer.clock.now_ms());
+    let timer_range = MIN_TIMER_COPY_MS..config.timer_max_delay_sec.saturating_mul(1_000);
+    for checkpoint in &mut checkpoints {
+        let left_ms = checkpoint.due_ms.saturating_sub(uptime_ms(writer)).max(0);
+        let invisible_time = now_ms.saturating_sub(checkpoint.pop_time).max(0).saturating_add(left_ms);
+        // A copy that has left the wheel may lie before the new record, where Apache's broker would not look for it.
+        checkpoint.set_timer_copy(checkpoint.timer_copy().filter(|due_ms| due_ms - CHECKPOINT_LEAD_MS > now_ms));
+        if to_timers && config.timer_wheel_enable && timer_range.contains(&left_ms) && checkpoint.timer_copy().is_none()
+        {
+            // First, so that no record claims a copy that a crash has lost.
+            records.timer_copy(log, lane, checkpoint, now_ms + left_ms)?;
+            checkpoint.set_timer_copy(Some(now_ms + left_ms));
+        }
+        records.checkpoint(log, lane, checkpoint, invisible_time, None)?;
+    }
+    let stored = records.store()?;
+    for checkpoint in checkpoints {
+        in_flight.end(&checkpoint.source.name, checkpoint.start_offset, checkpoint.pop_time, u32::MAX);
+        let is_replayed = checkpoint.timer_copy().is_some();
+        in_flight.insert(Place { is_replayed, ..log.place(lane) }, checkpoint);
+    }
+    log.skip(&stored);
+    Ok(())
+}
