@@ -39,7 +39,7 @@ pub struct PopRequest {
     pub subscription: Arc<Subscription>,
     /// `None` for all queues.
     pub queue_id: Option<i32>,
-    /// From 1 to [`MAX_MESSAGES`].
+    /// From 1 to [`MAX_MESSAGES`]. A pop that does not wait may ask for 0, which only stores the first offsets of a new group.
     pub max_messages: usize,
     /// Milliseconds until an unacknowledged message is redelivered.
     pub invisible_time: i64,
@@ -139,7 +139,7 @@ pub fn peek(core: &Core, request: &PopRequest, records: &mut Vec<u8>) -> Result<
 
 /// Pops once. The messages may be delivered when the ticket allows it.
 pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>) -> Result<(Popped, Ticket), Refusal> {
-    if !(1..=MAX_MESSAGES).contains(&request.max_messages) {
+    if request.max_messages > MAX_MESSAGES || (request.max_messages == 0 && !request.wait.is_zero()) {
         let remark = format!("a pop takes from 1 to {MAX_MESSAGES} messages, not {}", request.max_messages);
         return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
     }

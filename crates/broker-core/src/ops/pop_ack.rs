@@ -14,8 +14,9 @@ use super::send_check::no_such_group;
 use crate::context::Core;
 use crate::names;
 use crate::pipeline::delivery::{read_record, store_error};
+use crate::pipeline::failure;
 use crate::pipeline::writer::Ticket;
-use crate::services::pop::{SourceName, is_retry_for};
+use crate::services::pop::{Redelivery, SourceName, is_retry_for};
 
 /// Acknowledges messages in one write. A handle that is acknowledged already, replaced or expired has no effect.
 ///
@@ -63,6 +64,30 @@ pub fn change_invisible_time<'a>(
     invisible_time: i64,
     suspend: bool,
 ) -> Result<(ReceiptHandle<'a>, Ticket), Refusal> {
+    change(core, group, topic, handle, invisible_time, Redelivery { is_suspended: suspend, failure: None })
+}
+
+/// As [`change_invisible_time`], for a message that has failed. Its redelivery carries the reason, except in an orderly queue.
+pub fn retry_after<'a>(
+    core: &Core,
+    group: &str,
+    topic: &str,
+    handle: &ReceiptHandle<'a>,
+    invisible_time: i64,
+    reason: &str,
+) -> Result<(ReceiptHandle<'a>, Ticket), Refusal> {
+    let failure = failure::is_valid(reason).then_some(reason);
+    change(core, group, topic, handle, invisible_time, Redelivery { is_suspended: false, failure })
+}
+
+fn change<'a>(
+    core: &Core,
+    group: &str,
+    topic: &str,
+    handle: &ReceiptHandle<'a>,
+    invisible_time: i64,
+    redelivery: Redelivery<'_>,
+) -> Result<(ReceiptHandle<'a>, Ticket), Refusal> {
     check_invisible_time(invisible_time)?;
     core.writer.acks.check_capacity()?;
     let (source, (min, max)) = locate(core, group, topic, handle)?;
@@ -82,7 +107,7 @@ pub fn change_invisible_time<'a>(
         let invisible_time = now_ms.saturating_add(invisible_time).saturating_sub(handle.pop_time).max(0);
         return Ok((ReceiptHandle { invisible_time, ..*handle }, Ticket::default()));
     }
-    let receipt = core.checkpoints.renew(source, handle, invisible_time, suspend)?;
+    let receipt = core.checkpoints.renew(source, handle, invisible_time, redelivery)?;
     let (pop_time, revive_queue_id) = (receipt.pop_time, receipt.revive_queue_id);
     let renewed =
         ReceiptHandle { start_offset: handle.queue_offset, pop_time, invisible_time, revive_queue_id, ..*handle };
@@ -113,6 +138,7 @@ pub fn dead_letter(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle
         origin_topic: None,
         unit_mode: false,
         max_reconsume_times: None,
+        failure: None,
     };
     let copied = send_back(core, &back)?;
     Ok(copied.and(ack(core, group, topic, &[*handle])?))

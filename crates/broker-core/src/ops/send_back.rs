@@ -14,6 +14,7 @@ use crate::meta::topic::topic_sys_flag;
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::{Delivery, NotAdded, read_record};
+use crate::pipeline::failure;
 use crate::pipeline::writer::Ticket;
 
 /// The delay level of the first retry (`DefaultMQPushConsumer`: 10 s).
@@ -48,6 +49,9 @@ pub fn send_back(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Re
         properties::set(&mut text, name::DELAY, &delay_level.to_string());
         if properties::get(&text, name::ORIGIN_MESSAGE_ID).is_none() {
             properties::append(&mut text, name::ORIGIN_MESSAGE_ID, &message.offset_message_id());
+        }
+        if let Some(reason) = &back.failure {
+            failure::record(&mut text, reason);
         }
         InnerMessage {
             is_counted: false,

@@ -3,6 +3,7 @@
 pub(crate) mod acks;
 pub(crate) mod batch;
 pub(crate) mod delivery;
+pub(crate) mod failure;
 pub(crate) mod half_message;
 pub(crate) mod parsed_properties;
 pub mod replicas;

@@ -63,14 +63,11 @@ pub(super) fn batch_ack_message(call: Call<'_>) -> Handled {
 pub(super) fn change_invisible_time(call: Call<'_>) -> Handled {
     let asked: AckMessageRequestHeader<'_> = header(call.request)?;
     let ((topic, handle), invisible_time) = (handle_of(&asked)?, needed(asked.invisible_time, "invisibleTime")?);
-    let (renewed, ticket) = pop_ack::change_invisible_time(
-        call.core,
-        &asked.consumer_group,
-        topic,
-        &handle,
-        invisible_time,
-        asked.suspend,
-    )?;
+    let (core, group) = (call.core, &*asked.consumer_group);
+    let (renewed, ticket) = match &asked.failure {
+        Some(failure) => pop_ack::retry_after(core, group, topic, &handle, invisible_time, failure),
+        None => pop_ack::change_invisible_time(core, group, topic, &handle, invisible_time, asked.suspend),
+    }?;
     let ReceiptHandle { pop_time, invisible_time, revive_queue_id, .. } = renewed;
     let response = ChangeInvisibleTimeResponseHeader { pop_time, invisible_time, revive_qid: revive_queue_id };
     acknowledge(call, ticket, |frame| frame.header(&response))

@@ -71,6 +71,8 @@ headers! {
         invisible_time: Option<i64> = "invisibleTime",
         /// The redelivery does not count as an attempt.
         suspend: bool = "suspend" or false,
+        /// Why the consumer failed, to be stored with the redelivered message. An extension that Apache's broker ignores.
+        failure: Option<Cow<'a, str>> = "failure",
     }
 
     /// Response header of 200053, `ChangeInvisibleTimeResponseHeader.java`: the fields of the new handle.

@@ -117,6 +117,8 @@ headers! {
         unit_mode: bool = "unitMode" or false,
         /// Limit before the dead letter queue.
         max_reconsume_times: Option<i32> = "maxReconsumeTimes",
+        /// Why the consumer failed, to be stored in the `__FAILURE` property. An extension that Apache's broker ignores.
+        failure: Option<Cow<'a, str>> = "failure",
     }
 }
 

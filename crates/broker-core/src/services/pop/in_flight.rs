@@ -12,6 +12,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use smol_str::SmolStr;
 
 const BLOCK_CHECKPOINTS: usize = 128;
+/// The memory for the reasons of failures. Beyond it, messages are retried without their reason.
+const MAX_FAILURES_BYTES: usize = 64 * 1024 * 1024;
 
 /// A queue that a group pops.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -57,6 +59,7 @@ struct Details {
     distances: Box<[i32]>,
     is_suspended: bool,
     timer_copy: Option<NonZeroI64>,
+    failure: Option<Box<str>>,
 }
 
 impl Checkpoint {
@@ -100,6 +103,18 @@ impl Checkpoint {
         if self.timer_copy() != due_ms {
             self.details.get_or_insert_default().timer_copy = due_ms.and_then(NonZeroI64::new);
         }
+    }
+
+    /// The revived message carries this reason.
+    pub(super) fn failed(mut self, failure: Option<&str>) -> Self {
+        if let Some(failure) = failure {
+            self.details.get_or_insert_default().failure = Some(failure.into());
+        }
+        self
+    }
+
+    pub(super) fn failure(&self) -> Option<&str> {
+        self.details.as_ref()?.failure.as_deref()
     }
 
     pub(super) fn distance(&self, index: u32) -> i32 {
@@ -157,11 +172,16 @@ pub(super) struct InFlight {
     /// Key hash and block of every checkpoint. A tree never stalls a pop to rehash.
     index: BTreeSet<(u32, u32)>,
     len: usize,
+    failures_bytes: usize,
 }
 
 impl InFlight {
     pub(super) fn len(&self) -> usize {
         self.len
+    }
+
+    pub(super) fn has_room_for_failures(&self) -> bool {
+        self.failures_bytes < MAX_FAILURES_BYTES
     }
 
     /// Messages in flight of one source.
@@ -219,6 +239,7 @@ impl InFlight {
         checkpoint.key_hash = self.key_hash(&checkpoint.source, checkpoint.start_offset, checkpoint.pop_time);
         checkpoint.source.count.fetch_add(checkpoint.pending.count_ones().into(), Ordering::Relaxed);
         self.index.insert((checkpoint.key_hash, id));
+        self.failures_bytes += checkpoint.failure().map_or(0, str::len);
         let block = &mut self.blocks[id as usize];
         block.earliest_ms = block.earliest_ms.min(checkpoint.due_ms);
         block.checkpoints.push(checkpoint);
@@ -236,6 +257,7 @@ impl InFlight {
         if checkpoint.pending != 0 {
             return;
         }
+        self.failures_bytes -= checkpoint.failure().map_or(0, str::len);
         let hash = checkpoints.remove(at).key_hash;
         self.len -= 1;
         if checkpoints.iter().all(|other| other.key_hash != hash) {

@@ -29,6 +29,15 @@ use in_flight::{Checkpoint, InFlight};
 pub(crate) use revive::{Reviver, is_retry_for};
 use revive_log::{Records, ReviveLog};
 
+/// How a message is revived after a change of its invisible time.
+#[derive(Clone, Copy)]
+pub(crate) struct Redelivery<'a> {
+    /// It does not count as an attempt.
+    pub(crate) is_suspended: bool,
+    /// Why its consumer failed.
+    pub(crate) failure: Option<&'a str>,
+}
+
 /// Messages that a pop took from one queue.
 pub(crate) struct Taken<'a> {
     pub(crate) source: SourceName,
@@ -172,7 +181,7 @@ impl Checkpoints {
         source: SourceName,
         handle: &ReceiptHandle<'_>,
         invisible_time: i64,
-        suspend: bool,
+        redelivery: Redelivery<'_>,
     ) -> Result<Receipt, Refusal> {
         let (writer, mut state) = (&*self.writer, self.lock()?);
         if state.in_flight.find(&source, handle.start_offset, handle.pop_time).is_none() {
@@ -184,7 +193,8 @@ impl Checkpoints {
         let pop_time = state.unused_pop_time(earliest, std::iter::once((&source, handle.queue_offset)));
         let (lane, due_ms) = (state.log.lane_for(invisible_time), uptime_ms(writer).saturating_add(invisible_time));
         let checkpoint = Checkpoint::new(state.in_flight.source(&source), &[handle.queue_offset], pop_time, due_ms)
-            .suspended(suspend);
+            .suspended(redelivery.is_suspended)
+            .failed(redelivery.failure.filter(|_| state.in_flight.has_room_for_failures()));
         let mut records = Records::new(writer);
         // First, so that a crash between the two records duplicates the message instead of losing it.
         records.checkpoint(&state.log, lane, &checkpoint, invisible_time, None)?;

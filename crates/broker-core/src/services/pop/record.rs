@@ -25,6 +25,9 @@ pub(super) struct CheckpointRecord<'a> {
     /// Each message's distance from the start offset. Without them the messages are consecutive.
     #[serde(rename = "d")]
     pub(super) distances: Vec<i32>,
+    /// Why the consumer failed. Apache's broker ignores it.
+    #[serde(rename = "fl", skip_serializing_if = "Option::is_none")]
+    pub(super) failure: Option<Cow<'a, str>>,
     #[serde(rename = "it")]
     pub(super) invisible_time: i64,
     #[serde(rename = "n")]

@@ -98,7 +98,8 @@ fn apply(
                 record.pop_time,
                 due_ms,
             )
-            .suspended(record.is_suspended);
+            .suspended(record.is_suspended)
+            .failed(record.failure.as_deref());
             checkpoint.set_timer_copy(record.timer_copy);
             checkpoint.pending &= !record.acked.cast_unsigned();
             // One that was carried forward replaces its older record.

@@ -21,6 +21,7 @@ use crate::meta::topic::Topic;
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded};
+use crate::pipeline::failure;
 use crate::pipeline::writer::Writer;
 use crate::services::runner::Attempt;
 
@@ -175,6 +176,9 @@ fn copy_messages(
             properties::set(&mut text, name::FIRST_POP_TIME, &checkpoint.pop_time.to_string());
         }
         properties::set(&mut text, name::ORIGIN_GROUP, group);
+        if let Some(reason) = checkpoint.failure() {
+            failure::record(&mut text, reason);
+        }
         let copy = |text| InnerMessage {
             store_host: meta.advertised().store_host,
             reconsume_times: message.reconsume_times.saturating_add((!checkpoint.is_suspended()).into()),

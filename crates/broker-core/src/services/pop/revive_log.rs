@@ -226,6 +226,7 @@ impl<'w> Records<'w> {
             broker_name: Some(config.broker_name.as_str().into()),
             group: source.group.as_str().into(),
             distances: (0..u32::BITS - unused).map(|index| checkpoint.distance(index)).collect(),
+            failure: checkpoint.failure().map(Into::into),
             invisible_time,
             count: (u32::BITS - unused) as u8,
             next_offset,

@@ -191,6 +191,7 @@ fn send_headers_decode_and_encode_like_apaches() {
             origin_topic: Some("TopicTest".into()),
             unit_mode: false,
             max_reconsume_times: Some(16),
+            failure: None,
         },
         None,
         false
