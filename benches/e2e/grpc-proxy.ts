@@ -1,25 +1,14 @@
 /** What Apache's client for Node.js needs: the package from npm, and Apache's proxy in front of a cluster. */
-import { execFile } from 'node:child_process'
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
 import { ownClassPath, PEER_JVM_FLAGS } from '../../__test__/interop/helpers/java-peer.js'
 import { OwnedProcess, TemporaryDirectory } from '../../__test__/interop/helpers/owned.js'
 import { repositoryRoot } from '../../__test__/interop/helpers/repository.js'
-
-const PACKAGE = 'rocketmq-client-nodejs'
-const VERSION = '1.0.8'
+import { installPackages } from '../install-packages.js'
 
 /** The directory of the package; npm installs it there on first use. */
-export async function nodejsClient(): Promise<string> {
-  const directory = join(repositoryRoot, '.cache', `${PACKAGE}-${VERSION}`)
-  const installed = join(directory, 'node_modules', PACKAGE)
-  if (existsSync(installed)) return installed
-  mkdirSync(directory, { recursive: true })
-  writeFileSync(join(directory, 'package.json'), '{ "private": true }\n')
-  const install = ['install', '--no-audit', '--no-fund', `${PACKAGE}@${VERSION}`]
-  await promisify(execFile)('npm', install, { cwd: directory, shell: process.platform === 'win32' })
-  return installed
+export function nodejsClient(): Promise<string> {
+  return installPackages('rocketmq-client-nodejs@1.0.8')
 }
 
 /** Apache's proxy in a process of its own. */

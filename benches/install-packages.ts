@@ -1,0 +1,17 @@
+import { execFile } from 'node:child_process'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { repositoryRoot } from '../__test__/interop/helpers/repository.js'
+
+/** Installs `name@version` and its peers into .cache on first use, and returns the package's directory. */
+export async function installPackages(main: string, ...peers: string[]): Promise<string> {
+  const directory = join(repositoryRoot, '.cache', main.replace('@', '-'))
+  const installed = join(directory, 'node_modules', main.split('@')[0]!)
+  if (existsSync(installed)) return installed
+  mkdirSync(directory, { recursive: true })
+  writeFileSync(join(directory, 'package.json'), '{ "private": true }\n')
+  const install = ['install', '--no-audit', '--no-fund', main, ...peers]
+  await promisify(execFile)('npm', install, { cwd: directory, shell: process.platform === 'win32' })
+  return installed
+}
