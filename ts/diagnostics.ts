@@ -2,12 +2,43 @@ import type { Channel } from 'node:diagnostics_channel'
 import { tracingChannel } from 'node:diagnostics_channel'
 import { isError } from './realm.js'
 
-/** Called with a failure in the background, for which no caller waits. `doing` says what the client was doing. */
-export type ErrorReporter = (error: Error, doing: string) => void
-
 /**
- * Takes the log lines of a client. It has the shape of pino: each line is an object with facts, and a text.
+ * Called with a background error, which no caller is waiting for.
+ *
+ * @param doing describes the operation that failed
+ * @param failed identifies the message, if the error concerns one
  */
+export type ErrorReporter = (error: Error, doing: string, failed?: FailedMessage) => void
+
+/** Identifies the message that an error concerns. It does not include the body. */
+export interface FailedMessage {
+  readonly topic: string
+  readonly msgId: string
+  /** The message's keys, separated by spaces. */
+  readonly keys: string | undefined
+  /** Which delivery failed, starting at 1. */
+  readonly attempt: number
+  /** Set if a batch failed: its size. The other fields describe its first message. */
+  readonly batchSize?: number
+}
+
+/** Identifies the messages of a failed call. */
+export function failedMessage(
+  messages: readonly (Omit<FailedMessage, 'attempt'> & { readonly reconsumeTimes: number })[]
+): FailedMessage {
+  const { topic, msgId, keys, reconsumeTimes } = messages[0]!
+  return { topic, msgId, keys, attempt: reconsumeTimes + 1, ...(messages.length > 1 && { batchSize: messages.length }) }
+}
+
+/** The text of a log line or warning about an error. */
+export function describeFault(error: Error, doing: string, failed: FailedMessage | undefined): string {
+  const fields = Object.entries(failed ?? {}).flatMap(([name, value]) =>
+    value === undefined ? [] : `${name}=${name === 'keys' ? JSON.stringify(value) : value}`
+  )
+  return `${doing}: ${error.message}${fields.length === 0 ? '' : ` [${fields.join(', ')}]`}`
+}
+
+/** A logger with pino's signature: structured fields, then the message. A winston logger is adapted automatically. */
 export interface Logger {
   debug(fields: object, message: string): void
   info(fields: object, message: string): void
@@ -15,19 +46,19 @@ export interface Logger {
   error(fields: object, message: string): void
 }
 
-/** Something that happens to a client while no call of the program waits for it. */
+/** A background event of a client. */
 export type ClientEvent =
-  /** A broker or name server has answered for the first time, or for the first time since `disconnect`. */
+  /** A broker or name server responded for the first time, or for the first time since `disconnect`. */
   | { readonly type: 'connect'; readonly peer: Peer; readonly address: string }
-  /** The connection to a broker or name server has ended; it is made again when it is needed. */
+  /** The connection to a broker or name server closed. It is reopened when needed. */
   | { readonly type: 'disconnect'; readonly peer: Peer; readonly address: string; readonly reason: string }
-  /** The route of a topic was found, or is another one: its brokers, with the address of each one's master. */
+  /** A topic's route was discovered or changed. `brokers` maps broker names to the addresses of their masters. */
   | { readonly type: 'routeChange'; readonly topic: string; readonly brokers: Readonly<Record<string, string>> }
   /** The list of name servers has changed. */
   | { readonly type: 'nameServerChange'; readonly addresses: readonly string[]; readonly before: readonly string[] }
   /** Something failed in the background. `onError` gets it too. */
-  | { readonly type: 'fault'; readonly error: Error; readonly doing: string }
-  /** The loop over the events was slow, and `count` events, the oldest, were dropped. */
+  | { readonly type: 'fault'; readonly error: Error; readonly doing: string; readonly failed?: FailedMessage }
+  /** The reader was too slow, and the oldest `count` events were dropped. */
   | { readonly type: 'missed'; readonly count: number }
 
 /** The kind of server that a connection leads to. */
@@ -45,12 +76,12 @@ const MAX_KINDS = 256
  */
 export function warningReporter(): ErrorReporter {
   const lastMs = new Map<string, number>()
-  return (error, doing) => {
+  return (error, doing, failed) => {
     const now = Date.now()
     if (now - (lastMs.get(doing) ?? -Infinity) < REPEAT_AFTER_MS) return
     if (lastMs.size >= MAX_KINDS) lastMs.clear()
     lastMs.set(doing, now)
-    process.emitWarning(`${doing}: ${error.message}`, { type: error.name, detail: detailOf(error) })
+    process.emitWarning(describeFault(error, doing, failed), { type: error.name, detail: detailOf(error) })
   }
 }
 

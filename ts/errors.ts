@@ -5,27 +5,27 @@
  */
 import { isDate, isError } from './realm.js'
 
-/** The closed set of `RocketMQError.code` values; switch on these, not on messages. */
+/** All values of `RocketMQError.code`. Branch on these, not on error messages. */
 export type ErrorCode =
-  /** The client is not in the state the call needs: not started, started twice, already shut down. */
+  /** The client is in the wrong state: not started, started twice, or shut down. */
   | 'RMQ_STATE'
-  /** An option or setting is wrong: unknown key, wrong type, out of range, exclusive options together. */
+  /** An option or setting is unknown, of the wrong type, out of range, or conflicts with another. */
   | 'RMQ_CONFIG'
-  /** An argument of a call is wrong: empty topic, illegal characters, empty body, body too large. */
+  /** An argument is invalid, such as an empty topic or a body that is too large. */
   | 'RMQ_ARGUMENT'
-  /** No connection could be made, or it broke before the answer came. */
+  /** The connection failed, or closed before the response arrived. */
   | 'RMQ_CONNECTION'
-  /** No answer within the time allowed. */
+  /** The request timed out. */
   | 'RMQ_TIMEOUT'
-  /** The peer answered something that is not the protocol. */
+  /** A response or message is malformed. */
   | 'RMQ_PROTOCOL'
-  /** A broker or name server answered with an error code; see {@link BrokerError}. */
+  /** A broker or name server returned an error code; see {@link BrokerError}. */
   | 'RMQ_BROKER'
   /** No usable route: no name server, unknown topic, no writable queue, unknown broker. */
   | 'RMQ_ROUTE'
-  /** A send failed on every attempt it was allowed; see {@link SendError}. */
+  /** All attempts of a send failed; see {@link SendError}. */
   | 'RMQ_SEND'
-  /** A local limit is reached: too many or too large requests are waiting. */
+  /** A local limit on the number or size of pending requests was reached. */
   | 'RMQ_BUSY'
   /** The message store of an embedded server failed. */
   | 'RMQ_STORE'
@@ -33,12 +33,12 @@ export type ErrorCode =
   | 'RMQ_SERVER'
   /** The caller's AbortSignal fired; `cause` is its reason. */
   | 'RMQ_ABORTED'
-  /** What was asked for does not exist in this version, here or at the broker. */
+  /** This package or the broker does not support the operation. */
   | 'RMQ_NOT_SUPPORTED'
 
 /**
- * Numbers Java gives to errors found in the client itself (`client/common/ClientErrorCode.java`), kept on
- * {@link RocketMQError.clientErrorCode} where Java has one.
+ * Java's codes for client-side errors (`client/common/ClientErrorCode.java`); see {@link
+ * RocketMQError.clientErrorCode}.
  */
 export const ClientErrorCode = {
   CONNECT_BROKER_EXCEPTION: 10001,
@@ -52,7 +52,7 @@ export const ClientErrorCode = {
 /** One of the numbers of {@link ClientErrorCode}. */
 export type ClientErrorCode = (typeof ClientErrorCode)[keyof typeof ClientErrorCode]
 
-/** What every error may carry besides its text. */
+/** Optional details of an error. */
 export interface ErrorDetails {
   /** The error that led to this one. */
   cause?: unknown
@@ -62,11 +62,11 @@ export interface ErrorDetails {
   outage?: boolean | undefined
 }
 
-/** Base of all errors of this package. */
+/** The base class of all errors that this package throws. */
 export abstract class RocketMQError extends Error {
   /** Which kind of failure this is. */
   abstract readonly code: ErrorCode
-  /** Whether the same call may succeed when made again, without anything being changed. */
+  /** Whether the same call may succeed if it is retried unchanged. */
   readonly retryable: boolean = false
   /** Java's `ClientErrorCode` for this failure, where Java has one. */
   readonly clientErrorCode: ClientErrorCode | undefined
@@ -78,9 +78,7 @@ export abstract class RocketMQError extends Error {
     this.#outage = details.outage === true
   }
 
-  /**
-   * Whether nothing was done because a broker, a name server or the master in a route is missing. It may come back.
-   */
+  /** Whether the operation was not attempted because a broker, a name server or a route's master is unavailable. */
   get outage(): boolean {
     return this.#outage
   }
@@ -91,22 +89,22 @@ export abstract class RocketMQError extends Error {
   }
 }
 
-/** The client is not in the state the call needs. */
+/** The client is in the wrong state for the call. */
 export class ClientStateError extends RocketMQError {
   readonly code = 'RMQ_STATE'
 }
 
-/** An option is unknown, of the wrong type, out of range, or contradicts another. */
+/** An option is unknown, of the wrong type, out of range, or conflicts with another. */
 export class ConfigError extends RocketMQError {
   readonly code = 'RMQ_CONFIG'
 }
 
-/** An argument is not acceptable; the rules are those of Apache's `Validators`. */
+/** An argument is invalid. Names and sizes follow the rules of Apache's `Validators`. */
 export class InvalidArgumentError extends RocketMQError {
   readonly code = 'RMQ_ARGUMENT'
 }
 
-/** A connection could not be made, or broke before the answer came. */
+/** The connection failed, or closed before the response arrived. */
 export class ConnectionError extends RocketMQError {
   readonly code = 'RMQ_CONNECTION'
   override readonly retryable = true
@@ -119,7 +117,7 @@ export class ConnectionError extends RocketMQError {
   }
 }
 
-/** No answer came in time. A request that timed out may still have been carried out. */
+/** The request timed out. The server may still have executed it. */
 export class TimeoutError extends RocketMQError {
   readonly code = 'RMQ_TIMEOUT'
   override readonly retryable = true
@@ -132,25 +130,25 @@ export class TimeoutError extends RocketMQError {
   }
 }
 
-/** The peer sent something that cannot be read. */
+/** A response or message is malformed. */
 export class ProtocolError extends RocketMQError {
   readonly code = 'RMQ_PROTOCOL'
 }
 
-/** Response codes that say "not now": the same request may be answered otherwise a little later. */
+/** The response codes of transient conditions. */
 const RETRYABLE_RESPONSE_CODES: ReadonlySet<number> = new Set([2, 14, 215, 1500])
 
-/** A broker or name server answered with an error. */
+/** A broker or name server returned an error. */
 export class BrokerError extends RocketMQError {
   readonly code = 'RMQ_BROKER'
   override readonly retryable: boolean
-  /** The code of the answer, `ResponseCode` in Apache's words. */
+  /** The `ResponseCode` of the response. */
   readonly responseCode: number
-  /** The remark of the answer, empty when there was none. */
+  /** The server's error text, or an empty string. */
   readonly remark: string
-  /** `host:port` of the server that answered. */
+  /** `host:port` of the server. */
   readonly brokerAddr: string
-  /** What was asked, `RequestCode` in Apache's words. */
+  /** The `RequestCode` of the request. */
   readonly requestCode: number
 
   constructor(responseCode: number, remark: string | undefined, brokerAddr: string, requestCode: number) {
@@ -163,7 +161,7 @@ export class BrokerError extends RocketMQError {
   }
 }
 
-/** No route: the name servers cannot be reached, do not know the topic, or nothing of it is usable. */
+/** No usable route: the name servers are unreachable, or the topic is unknown or has no usable queue. */
 export class RouteError extends RocketMQError {
   readonly code = 'RMQ_ROUTE'
   override readonly retryable = true
@@ -184,7 +182,7 @@ export interface SendAttempt {
 /** A send failed on all attempts; `cause` is the last failure. */
 export class SendError extends RocketMQError {
   readonly code = 'RMQ_SEND'
-  /** Whether the last failure is one that may pass. */
+  /** Whether the last failure is transient. */
   override readonly retryable: boolean
   /** The topic of the message. */
   readonly topic: string
@@ -202,13 +200,13 @@ export class SendError extends RocketMQError {
   }
 }
 
-/** A message that was written to a stream was not sent; `cause` says why. */
+/** A message that was written to a stream could not be sent; see `cause`. */
 export class WriteError extends SendError {
   /** The message as it was written. */
   readonly failedMessage: unknown
   /**
-   * How many messages brokers had acknowledged without a gap, counted from the first one of the stream. An import that
-   * skips so many loses nothing. Some later messages may be stored too.
+   * How many messages from the start of the stream were acknowledged without a gap. An import can safely resume after
+   * them. Some later messages may be stored too.
    */
   readonly acknowledgedUpTo: number
 
@@ -224,7 +222,7 @@ export class WriteError extends SendError {
   }
 }
 
-/** A local limit on waiting requests is reached; nothing was sent. */
+/** A local limit on pending requests was reached. Nothing was sent. */
 export class BusyError extends RocketMQError {
   readonly code = 'RMQ_BUSY'
   override readonly retryable = true
@@ -249,7 +247,7 @@ export class AbortedError extends RocketMQError {
   }
 }
 
-/** What was asked for does not exist in this version, here or at the broker. */
+/** This package or the broker does not support the operation. */
 export class NotSupportedError extends RocketMQError {
   readonly code = 'RMQ_NOT_SUPPORTED'
 }
@@ -259,7 +257,7 @@ export function toError(thrown: unknown): Error {
   return isError(thrown)
     ? thrown
     : new ProtocolError(
-        `something that is no Error was thrown: ${typeof thrown === 'string' ? thrown : quoted(thrown)}`
+        `a value that is not an Error was thrown: ${typeof thrown === 'string' ? thrown : quoted(thrown)}`
       )
 }
 
@@ -285,7 +283,7 @@ export function asRocketMQError(thrown: unknown): RocketMQError {
 /** The end of an error text whose cause can only be seen by looking at the servers. */
 export function doctorLooks(topic?: string): string {
   const options = `-n <name server>${topic === undefined ? '' : ` -t ${topic}`}`
-  return `; npx rocketmq-native doctor ${options} looks for the cause`
+  return `; npx rocketmq-native doctor ${options} can diagnose it`
 }
 
 /** Of a longer text errors show the beginning alone: it may be a key, a body or a whole file in the wrong place. */
@@ -324,7 +322,7 @@ export function shortened(given: string): string {
  * @param thrown by a function of node:fs; its own text has the name
  */
 export function unreadable(name: string, thrown: unknown): string {
-  const reason = /^E\w+: [^,]+/.exec(toError(thrown).message)?.[0] ?? 'no name of a file'
+  const reason = /^E\w+: [^,]+/.exec(toError(thrown).message)?.[0] ?? 'not a file name'
   return `${reason}, ${/^[^\n@]{1,255}\.\w{1,10}$/.test(name) ? name : quoted(name)}`
 }
 

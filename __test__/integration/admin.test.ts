@@ -25,7 +25,7 @@ describe('an admin client', () => {
     await admin.start()
     await assert.rejects(admin.start(), /once only/)
     await admin.shutdown()
-    await assert.rejects(admin.topics.list(), /it was shut down; make a new one/)
+    await assert.rejects(admin.topics.list(), /it was shut down; create a new one/)
   })
 
   it('tells when a broker keeps queues that were to go', async () => {

@@ -116,19 +116,20 @@ describe('a consumer whose broker answers a pull', () => {
       return count === 1 ? found(request, records) : undefined
     })
     const { cluster, consumer, pulls, reports, bodies, committed } = setting
-    const givenBack = (): NativeFrame[] =>
-      cluster.requests.filter(request => request.code === RequestCode.CONSUMER_SEND_MSG_BACK)
-    await until('all are dealt with', () => pulls.length >= 2 && givenBack().length >= 2, { everyMs: 5 })
+    const copies = (): NativeFrame[] => cluster.requests.filter(request => request.code === RequestCode.SEND_MESSAGE_V2)
+    await until('all are dealt with', () => pulls.length >= 2 && copies().length >= 2, { everyMs: 5 })
     await consumer.shutdown()
     assert.equal(committed().at(-1), '105')
     assert.deepEqual(bodies, ['before', 'compressed', 'behind'])
     assert.equal(pulls[1]?.extFields['queueOffset'], '105')
     assert.deepEqual(
-      givenBack().map(({ extFields }) => [extFields['offset'], extFields['delayLevel']]),
-      [
-        ['101', '-1'],
-        ['103', '-1']
-      ]
+      copies().map(({ extFields: { b: topic, f: sysFlag, j: attempts, l: limit } }) => [
+        topic,
+        sysFlag,
+        attempts,
+        limit
+      ]),
+      [0x301, 0x701].map(sysFlag => ['%RETRY%cg', String(sysFlag), '3', '2'])
     )
     const [report, ...others] = reports
     assert.deepEqual(others, [])

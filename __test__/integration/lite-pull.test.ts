@@ -87,7 +87,7 @@ describe('a pull consumer', () => {
     }
     assert.match(
       reported.join(),
-      /^not acknowledged, so the group gets again: .* and 7 more; call ack\(\) or commit\(\)/
+      /^not acknowledged, and will be redelivered: .* and 7 more; call ack\(\) or commit\(\)/
     )
     await using consumer = await startPullConsumer(server, topic)
     assert.deepEqual(await poll(consumer, 20), numbered('m', 20, 10))

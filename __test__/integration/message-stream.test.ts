@@ -150,7 +150,7 @@ describe('a stream of messages', () => {
     await consumer.shutdown()
     assert.match(
       reported.join(),
-      /^shutting down: not acknowledged, so the group gets again: MessageExt \[topic=Undone,.*queueOffset=0/
+      /^shutting down: not acknowledged, and will be redelivered: MessageExt \[topic=Undone,.*queueOffset=0/
     )
   })
 

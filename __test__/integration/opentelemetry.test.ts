@@ -106,3 +106,25 @@ it('a listener runs within a span that is linked to the one that sent the messag
   stuck.open()
   assert.equal(consumer.consumer.state, 'RUNNING')
 })
+
+for (const processSpanAsChild of [false, true]) {
+  it(`the process span is a child of the send span only on request (${processSpanAsChild})`, async t => {
+    propagation.setGlobalPropagator(new W3CTraceContextPropagator())
+    t.after(() => propagation.disable())
+    const exporter = new InMemorySpanExporter()
+    const tracerProvider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
+    t.after(instrument({ tracerProvider, processSpanAsChild }).disable)
+    await using server = await startServer()
+    await using producer = await startProducer(server)
+    await sendTexts(producer, 'Traced', ['a'])
+    await using _ = await TestConsumer.start(server, {
+      topic: 'Traced',
+      consumeMode: processSpanAsChild ? 'POP' : 'PULL'
+    })
+    await until('both spans have ended', () => exporter.getFinishedSpans().length === 2)
+    const [send, process] = exporter.getFinishedSpans()
+    const { spanId } = send!.spanContext()
+    assert.equal(process!.parentSpanContext?.spanId, processSpanAsChild ? spanId : undefined)
+    assert.equal(process!.links[0]?.context.spanId, spanId)
+  })
+}

@@ -103,7 +103,7 @@ describe('a message that the listener fails at', () => {
     })
     await until('the listener has it', () => calls === 1)
     await consumer.shutdown()
-    assert.match(reports.join(), /did not end within 1 ms, so the group gets again: .*Undone.* from offset 0/)
+    assert.match(reports.join(), /did not finish within 1 ms; these will be redelivered: .*Undone.* from offset 0/)
   })
 
   it('may be one whose wait the shutdown ended', async () => {
@@ -197,7 +197,7 @@ describe('a consumer with a deserializer', () => {
       whenUnreadable: 'skip'
     })
     const [message] = await consumer.poll(LONG_MS)
-    assert.throws(() => Reflect.get(message!, 'value'), /the test schema answers with a promise/)
+    assert.throws(() => Reflect.get(message!, 'value'), /the test schema returned a promise/)
   })
 
   it('leaves out what cannot be read, or fails at it, as whenUnreadable says', async () => {

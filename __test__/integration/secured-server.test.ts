@@ -4,7 +4,16 @@ import { readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { inspect } from 'node:util'
-import { Admin, NameServer, Producer, PushConsumer, type ServerOptions, startServer } from '../../ts/index.js'
+import {
+  Admin,
+  NameServer,
+  NonRetryableError,
+  Producer,
+  PushConsumer,
+  type ServerOptions,
+  SimpleConsumer,
+  startServer
+} from '../../ts/index.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { tlsFixture } from '../interop/helpers/secured-flags.js'
 import { until } from '../interop/helpers/until.js'
@@ -49,6 +58,20 @@ describe('a secured server', () => {
     await consumer.start()
     await until('the retry', () => attempts === 2)
     await consumer.shutdown()
+
+    const reports: string[] = []
+    await using simple = new SimpleConsumer({
+      ...connection,
+      consumerGroup: 'billing',
+      onError: error => reports.push(error.message)
+    })
+    simple.subscribe('Orders')
+    await simple.start()
+    await producer.send({ topic: 'Orders', body: 'popped' })
+    await simple.nack((await simple.receive())[0]!, { delayMs: 0 })
+    await simple.nack((await simple.receive())[0]!, { error: new NonRetryableError() })
+    await simple.shutdown()
+    assert.deepEqual(reports, [])
     assert.doesNotMatch(log.join('\n'), /refused/)
 
     await assert.rejects(producer.send({ topic: 'Payroll', body: 'no' }), /User:shop .* Topic:Payroll .* Pub/)

@@ -12,6 +12,7 @@ import { TLS_OPTIONS } from '../../ts/remoting/tls-settings.js'
 import { BROKER_OPTIONS, NAME_SERVER_OPTIONS, SERVER_OPTIONS } from '../../ts/server/options.js'
 import { STORE_OPTIONS } from '../../ts/store/options.js'
 import { repositoryRoot } from './helpers/repository.js'
+import { SIMPLE_CONSUMER_OPTIONS } from '../../ts/consumer/pop/options.js'
 
 const root = repositoryRoot()
 const read = (path: string): string => readFileSync(join(root, path), 'utf8')
@@ -98,6 +99,7 @@ describe('the documentation', () => {
       TRANSACTION_PRODUCER_OPTIONS,
       PUSH_CONSUMER_OPTIONS,
       LITE_PULL_CONSUMER_OPTIONS,
+      SIMPLE_CONSUMER_OPTIONS,
       WRITABLE_OPTIONS,
       TLS_OPTIONS,
       SERVER_OPTIONS,

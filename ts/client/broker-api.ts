@@ -194,7 +194,7 @@ export class BrokerApi {
     const { body } = await this.invoke(address, code, { consumerGroup }, options)
     const list = (parseFastJson(body, 'the consumer list') as { consumerIdList?: unknown } | null)?.consumerIdList
     if (!Array.isArray(list) || !list.every(id => typeof id === 'string')) {
-      throw new ProtocolError(`${address} answered request ${code} without a consumerIdList`)
+      throw new ProtocolError(`${address} responded to request ${code} without a consumerIdList`)
     }
     return list
   }
@@ -205,7 +205,7 @@ export class BrokerApi {
     const { body } = await this.invoke(address, code, {}, options, Buffer.from(JSON.stringify(locks)))
     const { lockOKMQSet } = (parseFastJson(body, 'the locked queues') ?? {}) as { lockOKMQSet?: unknown }
     if (!Array.isArray(lockOKMQSet)) {
-      throw new ProtocolError(`${address} answered request ${code} without a lockOKMQSet`)
+      throw new ProtocolError(`${address} responded to request ${code} without a lockOKMQSet`)
     }
     return new Set(
       lockOKMQSet.map(
@@ -256,17 +256,17 @@ export class BrokerApi {
     const { body } = await this.invoke(address, code, { producerGroup }, options)
     const { connectionSet } = (parseFastJson(body, 'the producer connections') ?? {}) as { connectionSet?: unknown }
     if (!Array.isArray(connectionSet)) {
-      throw new ProtocolError(`${address} answered request ${code} without a connectionSet`)
+      throw new ProtocolError(`${address} responded to request ${code} without a connectionSet`)
     }
     return connectionSet.map(connection => String((connection as { clientId?: unknown } | null)?.clientId))
   }
 
-  /** CONSUMER_SEND_MSG_BACK (36): deliver this message to the group again, later. */
+  /** CONSUMER_SEND_MSG_BACK (36): redelivers a message to the group later. Apache's broker ignores `failure`. */
   async consumerSendMessageBack(
     address: string,
     group: string,
     message: MessageExt,
-    retry: { delayLevel: number; maxReconsumeTimes: number | undefined },
+    retry: { delayLevel: number; maxReconsumeTimes: number | undefined; failure?: string | undefined },
     options: WaitOptions
   ): Promise<void> {
     await this.invoke(
@@ -299,7 +299,7 @@ export class BrokerApi {
     const { extFields } = await this.invoke(address, RequestCode.RECALL_MESSAGE, header, options)
     const { msgId } = extFields
     if (msgId === undefined) {
-      throw new ProtocolError(`${address} answered request ${RequestCode.RECALL_MESSAGE} without a msgId`)
+      throw new ProtocolError(`${address} responded to request ${RequestCode.RECALL_MESSAGE} without a msgId`)
     }
     return msgId
   }
@@ -331,5 +331,5 @@ function queueFields(mq: MessageQueue): { topic: string; queueId: number; bname:
 
 function offsetOf({ extFields: { offset } }: RemotingCommand, address: string, code: number): Long {
   if (offset !== undefined && /^-?\d+$/.test(offset)) return Long.fromString(offset)
-  throw new ProtocolError(`${address} answered request ${code} without an offset`)
+  throw new ProtocolError(`${address} responded to request ${code} without an offset`)
 }

@@ -20,21 +20,22 @@ import type { SessionCredentialsInit } from '../remoting/session-credentials.js'
 import { SessionCredentials, parseCredentials } from '../remoting/session-credentials.js'
 import type { TlsOptions, TlsSettings } from '../remoting/tls-settings.js'
 import { parseTls } from '../remoting/tls-settings.js'
+import { parseLogger } from './logger.js'
 
-/** Options all clients have (`client/ClientConfig.java`). Times are milliseconds. */
+/** The options of all clients (`client/ClientConfig.java`). Times are in milliseconds. */
 export const CLIENT_OPTIONS = {
   /**
-   * The name servers, as `host:port`: a list, a text with `;` between them, or a function that returns one of these or
-   * a promise of it. The client reads a list that can change at its start and then every 2 minutes. A host name with
-   * several addresses means all of them, except with `tls`, where certificates are for names.
-   * @default the environment variable `NAMESRV_ADDR`, else what the server in `namesrvDomain` answers
+   * The name servers as `host:port`: an array, a string separated by `;`, or a function that returns either, possibly
+   * asynchronously. A list that can change is read at startup and every 2 minutes. A host name with several addresses
+   * expands to all of them, except with `tls`.
+   * @default the environment variable `NAMESRV_ADDR`, else the response of `namesrvDomain`
    */
   namesrvAddr: custom<readonly string[] | NameServerFunction | undefined, NameServerList | NameServerFunction>(
     undefined,
     (key, given) => (typeof given === 'function' ? given : parseNameServerList(`option ${key}`, given))
   ),
   /**
-   * The HTTP server that a client without `namesrvAddr` asks for the name servers, as `host` or `host:port`. Java calls
+   * The HTTP server that provides the name servers if `namesrvAddr` is not set, as `host` or `host:port`. Java calls
    * it `rocketmq.namesrv.domain`.
    * @default the environment variable `ROCKETMQ_NAMESRV_DOMAIN`, else `'jmenv.tbsite.net'`
    */
@@ -45,25 +46,21 @@ export const CLIENT_OPTIONS = {
    * @default the environment variable `ROCKETMQ_NAMESRV_DOMAIN_SUBGROUP`, else `'nsaddr'`
    */
   namesrvDomainSubgroup: optionalStr(),
-  /** The address in the client id. @default the address of this machine, not of a bridge (Docker) or a tunnel */
+  /** The IP address in the client id. @default this machine's address, ignoring bridges (Docker) and tunnels */
   clientIP: optionalStr(),
   /**
-   * The middle of the client id. Clients of one process with the same `clientIP`, `instanceName` and `unitName` share
-   * their connections. `DEFAULT` stands for a name that no other client has.
+   * The middle part of the client id. Clients in one process with the same `clientIP`, `instanceName` and `unitName`
+   * share their connections. `DEFAULT` is replaced with a unique name.
    * @default 'DEFAULT'
    */
   instanceName: str('DEFAULT'),
   /** The last part of the client id. @default none */
   unitName: optionalStr(),
-  /**
-   * Tells brokers that the topics and groups of this client belong to a unit, as Apache's unit mode does.
-   * @default false
-   */
+  /** Marks this client's topics and groups as belonging to a unit (Apache's unit mode). @default false */
   unitMode: bool(false),
   /**
-   * On the wire, topics and groups have `namespace%` before their names. The program sees the names without it.
-   * @default the instance in `namesrvAddr`, if that is an endpoint such as
-   * `http://MQ_INST_1_abc.region.example.com:80`, else none
+   * Prefixes topic and group names with `namespace%` on the wire. The application sees them without the prefix.
+   * @default the instance id in a `namesrvAddr` such as `http://MQ_INST_1_abc.region.example.com:80`, else none
    */
   namespace: custom<string | undefined, string>(undefined, (key, given) => {
     if (typeof given !== 'string' || !/^[a-zA-Z0-9_-]+$/.test(given)) {
@@ -72,32 +69,25 @@ export const CLIENT_OPTIONS = {
     return given
   }),
   /**
-   * A namespace that goes along with every request, for servers that keep topics apart by it. Names stay as they are.
+   * A namespace that is sent as a header of every request, for servers that support it. Names are not changed.
    * @default none
    */
   namespaceV2: optionalStr(),
-  /** Time between two looks at the routes, in milliseconds. @default 30000 */
+  /** The interval between route refreshes, in milliseconds. @default 30000 */
   pollNameServerInterval: timeMs(30_000, 10),
-  /** Time between two heartbeats to the brokers, in milliseconds. @default 30000 */
+  /** The interval between heartbeats to brokers, in milliseconds. @default 30000 */
   heartbeatBrokerInterval: timeMs(30_000, 10),
-  /** Time between two stores of a consumer's offsets, in milliseconds. @default 5000 */
+  /** The interval between a consumer's offset commits, in milliseconds. @default 5000 */
   persistConsumerOffsetInterval: timeMs(5_000, 10),
-  /** Time that a request may take, in milliseconds. Sends and pulls have times of their own. @default 3000 */
+  /** The request timeout, in milliseconds. Sends and long polls have their own. @default 3000 */
   mqClientApiTimeout: timeMs(3_000, 1),
-  /**
-   * Heartbeats leave out subscriptions that a broker knows already. Brokers from 5.1.1 on understand this.
-   * @default false
-   */
+  /** Omits unchanged subscriptions from heartbeats. Needs RocketMQ 5.1.1 or later. @default false */
   useHeartbeatV2: bool(false),
-  /**
-   * Sends go to the port two below the broker's, its VIP channel, which serves nothing else
-   * (`common/MixAll.java#brokerVIPChannel`).
-   * @default false
-   */
+  /** Sends messages to the broker's VIP channel, which is its port minus 2. @default false */
   vipChannelEnabled: bool(false),
   /**
-   * One hook or a list of them. A hook sees each request before it leaves, and the answer to it. Clients that share
-   * their connections share the hooks of the first of them.
+   * One or more hooks that see each request and its response. Clients that share connections use the hooks of the
+   * first client.
    * @default none
    */
   rpcHook: custom<readonly RPCHook[], RPCHook | readonly RPCHook[]>([], (key, given) => {
@@ -109,44 +99,40 @@ export const CLIENT_OPTIONS = {
     }
     return hooks
   }),
-  /** The encoding of request headers. The client reads both in answers. @default 'ROCKETMQ' */
+  /** The encoding of request headers. Responses may use either. @default 'ROCKETMQ' */
   serializeType: oneOf(['ROCKETMQ', 'JSON'], 'ROCKETMQ'),
   /**
-   * Connects to brokers and name servers by TLS: `true`, or an object of TLS options. The client verifies servers
-   * unless an option switches that off.
+   * Connects to brokers and name servers over TLS: `true`, or an object of TLS options. Server certificates are
+   * verified by default.
    * @default false
    */
   tls: custom<TlsSettings | undefined, boolean | TlsOptions>(undefined, parseTls),
   /**
-   * Signs every request, for brokers with ACL 1.0 or 2.0 (`acl/common/AclClientRPCHook.java`). To change keys while
-   * clients run, pass a `SessionCredentials` object and call its `update()`.
-   * @default none: requests are not signed
+   * Signs every request, for brokers with ACL 1.0 or 2.0. To rotate keys at run time, pass a `SessionCredentials`
+   * object and call its `update()`.
+   * @default none
    */
   credentials: custom<SessionCredentials | undefined, SessionCredentials | SessionCredentialsInit>(
     undefined,
     parseCredentials
   ),
   /**
-   * The client calls it with each failure in the background. While a broker or a name server is gone, it calls it with
-   * the first, second, fourth, eighth ... failure.
-   * @default none: without a `logger` either, failures are warnings of the process, at most one in 30 seconds for each
-   * kind of work
+   * Called with each background error, the operation that failed, and the message concerned, if any. During an outage
+   * it is called for the 1st, 2nd, 4th, 8th ... failure.
+   * @default none; without a `logger` either, errors become process warnings, at most one per operation every 30
+   *   seconds
    */
   onError: custom<ErrorReporter | undefined, ErrorReporter>(undefined, (key, given) => {
     if (typeof given !== 'function') throw new ConfigError(`option ${key} must be a function`)
     return given
   }),
   /**
-   * The client writes to it what `status()` tells: connections, routes, name servers and failures in the background. An
-   * outage is one line at its start and one at its end. It has the shape of pino: `debug`, `info`, `warn` and `error`
-   * take an object and a text.
+   * Logs connections, route changes and background errors. An outage is logged once at its start and once at its end.
+   * Pass a pino or winston logger, or an object whose `debug`, `info`, `warn` and `error` take fields and a message,
+   * as pino's do.
    * @default none
    */
-  logger: custom<Logger | undefined, Logger>(undefined, (key, given) => {
-    const missing = (['debug', 'info', 'warn', 'error'] as const).filter(level => typeof given?.[level] !== 'function')
-    if (missing.length > 0) throw new ConfigError(`option ${key} must have the methods ${missing.join(', ')}`)
-    return given
-  })
+  logger: custom<Logger | undefined, Logger>(undefined, parseLogger)
 }
 
 /** The checked values of {@link CLIENT_OPTIONS}. */

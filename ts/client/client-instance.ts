@@ -277,7 +277,7 @@ export class ClientInstance {
 
   /** The error for a broker that is in no route. */
   brokerNotExist(brokerName: string): RouteError {
-    const text = `the broker ${brokerName} has no master in any route that is known: it is down, or not registered with the name server${doctorLooks()}`
+    const text = `the broker ${brokerName} has no master in any known route: it is down, or not registered with the name server${doctorLooks()}`
     return new RouteError(text, {
       clientErrorCode: ClientErrorCode.BROKER_NOT_EXIST_EXCEPTION,
       outage: true
@@ -382,7 +382,7 @@ export class ClientInstance {
     this.#tasks.every(FIRST_OFFSETS_MS, persistConsumerOffsetInterval, () => this.#persistAllConsumerOffsets())
     // A name of our own making is nobody else's. Consumers detect duplicate ids at each rebalance.
     if (this.config.instanceName !== 'DEFAULT') {
-      const consequence = 'replies and checks of transactions for one of them reach the other'
+      const consequence = 'replies and transaction checks may reach the wrong one'
       const duplicateIds = new DuplicateIdDetector(this.clientId, consequence, this.report)
       this.#tasks.every(
         DUPLICATE_ID_INTERVAL_MS,

@@ -78,7 +78,7 @@ export class ClientLifecycle {
       const { producerGroup, consumerGroup } = group
       const taken = producerGroup === undefined ? `consumer group ${consumerGroup}` : `producer group ${producerGroup}`
       throw new ClientStateError(
-        `the ${taken} exists on client ${instance.clientId} already; take another group or instanceName`
+        `the ${taken} already exists on client ${instance.clientId}; use another group or instanceName`
       )
     }
     try {

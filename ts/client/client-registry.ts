@@ -36,7 +36,7 @@ export class ClientRegistry {
       if (known.identity !== source.identity) {
         throw new ConfigError(
           `client id ${clientId} is in use with name servers from ${describeSource(known)}, not from ${describeSource(source)}; ` +
-            'give another instanceName'
+            'use another instanceName'
         )
       }
       checkSame(clientId, 'tls', existing.config.tls, config.tls)
@@ -71,7 +71,7 @@ function checkSame<T extends { equals(other: T): boolean }>(
 ): void {
   const same = existing === undefined || wanted === undefined ? existing === wanted : existing.equals(wanted)
   if (same) return
-  throw new ConfigError(`client id ${clientId} is in use with other ${option}; give another instanceName`)
+  throw new ConfigError(`client id ${clientId} is in use with other ${option}; use another instanceName`)
 }
 
 /** The registry of this process. */

@@ -1,7 +1,7 @@
 import type { AbortListener } from '../abort-listeners.js'
 import { checkedSignal, listenToAbort, stopListening } from '../abort-listeners.js'
 import type { ClientEvent, ErrorReporter, Logger } from '../diagnostics.js'
-import { guarded, warningReporter } from '../diagnostics.js'
+import { describeFault, guarded, warningReporter } from '../diagnostics.js'
 import type { Outage } from './outages.js'
 import { Outages } from './outages.js'
 
@@ -39,7 +39,8 @@ export class ClientStatus {
   }
 
   /** Reports a failure in the background. */
-  readonly report: ErrorReporter = (error, doing) => this.emit({ type: 'fault', error, doing })
+  readonly report: ErrorReporter = (error, doing, failed) =>
+    this.emit({ type: 'fault', error, doing, ...(failed && { failed }) })
 
   /** Reports an event. What `logger` or `onError` throws is the user's uncaught exception, and stops nothing here. */
   emit(event: ClientEvent): void {
@@ -55,16 +56,17 @@ export class ClientStatus {
 
   #fault(event: Extract<ClientEvent, { type: 'fault' }>): void {
     const { logger, onError } = this.#options
-    const { error, doing } = event
+    const { error, doing, failed } = event
     const outage = this.#outages.recordFailure(error, doing)
     const failures = outage?.failures ?? 1
     const isFirst = failures === 1 && outage?.known !== true
     if (logger !== undefined && isFirst) {
-      guarded(() => logger.error({ err: error, doing }, `${doing}: ${error.message}`))
+      guarded(() => logger.error({ err: error, doing, ...failed }, describeFault(error, doing, failed)))
     }
-    if (onError === undefined && logger === undefined && isFirst) warn(error, doing)
+    if (onError === undefined && logger === undefined && isFirst) warn(error, doing, failed)
     if ((failures & (failures - 1)) !== 0) return
-    if (onError !== undefined) guarded(() => onError(error, doing))
+    if (onError !== undefined)
+      guarded(() => (failed === undefined ? onError(error, doing) : onError(error, doing, failed)))
     this.#push(event)
   }
 

@@ -35,8 +35,8 @@ export class DuplicateIdDetector {
     if (this.#reported || timers.now() - this.#sinceMs < VALID_MS) return
     this.#reported = true
     const error = new ConfigError(
-      `another live client calls itself ${this.#clientId}, as this one does (seen in group ${group}): ${this.#consequence}; ` +
-        'give each an instanceName of its own'
+      `another live client has the same id ${this.#clientId} (seen in group ${group}): ${this.#consequence}; ` +
+        'give each a unique instanceName'
     )
     this.#report(error, 'looking for clients with the same id')
   }

@@ -115,7 +115,7 @@ export class InnerProducer implements ProducerInner {
       this.#topics.set(topic, info)
       return info
     }
-    throw new RouteError(`no route info of topic ${topic}: there is no queue of it to write to`, {
+    throw new RouteError(`no route info of topic ${topic}: it has no writable queue`, {
       clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION
     })
   }

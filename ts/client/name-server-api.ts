@@ -65,7 +65,7 @@ export class NameServerApi {
     if (response.code !== ResponseCode.NO_PERMISSION) throw error
     throw new RouteError(
       `no route info of topic ${topic}: name server ${address} refuses access (${response.remark ?? 'no remark'}); ` +
-        'check the credentials of this client and what they may do with the topic',
+        'check the client credentials and their permissions on the topic',
       { cause: error }
     )
   }

@@ -57,7 +57,7 @@ export async function keepName(host: string): Promise<readonly string[]> {
 export function parseNameServerList(what: string, given: NameServerList): readonly string[] {
   const isList = Array.isArray(given) && given.every(part => typeof part === 'string')
   if (typeof given !== 'string' && !isList) {
-    throw new ConfigError(`${what} must be a text or a list of texts, not ${quoted(given)}`)
+    throw new ConfigError(`${what} must be a string or an array of strings, not ${quoted(given)}`)
   }
   const parts = typeof given === 'string' ? given.split(/[;,]/) : [...given]
   const addresses = parts.map(part => part.trim().replace(/^\w+:\/\/(?:.*\/)?/, '')).filter(part => part !== '')
@@ -110,12 +110,12 @@ export class ComputedNameServers implements NameServerSource {
     const compute = async (): Promise<NameServerList> => this.identity()
     try {
       given = await inTime(compute(), FUNCTION_TIMEOUT_MS, () => {
-        throw new Error(`it did not answer within ${FUNCTION_TIMEOUT_MS} ms`)
+        throw new Error(`it did not return within ${FUNCTION_TIMEOUT_MS} ms`)
       })
     } catch (thrown) {
       throw noNameServer(`${this.description} failed: ${toError(thrown).message}`, thrown)
     }
-    return resolveAll(parseNameServerList('what the function namesrvAddr gives', given), this.#lookup)
+    return resolveAll(parseNameServerList('the result of the function namesrvAddr', given), this.#lookup)
   }
 }
 
@@ -176,7 +176,7 @@ export class HttpNameServers implements NameServerSource {
       headers: { connection: 'close' }
     })
     const text = await response.text()
-    if (response.status !== 200) throw new RouteError(`it answers with status ${response.status}`)
+    if (response.status !== 200) throw new RouteError(`it responded with status ${response.status}`)
     return text
   }
 }

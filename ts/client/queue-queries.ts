@@ -50,7 +50,7 @@ export async function fetchSubscribeQueues(
   const route = await instance.nameServerApi.getTopicRoute(topic, instance.waitOptions(signal))
   const queues = route === undefined ? [] : subscribeQueues(topic, route).sort(compareMessageQueues)
   if (queues.length > 0) return queues
-  throw new RouteError(`topic ${topic} has no queues that may be read, or name servers do not know it (yet)`, {
+  throw new RouteError(`topic ${topic} has no readable queues, or the name servers do not know it yet`, {
     clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION
   })
 }
@@ -66,6 +66,6 @@ export function toTimestamp(time: Date | number): number {
 export function checkQueue(given: MessageQueue): MessageQueue {
   if (given instanceof MessageQueue) return given
   throw new InvalidArgumentError(
-    `a MessageQueue is wanted, not ${quoted(given)}; make one by new MessageQueue(topic, brokerName, queueId)`
+    `expected a MessageQueue, not ${quoted(given)}; create one with new MessageQueue(topic, brokerName, queueId)`
   )
 }

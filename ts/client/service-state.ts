@@ -18,8 +18,8 @@ export type ServiceState = (typeof ServiceState)[keyof typeof ServiceState]
 export function notRunning(what: string, state: ServiceState): ClientStateError {
   const advice = {
     CREATE_JUST: 'call start() and await it first',
-    START_FAILED: 'its start failed or is still going on; await start()',
-    SHUTDOWN_ALREADY: 'it was shut down; make a new one',
+    START_FAILED: 'its start failed or is still in progress; await start()',
+    SHUTDOWN_ALREADY: 'it was shut down; create a new one',
     RUNNING: ''
   }[state]
   return new ClientStateError(`the ${what} is not running (${state}): ${advice}`)

@@ -60,7 +60,7 @@ export function checkGroup(what: string, group: string, reserved: string): void 
       `the ${what} ${quoted(group)} contains illegal characters, allowed are only ${LEGAL_NAME.source}`
     )
   }
-  if (group === reserved) throw new ConfigError(`the ${what} must not be ${reserved}, take a name of your own`)
+  if (group === reserved) throw new ConfigError(`the ${what} must not be ${reserved}, choose another name`)
 }
 
 /**

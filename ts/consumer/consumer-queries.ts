@@ -18,7 +18,7 @@ import { messageWithoutNamespace } from './queues/pull-task.js'
 
 /** Options of `queryMessage()`. */
 export interface QueryMessageOptions {
-  /** How many messages each broker returns at most. @default 32 */
+  /** The maximum number of messages from each broker. @default 32 */
   readonly maxNum?: number
   /** Only messages that were stored at this time or later. @default no limit */
   readonly begin?: Date | number
@@ -33,7 +33,7 @@ export abstract class ConsumerQueries {
   protected abstract running(): GroupMember
 
   /**
-   * Asks a name server for the queues of a topic that can be read.
+   * Fetches the readable queues of a topic from a name server.
    *
    * @throws RouteError if there are none
    */
@@ -65,9 +65,9 @@ export abstract class ConsumerQueries {
   }
 
   /**
-   * Finds a stored message; undefined if there is none.
+   * Looks up a stored message, and returns undefined if there is none.
    *
-   * @param msgId its `msgId` or `offsetMsgId`. By `msgId` the broker finds it for three days
+   * @param msgId its `msgId` or `offsetMsgId`. A lookup by `msgId` covers three days
    * @throws as {@link maxOffset}
    */
   async viewMessage(

@@ -9,19 +9,21 @@ import type { Promised } from '../client/promised.js'
 import { ServiceState } from '../client/service-state.js'
 import { checkGroup } from '../client/validators.js'
 import type { ClientEvent } from '../diagnostics.js'
-import { ConfigError, InvalidArgumentError } from '../errors.js'
+import { ConfigError } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { ConsumerQueries } from './consumer-queries.js'
 import type { Received } from './config/deserializer.js'
-import type { ConsumerKind } from './member/group-member.js'
+import type { SendBackOptions } from './member/group-member.js'
 import { GroupMember } from './member/group-member.js'
 import type { ConsumerHealth } from './member/health.js'
 import { healthOf } from './member/health.js'
 import type { ConsumeMessageHook, FilterMessageHook } from './member/hooks.js'
 import { ConsumerHooks } from './member/hooks.js'
-import type { AnyListener, OrderlyOptions } from './listener/kinds.js'
-import { kindOf } from './listener/kinds.js'
+import { pullKind } from './listener/kinds.js'
+import type { AnyListener, OrderlyOptions } from './listener/listeners.js'
+import { Listeners } from './listener/listeners.js'
+import { popKind } from './pop/push-kind.js'
 import type { MessageSelector } from './subscription/message-selector.js'
 import { traceConsumed } from './member/message-trace.js'
 import type { PushConsumerConfig, PushConsumerOptions } from './config/options.js'
@@ -32,21 +34,23 @@ import type { ConsumeConcurrentlyContext, ListenerResult, MessageListenerConcurr
 import { deadLetterTopicOf } from '../message/topics.js'
 import type { CheckedResult } from './listener/results.js'
 
+type Expression = string | null | MessageSelector
+
 /**
- * Receives the messages of a consumer group and gives them to a listener
+ * Receives messages as a member of a consumer group, and passes them to a listener
  * (`client/consumer/DefaultMQPushConsumer.java`).
  *
  * ```ts
  * await using consumer = new PushConsumer({ namesrvAddr: '127.0.0.1:9876', consumerGroup: 'billing' })
- * consumer.subscribe('TopicTest', 'TagA || TagB')
- * consumer.eachMessage(async message => handle(message.body))
+ * consumer.subscribe('TopicTest', 'TagA || TagB', async message => handle(message.body))
  * await consumer.start()
  * ```
  *
- * Each message is delivered at least once. If the listener fails, the broker delivers the message again later, and
- * after `maxReconsumeTimes` retries it is a dead letter. A running consumer keeps the process alive.
+ * Delivery is at least once. If the listener fails, the message is retried later, and becomes a dead letter after
+ * `maxReconsumeTimes` retries. With `consumeMode: 'POP'` the members share messages instead of queues. A running
+ * consumer keeps the process alive.
  *
- * @typeParam Value what the option `deserializer` makes of a body
+ * @typeParam Value the result of the `deserializer` option
  */
 export class PushConsumer<Value = unknown> extends ConsumerQueries {
   readonly #config: PushConsumerConfig
@@ -54,21 +58,21 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   readonly #subscriptions = new Map<string, SubscriptionData>()
   readonly #lifecycle: ClientLifecycle
   readonly #hooks = new ConsumerHooks((error, doing) => this.#lifecycle.status.report(error, doing))
-  /** What its listener makes of it. */
-  #kind: ConsumerKind | undefined
+  readonly #listeners: Listeners
   /** Exists from the start on. */
   #member: GroupMember | undefined
 
   /**
-   * Checks the options; connects to nothing.
+   * Validates the options. Does not connect.
    *
    * @param registry where client instances live; for tests
-   * @throws ConfigError for an option that is unknown or wrong
+   * @throws ConfigError if an option is unknown or invalid
    */
   constructor(options: PushConsumerOptions<Value>, registry: ClientRegistry = clientRegistry) {
     super()
     this.#config = readPushConsumerOptions(options)
     this.#registry = registry
+    this.#listeners = new Listeners(this.#config.consumeMessageBatchMaxSize)
     this.#lifecycle = new ClientLifecycle('push consumer', this.#config, {
       open: signal => this.#open(signal),
       prepare: () => this.#member!.join(this.#subscriptions.values()),
@@ -76,12 +80,12 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     })
   }
 
-  /** The state of the consumer, such as `RUNNING`. */
+  /** The lifecycle state, such as `RUNNING`. */
   get state(): ServiceState {
     return this.#lifecycle.state
   }
 
-  /** The checked options. */
+  /** The validated options, with defaults applied. */
   get options(): PushConsumerConfig {
     return this.#config
   }
@@ -92,12 +96,10 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   }
 
   /**
-   * Gives the events of this client from now on: connections, routes, name servers, failures in the background.
+   * Iterates over this client's events: connections, route and name server changes, and background errors.
    *
-   * You can call it before `start()`, and several times. The loop ends when you leave it, when the signal fires, and
-   * with the consumer. A loop that is slow misses the oldest events and gets their number. If the `error` of a `fault`
-   * is a `ConsumeTimeoutError`, it has the `messages` that the listener still works on, and how long it has had them
-   * (`heldMs`).
+   * It can be called before `start()`, and more than once. The iterator ends when the signal fires or the consumer
+   * shuts down. A slow reader loses the oldest events, and gets a `missed` event with their count.
    *
    * ```ts
    * for await (const event of consumer.status()) if (event.type === 'disconnect') console.log(event.address, event.reason)
@@ -108,9 +110,8 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   }
 
   /**
-   * Asks the brokers whether this consumer works: which brokers answer, which queues it reads, how far behind each
-   * queue is, and what holds it up. You can call it at any time. A broker that does not answer within
-   * `mqClientApiTimeout` counts as not reached.
+   * Reports which brokers respond, which queues this consumer reads, their lag, and what blocks them. It can be called
+   * in any state. A broker that does not respond within `mqClientApiTimeout` counts as unreachable.
    *
    * ```ts
    * http.createServer(async (_request, response) => response.writeHead((await consumer.health()).healthy ? 200 : 503).end())
@@ -122,24 +123,68 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     return healthOf(this.#member, this.state, checkedSignal(options.signal))
   }
 
-  /** The queues that this member reads at the moment, sorted. */
+  /** The queues currently assigned to this member, sorted. Empty in POP mode, which assigns none. */
   get assignedMessageQueues(): MessageQueue[] {
     const { namespace } = this.#config
     return (this.#member?.assignment.queues ?? []).map(mq => queueWithoutNamespace(namespace, mq))
   }
 
   /**
-   * Subscribes to a topic: to all messages, to those with certain tags, or to those with certain properties. You can
-   * call it before and after `start()`. A second call for the same topic replaces the first. All members of a group
-   * must subscribe to the same.
+   * Subscribes to a topic, before or after `start()`. A second call for the same topic replaces the first. All members
+   * of a group must have the same subscriptions.
    *
-   * @param expression `*` or null for all messages; tags such as `TagA || TagB`; or a {@link MessageSelector} for
-   *   properties. A text such as `TagA,TagB` is one tag, and the consumer warns of it. If a broker refuses the
-   *   expression of a `MessageSelector`, `start()` fails; a running consumer tells `onError`
-   * @throws InvalidArgumentError if the topic or the expression is not valid
+   * @param expression `*` or null for all messages, tags such as `TagA || TagB`, or a {@link MessageSelector}.
+   *   `TagA,TagB` is a single tag, and causes a warning. If a broker rejects a selector, `start()` fails; a running
+   *   consumer reports it to `onError`
+   * @throws InvalidArgumentError if the topic or the expression is invalid
+   * @throws ConfigError if the consumer is running and has no listener for the topic
    */
-  subscribe(topic: string, expression: string | null | MessageSelector = SUB_ALL): void {
+  subscribe(topic: string, expression?: Expression): void
+  /**
+   * Subscribes to a topic with its own handler, which gets one message per call instead of the consumer's listener.
+   *
+   * ```ts
+   * consumer.subscribe('Orders', 'paid', async message => ship(message.json()))
+   * consumer.subscribe('Refunds', '*', async message => refund(message.json()))
+   * ```
+   *
+   * All handlers and the listener must be of one kind: concurrent, ordered by queue, or ordered by key.
+   *
+   * @throws InvalidArgumentError if the topic, the expression or the handler is invalid
+   * @throws ConfigError if the consumer is running and the handler is of another kind
+   */
+  subscribe(
+    topic: string,
+    expression: Expression,
+    handler: (message: Received<Value>, context: ConsumeConcurrentlyContext) => Promised<ListenerResult>
+  ): void
+  subscribe(
+    topic: string,
+    expression: Expression,
+    handler: (message: Received<Value>, context: ConsumeOrderlyContext) => Promised<OrderlyListenerResult>,
+    options: OrderlyOptions<Received<Value>>
+  ): void
+  subscribe<const Result>(
+    topic: string,
+    expression: Expression,
+    handler: ((message: Received<Value>, context: ConsumeConcurrentlyContext) => Result) &
+      CheckedResult<Result, ListenerResult>
+  ): void
+  subscribe<const Result>(
+    topic: string,
+    expression: Expression,
+    handler: ((message: Received<Value>, context: ConsumeOrderlyContext) => Result) &
+      CheckedResult<Result, OrderlyListenerResult>,
+    options: OrderlyOptions<Received<Value>>
+  ): void
+  subscribe(
+    topic: string,
+    expression: Expression = SUB_ALL,
+    handler?: AnyListener,
+    options?: OrderlyOptions<never>
+  ): void {
     const subscription = subscriptionTo(this.#config, topic, expression)
+    this.#listeners.setHandler(withoutNamespace(this.#config.namespace, subscription.topic), handler, options)
     this.#subscriptions.set(subscription.topic, subscription)
     this.#member?.subscribe(subscription)
   }
@@ -152,12 +197,12 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   }
 
   /**
-   * Sets the function that gets the messages, in lists of up to `consumeMessageBatchMaxSize`. Call it before `start()`.
-   * With `{ orderly: ... }` messages keep their order. A consumer has one listener for all topics: a second call
-   * replaces the first and reports a `ConfigError`.
+   * Sets the listener, which gets batches of up to `consumeMessageBatchMaxSize` messages. Pass `{ orderly: ... }` to
+   * preserve order. It serves every topic that has no handler of its own. A second call replaces the listener and
+   * reports a `ConfigError`.
    *
-   * The listener does not get a message whose body cannot be decompressed. The consumer reports it, and it is a dead
-   * letter (with `BROADCASTING` it is dropped).
+   * A message whose body cannot be decompressed is reported and dead-lettered (with `BROADCASTING`, dropped) without a
+   * call.
    *
    * @throws ClientStateError after `start()`
    */
@@ -167,9 +212,12 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   registerMessageListener(listener: MessageListenerConcurrently<Received<Value>>): void
   registerMessageListener(
     listener: (...given: Parameters<MessageListenerOrderly<Received<Value>>>) => Promised<OrderlyListenerResult>,
-    options: OrderlyOptions
+    options: OrderlyOptions<Received<Value>>
   ): void
-  registerMessageListener(listener: MessageListenerOrderly<Received<Value>>, options: OrderlyOptions): void
+  registerMessageListener(
+    listener: MessageListenerOrderly<Received<Value>>,
+    options: OrderlyOptions<Received<Value>>
+  ): void
   registerMessageListener<const Result>(
     listener: ((messages: readonly Received<Value>[], context: ConsumeConcurrentlyContext) => Result) &
       CheckedResult<Result, ListenerResult>
@@ -177,15 +225,14 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   registerMessageListener<const Result>(
     listener: ((messages: readonly Received<Value>[], context: ConsumeOrderlyContext) => Result) &
       CheckedResult<Result, OrderlyListenerResult>,
-    options: OrderlyOptions
+    options: OrderlyOptions<Received<Value>>
   ): void
-  registerMessageListener(listener: AnyListener, options?: OrderlyOptions): void {
-    this.#lifecycle.checkFresh()
-    this.#setListener(kindOf(listener, options, this.#config, this.#hooks))
+  registerMessageListener(listener: AnyListener, options?: OrderlyOptions<never>): void {
+    this.#setListener(listener, options, true)
   }
 
   /**
-   * Sets the function that gets the messages, one in each call. All else is as in {@link registerMessageListener}.
+   * Like {@link registerMessageListener}, but the listener gets one message per call.
    *
    * ```ts
    * consumer.eachMessage(async message => ship(message.json()))
@@ -204,14 +251,14 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   ): void
   eachMessage(
     listener: (message: Received<Value>, context: ConsumeOrderlyContext) => Promised<OrderlyListenerResult>,
-    options: OrderlyOptions
+    options: OrderlyOptions<Received<Value>>
   ): void
   eachMessage(
     listener: (
       message: Received<Value>,
       context: ConsumeOrderlyContext
     ) => OrderlyListenerResult | Promise<OrderlyListenerResult>,
-    options: OrderlyOptions
+    options: OrderlyOptions<Received<Value>>
   ): void
   eachMessage<const Result>(
     listener: ((message: Received<Value>, context: ConsumeConcurrentlyContext) => Result) &
@@ -220,15 +267,10 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   eachMessage<const Result>(
     listener: ((message: Received<Value>, context: ConsumeOrderlyContext) => Result) &
       CheckedResult<Result, OrderlyListenerResult>,
-    options: OrderlyOptions
+    options: OrderlyOptions<Received<Value>>
   ): void
-  eachMessage(listener: AnyListener, options?: OrderlyOptions): void {
-    this.#lifecycle.checkFresh()
-    if (typeof listener !== 'function') throw new InvalidArgumentError('the message listener must be a function')
-    const alone = ([message]: readonly MessageExt[], context: unknown): unknown =>
-      // The overloads say which message and context belong to which listener.
-      listener(message as never, context as never)
-    this.#setListener(kindOf(alone, options, { ...this.#config, consumeMessageBatchMaxSize: 1 }, this.#hooks))
+  eachMessage(listener: AnyListener, options?: OrderlyOptions<never>): void {
+    this.#setListener(listener, options, false)
   }
 
   /** Adds a hook that is called before and after the listener; see {@link ConsumeMessageHook}. */
@@ -236,60 +278,61 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     this.#hooks.addConsumeMessageHook(hook)
   }
 
-  /** Adds a hook that can leave out messages; see {@link FilterMessageHook}. */
+  /** Adds a hook that can drop messages; see {@link FilterMessageHook}. */
   registerFilterMessageHook(hook: FilterMessageHook): void {
     this.#hooks.addFilterMessageHook(hook)
   }
 
-  /** The topic with the dead letters of this group. To read them, subscribe another group to it. */
+  /** The topic that holds this group's dead letters. To read them, subscribe another group to it. */
   get deadLetterTopic(): string {
     return deadLetterTopicOf(withoutNamespace(this.#config.namespace, this.#config.consumerGroup))
   }
 
-  /** Whether {@link suspend} has stopped this consumer. */
+  /** Whether {@link suspend} has paused this consumer. */
   get suspended(): boolean {
     return this.#member?.suspended === true
   }
 
   /**
-   * Fetches no more messages until {@link resume}. The listener still gets those that are here, and the queues stay
-   * with this member.
+   * Pauses fetching until {@link resume}. Buffered messages are still delivered, and the member keeps its queues.
    *
-   * @throws ClientStateError if the consumer does not run
+   * @throws ClientStateError if the consumer is not running
    */
   suspend(): void {
     this.running().suspended = true
   }
 
-  /** Fetches messages again. @throws ClientStateError if the consumer does not run */
+  /** Resumes fetching. @throws ClientStateError if the consumer is not running */
   resume(): void {
-    this.running().suspended = false
+    const member = this.running()
+    member.suspended = false
+    member.popping?.resume()
   }
 
   /**
-   * Starts the consumer: it joins the group and gets its share of the queues
-   * (`impl/consumer/DefaultMQPushConsumerImpl.java#start`). A consumer starts once. If a topic does not exist yet, the
-   * consumer waits for it.
+   * Connects, joins the group and starts consuming. A consumer can be started only once. A topic that does not exist
+   * yet is read when it appears.
    *
-   * @throws ClientStateError if it was started before, or another consumer of its client instance has the same group
-   * @throws ConfigError if there is no listener or no name server, or the name of the group is not valid
-   * @throws RouteError if no name server answers
-   * @throws BrokerError if a broker refuses a `MessageSelector`; the consumer is shut down then
-   * @throws AbortedError if the signal fires; the consumer is shut down then
+   * @throws ClientStateError if it was started before, or its client instance already has a consumer of this group
+   * @throws ConfigError if a listener or name server is missing, the group name is invalid, or POP mode has an orderly
+   *   listener
+   * @throws RouteError if no name server responds
+   * @throws BrokerError if a broker rejects a `MessageSelector`; NotSupportedError if it lacks POP in POP mode;
+   *   AbortedError. The consumer is then shut down
    */
   start(options: { signal?: AbortSignal } = {}): Promise<void> {
     return this.#lifecycle.start(options.signal)
   }
 
   /**
-   * Stops the consumer. It takes no more messages, waits for the listener for up to
-   * `awaitTerminationMillisWhenShutdown`, stores the offsets, waits up to 5 s until the brokers have them, and leaves
-   * the group. If the consumer is still starting, it ends the start first. Further calls do nothing.
+   * Stops fetching, waits for running listener calls for up to `awaitTerminationMillisWhenShutdown`, commits the
+   * offsets (waiting up to 5 s for the brokers), and leaves the group. In POP mode it hands unfinished messages back
+   * instead. It waits for a `start()` in progress, and is idempotent.
    *
-   * A listener may await it: it then resolves when the other calls have finished and their offsets are stored, and the
-   * shutdown completes when that listener returns.
+   * A listener may await it. It then resolves once the other calls have finished and are committed, and the shutdown
+   * completes when that listener returns.
    *
-   * @param options if the signal fires, it does not wait for the listener any longer
+   * @param options the signal ends the wait for the listener
    */
   shutdown(options: { signal?: AbortSignal } = {}): Promise<void> {
     const shutdown = this.#lifecycle.shutdown(options.signal)
@@ -302,15 +345,15 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   }
 
   /**
-   * Asks the broker to deliver a message to the group again (`CONSUMER_SEND_MSG_BACK`).
+   * Asks the broker to redeliver a message to the group (`CONSUMER_SEND_MSG_BACK`).
    *
-   * @param delayLevel the delay level; 0 for the next one in turn, −1 for the dead letters
-   * @throws BrokerError if the broker refuses
+   * @param delayLevel the delay level; 0 for the default back-off, −1 for the dead letter queue
+   * @throws BrokerError if the broker rejects it
    * @throws RouteError, ConnectionError, TimeoutError, ClientStateError
    */
-  async sendMessageBack(message: MessageExt, delayLevel = 0, options: { signal?: AbortSignal } = {}): Promise<void> {
+  async sendMessageBack(message: MessageExt, delayLevel = 0, options: SendBackOptions = {}): Promise<void> {
     if (this.#member === undefined) throw this.#lifecycle.notRunning()
-    await this.#member.sendMessageBack(message, delayLevel, checkedSignal(options.signal))
+    await this.#member.sendMessageBack(message, delayLevel, options)
   }
 
   /** @throws ClientStateError if the consumer does not run */
@@ -319,23 +362,26 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     return this.#member!
   }
 
-  #setListener(kind: ConsumerKind): void {
-    if (this.#kind !== undefined) {
+  #setListener(listener: AnyListener, options: OrderlyOptions<never> | undefined, takesBatches: boolean): void {
+    this.#lifecycle.checkFresh()
+    if (this.#listeners.setListener(listener, options, takesBatches)) {
       const error = new ConfigError(
         `the consumer of group ${this.#config.consumerGroup} already has a listener; the new one replaces it and gets the ` +
-          'messages of all topics: branch on message.topic in one listener, or use one consumer group per topic'
+          'messages of all topics: pass a handler to subscribe() for each topic, or branch on message.topic in one listener'
       )
       this.#lifecycle.status.report(error, 'setting the message listener')
     }
-    this.#kind = kind
   }
 
   async #open(signal: AbortSignal | undefined): Promise<void> {
-    const { consumerGroup, messageModel } = this.#config
+    const { consumerGroup, messageModel, consumeMode, namespace } = this.#config
     checkGroup('consumerGroup', consumerGroup, 'DEFAULT_CONSUMER')
-    if (this.#kind === undefined) throw new ConfigError('the consumer has no message listener')
+    const listeners = this.#listeners
+    const topics = [...this.#subscriptions.keys()].map(topic => withoutNamespace(namespace, topic))
+    const setup = { ...listeners.start(topics), listeners, config: this.#config, hooks: this.#hooks }
+    const kind = consumeMode === 'POP' ? popKind(setup) : pullKind(setup)
     const instance = this.#registry.getOrCreate(this.#config, messageModel === MessageModel.CLUSTERING)
-    const member = await GroupMember.create(instance, this.#config, this.#lifecycle.status, this.#kind)
+    const member = await GroupMember.create(instance, this.#config, this.#lifecycle.status, kind)
     const registered = instance.registerConsumer(consumerGroup, member.inner())
     await this.#lifecycle.enter(instance, { consumerGroup }, registered, signal)
     this.#member = member

@@ -31,7 +31,7 @@ export function javaHashCode(value: JavaHashable): number {
     default:
       if (Long.isLong(value)) return longHash(value)
       throw new InvalidArgumentError(
-        `a text, number, boolean, bigint or Long is wanted for a hash, not ${quoted(value)}`
+        `the value to hash must be a string, number, boolean, bigint or Long, not ${quoted(value)}`
       )
   }
 }

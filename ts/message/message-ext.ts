@@ -1,7 +1,7 @@
 import { type InspectOptions, inspect } from 'node:util'
 import Long from 'long'
 import { ProtocolError } from '../errors.js'
-import { type MessageFailure, decodeFailure } from './failure.js'
+import { type MessageFailure, decodeFailure, encodeFailure } from './failure.js'
 import { MessageConst, type Place, decodeProperties, findProperty } from './properties.js'
 import { encodeOffsetMessageId } from './message-id.js'
 import { ipText } from './local-address.js'
@@ -31,11 +31,11 @@ const SYS_FLAG = 36
 const BORN_HOST = 48
 
 /**
- * A stored message, read in place: fixed fields come straight out of the received buffer, topic, properties and body are
- * looked up when first asked for (layout: `store/CommitLog.java`, decoding: `common/message/MessageDecoder.java#decode`).
+ * A received or stored message. It is a view of the received buffer, and decodes its fields on access
+ * (`common/message/MessageDecoder.java#decode`).
  *
- * The view keeps the whole received buffer alive (up to 256 KiB with the defaults). To hold a message for long, hold
- * {@link MessageExt.clone} instead.
+ * The view keeps the whole buffer in memory, which it shares with the other messages of the same response. To retain a
+ * message for long, keep its {@link MessageExt.clone}.
  */
 export class MessageExt {
   readonly #buffer: Buffer
@@ -73,9 +73,9 @@ export class MessageExt {
   }
 
   /**
-   * The value of a body that is JSON. Nothing checks that it is a `T`.
+   * Parses the body as JSON. The result is not validated against `T`.
    *
-   * @throws ProtocolError when the body is not JSON
+   * @throws ProtocolError if the body is not JSON
    */
   json<T = unknown>(): T {
     try {
@@ -90,28 +90,28 @@ export class MessageExt {
     return this.#view.getInt32(this.#start + 8)
   }
 
-  /** The number of its queue. */
+  /** The id of its queue. */
   get queueId(): number {
     return this.#from.queueId ?? this.#view.getInt32(this.#start + 12)
   }
 
-  /** The number that the sender gave it. */
+  /** The application-defined flag that the producer set. */
   get flag(): number {
     return this.#view.getInt32(this.#start + 16)
   }
 
-  /** Its place in the queue. */
+  /** Its offset in the queue. */
   get queueOffset(): Long {
     const stored = this.#long(20)
     return this.#from.offsetDelta === 0 ? stored : stored.add(this.#from.offsetDelta)
   }
 
-  /** {@link queueOffset} as a number, exact up to 2^53; what the consumer counts with. */
+  /** {@link queueOffset} as a number, exact up to 2^53. */
   get queueOffsetNumber(): number {
     return this.#number(20) + this.#from.offsetDelta
   }
 
-  /** Its place in the broker's commit log. */
+  /** Its offset in the broker's commit log. */
   get commitLogOffset(): Long {
     return this.#long(28)
   }
@@ -121,17 +121,17 @@ export class MessageExt {
     return this.#view.getInt32(this.#start + SYS_FLAG)
   }
 
-  /** When the sender made it, in milliseconds since 1970 of the sender's clock. */
+  /** When it was sent, in milliseconds since the epoch, by the producer's clock. */
   get bornTimestamp(): number {
     return this.#number(40)
   }
 
-  /** The address of the sender, `ip:port`. */
+  /** The producer's address, `ip:port`. */
   get bornHost(): string {
     return this.#host(BORN_HOST, this.#bornHostBytes())
   }
 
-  /** When the broker stored it, in milliseconds since 1970 of the broker's clock. */
+  /** When it was stored, in milliseconds since the epoch, by the broker's clock. */
   get storeTimestamp(): number {
     return this.#number(BORN_HOST + this.#bornHostBytes())
   }
@@ -141,7 +141,7 @@ export class MessageExt {
     return this.#host(this.#storeHostAt(), this.#storeHostBytes())
   }
 
-  /** How often the group has failed at it. */
+  /** The number of earlier failed deliveries; 0 on the first delivery. */
   get reconsumeTimes(): number {
     return this.#view.getInt32(this.#bodyLengthAt - 12) + this.#redeliveries
   }
@@ -154,7 +154,7 @@ export class MessageExt {
     return decodeFailure(this.#property(MessageConst.FAILURE))
   }
 
-  /** The place of the half message in the commit log, for messages of transactions. */
+  /** For a transactional message, the commit log offset of its half message. */
   get preparedTransactionOffset(): Long {
     return new Long(this.#view.getInt32(this.#bodyLengthAt - 4), this.#view.getInt32(this.#bodyLengthAt - 8))
   }
@@ -169,12 +169,12 @@ export class MessageExt {
     return this.#view.getInt32(this.#bodyLengthAt)
   }
 
-  /** The body: a part of the received buffer, not a copy. */
+  /** The body. It shares memory with the received buffer. */
   get body(): Buffer {
     return (this.#body ??= bufferOf(this.#view, this.#bodyLengthAt + 4, this.bodyLength))
   }
 
-  /** The topic that it was sent to, also when it comes again through the retry topic. */
+  /** The topic that it was sent to, also when it is redelivered through a retry topic. */
   get topic(): string {
     if (this.#topic === undefined) {
       const stored = this.#from.topic ?? this.storedTopic
@@ -183,7 +183,7 @@ export class MessageExt {
     return this.#topic
   }
 
-  /** The topic in the record, the retry topic for example. */
+  /** The topic in the stored record, which may be a retry topic. */
   get storedTopic(): string {
     const at = this.#topicLengthAt()
     return topicText(this.#buffer, at + this.#topicLengthBytes(), this.#topicLength(at))
@@ -194,32 +194,32 @@ export class MessageExt {
     return (this.#properties ??= this.#decodeProperties())
   }
 
-  /** One property, reserved ones too. */
+  /** Returns a user or system property. */
   getProperty(name: string): string | undefined {
     return this.properties.get(name)
   }
 
-  /** A property that the sender gave it. */
+  /** Returns a user property. */
   getUserProperty(name: string): string | undefined {
     return this.properties.get(name)
   }
 
-  /** The tag that the sender gave it. */
+  /** The tag, if it has one. */
   get tags(): string | undefined {
     return this.#property(MessageConst.TAGS)
   }
 
-  /** The keys that the sender gave it, joined by blanks. */
+  /** The keys, separated by spaces. */
   get keys(): string | undefined {
     return this.#property(MessageConst.KEYS)
   }
 
-  /** The key that the sender ordered it by. */
+  /** The ordering key, if it has one. */
   get orderingKey(): string | undefined {
     return this.#property(MessageConst.SHARDING_KEY)
   }
 
-  /** The level of its delay; 0 for none. */
+  /** The delay level; 0 for none. */
   get delayTimeLevel(): number {
     return Number(this.#property(MessageConst.DELAY) ?? 0)
   }
@@ -229,12 +229,12 @@ export class MessageExt {
     return (this.#property(MessageConst.WAIT) ?? 'true').toLowerCase() === 'true'
   }
 
-  /** Its unique id, the `msgId` of the sender's `SendResult`. It stays the same when the message comes again. */
+  /** Its unique id, as in the producer's `SendResult`. Retries and dead letters keep it. */
   get msgId(): string {
     return this.#property(MessageConst.UNIQ_KEY) ?? this.offsetMsgId
   }
 
-  /** The address of the broker and the place in its commit log, in one text. */
+  /** An id that encodes the broker's address and the commit log offset. */
   get offsetMsgId(): string {
     const hostAt = this.#start + this.#storeHostAt()
     const addressBytes = this.#storeHostBytes() - 4
@@ -249,33 +249,36 @@ export class MessageExt {
     return isHalf ? this.#property(MessageConst.UNIQ_KEY) : undefined
   }
 
-  /** The same message, in a program that knows its topic by this name. */
+  /** Returns a view of the same message with another topic name. */
   withTopic(topic: string): MessageExt {
     const same = new MessageExt(this.#buffer, this.#start, { ...this.#from, topic }, this.#view)
     same.#redeliveries = this.#redeliveries
     return same
   }
 
-  /** A copy with memory of its own, to keep. */
+  /** Returns a copy that does not share the received buffer. */
   clone(): MessageExt {
     const copy = new MessageExt(Buffer.from(this.#buffer.subarray(this.#start, this.#start + this.storeSize)), 0, {
       ...this.#from
     })
     copy.#redeliveries = this.#redeliveries
+    if (this.#redeliveries > 0) copy.#properties = this.#properties
     return copy
   }
 
-  /** Counts a delivery that failed and will be repeated by this client, not by the broker. */
-  countRedelivery(): void {
+  /** Records a failed attempt that this client retries locally, without the broker. */
+  countRedelivery(failure?: MessageFailure): void {
     this.#redeliveries++
+    if (failure !== undefined)
+      this.#properties = new Map(this.properties).set(MessageConst.FAILURE, encodeFailure(failure))
   }
 
-  /** Identity, without the body. */
+  /** Identifies the message, without its body. */
   toString(): string {
     return `MessageExt [topic=${this.topic}, brokerName=${this.brokerName}, queueId=${this.queueId}, queueOffset=${this.queueOffset}, msgId=${this.msgId}]`
   }
 
-  /** All fields but the body, for logs. 64-bit numbers are texts, because those of JSON lose digits. */
+  /** All fields except the body, for logs. 64-bit integers are strings, to keep their precision. */
   toJSON(): object {
     return {
       topic: this.topic,

@@ -13,42 +13,46 @@ import {
   isBlank
 } from './properties.js'
 
-/** What a message is made of. `Body` is what the serializer of a producer takes, if it has one. */
+/** The fields of a message to send. `Body` is the input of the producer's serializer, if it has one. */
 export interface MessageInit<Body = MessageBody> {
   /** The topic that the message goes to. */
   topic: string
-  /** Text, which travels as UTF-8, or bytes. Buffers are not copied: leave them alone until the send has ended. */
+  /**
+   * A string, which is encoded as UTF-8, or bytes. Buffers are not copied, so do not modify them until the send
+   * completes.
+   */
   body: Body
-  /** The tag by which consumers pick messages. */
+  /** The tag that consumers can filter by. */
   tags?: string | undefined
-  /** The key or keys by which the message can be found. */
+  /** One or more keys for looking the message up. */
   keys?: string | readonly string[] | undefined
   /**
-   * Messages with the same key go to the same queue, as long as the topic has the same queues, and orderly consumers get them in their order.
-   * Java's `SelectMessageQueueByHash` chooses the same queue for the same text.
+   * Messages with the same key go to the same queue while the topic's queues do not change, and orderly consumers
+   * process them in order. Java's `SelectMessageQueueByHash` selects the same queue for the same string.
    */
   orderingKey?: string | undefined
-  /** Properties of yours, by name. SQL92 expressions of consumers see them. See {@link Message.putUserProperty}. */
+  /** User properties, which SQL92 filters can test. See {@link Message.putUserProperty}. */
   properties?: Readonly<Record<string, string>> | ReadonlyMap<string, string> | undefined
-  /** A number of yours, 32 bits with a sign. @default 0 */
+  /** An application-defined signed 32-bit integer. @default 0 */
   flag?: number | undefined
-  /** The answer waits for flush and replication, as the broker is configured. @default true */
+  /** Whether the broker responds only after flush and replication, if it is configured to. @default true */
   waitStoreMsgOK?: boolean | undefined
   /**
-   * The level of the delay, from 1; the broker's `messageDelayLevel` has the times. A message has one delay at most.
+   * A delay level from 1; the broker's `messageDelayLevel` defines the durations. A message can have only one kind of
+   * delay.
    * @default 0
    */
   delayTimeLevel?: number | undefined
-  /** The broker delivers the message after so many seconds. @default 0 */
+  /** The delivery delay, in seconds. @default 0 */
   delayTimeSec?: number | undefined
   /**
-   * The broker delivers the message after so many milliseconds, as exactly as its `timerPrecisionMs` (1 s).
+   * The delivery delay, in milliseconds. Its precision is the broker's `timerPrecisionMs` (1 s by default).
    * @default 0
    */
   delayTimeMs?: number | undefined
   /** The same as `delayTimeMs`. @default 0 */
   delayMs?: number | undefined
-  /** The broker delivers the message at this time of its clock, in milliseconds since 1970. @default 0 */
+  /** The delivery time, in milliseconds since the epoch, by the broker's clock. @default 0 */
   deliverTimeMs?: number | undefined
   /** The same as `deliverTimeMs`, also as a Date. @default 0 */
   deliverAt?: Date | number | undefined
@@ -86,9 +90,9 @@ let copyWith: (message: Message, properties: Readonly<Record<string, string | un
 export class Message {
   /** The topic that the message goes to. */
   topic: string
-  /** A number of yours, 32 bits with a sign. */
+  /** An application-defined signed 32-bit integer. */
   flag: number
-  /** The answer waits for flush and replication, as the broker is configured. */
+  /** Whether the broker responds only after flush and replication, if it is configured to. */
   waitStoreMsgOK: boolean
   /** The id of its transaction, while the local transaction runs. */
   transactionId: string | undefined
@@ -99,9 +103,9 @@ export class Message {
   #properties: Map<string, string> | undefined
 
   /**
-   * @param body in place of that of `init`: what a serializer made of it
-   * @throws InvalidArgumentError for a property that is reserved, blank, or contains a separator, for two delays, and for a field
-   * whose name is misspelt
+   * @param body replaces `init.body`, for example with its serialized form
+   * @throws InvalidArgumentError if a property is reserved, blank or contains a separator, two delays are set, or a
+   *   field name is misspelt
    */
   constructor(init: MessageInit, body: MessageBody = init.body) {
     FIELDS.check(init)
@@ -125,7 +129,7 @@ export class Message {
     if (init.properties !== undefined) this.#putUserProperties(init.properties)
   }
 
-  /** The body. Text that is set becomes UTF-8. */
+  /** The body. An assigned string is encoded as UTF-8. */
   get body(): Buffer {
     return this.#body
   }
@@ -133,7 +137,7 @@ export class Message {
     this.#body = bodyBytes(body)
   }
 
-  /** The tag by which consumers pick messages; undefined for none. */
+  /** The tag that consumers can filter by; undefined for none. */
   get tags(): string | undefined {
     return this.#tags
   }
@@ -141,7 +145,7 @@ export class Message {
     this.#tags = tags === undefined || tags === '' ? undefined : checkPropertyText('tags', tags)
   }
 
-  /** The keys by which the message can be found, joined by blanks. */
+  /** The keys for looking the message up, separated by spaces. */
   get keys(): string | undefined {
     return this.#keys
   }
@@ -152,13 +156,13 @@ export class Message {
   /** Sets one key or several. */
   setKeys(keys: string | readonly string[]): this {
     if (typeof keys !== 'string' && !(Array.isArray(keys) && keys.every(key => typeof key === 'string'))) {
-      throw new InvalidArgumentError(`keys must be a text or a list of texts, not ${quoted(keys)}`)
+      throw new InvalidArgumentError(`keys must be a string or an array of strings, not ${quoted(keys)}`)
     }
     this.keys = typeof keys === 'string' ? keys : keys.join(KEY_SEPARATOR)
     return this
   }
 
-  /** Messages with the same key keep their order; undefined and the empty text mean none. */
+  /** Messages with the same key keep their order. Undefined and the empty string mean no key. */
   get orderingKey(): string | undefined {
     return this.#properties?.get(MessageConst.SHARDING_KEY)
   }
@@ -191,7 +195,7 @@ export class Message {
     this.#putDelay(MessageConst.TIMER_DELAY_MS, 'delayTimeMs', ms)
   }
 
-  /** The time of delivery, in milliseconds since 1970; 0 for none. */
+  /** The time of delivery, in milliseconds since the epoch; 0 for none. */
   get deliverTimeMs(): number {
     return this.#number(MessageConst.TIMER_DELIVER_MS)
   }
@@ -199,7 +203,7 @@ export class Message {
     this.#putDelay(MessageConst.TIMER_DELIVER_MS, 'deliverTimeMs', ms)
   }
 
-  /** The priority from 0, for brokers and topics that know priorities; −1 for none. */
+  /** The priority from 0, for priority topics; −1 for none. */
   get priority(): number {
     return this.#properties?.has(MessageConst.PRIORITY) === true ? this.#number(MessageConst.PRIORITY) : -1
   }
@@ -222,30 +226,30 @@ export class Message {
   }
 
   /**
-   * Adds a property of the user's.
+   * Sets a user property.
    *
    * @throws InvalidArgumentError when the name is reserved (`MessageConst`), name or value is blank, or one contains
    * U+0001 or U+0002 (`common/message/Message.java#putUserProperty`)
    */
   putUserProperty(name: string, value: string): this {
     if (RESERVED_PROPERTIES.has(name)) {
-      throw new InvalidArgumentError(`the property ${name} is used by the system, take another name`)
+      throw new InvalidArgumentError(`the property ${name} is reserved; use another name`)
     }
     if (typeof name !== 'string' || typeof value !== 'string' || isBlank(name) || isBlank(value)) {
       throw new InvalidArgumentError(
-        `name and value of a property must be texts that are not blank (${quoted(name)}=${quoted(value)})`
+        `name and value of a property must be non-blank strings (${quoted(name)}=${quoted(value)})`
       )
     }
     this.#put(checkPropertyText('the name of a property', name), checkPropertyText(`property ${name}`, value))
     return this
   }
 
-  /** A property of yours. */
+  /** Returns a user property. */
   getUserProperty(name: string): string | undefined {
     return this.getProperty(name)
   }
 
-  /** Any property, reserved ones too. */
+  /** Returns a user or system property. */
   getProperty(name: string): string | undefined {
     switch (name) {
       case MessageConst.TAGS:
@@ -301,7 +305,7 @@ export class Message {
   #putUserProperties(properties: Readonly<Record<string, string>> | ReadonlyMap<string, string>): void {
     if (typeof properties !== 'object' || properties === null) {
       throw new InvalidArgumentError(
-        `properties must be an object with texts, or a Map of them, not ${quoted(properties)}`
+        `properties must be an object or a Map with string values, not ${quoted(properties)}`
       )
     }
     const entries: Iterable<[string, string]> = isMap(properties)
@@ -325,7 +329,7 @@ export class Message {
     const other = DELAYS.find(delay => delay !== name && this.#properties?.has(delay) === true)
     if (value === 0) this.#properties?.delete(name)
     else if (other === undefined) this.#put(name, String(value))
-    else throw new InvalidArgumentError(`${what} cannot be set beside the delay ${other}; a message has one delay`)
+    else throw new InvalidArgumentError(`${what} cannot be combined with the delay ${other}; a message has one delay`)
   }
 
   #putNumber(name: string, what: string, value: number): void {
@@ -351,12 +355,12 @@ export class Message {
 
 function checkFlag(flag: number): number {
   if (flag === (flag | 0)) return flag
-  throw new InvalidArgumentError(`flag must be a whole number of 32 bits with a sign, not ${quoted(flag)}`)
+  throw new InvalidArgumentError(`flag must be a signed 32-bit integer, not ${quoted(flag)}`)
 }
 
 function checkNumber(what: string, value: number): void {
   if (!Number.isSafeInteger(value) || value < 0) {
-    throw new InvalidArgumentError(`${what} must be a whole number from 0, not ${quoted(value)}`)
+    throw new InvalidArgumentError(`${what} must be a non-negative integer, not ${quoted(value)}`)
   }
 }
 

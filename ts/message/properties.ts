@@ -33,6 +33,8 @@ export const MessageConst = {
   /** How long the sender of a request waits for the reply, ms. */
   MESSAGE_TTL: 'TTL',
   REPLY_MESSAGE_ARRIVE_TIME: 'ARRIVE_TIME',
+  /** The receipt handle of a message that was revived after its invisible time. */
+  POP_CK: 'POP_CK',
   /** Why the last attempt to consume the message failed (`failure.ts`). An extension: Apache treats it as a user property. */
   FAILURE: '__FAILURE'
 } as const
@@ -142,7 +144,7 @@ export function isBlank(text: string): boolean {
  */
 export function checkPropertyText(what: string, text: string): string {
   if (text === lastGoodText) return text
-  if (typeof text !== 'string') throw new InvalidArgumentError(`${what} must be a text, not ${quoted(text)}`)
+  if (typeof text !== 'string') throw new InvalidArgumentError(`${what} must be a string, not ${quoted(text)}`)
   if (text.includes(NAME_VALUE_SEPARATOR) || text.includes(PROPERTY_SEPARATOR)) {
     throw new InvalidArgumentError(`${what} contains U+0001 or U+0002, which separate properties on the wire`)
   }

@@ -106,7 +106,5 @@ export function toLong(what: string, value: LongLike): Long {
   if (typeof value === 'number' && Number.isSafeInteger(value)) return Long.fromNumber(value)
   if (typeof value === 'bigint' && BigInt.asIntN(64, value) === value) return Long.fromString(value.toString())
   if (Long.isLong(value)) return value
-  throw new InvalidArgumentError(
-    `${what} must be a whole number of 64 bits (Long, bigint or number), not ${quoted(value)}`
-  )
+  throw new InvalidArgumentError(`${what} must be a 64-bit integer (Long, bigint or number), not ${quoted(value)}`)
 }

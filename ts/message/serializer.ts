@@ -1,24 +1,23 @@
 import { InvalidArgumentError, quoted } from '../errors.js'
 import { isArrayBuffer } from '../realm.js'
 
-/** The body of a message: text, which travels as UTF-8, or bytes. */
+/** A message body: a string, which is encoded as UTF-8, or bytes. */
 export type MessageBody = string | ArrayBufferView | ArrayBuffer
 
-/** Turns values of a program into message bodies; see the producer's option `serializer`. */
+/** Encodes values as message bodies; see the producer's `serializer` option. */
 export interface Serializer<T> {
-  /** Makes the body of a value. If it throws, the send fails. */
+  /** Encodes a value. If it throws, the send fails. */
   serialize(value: T, topic: string): MessageBody
 }
 
-/** Turns message bodies into values of a program; see the option `deserializer` of consumers. */
+/** Parses message bodies; see the consumers' `deserializer` option. */
 export interface Deserializer<T> {
-  /** The value that a body stands for; throws when there is none. */
+  /** Parses a body, or throws if it is invalid. */
   deserialize(body: Buffer, topic: string): T
 }
 
 /**
- * Makes a serializer for producers and a deserializer for consumers, for values that JSON can express. Nobody checks that a value which was
- * received is what the type says.
+ * Returns a JSON serializer and deserializer. It does not validate values against `T`; pass a Standard Schema for that.
  *
  * ```ts
  * const producer = new Producer({ producerGroup: 'shop', serializer: jsonSerializer<Order>() })
@@ -61,11 +60,8 @@ export function checkAttached(buffer: ArrayBufferLike): void {
     // Node 20 has no other way to ask.
     Buffer.from(buffer)
   } catch (error) {
-    throw new InvalidArgumentError(
-      'the message body lies in an ArrayBuffer that was transferred, and has no bytes since',
-      {
-        cause: error
-      }
-    )
+    throw new InvalidArgumentError('the message body is in an ArrayBuffer that was transferred, and is now detached', {
+      cause: error
+    })
   }
 }

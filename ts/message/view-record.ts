@@ -13,13 +13,21 @@ const MAX_BODY_BYTES = 64 * 1024 * 1024
  * @throws ProtocolError if the record is malformed
  */
 export function viewRecord(record: Buffer, from: Pick<ReceivedFrom, 'brokerName' | 'transactionCheck'>): MessageExt {
-  let inflated: Buffer
+  const inflated = inflateRecords(record)
+  if (inflated.length === 0) throw new ProtocolError('the response contains no message')
+  const unknown = { offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }
+  return new MessageExt(inflated, 0, { ...unknown, ...from })
+}
+
+/**
+ * Validates concatenated records and decompresses their bodies. A body that cannot be decompressed stays as it is stored.
+ *
+ * @throws ProtocolError if a record is malformed
+ */
+export function inflateRecords(records: Buffer): Buffer {
   try {
-    inflated = decodePulledBody(record, undefined, MAX_BODY_BYTES)
+    return decodePulledBody(records, undefined, MAX_BODY_BYTES)
   } catch (error) {
     throw addonError(ProtocolError, error)
   }
-  if (inflated.length === 0) throw new ProtocolError('a message was announced, and none came')
-  const unknown = { offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }
-  return new MessageExt(inflated, 0, { ...unknown, ...from })
 }

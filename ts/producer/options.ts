@@ -9,14 +9,16 @@ import { ACCUMULATOR_OPTIONS } from './batch/options.js'
 import { BACK_PRESSURE_OPTIONS } from './back-pressure-options.js'
 import { bool, custom, int, timeMs, oneOf, str } from '../options.js'
 import { DEFAULT_TOPIC } from '../message/topics.js'
+import type { StandardSchema } from '../message/schema.js'
+import { isStandardSchema, schemaSerializer } from '../message/schema.js'
 
 /** Options that only a producer has (`client/producer/DefaultMQProducer.java`). Times are milliseconds, sizes bytes. */
 const OWN_OPTIONS = {
-  /** The name of the producer group. Transactions and request-reply find their producers by it. Required. */
+  /** The producer group. Brokers use it to find producers for transaction checks. Required. */
   producerGroup: str(''),
   /**
-   * Topics whose brokers are to know this producer from its start, not from its first send. For producers that only
-   * answer checks of transactions.
+   * Topics whose brokers this producer registers with at startup instead of on its first send. Use it for a producer
+   * that only answers transaction checks.
    * @default []
    */
   topics: custom<readonly string[], Iterable<string>>([], (key, given) => {
@@ -29,67 +31,71 @@ const OWN_OPTIONS = {
       return topic
     })
   }),
-  /** A topic that a broker creates by itself takes over the settings of this one. @default 'TBW102' */
+  /** The template topic whose settings an automatically created topic inherits. @default 'TBW102' */
   createTopicKey: str(DEFAULT_TOPIC),
-  /** How many queues a topic gets on each broker when a send creates it. @default 4 */
+  /** The number of queues per broker of a topic that a send creates. @default 4 */
   defaultTopicQueueNums: int(4, 1, 65_535),
-  /** Time that a send may take with all its attempts, in milliseconds. @default 3000 */
+  /** The timeout of a send, including all retries, in milliseconds. @default 3000 */
   sendMsgTimeout: timeMs(3_000, 1),
   /**
-   * Time that one attempt may take while others may follow, in milliseconds; −1 sets no such limit. It holds for sends
-   * with a callback too; Java's spend all their time on an attempt that is not answered.
+   * The timeout of each attempt but the last, in milliseconds; −1 disables it. Unlike in Java, it also applies to
+   * sends with a callback.
    * @default -1
    */
   sendMsgMaxTimeoutPerRequest: timeMs(-1, -1),
   /**
-   * Turns message bodies into bytes, for programs that send values. `jsonSerializer()` makes one.
-   * @default none: bodies are text or bytes
+   * Encodes the values that you send as `body`. Pass `jsonSerializer<Order>()`, or a Standard Schema (zod, valibot,
+   * arktype), which sends JSON and rejects invalid values.
+   * @default none: bodies are strings or bytes
    */
-  serializer: custom<Serializer<unknown> | undefined, Serializer<unknown>>(undefined, (key, given) => {
-    if (typeof given?.serialize !== 'function') throw new ConfigError(`option ${key} must have a method serialize`)
-    return given
-  }),
-  /** The producer compresses a body with at least so many bytes. @default 4096 */
+  serializer: custom<Serializer<unknown> | undefined, Serializer<unknown> | StandardSchema<unknown>>(
+    undefined,
+    parseSerializer
+  ),
+  /** Bodies of at least this many bytes are compressed. @default 4096 */
   compressMsgBodyOverHowmuch: int(4_096, 1),
-  /** The compression: zlib, LZ4 or Zstandard. @default 'ZLIB' */
+  /** The compression algorithm: `'ZLIB'`, `'LZ4'` or `'ZSTD'`. @default 'ZLIB' */
   compressType: oneOf(['ZLIB', 'LZ4', 'ZSTD'], 'ZLIB'),
   /** The compression level: 0 to 9 for ZLIB, 1 to 22 for ZSTD. LZ4 has none. @default 5 */
   compressLevel: int(5, 0, 22),
-  /** How often a send that returns a promise is tried again. @default 2 */
+  /** The number of retries of a send that returns a promise. @default 2 */
   retryTimesWhenSendFailed: int(2, 0, 100),
-  /** How often a send with a callback is tried again. @default 2 */
+  /** The number of retries of a send with a callback. @default 2 */
   retryTimesWhenSendAsyncFailed: int(2, 0, 100),
   /**
-   * The producer avoids brokers that were slow or failed, for as long as `latencyMax` and `notAvailableDuration` say.
+   * Temporarily avoids brokers that were slow or failed; see `latencyMax` and `notAvailableDuration`.
    * @default false
    */
   sendLatencyFaultEnable: bool(false),
   /**
-   * With `sendLatencyFaultEnable`: the producer avoids a broker that it cannot reach until the broker answers again.
+   * With `sendLatencyFaultEnable`, avoids an unreachable broker until it responds to a probe.
    * @default false
    */
   startDetectorEnable: bool(false),
-  /** Time that such a broker has to answer, in milliseconds. @default 200 */
+  /** The timeout of a probe, in milliseconds. @default 200 */
   detectTimeout: timeMs(200, 1),
   /**
-   * Shortest time between two questions to the same broker, in milliseconds. The producer asks every 3 seconds.
+   * The minimum interval between probes of one broker, in milliseconds. Probes are scheduled every 3 seconds.
    * @default 2000
    */
   detectInterval: timeMs(2_000, 1),
   /**
-   * Latencies in milliseconds, ascending. After a send that took at least so long, the producer avoids the broker for
-   * the time in the same place of `notAvailableDuration`. A send that failed counts as 10 seconds.
+   * Ascending latency thresholds, in milliseconds. After a send that reaches a threshold, its broker is avoided for
+   * the corresponding entry of `notAvailableDuration`. A failed send counts as 10 seconds.
    * @default [50, 100, 550, 1800, 3000, 5000, 15000]
    */
   latencyMax: custom<readonly number[]>([50, 100, 550, 1_800, 3_000, 5_000, 15_000], ascendingMs),
-  /** Times in milliseconds, as many as `latencyMax` has entries. @default [0, 0, 2000, 5000, 6000, 10000, 30000] */
+  /**
+   * How long a broker is avoided for each entry of `latencyMax`, in milliseconds.
+   * @default [0, 0, 2000, 5000, 6000, 10000, 30000]
+   */
   notAvailableDuration: custom<readonly number[]>([0, 0, 2_000, 5_000, 6_000, 10_000, 30_000], listOfMs),
-  /** Tries another broker when one has stored the message, but not flushed or replicated it in time. @default false */
+  /** Retries on another broker if a message was stored but not flushed or replicated in time. @default false */
   retryAnotherBrokerWhenNotStoreOK: bool(false),
-  /** The largest body, in bytes. @default 4194304 */
+  /** The maximum body size, in bytes. @default 4194304 */
   maxMessageSize: int(4 * 1024 * 1024, 1),
   /**
-   * After an answer with one of these codes, the producer tries another broker.
+   * The response codes after which a send is retried on another broker.
    * @default [1, 2, 14, 16, 17, 204, 205, 1500]
    */
   retryResponseCodes: custom<ReadonlySet<number>, Iterable<number>>(
@@ -104,7 +110,7 @@ const OWN_OPTIONS = {
   )
 }
 
-/** All options of a producer. The types have names because tsc drops the docstrings of a table that another file spreads. */
+/** All options of a producer. The type is spelt out because tsc drops the docstrings of a spread table. */
 export const PRODUCER_OPTIONS: typeof CLIENT_OPTIONS &
   typeof TRACE_OPTIONS &
   typeof OWN_OPTIONS &
@@ -118,15 +124,15 @@ export const PRODUCER_OPTIONS: typeof CLIENT_OPTIONS &
 }
 
 /**
- * What a producer is made from. `Body` is what its serializer takes; without one bodies are text or bytes, so any other
- * `Body` needs one.
+ * The options of a `Producer`. `Body` is the input of its serializer, which is required unless bodies are strings or
+ * bytes.
  * @interface
  */
 export type ProducerOptions<Body = MessageBody> = Omit<OptionsInput<typeof PRODUCER_OPTIONS>, 'serializer'> & {
   producerGroup: string
-  /** Turns message bodies into bytes, for programs that send values. `jsonSerializer()` makes one. @default none */
-  serializer?: Serializer<Body> | undefined
-} & ([Body] extends [MessageBody] ? unknown : { serializer: Serializer<Body> })
+  /** Encodes the values that you send as `body`: `jsonSerializer<Order>()`, or a Standard Schema. @default none */
+  serializer?: Serializer<Body> | StandardSchema<unknown, Body> | undefined
+} & ([Body] extends [MessageBody] ? unknown : { serializer: Serializer<Body> | StandardSchema<unknown, Body> })
 /** The checked values of {@link PRODUCER_OPTIONS}. */
 export type ProducerConfig = OptionsOf<typeof PRODUCER_OPTIONS>
 
@@ -170,4 +176,11 @@ export function checkProducerConfig(config: ProducerConfig): ProducerConfig {
   const { namespace = impliedNamespace(config), producerGroup } = config
   if (namespace === undefined || producerGroup === '') return config
   return Object.freeze({ ...config, namespace, producerGroup: wrapNamespace(namespace, producerGroup) })
+}
+
+function parseSerializer(key: string, given: Serializer<unknown> | StandardSchema<unknown>): Serializer<unknown> {
+  if (typeof (given as Partial<Serializer<unknown>> | null)?.serialize === 'function')
+    return given as Serializer<unknown>
+  if (isStandardSchema(given)) return schemaSerializer(given)
+  throw new ConfigError(`option ${key} must have a method serialize, or be a Standard Schema such as a zod schema`)
 }

@@ -22,40 +22,45 @@ import { ProcessTelemetry } from './process-telemetry.js'
  * @packageDocumentation
  */
 
-/** The providers that get spans and metrics. */
+/** Options of {@link instrument}. */
 export interface InstrumentOptions {
   /** @default the global one */
   readonly tracerProvider?: TracerProvider | undefined
   /** @default the global one at the time of the call */
   readonly meterProvider?: MeterProvider | undefined
+  /**
+   * Makes each process span a child of its message's send span, so that one trace shows both. A call with several messages
+   * still starts its own trace. Links to the send spans are added either way. @default false
+   */
+  readonly processSpanAsChild?: boolean | undefined
 }
 
-/** Turns off what {@link instrument} has turned on. */
+/** The handle that {@link instrument} returns. */
 export interface Instrumentation extends Disposable {
-  /** Makes no new spans and metrics. Spans of sends that are on their way still end. */
+  /** Stops creating spans and metrics. Spans in progress still end. */
   disable(): void
 }
 
 const NAME = 'rocketmq-native'
 
 /**
- * Makes spans and metrics of all producers and push consumers in this process, also of those that exist already.
+ * Creates spans and metrics for all producers and push consumers in this process, including existing ones.
  *
- * - Each send gets a span. Its context travels in the properties of the message (`traceparent`, `tracestate`, by the
- *   global propagator).
- * - Each call of a push consumer's listener gets a span with links to the spans of the sends. What the listener does
- *   belongs to this span.
- * - Metrics count and time sends and calls, and tell how far behind consumers are.
+ * - Each send gets a span. The global propagator injects its context into the message's properties (`traceparent`,
+ *   `tracestate`).
+ * - Each listener call gets a span that links to the send spans, and is active while the listener runs.
+ * - Metrics count and time sends and listener calls, and report consumer lag.
  *
- * Errors in here go to `diag` of the API and reach no client.
+ * Instrumentation errors go to the API's `diag` logger, and never affect a client.
  */
-export function instrument({ tracerProvider, meterProvider }: InstrumentOptions = {}): Instrumentation {
+export function instrument(options: InstrumentOptions = {}): Instrumentation {
+  const { tracerProvider, meterProvider, processSpanAsChild = false } = options
   const tracer = (tracerProvider ?? trace.getTracerProvider()).getTracer(NAME)
   const meter = (meterProvider ?? metrics.getMeterProvider()).getMeter(NAME)
   const consumerMetrics = new ConsumerMetrics(meter)
   const ends = [
     follow('rocketmq-native:send', new SendTelemetry(tracer, meter)),
-    follow('rocketmq-native:process', new ProcessTelemetry(tracer, meter))
+    follow('rocketmq-native:process', new ProcessTelemetry(tracer, meter, processSpanAsChild))
   ]
   const disable = (): void => {
     for (const end of ends) end()

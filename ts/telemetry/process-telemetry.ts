@@ -14,12 +14,14 @@ interface Begun {
 /** Spans and metrics of message listeners. */
 export class ProcessTelemetry {
   readonly #tracer: Tracer
+  readonly #asChild: boolean
   readonly #consumedMessages: Counter
   readonly #duration: Histogram
   readonly #begun = new Map<ProcessEvent, Begun>()
   #onEmpty: (() => void) | undefined
 
-  constructor(tracer: Tracer, meter: Meter) {
+  constructor(tracer: Tracer, meter: Meter, asChild: boolean) {
+    this.#asChild = asChild
     this.#tracer = tracer
     this.#consumedMessages = meter.createCounter('messaging.client.consumed.messages', {
       unit: '{message}',
@@ -37,10 +39,10 @@ export class ProcessTelemetry {
     const { messages, topic } = event
     const attributes = { ...processAttributes(event), ...processSpanAttributes(event) }
     const options = { kind: SpanKind.CONSUMER, attributes, links: creationLinks(messages) }
-    const span = this.#tracer.startSpan(`${PROCESS} ${topic}`, options, ROOT_CONTEXT)
-    this.#begun.set(event, { span, startMs: performance.now() })
-    // One message has its baggage along; several may not have the same.
+    // The messages of a batch may have different contexts and baggage.
     const sent = messages.length === 1 ? propagation.extract(ROOT_CONTEXT, messages[0]!, PROPERTIES) : ROOT_CONTEXT
+    const span = this.#tracer.startSpan(`${PROCESS} ${topic}`, options, this.#asChild ? sent : ROOT_CONTEXT)
+    this.#begun.set(event, { span, startMs: performance.now() })
     const own = trace.setSpan(sent, span)
     event.within = listener => context.with(own, listener)
   }
@@ -58,7 +60,7 @@ export class ProcessTelemetry {
       attributes['error.type'] = type
       span.setAttribute('error.type', type)
       if (error !== undefined) span.recordException(error)
-      span.setStatus({ code: SpanStatusCode.ERROR, message: error?.message ?? 'the listener wants the messages again' })
+      span.setStatus({ code: SpanStatusCode.ERROR, message: error?.message ?? 'the listener requested a retry' })
     }
     span.end()
     this.#consumedMessages.add(event.messages.length, attributes)

@@ -8,8 +8,16 @@ import { freePort } from './ports.js'
 import { answers, brokerRegistered } from './raw-command.js'
 import { type BrokerProperties, type ServerProcess, untilReady, writeProperties } from './server-process.js'
 
-/** JVM flags of a server in a test. With TLS enabled, half of its start goes into a self-signed certificate. */
-export const SMALL_HEAP: readonly string[] = [...QUICK_JVM_FLAGS, '-Xms256m', '-Dtls.server.mode=disabled']
+/**
+ * JVM flags of a server in a test. With TLS enabled, half of its start goes into a self-signed certificate. Each thread that
+ * stores messages takes 4 MiB of direct memory, and the timer thread stalls for good when there is none left.
+ */
+export const SMALL_HEAP: readonly string[] = [
+  ...QUICK_JVM_FLAGS,
+  '-Xms256m',
+  '-XX:MaxDirectMemorySize=1g',
+  '-Dtls.server.mode=disabled'
+]
 
 /** Keeps an idle broker from using the CPU that other tests need. */
 const LOW_IDLE_CPU: BrokerProperties = {

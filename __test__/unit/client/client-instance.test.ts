@@ -285,7 +285,7 @@ describe('the client instance', () => {
       await settle()
     }
     assert.equal(reports.length, 1)
-    assert.match(reports[0]!, /another live client calls itself 10\.0\.0\.1@mine/)
+    assert.match(reports[0]!, /another live client has the same id 10\.0\.0\.1@mine/)
     // All clients are in the inner producer's group, whatever groups of their own they have.
     const groups = remoting
       .requestsOf(RequestCode.GET_PRODUCER_CONNECTION_LIST)

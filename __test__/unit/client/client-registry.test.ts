@@ -26,7 +26,7 @@ it('clients of one instance name that connect or sign differently are refused', 
       () => registry.getOrCreate(configOf(options), true),
       (error: unknown) => error instanceof ConfigError && text.test(error.message)
     )
-  refused({ credentials: CREDENTIALS }, /in use with other tls; give another instanceName/)
-  refused({ tls: true }, /in use with other credentials; give another instanceName/)
+  refused({ credentials: CREDENTIALS }, /in use with other tls; use another instanceName/)
+  refused({ tls: true }, /in use with other credentials; use another instanceName/)
   refused({ credentials: { ...CREDENTIALS, secretKey: 'another' }, tls: true }, /in use with other credentials/)
 })

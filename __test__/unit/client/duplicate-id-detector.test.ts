@@ -21,6 +21,6 @@ describe('a client whose id somebody else has too', () => {
     check(110, 'me', 'other', 'me')
     check(130, 'me', 'other', 'me')
     assert.equal(reports.length, 1)
-    assert.match(reports[0]!, /another live client calls itself me, .* group G\): all is lost; .* instanceName/)
+    assert.match(reports[0]!, /another live client has the same id me .* group G\): all is lost; .* instanceName/)
   })
 })

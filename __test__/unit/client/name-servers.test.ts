@@ -162,7 +162,9 @@ describe('the address server', () => {
       assert.ok(error instanceof RouteError)
       assert.equal(error.clientErrorCode, 10004)
       assert.match(error.message, /namesrvAddr and .* NAMESRV_ADDR are not set/)
-      assert.ok(error.message.includes(`http://${domain}/rocketmq/nsaddr cannot be asked (it answers with status 503)`))
+      assert.ok(
+        error.message.includes(`http://${domain}/rocketmq/nsaddr cannot be asked (it responded with status 503)`)
+      )
       return true
     })
     assert.equal(producer.state, 'START_FAILED')

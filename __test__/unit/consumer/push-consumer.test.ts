@@ -138,7 +138,7 @@ describe('the life of a push consumer', () => {
     writeFileSync(join(directory, '10.0.0.1@me', 'cg', 'offsets.json'), '{')
     const { consumer, reports } = setUp(t, { clientIP, messageModel: 'BROADCASTING', localOffsetStoreDir: directory })
     await consumer.start()
-    assert.match(reports.join(), /^loading the offsets of a broadcasting consumer: .* begins as a new one$/)
+    assert.match(reports.join(), /^loading the offsets of a broadcasting consumer: .* starts as a new one$/)
     await consumer.shutdown()
   })
 
@@ -181,7 +181,7 @@ describe('the life of a push consumer', () => {
     const [first, second] = [new PushConsumer(OPTIONS, registry), new PushConsumer(OPTIONS, registry)]
     for (const consumer of [first, second]) consumer.registerMessageListener(() => undefined)
     await first.start()
-    await assert.rejects(second.start(), /group cg exists/)
+    await assert.rejects(second.start(), /group cg already exists/)
     assert.equal(second.state, 'CREATE_JUST')
     await first.shutdown()
   })
@@ -215,7 +215,7 @@ describe('where to begin', () => {
     remoting.answers.set(RequestCode.QUERY_CONSUMER_OFFSET, () => ({ code: 1, remark: 'broken' }))
     await pulling(fixture, t)
     assert.deepEqual(consumer.assignedMessageQueues, [])
-    assert.match(reports[0]!, /finding where to begin .*broken/)
+    assert.match(reports[0]!, /finding the start offset of .*broken/)
     remoting.answers.set(RequestCode.QUERY_CONSUMER_OFFSET, () => ({ extFields: { offset: '7' } }))
     await tick(t, 1000)
     assert.equal(consumer.assignedMessageQueues.length, 2)
@@ -443,7 +443,7 @@ describe('the group', () => {
       body: Buffer.from(JSON.stringify({ consumerIdList: [clientId, clientId] }))
     }))
     for (let round = 0; round < 5; round++) await tick(t, 20_000)
-    const told = reports.filter(report => report.includes(`another live client calls itself ${clientId}`))
+    const told = reports.filter(report => report.includes(`another live client has the same id ${clientId}`))
     assert.equal(told.length, 1)
     await consumer.shutdown()
   })
@@ -575,7 +575,7 @@ describe('a message the listener fails at', () => {
     await pulling(fixture, t)
     remoting.pulls.find(({ extFields }) => extFields['topic'] === 'T')!.answer(found([100]))
     await settle()
-    assert.match(reports[0]!, /giving .* sent to the group as a new message instead: connection lost/)
+    assert.match(reports[0]!, /sending .* sent to the group as a new message instead: connection lost/)
     const sends = remoting.requestsOf(RequestCode.SEND_MESSAGE_V2)
     assert.deepEqual(
       new Set(sends.map(({ address }) => address)),
@@ -598,17 +598,14 @@ describe('a message the listener fails at', () => {
     const fixture = setUp(t, {}, () => assert.fail('no listener can read it'))
     const { remoting, consumer } = fixture
     remoting.route({ T: { a: 2 }, '%RETRY%cg': { a: 1 } })
-    remoting.answers.set(
-      RequestCode.CONSUMER_SEND_MSG_BACK,
-      ({ address }) => new ConnectionError('connection lost', address)
-    )
     await pulling(fixture, t)
     const messages = recordsAt([100])
     messages.writeInt32BE(0x201, 36)
     remoting.pulls[0]!.answer({ ...found([100]), messages, unreadable: '100: malformed' })
     await settle()
-    assert.equal(remoting.requestsOf(RequestCode.CONSUMER_SEND_MSG_BACK)[0]!.extFields['delayLevel'], -1)
-    assert.equal(remoting.requestsOf(RequestCode.SEND_MESSAGE_V2)[0]!.extFields['f'], 0x201)
+    const { f: sysFlag, j: reconsumeTimes, l: limit } = remoting.requestsOf(RequestCode.SEND_MESSAGE_V2)[0]!.extFields
+    assert.equal(sysFlag, 0x201)
+    assert.ok(Number(reconsumeTimes) > Number(limit), 'it is a dead letter')
     await consumer.shutdown()
   })
 
@@ -622,7 +619,7 @@ describe('a message the listener fails at', () => {
     await pulling(fixture, t)
     remoting.pulls[0]!.answer(found([100]))
     await settle()
-    assert.match(reports[0]!, /back to the broker for redelivery: .*not supported/)
+    assert.match(reports[0]!, /back to the broker for a retry: .*not supported/)
     await tick(t, 5000)
     assert.equal(remoting.requestsOf(RequestCode.CONSUMER_SEND_MSG_BACK).length, 2)
     await consumer.shutdown()

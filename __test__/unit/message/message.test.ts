@@ -45,7 +45,7 @@ describe('Message', () => {
 
   for (const name of ['KEYS', 'UNIQ_KEY', 'DELAY', '__LITE_TOPIC', 'TIMER_DELIVER_MS']) {
     it(`refuses the reserved name ${name} for a user property`, () => {
-      assert.throws(() => new Message({ topic: 'T', body: 'b' }).putUserProperty(name, 'v'), /used by the system/)
+      assert.throws(() => new Message({ topic: 'T', body: 'b' }).putUserProperty(name, 'v'), /is reserved/)
     })
   }
 
@@ -97,7 +97,7 @@ describe('Message', () => {
     assert.throws(() => new Message({ topic: 'T', body: 'b', delayMs: 5, delayTimeLevel: 1 }), /one delay/)
     assert.throws(() => new Message({ topic: 'T', body: 'b', deliverAt: new Date(Number.NaN) }), InvalidArgumentError)
     const message = new Message({ topic: 'T', body: 'b', delayMs: 5 })
-    assert.throws(() => (message.deliverTimeMs = 1), /deliverTimeMs cannot be set beside the delay TIMER_DELAY_MS/)
+    assert.throws(() => (message.deliverTimeMs = 1), /deliverTimeMs cannot be combined with the delay TIMER_DELAY_MS/)
     message.delayTimeMs = 0
     assert.equal(message.delayed, false)
     message.deliverTimeMs = 1

@@ -105,7 +105,7 @@ describe('the life of a producer', () => {
     const first = new Producer(options, registry)
     const second = new Producer(options, registry)
     await first.start()
-    await assert.rejects(second.start(), /group pg exists on client .*@shared/)
+    await assert.rejects(second.start(), /group pg already exists on client .*@shared/)
     assert.equal(second.state, 'CREATE_JUST')
     await first.shutdown()
     await second.start()

@@ -131,13 +131,20 @@ describe('a message sent in a transaction', () => {
   })
 
   it('is rolled back, or left to a check, as the local transaction of the listener says', async () => {
-    const states: (LocalTransactionState | undefined)[] = ['ROLLBACK_MESSAGE', 'UNKNOW', undefined]
+    const states: (LocalTransactionState | 'UNKNOWN' | undefined)[] = [
+      'ROLLBACK_MESSAGE',
+      'UNKNOW',
+      'UNKNOWN',
+      undefined
+    ]
     const listener = { ...unknown, executeLocalTransaction: (_message: Message, turn: number) => states[turn] }
     const { producer, ends } = await setUp({ transactionListener: listener })
-    for (const turn of states.keys()) await producer.sendMessageInTransaction(MESSAGE, turn)
+    for (const turn of states.keys()) {
+      assert.equal((await producer.sendMessageInTransaction(MESSAGE, turn)).localTransactionError, undefined)
+    }
     assert.deepEqual(
       ends().map(({ extFields }) => extFields['commitOrRollback']),
-      [12, 0, 0]
+      [12, 0, 0, 0]
     )
     await producer.shutdown()
   })

@@ -249,6 +249,6 @@ describe('a start that fails', () => {
     controller.abort()
     await shutdown
     t.mock.timers.tick(10_000)
-    await assert.rejects(starting, /the function namesrvAddr failed: it did not answer within 10000 ms/)
+    await assert.rejects(starting, /the function namesrvAddr failed: it did not return within 10000 ms/)
   })
 })

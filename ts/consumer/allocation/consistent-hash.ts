@@ -28,7 +28,7 @@ export function allocateMessageQueueConsistentHash(
   customHashFunction: HashFunction = md5Hash
 ): AllocateMessageQueueStrategy {
   if (!Number.isSafeInteger(virtualNodeCnt) || virtualNodeCnt < 0) {
-    throw new InvalidArgumentError(`virtualNodeCnt must be a whole number from 0, not ${quoted(virtualNodeCnt)}`)
+    throw new InvalidArgumentError(`virtualNodeCnt must be a non-negative integer, not ${quoted(virtualNodeCnt)}`)
   }
   return {
     name: 'CONSISTENT_HASH',

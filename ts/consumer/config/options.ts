@@ -9,20 +9,28 @@ import { MAX_TIMER_MS, bool, custom, int, timeMs, oneOf, optionalFunction, readO
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { Deserializer } from '../../message/serializer.js'
 import { TRACE_OPTIONS } from '../../trace/options.js'
-import type { DeserializerOption, StandardSchema } from './deserializer.js'
+import type { StandardSchema } from '../../message/schema.js'
+import type { DeserializerOption } from './deserializer.js'
 import { parseDeserializer } from './deserializer.js'
 import type { OffsetStorage } from './offset-storage.js'
 import { allocateMessageQueueAveragely } from '../allocation/averagely.js'
 import type { AllocateMessageQueueStrategy } from '../allocation/strategy.js'
 import type { RetryOptions } from './retry.js'
 import { parseRetry } from './retry.js'
+import type { RateLimit, RateLimitOptions } from './rate-limit.js'
+import { parseRateLimit } from './rate-limit.js'
+import type { FailureRedactor } from './record-failure.js'
+import { parseRecordFailure } from './record-failure.js'
 
 /** The longest time a timer can wait, in minutes. */
 const MAX_CONSUME_TIMEOUT = Math.floor(MAX_TIMER_MS / 60_000)
 
+/** The longest invisible time that Apache's proxy accepts: 12 hours. */
+export const MAX_INVISIBLE_TIME_MS = 43_200_000
+
 /**
- * Called when this member has got other queues of a topic (`client/consumer/MessageQueueListener.java`). `mqAll` are
- * all queues of the topic, `mqAssigned` those of this member.
+ * Called when this member's assigned queues of a topic change (`client/consumer/MessageQueueListener.java`). `mqAll`
+ * has all queues of the topic, and `mqAssigned` those of this member.
  */
 export type MessageQueueListener = (
   topic: string,
@@ -32,18 +40,28 @@ export type MessageQueueListener = (
 
 /** Options that only a push consumer has (`client/consumer/DefaultMQPushConsumer.java`). Times are milliseconds. */
 const OWN_OPTIONS = {
-  /**
-   * The name of the consumer group. Its members share the messages, and all of them subscribe to the same. Required.
-   */
+  /** The consumer group. Its members share the messages, and must have the same subscriptions. Required. */
   consumerGroup: str(''),
   /**
-   * `'CLUSTERING'`: the members of the group share the messages. `'BROADCASTING'`: each member gets all of them.
+   * `'CLUSTERING'`: each message goes to one member of the group. `'BROADCASTING'`: every member gets every message.
    * @default 'CLUSTERING'
    */
   messageModel: oneOf([MessageModel.CLUSTERING, MessageModel.BROADCASTING], MessageModel.CLUSTERING),
   /**
-   * Where a new group begins to read a queue: at its end, at its beginning (`'CONSUME_FROM_FIRST_OFFSET'`) or at a time
-   * (`'CONSUME_FROM_TIMESTAMP'`). A group that has an offset goes on there.
+   * `'PULL'`: each queue is assigned to one member. `'POP'`: all members take messages from all queues, as their workers
+   * become free. POP needs RocketMQ 5 or this package's broker, and does not preserve order.
+   * @default 'PULL'
+   */
+  consumeMode: oneOf(['PULL', 'POP'], 'PULL'),
+  /**
+   * In POP mode, how long a received message is hidden from other members, in milliseconds, from 1000 to 43200000. It is
+   * renewed while the listener runs, so it only decides how soon the messages of a crashed consumer are redelivered.
+   * @default 30000
+   */
+  invisibleTimeMs: int(30_000, 1_000, MAX_INVISIBLE_TIME_MS),
+  /**
+   * Where a new group starts in each queue: at the end, at the beginning (`'CONSUME_FROM_FIRST_OFFSET'`) or at a time
+   * (`'CONSUME_FROM_TIMESTAMP'`). Ignored once the group has an offset.
    * @default 'CONSUME_FROM_LAST_OFFSET'
    */
   consumeFromWhere: oneOf(
@@ -55,11 +73,12 @@ const OWN_OPTIONS = {
     ConsumeFromWhere.CONSUME_FROM_LAST_OFFSET
   ),
   /**
-   * The time for `'CONSUME_FROM_TIMESTAMP'`: a Date, milliseconds since 1970, or Java's `yyyyMMddHHmmss` in local time.
-   * @default half an hour before the consumer is made
+   * The start time for `'CONSUME_FROM_TIMESTAMP'`: a Date, milliseconds since the epoch, or Java's `yyyyMMddHHmmss` in
+   * local time.
+   * @default 30 minutes before the consumer starts
    */
   consumeTimestamp: custom<number | undefined, Date | number | string>(undefined, parseTime),
-  /** Decides which member of the group reads which queue. @default `allocateMessageQueueAveragely` */
+  /** Assigns queues to the members of the group. @default `allocateMessageQueueAveragely` */
   allocateMessageQueueStrategy: custom<AllocateMessageQueueStrategy, AllocateMessageQueueStrategy>(
     allocateMessageQueueAveragely,
     (key, given) => {
@@ -67,37 +86,44 @@ const OWN_OPTIONS = {
       return given
     }
   ),
-  /** The consumer calls it whenever this member has got other queues. @default none */
+  /** Called when this member's assigned queues change. @default none */
   messageQueueListener: optionalFunction<MessageQueueListener>(),
   /**
-   * Keeps the offsets of the group in a place of your own, such as a database.
-   * @default none: the brokers keep them, with `'BROADCASTING'` a file does
+   * Stores the group's offsets in your own storage, such as a database.
+   * @default the brokers, or a local file with `'BROADCASTING'`
    */
   offsetStore: custom<OffsetStorage | undefined, OffsetStorage>(undefined, (key, given) => {
     if (typeof given?.readOffset === 'function' && typeof given.persist === 'function') return given
     throw new ConfigError(`option ${key} must have the methods readOffset and persist`)
   }),
   /**
-   * Turns message bodies into values, which messages have as `value`. Take `jsonSerializer<Order>()`, or a schema of
-   * zod or another library that follows Standard Schema. @default none: messages have only their `body`
+   * Parses each body into `message.value`. Pass `jsonSerializer<Order>()`, or a Standard Schema (zod, valibot,
+   * arktype), which also validates it.
+   * @default none
    */
   deserializer: custom<Deserializer<unknown> | undefined, Deserializer<unknown> | StandardSchema<unknown>>(
     undefined,
     parseDeserializer
   ),
   /**
-   * What happens to a message that the `deserializer` cannot read, besides the report. `deadLetter`: it is a dead
-   * letter at once (with `BROADCASTING` it is dropped). `skip`: nobody gets it. `fail`: the listener gets it, and
-   * reading its `value` throws. @default 'deadLetter'
+   * What to do with a message that the `deserializer` rejects, besides reporting it. `'deadLetter'` dead-letters it
+   * immediately (with `'BROADCASTING'` it is dropped). `'skip'` drops it. `'fail'` delivers it, and reading its
+   * `value` throws.
+   * @default 'deadLetter'
    */
   whenUnreadable: oneOf(['deadLetter', 'skip', 'fail'], 'deadLetter'),
-  /** How many calls of the listener are in flight at once. @default 20 */
+  /** The maximum number of concurrent listener calls. @default 20 */
   consumeThreadMax: int(20, 1, 1_000),
-  /** How many messages a call of the listener gets at most. @default 1 */
+  /**
+   * Passes at most `max` messages to the listener in any period of `intervalMs` (1000 by default), such as
+   * `{ max: 100 }`. The limit applies to each consumer, not to the group. @default none
+   */
+  rateLimit: custom<RateLimit | undefined, RateLimitOptions>(undefined, parseRateLimit),
+  /** The maximum number of messages in one listener call. @default 1 */
   consumeMessageBatchMaxSize: int(1, 1, 1_024),
   /**
-   * Time that a call of the listener may take, in minutes. After it the messages count as failed and come again,
-   * another call takes its place, and the consumer reports a `ConsumeTimeoutError`. An orderly call is only reported.
+   * The time limit of a listener call, in minutes. A call that exceeds it is reported as a `ConsumeTimeoutError`, its
+   * messages are retried, and its worker is replaced. An orderly call is only reported.
    * @default 15
    */
   consumeTimeout: custom<number, number>(15, (key, given) => {
@@ -107,22 +133,20 @@ const OWN_OPTIONS = {
     )
   }),
   /**
-   * How long a queue waits after an orderly listener failed, in milliseconds, from 10 to 30000. Then the same messages
-   * come again. The context of a call can set another time. @default 1000
+   * The delay before an orderly listener's failed messages are retried, in milliseconds, from 10 to 30000.
+   * `retry.backoff` and the call's context override it.
+   * @default 1000
    */
   suspendCurrentQueueTimeMillis: int(1_000, 10, 30_000),
-  /**
-   * The consumer stops pulling from a queue while the offsets of its unfinished messages are further apart than this.
-   * @default 2000
-   */
+  /** Pulling from a queue pauses while the offsets of its unfinished messages span more than this. @default 2000 */
   consumeConcurrentlyMaxSpan: int(2_000, 1, 65_535),
-  /** The consumer stops pulling from a queue while it holds more messages of it than this. @default 1000 */
+  /** Pulling from a queue pauses while more than this many of its messages are buffered. @default 1000 */
   pullThresholdForQueue: int(1_000, 1, 65_535),
-  /** The consumer stops pulling from a queue while it holds more MiB of it than this. @default 100 */
+  /** Pulling from a queue pauses while more than this many MiB of it are buffered. @default 100 */
   pullThresholdSizeForQueue: int(100, 1, 1_024),
-  /** Like `pullThresholdForQueue`, for all queues of the consumer together; −1 sets no such limit. @default -1 */
+  /** Like `pullThresholdForQueue`, but divided among all of the consumer's queues; −1 disables it. @default -1 */
   pullThresholdForTopic: int(-1, -1, 6_553_500),
-  /** Like `pullThresholdSizeForQueue`, for all queues of the consumer together; −1 sets no such limit. @default -1 */
+  /** Like `pullThresholdSizeForQueue`, but divided among all of the consumer's queues; −1 disables it. @default -1 */
   pullThresholdSizeForTopic: int(-1, -1, 102_400),
   /** Pause between a pull that found messages and the next one, in milliseconds. @default 0 */
   pullInterval: int(0, 0, 65_535),
@@ -130,32 +154,38 @@ const OWN_OPTIONS = {
   pullBatchSize: int(32, 1, 1_024),
   /** How many bytes a pull brings at most, from brokers that know this limit. @default 262144 */
   pullBatchSizeInBytes: int(256 * 1024, 1),
-  /** Each pull says what the consumer subscribes to, not the heartbeats alone. @default false */
+  /** Sends the subscription with every pull request, not only with heartbeats. @default false */
   postSubscriptionWhenPull: bool(false),
   /**
-   * How often a message that failed comes again before it goes to the dead letter queue; −1 stands for the
-   * group's `retryMaxTimes` on the broker (16 unless changed), and for no limit with an orderly listener.
+   * How many times a failed message is retried before it becomes a dead letter. −1 uses the group's `retryMaxTimes` on
+   * the broker (16 unless changed), and means no limit for an orderly listener.
    * @default -1
    */
   maxReconsumeTimes: int(-1, -1, 1_000_000),
   /**
-   * How often and when messages come again after the listener failed, such as `{ attempts: 5, backoff: 10_000 }`.
-   * `attempts` counts the first delivery too.
-   * @default as `maxReconsumeTimes` says, after delays that grow
+   * The total number of `attempts`, including the first, and the `backoff` between them in milliseconds, such as `{
+   * attempts: 5, backoff: 10_000 }`.
+   * @default `maxReconsumeTimes`, with growing delays
    */
   retry: custom<RetryOptions, RetryOptions>({}, parseRetry),
-  /** Pause after a pull that failed, in milliseconds. @default 1000 */
+  /**
+   * Whether the name and message of a listener's error are stored with retries and dead letters, as `message.failure`.
+   * To redact them, pass a function that takes the error and the message and returns `{ name, message }` or undefined.
+   * @default true
+   */
+  recordFailure: custom<boolean | FailureRedactor>(true, parseRecordFailure),
+  /** The delay after a failed pull or POP request, in milliseconds. @default 1000 */
   pullTimeDelayMillsWhenException: timeMs(1_000, 1),
   /**
-   * With `'BROADCASTING'` the consumer keeps its offsets here, in `<clientId>/<consumerGroup>/offsets.json`.
+   * With `'BROADCASTING'`, offsets are stored in `<clientId>/<consumerGroup>/offsets.json` under this directory.
    * @default `.rocketmq_offsets` in the home directory
    */
   localOffsetStoreDir: str(join(homedir(), '.rocketmq_offsets')),
-  /** Time that `shutdown()` waits for the listener, in milliseconds. Java does not wait by default. @default 30000 */
+  /** How long `shutdown()` waits for running listener calls, in milliseconds. Java's default is 0. @default 30000 */
   awaitTerminationMillisWhenShutdown: int(30_000, 0)
 }
 
-/** All options of a push consumer. The type has names because tsc drops the docstrings of a table that another file spreads. */
+/** All options of a push consumer. The type is spelt out because tsc drops the docstrings of a spread table. */
 export const PUSH_CONSUMER_OPTIONS: typeof CLIENT_OPTIONS & typeof TRACE_OPTIONS & typeof OWN_OPTIONS = {
   ...CLIENT_OPTIONS,
   ...TRACE_OPTIONS,
@@ -170,7 +200,7 @@ export type PushConsumerInit<Value = unknown> = PushConsumerOptions<Value>
 
 /** The checked values of {@link PUSH_CONSUMER_OPTIONS}. */
 export type PushConsumerConfig = OptionsOf<typeof PUSH_CONSUMER_OPTIONS>
-/** Those of them that any member of a group goes by, whatever becomes of its messages. */
+/** The options that apply to any member of a group, however it delivers its messages. */
 export type MemberConfig = Omit<PushConsumerConfig, keyof typeof TRACE_OPTIONS | ListenerOption> & {
   readonly brokerSuspendMaxTimeMillis?: number
   readonly consumerTimeoutMillisWhenSuspend?: number
@@ -180,16 +210,34 @@ type ListenerOption =
   | 'consumeMessageBatchMaxSize'
   | 'suspendCurrentQueueTimeMillis'
   | 'retry'
+  | 'rateLimit'
   | 'deserializer'
   | 'whenUnreadable'
 
-/** Checks the options, and puts the group into its namespace (`client/consumer/DefaultMQPushConsumer.java#start`). */
+/** @throws ConfigError */
 export function readPushConsumerOptions(given: PushConsumerOptions): PushConsumerConfig {
   const config = readOptions('PushConsumer', PUSH_CONSUMER_OPTIONS, given)
+  if (config.consumeMode === 'POP') checkPopMode(config)
+  return resolveGroupOptions(config)
+}
+
+/** With POP the broker tracks the group's progress. */
+function checkPopMode({ messageModel, consumeFromWhere, offsetStore }: PushConsumerConfig): void {
+  const conflict =
+    (messageModel === MessageModel.BROADCASTING && "messageModel 'BROADCASTING'") ||
+    (consumeFromWhere === ConsumeFromWhere.CONSUME_FROM_TIMESTAMP && "consumeFromWhere 'CONSUME_FROM_TIMESTAMP'") ||
+    (offsetStore !== undefined && 'offsetStore')
+  if (conflict) throw new ConfigError(`option ${conflict} needs consumeMode 'PULL'; POP mode does not support it`)
+}
+
+/** Applies the namespace to the group (`client/consumer/DefaultMQPushConsumer.java#start`), and `retry.attempts` to the limit. */
+export function resolveGroupOptions<
+  Config extends Pick<PushConsumerConfig, 'namespace' | 'namesrvAddr' | 'consumerGroup' | 'retry' | 'maxReconsumeTimes'>
+>(config: Config): Config {
   const { namespace = impliedNamespace(config), consumerGroup } = config
   const { attempts } = config.retry
   if (attempts !== undefined && config.maxReconsumeTimes >= 0) {
-    throw new ConfigError('options retry.attempts and maxReconsumeTimes say the same: give one of them')
+    throw new ConfigError('options retry.attempts and maxReconsumeTimes are mutually exclusive; set only one')
   }
   return Object.freeze({
     ...config,

@@ -1,22 +1,23 @@
-import { ConfigError, quoted } from '../../errors.js'
+import type { ErrorReporter } from '../../diagnostics.js'
+import { ConfigError, quoted, toError } from '../../errors.js'
 import { MAX_TIMER_MS } from '../../options.js'
 import type { MessageExt } from '../../message/message-ext.js'
 
 /** How often and when a message is redelivered after the listener failed. */
 export interface RetryOptions {
   /**
-   * How many deliveries a message gets in all, the first one included. After them it is a dead letter. @default as
-   * `maxReconsumeTimes` says
+   * The total number of deliveries, including the first, before a message becomes a dead letter. @default
+   * `maxReconsumeTimes` + 1
    */
   readonly attempts?: number | undefined
   /**
-   * The wait before the next delivery, in milliseconds, or a function that returns it. `attempt` is 1 after the first
+   * The delay before the next delivery, in milliseconds, or a function that returns it. `attempt` is 1 after the first
    * failure.
    *
-   * The message waits for the shortest of its broker's delay levels that is long enough. With an orderly
-   * listener the wait is exact, from 10 ms to 30 s.
+   * In pull mode it is rounded up to one of the broker's delay levels. For an orderly listener it is exact, but
+   * clamped to between 10 ms and 30 s. With POP it is capped at 12 hours.
    *
-   * @default 10 s, then 30 s, 1 min and so on; with an orderly listener `suspendCurrentQueueTimeMillis`
+   * @default 10 s, 30 s, 1 min and so on; `suspendCurrentQueueTimeMillis` for an orderly listener
    */
   readonly backoff?: number | ((attempt: number, message: MessageExt) => number) | undefined
 }
@@ -30,24 +31,29 @@ export function parseRetry(key: string, given: RetryOptions): RetryOptions {
   }
   const { attempts, backoff, ...rest } = given
   const [unknown] = Object.keys(rest)
-  if (unknown !== undefined) throw new ConfigError(`option ${key} has attempts and backoff, no ${unknown}`)
+  if (unknown !== undefined) throw new ConfigError(`option ${key} takes attempts and backoff, not ${unknown}`)
   if (attempts !== undefined && (!Number.isSafeInteger(attempts) || attempts < 1 || attempts > 1_000_001)) {
     throw new ConfigError(`option ${key}.attempts must be a whole number from 1 to 1000001, not ${quoted(attempts)}`)
   }
   if (typeof backoff !== 'function' && backoff !== undefined && !isWait(backoff)) {
     throw new ConfigError(
-      `option ${key}.backoff must be milliseconds or a function that tells them, not ${quoted(backoff)}`
+      `option ${key}.backoff must be milliseconds or a function that returns them, not ${quoted(backoff)}`
     )
   }
   return Object.freeze({ attempts, backoff })
 }
 
-/** The wait before a message is redelivered, in milliseconds. @throws ConfigError when the function gives none */
-export function backoffOf(backoff: NonNullable<RetryOptions['backoff']>, message: MessageExt): number {
-  if (typeof backoff === 'number') return backoff
-  const ms = backoff(message.reconsumeTimes + 1, message)
-  if (isWait(ms)) return ms
-  throw new ConfigError(`the function of the option retry.backoff must return milliseconds, not ${quoted(ms)}`)
+/** The delay before a message is retried, in milliseconds. Undefined if `backoff` is not set, or its function fails. */
+export function backoffOf({ backoff }: RetryOptions, message: MessageExt, report: ErrorReporter): number | undefined {
+  if (typeof backoff !== 'function') return backoff
+  try {
+    const ms = backoff(message.reconsumeTimes + 1, message)
+    if (isWait(ms)) return ms
+    throw new ConfigError(`the function of the option retry.backoff must return milliseconds, not ${quoted(ms)}`)
+  } catch (error) {
+    report(toError(error), 'computing the back-off of a message')
+    return undefined
+  }
 }
 
 function isWait(ms: unknown): ms is number {

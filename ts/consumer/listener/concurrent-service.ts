@@ -1,22 +1,26 @@
 import type { ConsumeMessageDirectlyResult } from '../../client/consumer-info.js'
 import type { ErrorReporter } from '../../diagnostics.js'
+import { failedMessage } from '../../diagnostics.js'
 import { NotSupportedError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { isReadable } from '../../message/sys-flag.js'
-import type { Arrivals } from '../queues/arrivals.js'
+import type { Arrivals, HeldMessages } from '../queues/arrivals.js'
 import { consumeDirectly, queueOf } from './consume-directly.js'
 import { ConsumeTimeoutError } from './timeout-error.js'
 import type { ListenerCalls } from './worker.js'
 import { ListenerWorker } from './worker.js'
-import type { ProcessQueue } from '../queues/process-queue.js'
 import { DEAD_LETTER } from '../member/send-back.js'
 import type { MessageListenerConcurrently } from './types.js'
-import { ConsumeConcurrentlyContext, acknowledgedBy, isShutdownAbort } from './types.js'
+import { ConsumeConcurrentlyContext, acknowledgedBy, isShutdownAbort, statusError } from './types.js'
 import { InFlight } from '../queues/in-flight.js'
 import { timers } from '../../timers.js'
 import type { Frame } from '../queues/call-stack.js'
 import { CallTimeouts } from './call-timeouts.js'
+import type { RateLimit } from '../config/rate-limit.js'
+import { decompressionError } from '../member/typed-arrivals.js'
+import { NonRetryableError } from './non-retryable-error.js'
+import { RateLimiter } from './rate-limiter.js'
 
 /** What failed and could not be sent back to the broker is tried again here after this long, as in Java. */
 const SUBMIT_LATER_MS = 5_000
@@ -30,7 +34,7 @@ const COMPACT_AFTER = 256
 /** Messages that wait for the listener. */
 interface Pulled {
   readonly messages: readonly MessageExt[]
-  readonly processQueue: ProcessQueue
+  readonly processQueue: HeldMessages
   /** Index of the first one not yet taken by a worker. */
   position: number
 }
@@ -44,6 +48,9 @@ export interface ConsumeServiceOptions {
   readonly concurrency: number
   /** Most messages of a call. */
   readonly batchMaxSize: number
+  readonly rateLimit?: RateLimit | undefined
+  /** Called when {@link ConsumeConcurrentlyService.capacity} may have grown. */
+  readonly onCapacity?: () => void
   /** How long a call may take, in milliseconds, before its messages count as failed. */
   readonly timeoutMs: number
   /** The delay level of messages whose call timed out. @default 3 */
@@ -51,9 +58,9 @@ export interface ConsumeServiceOptions {
   /** See {@link Arrivals.maxSpan}. */
   readonly maxSpan: number
   /** Asks the broker to deliver a message again later; undefined when failed messages are dropped (broadcasting). */
-  readonly sendMessageBack: ((message: MessageExt, delayLevel: number) => Promise<void>) | undefined
+  readonly sendMessageBack: ((message: MessageExt, delayLevel: number, error: Error) => Promise<void>) | undefined
   /** Everything of the queue below `offset` is consumed. */
-  readonly commit: (processQueue: ProcessQueue, offset: number) => void
+  readonly commit: (processQueue: HeldMessages, offset: number) => void
   readonly report: ErrorReporter
 }
 
@@ -71,6 +78,7 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
   readonly #inFlight = new InFlight()
   readonly frameName = this.#inFlight.frameName
   readonly #timeouts: CallTimeouts<Worker>
+  readonly #limiter: RateLimiter | undefined
   #stopped = false
   readonly #later = new Set<NodeJS.Timeout>()
 
@@ -78,6 +86,12 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
     this.#options = options
     this.#workers = Array.from({ length: options.concurrency }, () => new ListenerWorker(this, options.listener))
     this.#idle = [...this.#workers]
+    this.#limiter =
+      options.rateLimit &&
+      new RateLimiter(options.rateLimit, () => {
+        this.#work()
+        options.onCapacity?.()
+      })
     this.#timeouts = new CallTimeouts(this.#workers, options.timeoutMs, (worker, heldMs) =>
       this.#replace(worker, heldMs)
     )
@@ -91,18 +105,36 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
     return this.#options.maxSpan
   }
 
+  /** How many more messages could start right now. */
+  get capacity(): number {
+    let free = Math.min(this.#idle.length * this.#options.batchMaxSize, this.#limiter?.available() ?? Infinity)
+    for (const { messages, position } of this.#waiting.slice(this.#first)) free -= messages.length - position
+    return free
+  }
+
+  /** Removes and returns the messages that arrived before this time and have not started. */
+  withdraw(beforeMs: number): MessageExt[] {
+    const waiting = this.#waiting.slice(this.#first)
+    const isStale = ({ processQueue }: Pulled): boolean => processQueue.heldSinceMs < beforeMs
+    if (!waiting.some(isStale)) return []
+    this.#waiting = waiting.filter(pulled => !isStale(pulled))
+    this.#first = 0
+    this.#options.onCapacity?.()
+    return waiting.filter(isStale).flatMap(({ messages, position }) => messages.slice(position))
+  }
+
   /** Messages of one queue, in order, for the listener; those that it could not read fail without it. */
-  take(messages: readonly MessageExt[], processQueue: ProcessQueue): void {
+  take(messages: readonly MessageExt[], processQueue: HeldMessages): void {
     if (this.#stopped || processQueue.dropped || messages.length === 0) return
     const readable = messages.every(isReadable) ? messages : messages.filter(isReadable)
     if (readable.length < messages.length) {
       const unreadable = messages.filter(message => !isReadable(message))
       // To deliver them again would not help: they become dead letters, as they are stored.
-      this.#fail(unreadable, processQueue, DEAD_LETTER)
+      this.#fail(unreadable, processQueue, DEAD_LETTER, decompressionError())
     }
     if (readable.length === 0) return
     this.#waiting.push({ messages: readable, processQueue, position: 0 })
-    while (this.#first < this.#waiting.length && this.#idle.length > 0) void this.#idle.pop()!.run()
+    this.#work()
   }
 
   async stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
@@ -112,6 +144,7 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
     for (const timer of this.#later) timers.clearTimeout(timer)
     this.#later.clear()
     this.#timeouts.stop()
+    this.#limiter?.stop()
     return this.#inFlight.drain(deadlineMs, signal)
   }
 
@@ -136,7 +169,12 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
         continue
       }
       const { messages, position } = pulled
-      const end = Math.min(position + this.#options.batchMaxSize, messages.length)
+      let end = Math.min(position + this.#options.batchMaxSize, messages.length)
+      if (this.#limiter !== undefined) {
+        end = Math.min(end, position + this.#limiter.available())
+        if (end === position) break
+        this.#limiter.take(end - position)
+      }
       worker.messages = position === 0 && end === messages.length ? messages : messages.slice(position, end)
       this.#timeouts.watch()
       worker.source = pulled
@@ -146,6 +184,7 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
       return true
     }
     this.#idle.push(worker)
+    this.#options.onCapacity?.()
     return false
   }
 
@@ -162,14 +201,22 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
       this.threw(worker, context, error)
       return
     }
-    this.#settle(worker, acknowledged, context.delayLevelWhenNextConsume)
+    this.#settle(worker, acknowledged, context.delayLevelWhenNextConsume, undefined)
   }
 
-  threw(worker: Worker, context: ConsumeConcurrentlyContext, error: unknown): void {
+  threw(worker: Worker, context: ConsumeConcurrentlyContext, thrown: unknown): void {
+    const error = toError(thrown)
     if (!isShutdownAbort(context, error)) {
-      this.#options.report(toError(error), `the message listener (${context.messageQueue.toString()})`)
+      const doing = `the message listener (${context.messageQueue.toString()})`
+      this.#options.report(error, doing, failedMessage(worker.messages))
     }
-    this.#settle(worker, 0, context.delayLevelWhenNextConsume)
+    this.#settle(worker, 0, error instanceof NonRetryableError ? DEAD_LETTER : context.delayLevelWhenNextConsume, error)
+  }
+
+  #work(): void {
+    while (this.#first < this.#waiting.length && this.#idle.length > 0 && this.#limiter?.available() !== 0) {
+      void this.#idle.pop()!.run()
+    }
   }
 
   /**
@@ -177,7 +224,7 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
    * by now, or this member after a reset, gets all of them again: what is said of them changes nothing
    * (`ConsumeMessageConcurrentlyService.java#ConsumeRequest`).
    */
-  #settle(worker: Worker, acknowledged: number, delayLevel: number): void {
+  #settle(worker: Worker, acknowledged: number, delayLevel: number, error: Error | undefined): void {
     const { messages, replaced } = worker
     const processQueue = worker.source!.processQueue
     if (!processQueue.offsetReleased) {
@@ -187,7 +234,9 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
       if (!replaced) processQueue.stats.consumed += acknowledged
       // The shutdown may have caused the failure, so the messages stay unfinished and use up no attempt.
       const isInterrupted = this.#stopped && delayLevel >= 0
-      if (!replaced && !all && !isInterrupted) this.#fail(messages.slice(acknowledged), processQueue, delayLevel)
+      if (!replaced && !all && !isInterrupted) {
+        this.#fail(messages.slice(acknowledged), processQueue, delayLevel, error ?? statusError('RECONSUME_LATER'))
+      }
     }
     if (!replaced) this.#inFlight.ended(processQueue)
   }
@@ -200,21 +249,30 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
   #replace(worker: Worker, heldMs: number): void {
     const { timeoutMs, timeoutDelayLevel = TIMED_OUT, listener, report } = this.#options
     const error = new ConsumeTimeoutError(worker.messages, heldMs, timeoutMs)
-    report(error, `the message listener (${worker.source!.processQueue.userQueue.toString()})`)
-    this.#settle(worker, 0, timeoutDelayLevel)
+    report(
+      error,
+      `the message listener (${worker.source!.processQueue.userQueue.toString()})`,
+      failedMessage(worker.messages)
+    )
+    this.#settle(worker, 0, timeoutDelayLevel, error)
     worker.replaced = true
     const replacement = new ListenerWorker(this, listener)
     this.#workers[this.#workers.indexOf(worker)] = replacement
     void replacement.run()
   }
 
-  #fail(messages: readonly MessageExt[], processQueue: ProcessQueue, delayLevel: number): void {
+  #fail(messages: readonly MessageExt[], processQueue: HeldMessages, delayLevel: number, cause: Error): void {
     processQueue.stats.failed += messages.length
     this.#inFlight.began(processQueue)
-    void this.#sendBack(messages, processQueue, delayLevel).finally(() => this.#inFlight.ended(processQueue))
+    void this.#sendBack(messages, processQueue, delayLevel, cause).finally(() => this.#inFlight.ended(processQueue))
   }
 
-  async #sendBack(messages: readonly MessageExt[], processQueue: ProcessQueue, delayLevel: number): Promise<void> {
+  async #sendBack(
+    messages: readonly MessageExt[],
+    processQueue: HeldMessages,
+    delayLevel: number,
+    cause: Error
+  ): Promise<void> {
     const { sendMessageBack, report } = this.#options
     if (sendMessageBack === undefined) {
       const text = `broadcasting has no redelivery: ${messages.length} messages that failed are dropped`
@@ -228,20 +286,21 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
       messages.map(async message => {
         if (!processQueue.contains(message)) return
         try {
-          await sendMessageBack(message, delayLevel)
+          await sendMessageBack(message, delayLevel, cause)
           gone.push(message)
         } catch (error) {
-          report(toError(error), `giving ${message.toString()} back to the broker for redelivery`)
+          report(toError(error), `sending ${message.toString()} back to the broker for a retry`)
           message.countRedelivery()
           kept.push(message)
         }
       })
     )
     if (gone.length > 0) this.#remove(processQueue, gone)
+    this.#options.onCapacity?.()
     if (kept.length > 0) this.#submitLater(kept, processQueue)
   }
 
-  #submitLater(messages: MessageExt[], processQueue: ProcessQueue): void {
+  #submitLater(messages: MessageExt[], processQueue: HeldMessages): void {
     if (this.#stopped) return
     const timer = timers.setTimeout(() => {
       this.#later.delete(timer)
@@ -254,7 +313,7 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
     this.#later.add(timer)
   }
 
-  #remove(processQueue: ProcessQueue, messages: readonly MessageExt[]): void {
+  #remove(processQueue: HeldMessages, messages: readonly MessageExt[]): void {
     const offset = processQueue.remove(messages)
     if (offset >= 0) this.#options.commit(processQueue, offset)
   }

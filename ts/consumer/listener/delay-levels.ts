@@ -10,6 +10,11 @@ const DEFAULT_LEVELS = parseLevels('1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m
 /** A broker may restart with other levels. */
 const CACHE_MS = 10_000
 
+/** The duration of a default delay level, from 1. Levels beyond the last one last as long as it does. */
+export function defaultDelayMs(level: number): number {
+  return DEFAULT_LEVELS[Math.min(level, DEFAULT_LEVELS.length) - 1]!
+}
+
 /** The `messageDelayLevel` of each broker, fetched when a back-off needs it. */
 export class DelayLevels {
   readonly #instance: ClientInstance

@@ -1,5 +1,6 @@
 import type { ConsumeMessageDirectlyResult } from '../../client/consumer-info.js'
 import type { ErrorReporter } from '../../diagnostics.js'
+import { failedMessage } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -12,12 +13,18 @@ import { ListenerWorker } from './worker.js'
 import type { MessageListenerOrderly } from './orderly-types.js'
 import { ConsumeOrderlyContext, ConsumeOrderlyStatus, orderlyStatusOf } from './orderly-types.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
-import { isShutdownAbort } from './types.js'
+import { isShutdownAbort, statusError } from './types.js'
 import { InFlight } from '../queues/in-flight.js'
 import { timers } from '../../timers.js'
 import type { Frame } from '../queues/call-stack.js'
 import { CallTimeouts } from './call-timeouts.js'
 import { ConsumeTimeoutError } from './timeout-error.js'
+import type { MessageFailure } from '../../message/failure.js'
+import type { RateLimit } from '../config/rate-limit.js'
+import { decompressionError } from '../member/typed-arrivals.js'
+import type { KeyOf } from './listeners.js'
+import { NonRetryableError } from './non-retryable-error.js'
+import { RateLimiter } from './rate-limiter.js'
 
 /** A pause before messages are redelivered is between these (`ConsumeMessageOrderlyService.java#submitConsumeRequestLater`). */
 const SHORTEST_PAUSE_MS = 10
@@ -40,20 +47,23 @@ export interface OrderlyServiceOptions {
    * Messages with the same key are consumed in their order, and those without one in none. Undefined when all messages of a queue are
    * consumed in their order.
    */
-  readonly keyOf: ((message: MessageExt) => string | undefined) | undefined
+  readonly keyOf: KeyOf | undefined
   /** See {@link Arrivals.maxSpan}. */
   readonly maxSpan: number
   /** Most calls of the listener at once, each for another queue, or another key. */
   readonly concurrency: number
   /** Most messages of a call. */
   readonly batchMaxSize: number
+  readonly rateLimit?: RateLimit | undefined
   /** A call that takes longer than this many milliseconds is reported. It keeps its lane, or the order would break. */
   readonly timeoutMs: number
   /** How long a queue rests before these messages, which failed, are redelivered, in milliseconds. */
   suspendMs(messages: readonly MessageExt[]): number
   /** Deliveries after the first; after them a message is a dead letter. */
   readonly maxReconsumeTimes: number
-  readonly sendToDeadLetters: (message: MessageExt) => Promise<void>
+  /** What to record with a message that failed. */
+  readonly failureOf?: (message: MessageExt, error: Error) => MessageFailure | undefined
+  readonly sendToDeadLetters: (message: MessageExt, failure: MessageFailure | undefined) => Promise<void>
   /** Everything of the queue below `offset` is consumed. */
   readonly commit: (processQueue: ProcessQueue, offset: number) => void
   readonly report: ErrorReporter
@@ -75,14 +85,20 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   readonly frameName = this.#inFlight.frameName
   readonly #timeouts: CallTimeouts<Worker>
   readonly #pauses = new Set<NodeJS.Timeout>()
+  readonly #limiter: RateLimiter | undefined
   #stopped = false
 
   constructor(options: OrderlyServiceOptions) {
     this.#options = options
+    this.#limiter = options.rateLimit && new RateLimiter(options.rateLimit, () => this.#work())
     this.#idle = Array.from({ length: options.concurrency }, () => new ListenerWorker(this, options.listener))
     this.#timeouts = new CallTimeouts([...this.#idle], options.timeoutMs, ({ messages, source }, heldMs) => {
       const error = new ConsumeTimeoutError(messages, heldMs, options.timeoutMs, true)
-      options.report(error, `the message listener (${source!.processQueue.userQueue.toString()})`)
+      options.report(
+        error,
+        `the message listener (${source!.processQueue.userQueue.toString()})`,
+        failedMessage(messages)
+      )
     })
   }
 
@@ -112,6 +128,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     this.#stopped = true
     this.#ready.length = 0
     this.#timeouts.stop()
+    this.#limiter?.stop()
     for (const timer of this.#pauses) timers.clearTimeout(timer)
     return this.#inFlight.drain(deadlineMs, signal)
   }
@@ -130,7 +147,10 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   }
 
   next(worker: Worker): boolean {
-    for (let lane = this.#ready.shift(); lane !== undefined; lane = this.#ready.shift()) {
+    const permits = this.#limiter?.available() ?? this.#options.batchMaxSize
+    while (this.#ready.length > 0) {
+      if (permits === 0) break
+      const lane = this.#ready.shift()!
       const { processQueue } = lane
       if (processQueue.dropped || processQueue.lock?.holds === false) {
         this.#end(lane)
@@ -138,7 +158,8 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
       }
       this.#timeouts.watch()
       worker.source = lane
-      worker.messages = lane.take(this.#options.batchMaxSize)
+      worker.messages = lane.take(Math.min(permits, this.#options.batchMaxSize))
+      this.#limiter?.take(worker.messages.length)
       this.#inFlight.began(processQueue)
       return true
     }
@@ -161,11 +182,13 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     this.#settle(worker, context, status)
   }
 
-  threw(worker: Worker, context: ConsumeOrderlyContext, error: unknown): void {
+  threw(worker: Worker, context: ConsumeOrderlyContext, thrown: unknown): void {
+    const error = toError(thrown)
     if (!isShutdownAbort(context, error)) {
-      this.#options.report(toError(error), `the message listener (${context.messageQueue.toString()})`)
+      const doing = `the message listener (${context.messageQueue.toString()})`
+      this.#options.report(error, doing, failedMessage(worker.messages))
     }
-    this.#settle(worker, context, ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT)
+    this.#settle(worker, context, ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT, error)
   }
 
   #idOf(message: MessageExt, { messageQueue, userQueue }: ProcessQueue): string | undefined {
@@ -175,7 +198,11 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
       const key = keyOf(message)
       return key === undefined ? undefined : `${messageQueue.key}@${key}`
     } catch (error) {
-      report(toError(error), `finding the ordering key of a message (${userQueue.toString()})`)
+      report(
+        toError(error),
+        `finding the ordering key of a message (${userQueue.toString()})`,
+        failedMessage([message])
+      )
       // Together they keep their order, whatever their keys are.
       return messageQueue.key
     }
@@ -203,11 +230,11 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   }
 
   /** The worker asks for its next messages when this returns. */
-  #settle(worker: Worker, context: ConsumeOrderlyContext, status: ConsumeOrderlyStatus): void {
+  #settle(worker: Worker, context: ConsumeOrderlyContext, status: ConsumeOrderlyStatus, error?: Error): void {
     const lane = worker.source!
     // Where the offset was given up, whoever has the queue next gets these messages again.
     if (lane.processQueue.offsetReleased) this.#end(lane)
-    else this.#processConsumeResult(lane, worker.messages, context, status)
+    else this.#processConsumeResult(lane, worker.messages, context, status, error)
     this.#inFlight.ended(lane.processQueue)
   }
 
@@ -216,7 +243,8 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     lane: Lane,
     messages: readonly MessageExt[],
     context: ConsumeOrderlyContext,
-    status: ConsumeOrderlyStatus
+    status: ConsumeOrderlyStatus,
+    error: Error | undefined
   ): void {
     const { processQueue } = lane
     const { autoCommit } = context
@@ -224,7 +252,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
       // The shutdown may have caused the failure, so the messages stay unfinished and use up no attempt.
       if (this.#stopped) return
       processQueue.stats.failed += messages.length
-      void this.#retry(lane, messages, this.#pauseOf(context, messages))
+      void this.#retry(lane, messages, this.#pauseOf(context, messages), error ?? statusError(status))
     } else if (status === ConsumeOrderlyStatus.ROLLBACK && !autoCommit) {
       lane.rollback()
       this.#scheduleAfter(this.#pauseOf(context, messages), lane)
@@ -236,15 +264,17 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   }
 
   /** What failed is redelivered after a pause; what failed too often becomes a dead letter (`#checkReconsumeTimes`). */
-  async #retry(lane: Lane, messages: readonly MessageExt[], pauseMs: number): Promise<void> {
+  async #retry(lane: Lane, messages: readonly MessageExt[], pauseMs: number, error: Error): Promise<void> {
     const { processQueue } = lane
     const [again, dead]: [MessageExt[], MessageExt[]] = [[], []]
     this.#inFlight.began(processQueue)
     for (const message of messages) {
-      if (message.reconsumeTimes >= this.#options.maxReconsumeTimes && (await this.#tryDeadLetter(message))) {
+      const failure = this.#options.failureOf?.(message, error)
+      const isLast = error instanceof NonRetryableError || message.reconsumeTimes >= this.#options.maxReconsumeTimes
+      if (isLast && (await this.#tryDeadLetter(message, failure))) {
         dead.push(message)
       } else {
-        message.countRedelivery()
+        message.countRedelivery(failure)
         again.push(message)
       }
     }
@@ -263,14 +293,15 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     if (queue.dropped) return
     queue.stats.failed++
     this.#inFlight.began(queue)
-    if (await this.#tryDeadLetter(message)) this.#remove(queue, [message])
+    const failure = this.#options.failureOf?.(message, decompressionError())
+    if (await this.#tryDeadLetter(message, failure)) this.#remove(queue, [message])
     else this.#after(LONGEST_PAUSE_MS, () => void this.#discard(message, queue))
     this.#inFlight.ended(queue)
   }
 
-  async #tryDeadLetter(message: MessageExt): Promise<boolean> {
+  async #tryDeadLetter(message: MessageExt, failure: MessageFailure | undefined): Promise<boolean> {
     try {
-      await this.#options.sendToDeadLetters(message)
+      await this.#options.sendToDeadLetters(message, failure)
       return true
     } catch (error) {
       this.#options.report(toError(error), `sending ${message.toString()} to the dead letters`)
@@ -316,6 +347,8 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
 
   /** Gives idle workers what is ready. */
   #work(): void {
-    while (this.#ready.length > 0 && this.#idle.length > 0) void this.#idle.pop()!.run()
+    while (this.#ready.length > 0 && this.#idle.length > 0 && this.#limiter?.available() !== 0) {
+      void this.#idle.pop()!.run()
+    }
   }
 }

@@ -5,32 +5,26 @@ import { looksLikeStatus } from './results.js'
 
 /** The result of an orderly listener (`client/consumer/listener/ConsumeOrderlyStatus.java`). */
 export const ConsumeOrderlyStatus = {
-  /** The messages are done. */
+  /** The messages were processed. */
   SUCCESS: 'SUCCESS',
-  /** The messages are redelivered after a pause, and those behind them wait. */
+  /** The messages are retried after a delay, and later ones wait. */
   SUSPEND_CURRENT_QUEUE_A_MOMENT: 'SUSPEND_CURRENT_QUEUE_A_MOMENT',
-  /** Without `autoCommit`: these messages are done, and so are all before them. */
+  /** Without `autoCommit`: commits these messages and all earlier ones. */
   COMMIT: 'COMMIT',
-  /**
-   * Without `autoCommit`: these messages are redelivered after a pause, and so do all before them that are not committed.
-   */
+  /** Without `autoCommit`: redelivers all uncommitted messages after a delay. */
   ROLLBACK: 'ROLLBACK'
 } as const
 /** One of {@link ConsumeOrderlyStatus}. */
 export type ConsumeOrderlyStatus = (typeof ConsumeOrderlyStatus)[keyof typeof ConsumeOrderlyStatus]
 
-/**
- * Tells an orderly listener which queue its messages are from, and takes its decisions about them
- * (`listener/ConsumeOrderlyContext.java`).
- */
+/** The context of one call of an orderly listener (`listener/ConsumeOrderlyContext.java`). */
 export class ConsumeOrderlyContext {
   /** The queue the messages are from. */
   readonly messageQueue: MessageQueue
-  /** Fires when the consumer begins to shut down. Give it to waits that should end then. */
+  /** Fires when the shutdown starts. Pass it to operations that should be cancelled then. */
   readonly signal: AbortSignal
   /**
-   * Whether messages are done when the listener returns. With false they are done when a later call returns COMMIT, and
-   * are redelivered when one returns ROLLBACK.
+   * Whether returning commits the messages. With false, a later COMMIT commits them and a ROLLBACK redelivers them.
    *
    * @default true
    */
@@ -43,11 +37,11 @@ export class ConsumeOrderlyContext {
   }
 
   /**
-   * How long to wait before failed messages are redelivered, in milliseconds, from 10 to 30000. With −1 the option of the
-   * same name decides.
+   * The delay before failed messages are retried, in milliseconds, clamped to between 10 and 30000. With −1 the
+   * consumer's options apply.
    *
    * @default -1
-   * @throws InvalidArgumentError if the value is not a whole number from −1
+   * @throws InvalidArgumentError if the value is not an integer from −1
    */
   get suspendCurrentQueueTimeMillis(): number {
     return this.#suspendCurrentQueueTimeMillis
@@ -63,9 +57,9 @@ export class ConsumeOrderlyContext {
 export type OrderlyListenerResult = ConsumeOrderlyStatus | undefined | void
 
 /**
- * Consumes messages in their order (`listener/MessageListenerOrderly.java`). The next call for a queue comes when this
- * one has ended. If it returns nothing, or a promise of nothing, the messages are done. If it throws or rejects, they
- * are redelivered after a pause. Other return values are ignored, except that a misspelt status fails and is reported.
+ * Processes messages in order (`listener/MessageListenerOrderly.java`). The next call for a queue or key starts after
+ * this one has finished. Returning or resolving acknowledges the messages; throwing or rejecting retries them after a
+ * delay. Return values other than a status are ignored, but a misspelt status is reported and counts as a failure.
  */
 export type MessageListenerOrderly<Message extends MessageExt = MessageExt> = (
   messages: readonly Message[],

@@ -3,8 +3,8 @@ import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 
 /**
- * One call of a message listener, as the tracing channel `rocketmq-native:process` tells it. The same object goes
- * through all five channels.
+ * One listener call, as published on the tracing channel `rocketmq-native:process`. All five sub-channels get the same
+ * object.
  */
 export interface ProcessEvent {
   /** `ip@instanceName` of the client. */
@@ -15,13 +15,13 @@ export interface ProcessEvent {
   /** The messages that the listener gets. */
   readonly messages: readonly MessageExt[]
   /**
-   * A listener to `start` may set this function. It must call the message listener and return its result, and can give
-   * it an async context.
+   * A subscriber to `start` may set this to wrap the call, for example in an async context. It must call the listener
+   * and return its result.
    */
   within: (<T>(listener: () => T) => T) | undefined
-  /** At the end: whether the messages are done. */
+  /** Set at the end: whether the messages were processed. */
   success: boolean
-  /** At the end: what the message listener threw, if it did. */
+  /** Set at the end: what the listener threw, if anything. */
   error?: unknown
 }
 

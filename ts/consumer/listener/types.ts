@@ -7,9 +7,9 @@ import { looksLikeStatus } from './results.js'
 
 /** The result of a listener (`client/consumer/listener/ConsumeConcurrentlyStatus.java`). */
 export const ConsumeConcurrentlyStatus = {
-  /** The messages are done. */
+  /** The messages were processed. */
   CONSUME_SUCCESS: 'CONSUME_SUCCESS',
-  /** The messages are redelivered later. */
+  /** The messages are retried later. */
   RECONSUME_LATER: 'RECONSUME_LATER'
 } as const
 /** One of {@link ConsumeConcurrentlyStatus}. */
@@ -18,14 +18,11 @@ export type ConsumeConcurrentlyStatus = (typeof ConsumeConcurrentlyStatus)[keyof
 /** Does not fire. */
 export const NEVER: AbortSignal = new AbortController().signal
 
-/**
- * Tells a listener which queue its messages are from, and takes its decisions about them
- * (`listener/ConsumeConcurrentlyContext.java`).
- */
+/** The context of one listener call (`listener/ConsumeConcurrentlyContext.java`). */
 export class ConsumeConcurrentlyContext {
   /** The queue the messages are from. */
   readonly messageQueue: MessageQueue
-  /** Fires when the consumer begins to shut down. Give it to waits that should end then. */
+  /** Fires when the shutdown starts. Pass it to operations that should be cancelled then. */
   readonly signal: AbortSignal
   #delayLevelWhenNextConsume = 0
   #ackIndex = Number.MAX_SAFE_INTEGER
@@ -36,11 +33,10 @@ export class ConsumeConcurrentlyContext {
   }
 
   /**
-   * When failed messages are redelivered: 0 as the broker decides, above 0 after that delay level, −1 never: they become
-   * dead letters.
+   * The delay level of the retry if this call fails: 0 for the default back-off, −1 for the dead letter queue.
    *
    * @default 0
-   * @throws InvalidArgumentError if the value is not a whole number of 32 bits
+   * @throws InvalidArgumentError if the value is not a 32-bit integer
    */
   get delayLevelWhenNextConsume(): number {
     return this.#delayLevelWhenNextConsume
@@ -52,10 +48,10 @@ export class ConsumeConcurrentlyContext {
   }
 
   /**
-   * Index of the last message that succeeded, −1 for none. The messages after it count as failed, even with CONSUME_SUCCESS.
+   * The index of the last message that succeeded, or −1 for none. Later ones are retried, even with CONSUME_SUCCESS.
    *
-   * @default that of the last message
-   * @throws InvalidArgumentError if the value is not such an index
+   * @default the last message
+   * @throws InvalidArgumentError if the value is not an integer from −1
    */
   get ackIndex(): number {
     return this.#ackIndex
@@ -68,9 +64,9 @@ export class ConsumeConcurrentlyContext {
 }
 
 /**
- * Consumes messages. If it returns nothing, or a promise of nothing, the messages are done. If it throws or rejects,
- * they are redelivered later. Other return values are ignored, except that a misspelt status fails and is reported. Up to
- * `consumeThreadMax` calls run at once, each with up to `consumeMessageBatchMaxSize` messages of one queue.
+ * Processes messages. Returning or resolving acknowledges them; throwing or rejecting retries them later. Return
+ * values other than a status are ignored, but a misspelt status is reported and counts as a failure. Up to
+ * `consumeThreadMax` calls run concurrently, each with up to `consumeMessageBatchMaxSize` messages of one queue.
  */
 export type MessageListenerConcurrently<Message extends MessageExt = MessageExt> = (
   messages: readonly Message[],
@@ -104,4 +100,9 @@ export function invalid(what: string, expected: string, given: unknown): Invalid
   return new InvalidArgumentError(
     `${what} must be ${expected}, not ${text.slice(0, 100)}; the messages count as failed`
   )
+}
+
+/** The reason for a failure that a listener signalled by its result. */
+export function statusError(status: string): Error {
+  return Object.assign(new Error(`the listener returned ${status}`), { name: status })
 }

@@ -1,12 +1,12 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { ConsumeStats } from '../queues/consume-stats.js'
-import type { ProcessQueue } from '../queues/process-queue.js'
+import type { HeldMessages } from '../queues/arrivals.js'
 import { timers } from '../../timers.js'
 
 /** Where messages of a queue wait for the listener. */
 export interface Source {
-  readonly processQueue: ProcessQueue
+  readonly processQueue: HeldMessages
 }
 
 /** Gives a worker its messages, and hears how each call ended. */

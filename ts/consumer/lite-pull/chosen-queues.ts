@@ -89,8 +89,7 @@ export class ChosenQueues {
   #decide(mode: Mode): void {
     this.#mode ??= mode
     if (this.#mode === mode) return
-    const text =
-      'a consumer either subscribes to topics or has queues assigned, not both; take another consumer for the other'
+    const text = 'a consumer either subscribes to topics or has queues assigned, not both; use a separate consumer'
     throw new ClientStateError(text)
   }
 }

@@ -20,6 +20,7 @@ import { toLong } from '../../message/record.js'
 import { isDate, isMap } from '../../realm.js'
 import { subscribeQueues } from '../../route/topic-route-data.js'
 import { MAX_TIMER_MS } from '../../options.js'
+import type { SendBackOptions } from '../member/group-member.js'
 import { GroupMember } from '../member/group-member.js'
 import { DeliveryHooks } from './delivery-hooks.js'
 import type { ConsumerHealth } from '../member/health.js'
@@ -43,7 +44,7 @@ import { timers } from '../../timers.js'
 import { PausedQueues } from './paused-queues.js'
 
 /**
- * Gives the messages of a consumer group to a program that asks for them
+ * A member of a consumer group that delivers messages on demand: to a loop, a stream or `poll()`
  * (`client/consumer/DefaultLitePullConsumer.java`).
  *
  * ```ts
@@ -53,10 +54,10 @@ import { PausedQueues } from './paused-queues.js'
  * for await (const message of consumer.messages()) await handle(message.body)
  * ```
  *
- * The consumer fetches messages ahead, up to the limits of its options. When it ends, the group gets all messages again
- * that were given out and not acknowledged. A running consumer keeps the process alive.
+ * It prefetches up to the limits in its options. Messages that are unacknowledged when it stops are redelivered to the
+ * group. A running consumer keeps the process alive.
  *
- * @typeParam Value what the option `deserializer` makes of a body
+ * @typeParam Value the result of the `deserializer` option
  */
 export class LitePullConsumer<Value = unknown> {
   readonly #config: LitePullConsumerConfig
@@ -72,10 +73,10 @@ export class LitePullConsumer<Value = unknown> {
   #commits: NodeJS.Timeout | undefined
 
   /**
-   * Checks the options; connects to nothing.
+   * Validates the options. Does not connect.
    *
    * @param registry where client instances live; for tests
-   * @throws ConfigError for an option that is unknown or wrong
+   * @throws ConfigError if an option is unknown or invalid
    */
   constructor(options: LitePullConsumerOptions<Value>, registry: ClientRegistry = clientRegistry) {
     this.#config = readLitePullConsumerOptions(options)
@@ -88,12 +89,12 @@ export class LitePullConsumer<Value = unknown> {
     this.#watch = new TopicWatch(topic => this.#queuesOf(this.#member!, topic), this.#lifecycle.status.report)
   }
 
-  /** The state of the consumer, such as `RUNNING`. */
+  /** The lifecycle state, such as `RUNNING`. */
   get state(): ServiceState {
     return this.#lifecycle.state
   }
 
-  /** The checked options. */
+  /** The validated options, with defaults applied. */
   get options(): LitePullConsumerConfig {
     return this.#config
   }
@@ -103,26 +104,26 @@ export class LitePullConsumer<Value = unknown> {
     return this.#member?.instance.clientId
   }
 
-  /** Gives the events of this client from now on; see `PushConsumer#status()`. */
+  /** Iterates over this client's events; see `PushConsumer#status()`. */
   status(options: { signal?: AbortSignal } = {}): AsyncIterableIterator<ClientEvent> {
     return this.#lifecycle.status.stream(options.signal)
   }
 
   /**
-   * Asks the brokers how this consumer is; see `PushConsumer#health()`.
+   * Checks the brokers and the lag; see `PushConsumer#health()`.
    *
-   * @throws AbortedError when the signal fires
+   * @throws AbortedError if the signal fires
    */
   async health(options: { signal?: AbortSignal } = {}): Promise<ConsumerHealth> {
     return healthOf(this.#member, this.state, checkedSignal(options.signal))
   }
 
   /**
-   * Subscribes to a topic; the members of the group share its queues. You can call it before and after `start()`. A
-   * second call for the same topic replaces the first. All members of a group must subscribe to the same.
+   * Subscribes to a topic, before or after `start()`. Its queues are distributed among the group's members, which must
+   * have the same subscriptions. A second call for the same topic replaces the first.
    *
-   * @param expression `*` or null for all messages, tags (`TagA || TagB`), or a {@link MessageSelector} for properties
-   * @throws InvalidArgumentError if the topic or the expression is not valid
+   * @param expression `*` or null for all messages, tags such as `TagA || TagB`, or a {@link MessageSelector}
+   * @throws InvalidArgumentError if the topic or the expression is invalid
    * @throws ClientStateError after {@link assign}
    */
   subscribe(topic: string, expression: string | null | MessageSelector = SUB_ALL): void {
@@ -135,10 +136,9 @@ export class LitePullConsumer<Value = unknown> {
   }
 
   /**
-   * Reads these queues, in place of those that were assigned before. The group does not share them: your program
-   * decides who reads which queue. You can call it before and after `start()`.
+   * Assigns queues manually, before or after `start()`, replacing the previous assignment. There is no rebalancing.
    *
-   * @throws InvalidArgumentError if the list is empty, or has something that is not a queue
+   * @throws InvalidArgumentError if the list is empty or contains something other than a queue
    * @throws ClientStateError after {@link subscribe}
    */
   assign(queues: Iterable<MessageQueue>): void {
@@ -148,10 +148,10 @@ export class LitePullConsumer<Value = unknown> {
   }
 
   /**
-   * Chooses among the messages of a topic whose queues you {@link assign}. Call it before `start()`.
+   * Filters the messages of a topic whose queues you {@link assign}. Call it before `start()`.
    *
    * @param expression see {@link subscribe}
-   * @throws InvalidArgumentError if the topic or the expression is not valid
+   * @throws InvalidArgumentError if the topic or the expression is invalid
    * @throws ClientStateError after `start()` or {@link subscribe}
    */
   setSubExpressionForAssign(topic: string, expression: string | null | MessageSelector): void {
@@ -160,14 +160,13 @@ export class LitePullConsumer<Value = unknown> {
   }
 
   /**
-   * Starts the consumer: it joins the group and gets its share of the queues, which {@link assignment} then lists. A
-   * consumer starts once. If a topic does not exist yet, the consumer reads it when it appears.
+   * Connects, joins the group and completes the first rebalance; see {@link assignment}. A consumer can be started
+   * only once. A topic that does not exist yet is read when it appears.
    *
-   * @throws ClientStateError if it was started before, or another consumer of its client instance has the same group
-   * @throws ConfigError if there is no name server, or the name of the group is not valid
-   * @throws RouteError if no name server answers
-   * @throws BrokerError if a broker refuses a `MessageSelector`; the consumer is shut down then
-   * @throws AbortedError if the signal fires; the consumer is shut down then
+   * @throws ClientStateError if it was started before, or its client instance already has a consumer of this group
+   * @throws ConfigError if there is no name server, or the group name is invalid
+   * @throws RouteError if no name server responds
+   * @throws BrokerError if a broker rejects a `MessageSelector`; AbortedError. The consumer is then shut down
    */
   async start(options: { signal?: AbortSignal } = {}): Promise<void> {
     await this.#lifecycle.start(options.signal)
@@ -181,16 +180,15 @@ export class LitePullConsumer<Value = unknown> {
   }
 
   /**
-   * Stops the consumer. It fetches no more messages, waits for the messages that loops work on for up to
-   * `awaitTerminationMillisWhenShutdown`, stores the offsets, and leaves the group. Loops end, and a `poll()` that
-   * waits returns an empty list.
+   * Stops fetching, waits for loops to finish their messages for up to `awaitTerminationMillisWhenShutdown`, commits
+   * the offsets and leaves the group. Loops end, and a pending `poll()` returns an empty array.
    *
-   * The group gets all messages again that were given out and not acknowledged, and `onError` hears which ones. Call
-   * `commit()` after the last `poll()` to prevent that.
+   * Unacknowledged messages are reported to `onError` and redelivered to the group. Call `commit()` after the last
+   * `poll()` to avoid that.
    *
-   * The body of a loop over `messages()` may await it; the shutdown then completes when the loop moves on.
+   * The body of a `messages()` loop may await it; the shutdown then completes when the loop continues.
    *
-   * @param options if the signal fires, it does not wait for loops any longer
+   * @param options the signal ends the wait for loops
    */
   shutdown(options: { signal?: AbortSignal } = {}): Promise<void> {
     const shutdown = this.#lifecycle.shutdown(options.signal)
@@ -203,12 +201,11 @@ export class LitePullConsumer<Value = unknown> {
   }
 
   /**
-   * Returns the next messages, at most `pullBatchSize`, all of one queue. It acknowledges the messages of the last
-   * call.
+   * Acknowledges the previous batch and returns the next: up to `pullBatchSize` messages of one queue.
    *
    * @param timeoutMs how long to wait if there are none. @default the option `pollTimeoutMillis`
-   * @returns an empty list if none came in time, or if the consumer shuts down
-   * @throws ClientStateError if the consumer does not run
+   * @returns an empty array if none arrive in time, or if the consumer shuts down
+   * @throws ClientStateError if the consumer is not running
    * @throws InvalidArgumentError, AbortedError
    */
   async poll(
@@ -224,21 +221,19 @@ export class LitePullConsumer<Value = unknown> {
   }
 
   /**
-   * Gives the messages from now on, one after the other. A message is acknowledged when the loop asks for the next one,
-   * or by {@link ack}.
+   * Iterates over messages. A message is acknowledged when the loop asks for the next one, or by {@link ack}.
    *
-   * If you leave the loop by `break` or an error, the next loop or `poll()` gets the messages that were not
-   * acknowledged, the message at hand too. Several loops share the messages. The loop ends when its signal fires, and
-   * when the consumer shuts down.
+   * After `break` or an exception, unacknowledged messages, including the current one, go to the next loop or
+   * `poll()`. Concurrent loops share the messages. A loop ends when its signal fires or the consumer shuts down.
    *
    * ```ts
    * for await (const message of consumer.messages({ signal })) await handle(message)
    * ```
    *
-   * @param options with `autoAck: false` only `ack()` acknowledges, so that a program can work on many messages at once
-   * @throws ClientStateError if the consumer does not run
+   * @param options with `autoAck: false` only `ack()` acknowledges, so that you can process messages concurrently
+   * @throws ClientStateError if the consumer is not running
    * @throws InvalidArgumentError if the signal is not an AbortSignal
-   * @throws ConfigError for another option that is unknown or wrong
+   * @throws ConfigError if another option is unknown or invalid
    */
   messages(options: MessagesOptions = {}): AsyncIterableIterator<Received<Value>> {
     return new MessageLoop(this.#running().stream, options) as AsyncIterableIterator<Received<Value>>
@@ -266,10 +261,10 @@ export class LitePullConsumer<Value = unknown> {
   }
 
   /**
-   * Acknowledges a message that the consumer gave out, in any order. The offset of its queue moves when all messages
-   * before it are acknowledged too.
+   * Acknowledges a message, in any order. The offset of its queue advances once all earlier messages are acknowledged
+   * too.
    *
-   * @returns false if that changes nothing: the message was acknowledged before, or is from another consumer
+   * @returns false if the message was already acknowledged, or came from another consumer
    * @throws ClientStateError if the consumer was never started
    */
   ack(message: MessageExt): boolean {
@@ -278,35 +273,37 @@ export class LitePullConsumer<Value = unknown> {
   }
 
   /**
-   * Asks the broker to deliver a message to the group again later, and acknowledges it here. Use it for a message that
-   * fails now and may succeed later.
+   * Asks the broker to redeliver a message to the group later, and acknowledges it here. Use it for transient
+   * failures.
    *
-   * @param delayLevel the delay level; 0 for the next one in turn, −1 for the dead letters
-   * @throws NotSupportedError after {@link assign} and with `BROADCASTING`, where nobody would get the message
-   * @throws BrokerError if the broker refuses
+   * @param delayLevel the delay level; 0 for the default back-off, −1 for the dead letter queue
+   * @throws NotSupportedError after {@link assign} and with `BROADCASTING`, where nobody reads the retry topic
+   * @throws BrokerError if the broker rejects it
    * @throws RouteError, ConnectionError, TimeoutError, ClientStateError
    */
-  async sendMessageBack(message: MessageExt, delayLevel = 0, options: { signal?: AbortSignal } = {}): Promise<void> {
+  async sendMessageBack(message: MessageExt, delayLevel = 0, options: SendBackOptions = {}): Promise<void> {
     if (this.#member === undefined) throw this.#lifecycle.notRunning()
     if (this.#queues.areAssigned || !this.#member.clustering) {
-      throw new NotSupportedError('messages come again only where a group shares them: subscribe() with CLUSTERING')
+      throw new NotSupportedError(
+        'sendMessageBack() needs subscribe() with CLUSTERING; otherwise nobody reads the retry topic'
+      )
     }
-    await this.#member.sendMessageBack(message, delayLevel, checkedSignal(options.signal))
+    await this.#member.sendMessageBack(message, delayLevel, options)
     this.ack(message)
   }
 
-  /** The queues that this member reads, or is about to read, sorted. */
+  /** The queues assigned to this member, sorted. */
   assignment(): MessageQueue[] {
     const { namespace } = this.#config
     return this.#queues.all.map(mq => queueWithoutNamespace(namespace, mq))
   }
 
   /**
-   * Stops reading these queues until {@link resume}. They stay with this member, and retries of their topics wait too.
-   * The pause outlasts seeks, resets and rebalances. It ignores queues of other members.
+   * Pauses these queues, and the retries of their topics, until {@link resume}. They stay assigned. The pause survives
+   * seeks, resets and rebalances. Queues of other members are ignored.
    *
-   * @throws ClientStateError if the consumer does not run
-   * @throws InvalidArgumentError if something in the list is not a queue
+   * @throws ClientStateError if the consumer is not running
+   * @throws InvalidArgumentError if the list contains something other than a queue
    */
   pause(queues: Iterable<MessageQueue>): void {
     const { allQueues } = this.#running().member.assignment
@@ -316,7 +313,7 @@ export class LitePullConsumer<Value = unknown> {
     }
   }
 
-  /** Reads these queues again. @throws as {@link pause} */
+  /** Resumes these queues. @throws as {@link pause} */
   resume(queues: Iterable<MessageQueue>): void {
     const { member, stream } = this.#running()
     this.#paused.resume(this.#allOnWire(queues), member.assignment.allQueues)
@@ -324,12 +321,12 @@ export class LitePullConsumer<Value = unknown> {
   }
 
   /**
-   * Goes on from another offset in a queue of this member. The consumer forgets the messages that it has fetched and
-   * not given out. With `autoCommit: false` the offset of the group stays as it is.
+   * Moves the read position in an assigned queue, and discards its prefetched messages. With `autoCommit: false` the
+   * group's offset does not change.
    *
-   * @param to an offset, or a Date for the first message that was stored at or after it
-   * @throws InvalidArgumentError if the offset is not between that of the oldest message and that of the next new one
-   * @throws ClientStateError if the queue is not this member's, or the consumer does not run
+   * @param to an offset, or a Date for the first message stored at or after it
+   * @throws InvalidArgumentError if the offset is outside the queue
+   * @throws ClientStateError if the queue is not assigned to this member, or the consumer is not running
    */
   async seek(mq: MessageQueue, to: LongLike | Date): Promise<void> {
     const offset = isDate(to) ? await this.offsetForTimestamp(mq, to) : toLong('the offset', to)
@@ -339,12 +336,12 @@ export class LitePullConsumer<Value = unknown> {
     })
   }
 
-  /** Goes on from the oldest message; see {@link seek}. */
+  /** Seeks to the oldest message; see {@link seek}. */
   async seekToBegin(mq: MessageQueue): Promise<void> {
     await seek(this.#running().member, this.#onWire(mq), min => min)
   }
 
-  /** Goes on from the next new message; see {@link seek}. */
+  /** Seeks to the end of the queue; see {@link seek}. */
   async seekToEnd(mq: MessageQueue): Promise<void> {
     await seek(this.#running().member, this.#onWire(mq), (_min, max) => max)
   }
@@ -355,9 +352,10 @@ export class LitePullConsumer<Value = unknown> {
   }
 
   /**
-   * Returns how far the group has consumed a queue: the offset of the next message, or −1 if it has consumed none.
+   * Returns the group's committed offset in a queue, which is that of the next message to consume, or −1 if there is
+   * none.
    *
-   * @throws ClientStateError if the consumer does not run
+   * @throws ClientStateError if the consumer is not running
    * @throws RouteError, BrokerError, ConnectionError, TimeoutError
    */
   async committed(mq: MessageQueue): Promise<Long> {
@@ -365,15 +363,16 @@ export class LitePullConsumer<Value = unknown> {
   }
 
   /**
-   * Counts as consumed what was acknowledged, all that the last `poll()` gave, and what a `seek()` has skipped. It
-   * ignores queues of other members.
+   * Commits acknowledged messages, the batch of the last `poll()`, and messages skipped by `seek()`. Queues of other
+   * members are ignored.
    *
-   * @param what only these queues, or for each queue the offset of the next message. @default all queues of this member
-   * @param persist whether to wait until the brokers have stored the offsets. With false that happens within
+   * @param what only these queues, or a map from queues to the offsets of their next messages. @default all assigned
+   *   queues
+   * @param persist whether to wait until the brokers have stored the offsets. With false they are stored within
    *   `persistConsumerOffsetInterval`. @default true
-   * @throws ClientStateError if the consumer has not started or has finished its shutdown, or a reset overrides a given offset
-   * @throws RouteError, BrokerError, ConnectionError, TimeoutError, or the error of the `offsetStore`, if an offset was not
-   *   stored. The consumer keeps trying in the background
+   * @throws ClientStateError before the start, after the shutdown, or if a reset overrides a given offset
+   * @throws RouteError, BrokerError, ConnectionError, TimeoutError, or the error of the `offsetStore`, if an offset
+   *   was not stored. The consumer retries in the background
    * @throws InvalidArgumentError
    */
   async commit(what?: Iterable<MessageQueue> | ReadonlyMap<MessageQueue, LongLike>, persist = true): Promise<void> {
@@ -388,29 +387,29 @@ export class LitePullConsumer<Value = unknown> {
     await commit(member, named, persist)
   }
 
-  /** Asks a name server for the queues of a topic that can be read. @throws RouteError if there are none */
+  /** Fetches the readable queues of a topic from a name server. @throws RouteError if there are none */
   async fetchMessageQueues(topic: string): Promise<MessageQueue[]> {
     checkTopic(topic)
     const queues = await this.#queuesOf(this.#running().member, topic)
     if (queues.length > 0) return queues
-    throw new RouteError(`topic ${topic} has no queues that may be read, or name servers do not know it (yet)`, {
+    throw new RouteError(`topic ${topic} has no readable queues, or the name servers do not know it yet`, {
       clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION
     })
   }
 
   /**
-   * Calls a function when a topic has other queues than before, for programs that {@link assign} them. A topic has one
-   * such function. The consumer looks every `topicMetadataCheckIntervalMillis`. You can call it before and after
-   * `start()`.
+   * Calls a listener when the queues of a topic change, for applications that {@link assign} them. A topic has one
+   * listener, and is checked every `topicMetadataCheckIntervalMillis`. It can be called before or after `start()`.
    *
-   * @throws InvalidArgumentError if the topic or the listener is not valid
+   * @throws InvalidArgumentError if the topic or the listener is invalid
    */
   async registerTopicMessageQueueChangeListener(
     topic: string,
     listener: TopicMessageQueueChangeListener
   ): Promise<void> {
     checkTopic(topic)
-    if (typeof listener !== 'function') throw new InvalidArgumentError(`a function is wanted, not ${quoted(listener)}`)
+    if (typeof listener !== 'function')
+      throw new InvalidArgumentError(`the listener must be a function, not ${quoted(listener)}`)
     await this.#watch.register(topic, listener)
   }
 

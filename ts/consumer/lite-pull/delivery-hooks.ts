@@ -1,7 +1,7 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import type { ConsumeMessageContext, ConsumerHooks } from '../member/hooks.js'
 import { consumeContext } from '../member/hooks.js'
-import type { ProcessQueue } from '../queues/process-queue.js'
+import type { HeldMessages } from '../queues/arrivals.js'
 
 /** Messages that were handed out together. */
 interface Delivery {
@@ -27,7 +27,7 @@ export class DeliveryHooks {
   }
 
   /** The program gets these messages of one queue. */
-  begin(messages: readonly MessageExt[], { userQueue }: ProcessQueue): void {
+  begin(messages: readonly MessageExt[], { userQueue }: HeldMessages): void {
     if (!this.#hooks.anyConsume) return
     const context = consumeContext(messages, userQueue, this.#group, this.#namespace)
     this.#hooks.before(context)
@@ -38,8 +38,17 @@ export class DeliveryHooks {
   /** The program is done with a message. */
   acknowledged(message: MessageExt): void {
     const handOut = this.#open.get(message)
-    if (handOut === undefined || --handOut.unacknowledged > 0) return
+    if (handOut === undefined || --handOut.unacknowledged !== 0) return
     Object.assign(handOut.context, { success: true, status: 'CONSUME_SUCCESS', returnType: 'SUCCESS' })
+    this.#hooks.after(handOut.context)
+  }
+
+  /** The application has failed to process a message that was handed out alone. */
+  failed(message: MessageExt): void {
+    const handOut = this.#open.get(message)
+    if (handOut === undefined) return
+    this.#open.delete(message)
+    Object.assign(handOut.context, { success: false, status: 'RECONSUME_LATER', returnType: 'FAILED' })
     this.#hooks.after(handOut.context)
   }
 }

@@ -9,10 +9,10 @@ const END: IteratorResult<MessageExt> = { done: true, value: undefined }
 
 /** Options of `messages()`. */
 export interface MessagesOptions {
-  /** Ends the loop when it fires. The program can still finish the message at hand. */
+  /** Ends the loop when it fires. The current message can still be finished. */
   signal?: AbortSignal | undefined
   /**
-   * A message is done when the loop asks for the next one. With false it is done when you call `ack()`, in any order.
+   * Acknowledges a message when the loop asks for the next one. With false, call `ack()`, in any order.
    * @default true
    */
   autoAck?: boolean | undefined

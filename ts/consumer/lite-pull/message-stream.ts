@@ -219,9 +219,7 @@ export class MessageStream implements Arrivals {
   }
 
   async consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult> {
-    throw new NotSupportedError(
-      `nobody is there to consume ${message.toString()}: this consumer has no message listener`
-    )
+    throw new NotSupportedError(`cannot consume ${message.toString()} directly: this consumer has no message listener`)
   }
 
   drainOthers(callers: readonly Frame[]): Promise<void> | undefined {
@@ -296,7 +294,7 @@ export class MessageStream implements Arrivals {
 
   #reportLeft(messages: readonly MessageExt[]): void {
     if (messages.length === 0) return
-    const text = `not acknowledged, so the group gets again: ${firstOf(messages)}; call ack() or commit() for what is done`
+    const text = `not acknowledged, and will be redelivered: ${firstOf(messages)}; call ack() or commit() for processed messages`
     this.#options.report(new ClientStateError(text), 'shutting down')
   }
 }

@@ -28,7 +28,7 @@ export async function seek(
     ? await Promise.all([minOffset(member.instance, mq, undefined), maxOffset(member.instance, mq, undefined)])
     : [Long.ZERO, Long.ZERO]
   if (isOurs && (await moveTo(member, mq, choose(min, max).toNumber()))) return
-  throw new ClientStateError(`${mq.toString()} is not among the queues of this consumer; assignment() tells which are`)
+  throw new ClientStateError(`${mq.toString()} is not among the queues of this consumer; see assignment()`)
 }
 
 /** An older reset may still wait at the broker. A probe collects it first, or the next pull would undo the move. */

@@ -9,101 +9,104 @@ import { PUSH_CONSUMER_OPTIONS } from '../config/options.js'
 import type { DeserializerOption } from '../config/deserializer.js'
 
 /**
- * Options that only a lite pull consumer has (`client/consumer/DefaultLitePullConsumer.java`). Two of Java's are not among them: pulls need
- * no threads here (`pullThreadNums`), and Java itself does not use `consumerPullTimeoutMillis`.
+ * The options that only a lite pull consumer has (`client/consumer/DefaultLitePullConsumer.java`). Java's
+ * `pullThreadNums` is not needed, and Java itself ignores `consumerPullTimeoutMillis`.
  */
 const OWN_OPTIONS = {
-  /**
-   * The name of the consumer group. Its members share the messages, and all of them subscribe to the same. Required.
-   */
+  /** The consumer group. Its members share the messages, and must have the same subscriptions. Required. */
   consumerGroup: PUSH_CONSUMER_OPTIONS.consumerGroup,
   /**
-   * `'CLUSTERING'`: the members of the group share the messages. `'BROADCASTING'`: each member gets all of them.
+   * `'CLUSTERING'`: each message goes to one member of the group. `'BROADCASTING'`: every member gets every message.
    * @default 'CLUSTERING'
    */
   messageModel: PUSH_CONSUMER_OPTIONS.messageModel,
   /**
-   * Where a new group begins to read a queue: at its end, at its beginning (`'CONSUME_FROM_FIRST_OFFSET'`) or at a time
-   * (`'CONSUME_FROM_TIMESTAMP'`). A group that has an offset goes on there.
+   * Where a new group starts in each queue: at the end, at the beginning (`'CONSUME_FROM_FIRST_OFFSET'`) or at a time
+   * (`'CONSUME_FROM_TIMESTAMP'`). Ignored once the group has an offset.
    * @default 'CONSUME_FROM_LAST_OFFSET'
    */
   consumeFromWhere: PUSH_CONSUMER_OPTIONS.consumeFromWhere,
   /**
-   * The time for `'CONSUME_FROM_TIMESTAMP'`: a Date, milliseconds since 1970, or Java's `yyyyMMddHHmmss` in local time.
-   * @default half an hour before the consumer is made
+   * The start time for `'CONSUME_FROM_TIMESTAMP'`: a Date, milliseconds since the epoch, or Java's `yyyyMMddHHmmss` in
+   * local time.
+   * @default 30 minutes before the consumer starts
    */
   consumeTimestamp: PUSH_CONSUMER_OPTIONS.consumeTimestamp,
-  /** Decides which member of the group reads which queue. @default `allocateMessageQueueAveragely` */
+  /** Assigns queues to the members of the group. @default `allocateMessageQueueAveragely` */
   allocateMessageQueueStrategy: PUSH_CONSUMER_OPTIONS.allocateMessageQueueStrategy,
-  /** The consumer calls it whenever this member has got other queues, but not for those of `assign()`. @default none */
+  /** Called when a rebalance changes this member's queues. `assign()` does not call it. @default none */
   messageQueueListener: PUSH_CONSUMER_OPTIONS.messageQueueListener,
   /**
-   * Keeps the offsets of the group in a place of your own, such as a database.
-   * @default none: the brokers keep them, with `'BROADCASTING'` a file does
+   * Stores the group's offsets in your own storage, such as a database.
+   * @default the brokers, or a local file with `'BROADCASTING'`
    */
   offsetStore: PUSH_CONSUMER_OPTIONS.offsetStore,
-  /** Turns message bodies into values, as for a `PushConsumer`. @default none: messages have only their `body` */
+  /** Parses each body into `message.value`, as for a `PushConsumer`. @default none */
   deserializer: PUSH_CONSUMER_OPTIONS.deserializer,
   /**
-   * What happens to a message that the `deserializer` cannot read, besides the report. `deadLetter`: it is a dead
-   * letter at once (with `BROADCASTING` it is dropped). `skip`: nobody gets it. `fail`: the program gets it, and
-   * reading its `value` throws. @default 'deadLetter'
+   * What to do with a message that the `deserializer` rejects, besides reporting it. `'deadLetter'` dead-letters it
+   * immediately (with `'BROADCASTING'` it is dropped). `'skip'` drops it. `'fail'` delivers it, and reading its
+   * `value` throws.
+   * @default 'deadLetter'
    */
   whenUnreadable: PUSH_CONSUMER_OPTIONS.whenUnreadable,
   /**
-   * Whether the consumer commits what was acknowledged by itself. The next `poll()` acknowledges what the last one gave, and a loop its
-   * message when it asks for the next. With false only `commit()` moves the offsets of the group.
+   * Whether the error passed to `sendMessageBack()` is stored as `message.failure`. A function can redact it.
+   * @default true
+   */
+  recordFailure: PUSH_CONSUMER_OPTIONS.recordFailure,
+  /**
+   * Commits acknowledged messages automatically. A `poll()` acknowledges the previous batch, and a loop acknowledges a
+   * message when it asks for the next. With false, only `commit()` moves the group's offsets.
    * @default true
    */
   autoCommit: bool(true),
   /**
-   * With `autoCommit` the consumer stores its offsets at least this often, in milliseconds; `persistConsumerOffsetInterval` may say more often.
+   * The maximum interval between automatic commits, in milliseconds. A shorter `persistConsumerOffsetInterval` takes
+   * precedence.
    * @default 5000
    */
   autoCommitIntervalMillis: timeMs(5_000, 1_000),
-  /** Time that `poll()` waits for messages when its caller does not say, in milliseconds. @default 5000 */
+  /** The default timeout of `poll()`, in milliseconds. @default 5000 */
   pollTimeoutMillis: timeMs(5_000, 0),
   /** How many messages a pull brings at most, and how many `poll()` gives. @default 10 */
   pullBatchSize: int(10, 1, 1_024),
-  /** The consumer stops pulling while more messages than this, of all queues that are not paused, wait for the program. @default 10000 */
+  /** Pulling pauses while more than this many messages are buffered in all unpaused queues. @default 10000 */
   pullThresholdForAll: int(10_000, 1),
-  /** The consumer stops pulling from a queue while it holds more messages of it than this. @default 1000 */
+  /** Pulling from a queue pauses while more than this many of its messages are buffered. @default 1000 */
   pullThresholdForQueue: PUSH_CONSUMER_OPTIONS.pullThresholdForQueue,
-  /** The consumer stops pulling from a queue while it holds more MiB of it than this. @default 100 */
+  /** Pulling from a queue pauses while more than this many MiB of it are buffered. @default 100 */
   pullThresholdSizeForQueue: PUSH_CONSUMER_OPTIONS.pullThresholdSizeForQueue,
-  /**
-   * The consumer stops pulling from a queue while the offsets of its messages that are not acknowledged are further apart than this.
-   * @default 2000
-   */
+  /** Pulling from a queue pauses while the offsets of its unacknowledged messages span more than this. @default 2000 */
   consumeMaxSpan: int(2_000, 1, 65_535),
-  /** Time that a broker may hold a pull that finds no messages, in milliseconds. @default 20000 */
+  /** How long a broker may hold a pull request that finds no messages, in milliseconds. @default 20000 */
   brokerSuspendMaxTimeMillis: timeMs(20_000, 1),
-  /** Time that the answer to a pull may take, in milliseconds; more than `brokerSuspendMaxTimeMillis`. @default 30000 */
+  /** The timeout of a pull request, in milliseconds; at least `brokerSuspendMaxTimeMillis`. @default 30000 */
   consumerTimeoutMillisWhenSuspend: timeMs(30_000, 1),
-  /** Pause after a pull that failed, in milliseconds. @default 1000 */
+  /** The delay after a failed pull request, in milliseconds. @default 1000 */
   pullTimeDelayMillsWhenException: PUSH_CONSUMER_OPTIONS.pullTimeDelayMillsWhenException,
   /**
-   * How often the consumer looks at the topics that `registerTopicMessageQueueChangeListener()` names, in milliseconds.
+   * How often the topics passed to `registerTopicMessageQueueChangeListener()` are checked, in milliseconds.
    * @default 30000
    */
   topicMetadataCheckIntervalMillis: timeMs(30_000, 10),
   /**
-   * With `'BROADCASTING'` the consumer keeps its offsets here, in `<clientId>/<consumerGroup>/offsets.json`.
+   * With `'BROADCASTING'`, offsets are stored in `<clientId>/<consumerGroup>/offsets.json` under this directory.
    * @default `.rocketmq_offsets` in the home directory
    */
   localOffsetStoreDir: PUSH_CONSUMER_OPTIONS.localOffsetStoreDir,
-  /** Time that `shutdown()` waits for loops that work on a message, in milliseconds. @default 30000 */
+  /** How long `shutdown()` waits for loops that are processing a message, in milliseconds. @default 30000 */
   awaitTerminationMillisWhenShutdown: PUSH_CONSUMER_OPTIONS.awaitTerminationMillisWhenShutdown
 }
 
-/** All options of it. The type has names because tsc drops the docstrings of a table that another file spreads. */
+/** All options of a lite pull consumer. The type is spelt out because tsc drops the docstrings of a spread table. */
 export const LITE_PULL_CONSUMER_OPTIONS: typeof CLIENT_OPTIONS & typeof TRACE_OPTIONS & typeof OWN_OPTIONS = {
   ...CLIENT_OPTIONS,
   ...TRACE_OPTIONS,
   ...OWN_OPTIONS
 }
 
-/** What a lite pull consumer is made from. @interface */
+/** The options of a `LitePullConsumer`. @interface */
 export type LitePullConsumerOptions<Value = unknown> = Omit<
   OptionsInput<typeof LITE_PULL_CONSUMER_OPTIONS>,
   'deserializer'
@@ -127,7 +130,7 @@ export function readLitePullConsumerOptions(given: LitePullConsumerOptions): Lit
   return Object.freeze({ ...config, namespace, consumerGroup: wrapNamespace(namespace, consumerGroup) })
 }
 
-/** What the member of the group needs. Each pull says what the consumer subscribes to, as there may be no heartbeat that does. */
+/** Each pull request carries the subscription, because heartbeats do not cover assigned queues. */
 export function memberConfigOf(config: LitePullConsumerConfig): MemberConfig {
   return {
     ...readOptions('PushConsumer', PUSH_CONSUMER_OPTIONS),

@@ -35,6 +35,10 @@ import { StartOffset } from '../offsets/start-offset.js'
 import { retryTopicOf } from '../../message/topics.js'
 import { RemoteBrokerOffsetStore } from '../offsets/broker-store.js'
 import { awaitingFrames } from '../queues/call-stack.js'
+import { checkedSignal } from '../../abort-listeners.js'
+import { failureOf } from '../config/record-failure.js'
+import type { Popping } from './popping.js'
+import { RetryLimits } from './retry-limits.js'
 
 /** What is special to a kind of consumer. */
 export interface ConsumerKind {
@@ -48,6 +52,15 @@ export interface ConsumerKind {
   readonly explicitCommit?: boolean
   /** Makes the place where the messages of a member go. */
   createArrivals(member: GroupMember): Arrivals
+  /** For POP consumers. Called after {@link createArrivals}. */
+  createPopping?(member: GroupMember): Popping
+}
+
+/** Options of `sendMessageBack()`. */
+export interface SendBackOptions {
+  /** The reason, stored as `failure` of the retry or dead letter. */
+  readonly error?: unknown
+  readonly signal?: AbortSignal | undefined
 }
 
 /**
@@ -70,6 +83,9 @@ export class GroupMember {
   /** The queues that are ours. */
   readonly assignment: Assignment
   readonly arrivals: Arrivals
+  /** Set if the member receives with POP. Its assignment then stays empty. */
+  readonly popping: Popping | undefined
+  readonly retryLimits: RetryLimits
   readonly #locks: QueueLocks | undefined
   readonly #startOffset: StartOffset
   readonly #rebalance: Rebalance
@@ -105,6 +121,7 @@ export class GroupMember {
     this.retryTopic = retryTopicOf(config.consumerGroup)
     this.clustering = isClustering(config)
     this.offsets = offsets
+    this.retryLimits = new RetryLimits(instance, config)
     this.subscriptions = new Subscriptions(instance)
     this.#startOffset = new StartOffset(instance, config, offsets, this.retryTopic)
     if (kind.orderly && this.clustering) {
@@ -121,6 +138,7 @@ export class GroupMember {
     })
     this.#rebalance = new Rebalance(instance, config, this.subscriptions, this.assignment, report)
     this.arrivals = kind.createArrivals(this)
+    this.popping = kind.createPopping?.(this)
     this.#pullContext = this.#newPullContext()
   }
 
@@ -165,6 +183,7 @@ export class GroupMember {
       },
       reconnected: () => {
         for (const reader of this.assignment.readers) if (reader.error !== undefined) reader.read()
+        this.popping?.resume()
       },
       persistConsumerOffset: () => this.offsets.persistAll(this.assignment.offsetKeys),
       ...brokerRequests(this),
@@ -190,6 +209,7 @@ export class GroupMember {
     await Promise.all(wanted.map(({ topic }) => this.#findTopic(topic)))
     await Promise.all(wanted.map(data => this.#checkFilter(data)))
     await this.#sendHeartbeat()
+    await this.popping?.start()
     this.#joined = true
     // Looks for topics that do not exist yet, when there was no broker for a heartbeat.
     this.instance.rebalanceImmediately()
@@ -200,7 +220,8 @@ export class GroupMember {
    * its queues before its listener has ended.
    */
   async rebalance(): Promise<boolean> {
-    return this.#joined ? this.#rebalance.doRebalance() : true
+    this.popping?.update()
+    return this.#joined && this.popping === undefined ? this.#rebalance.doRebalance() : true
   }
 
   /** Adds or changes a subscription. */
@@ -214,32 +235,37 @@ export class GroupMember {
       .then(() => this.#sendHeartbeat())
       // Pulls that brokers hold go by the old expression, and would skip the messages that are wanted now.
       .then(() => outdated.forEach(reader => reader.read()))
+      .then(() => this.popping?.update())
       .catch((error: unknown) => this.report(toError(error), `subscribing to ${topic}`))
   }
 
   /** Removes a subscription. */
   unsubscribe(topic: string): void {
     this.subscriptions.current.delete(topic)
+    this.popping?.update()
     void this.#sendHeartbeat()
   }
 
   /** See {@link sendMessageBack}. */
-  sendMessageBack(message: MessageExt, delayLevel: number, signal?: AbortSignal): Promise<void> {
-    return sendMessageBack(this, message, delayLevel, signal)
+  sendMessageBack(message: MessageExt, delayLevel: number, { error, signal }: SendBackOptions): Promise<void> {
+    const failure = error === undefined ? undefined : failureOf(this, message, toError(error))
+    return sendMessageBack(this, message, { delayLevel, failure }, checkedSignal(signal))
   }
 
   /** Takes no more messages, waits for those who have some, stores the offsets and leaves the group. */
   async leave(signal: AbortSignal | undefined): Promise<void> {
     this.#running = false
     this.#unregister?.()
+    this.popping?.stop()
     const deadlineMs = Math.min(this.config.awaitTerminationMillisWhenShutdown, MAX_TIMER_MS)
     // Aborted or not, the rest of the shutdown is the same.
     if (!(await this.arrivals.stop(deadlineMs, signal).catch(() => true))) {
-      const text = `the message listener did not end within ${deadlineMs} ms${this.#unfinishedQueues()}`
+      const text = `the message listener did not finish within ${deadlineMs} ms${this.#unfinishedQueues()}`
       this.report(new TimeoutError(text, deadlineMs), 'shutting down')
     }
     await this.#hooks?.close(signal)
     this.closed = true
+    await this.popping?.close()
     this.#rebalance.close()
     await this.assignment.close()
     await this.#locks?.close()
@@ -253,7 +279,8 @@ export class GroupMember {
   async awaitShutdown(shutdown: Promise<void>): Promise<void> {
     const othersFinished = this.arrivals.drainOthers(await awaitingFrames(shutdown))
     if (othersFinished === undefined) return shutdown
-    return Promise.race([shutdown, othersFinished.then(() => this.offsets.flush(this.assignment.offsetKeys))])
+    const flush = (): Promise<void> => this.popping?.flush() ?? this.offsets.flush(this.assignment.offsetKeys)
+    return Promise.race([shutdown, othersFinished.then(flush)])
   }
 
   /** The end of an error text: the queues with messages that are not done. */
@@ -261,12 +288,14 @@ export class GroupMember {
     const places = this.assignment.readers.flatMap(({ processQueue: { userQueue, messageCount, minOffset } }) =>
       messageCount === 0 ? [] : `${userQueue.toString()} from offset ${minOffset}`
     )
-    return places.length === 0 ? '' : `, so the group gets again: ${firstOf(places)}`
+    return places.length === 0 ? '' : `; these will be redelivered: ${firstOf(places)}`
   }
 
   async #findTopic(topic: string): Promise<void> {
     const nowMs = Date.now()
-    this.#startOffset.subscribed(topic, await this.instance.updateTopicRoute(topic), nowMs)
+    const route = await this.instance.updateTopicRoute(topic)
+    this.#startOffset.subscribed(topic, route, nowMs)
+    if (route === undefined) this.popping?.topicMissing(topic)
   }
 
   #handOver(): HandOver {
@@ -286,7 +315,7 @@ export class GroupMember {
       thresholds: rebalance.thresholds,
       isRunning: () => this.#running,
       isSuspended: () => this.suspended,
-      pick: (messages, mq) => this.#pick(messages, mq),
+      pick: (messages, mq) => this.pick(messages, mq),
       subscription: topic => subscriptions.announced(topic),
       stats: topic => this.stats(topic),
       // Pulls of a pull consumer tell none, as Java's: a broker may take it up behind the offset that a shutdown stores.
@@ -300,7 +329,7 @@ export class GroupMember {
   }
 
   /** What hooks leave of pulled messages; undefined when there are none. */
-  #pick(messages: readonly MessageExt[], mq: MessageQueue): readonly MessageExt[] | undefined {
+  pick(messages: readonly MessageExt[], mq: MessageQueue): readonly MessageExt[] | undefined {
     if (this.#hooks?.anyFilter !== true) return undefined
     const { consumerGroup: group, namespace, unitMode } = this.config
     const consumerGroup = withoutNamespace(namespace, group)

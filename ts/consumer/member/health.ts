@@ -12,41 +12,42 @@ import { subscribeQueues } from '../../route/topic-route-data.js'
 import { timers } from '../../timers.js'
 import { abortable } from '../../client/abortable.js'
 import { pause } from '../queues/hand-over.js'
+import type { SharedQueue } from './popping.js'
 
 /** A listener that has done nothing of a queue for so long, with messages of it here, holds the queue up. */
 const IDLE_MS = 10_000
 
-/** What `PushConsumer#health()` tells. */
+/** The result of a consumer's `health()`. */
 export interface ConsumerHealth {
-  /** The consumer runs, it knows a broker, all masters accept its requests, and all its queues can be pulled. */
+  /** Whether the consumer is running, knows a broker, is accepted by all masters, and can read all its queues. */
   readonly healthy: boolean
   readonly state: ServiceState
   /** The masters that the consumer knows. */
   readonly brokers: readonly BrokerHealth[]
   /** Subscribed topics that no known broker has. */
   readonly missingTopics: readonly string[]
-  /** The queues assigned to this member, retry queues included, sorted. */
+  /** The queues assigned to this member, including retry queues, sorted. With POP, all queues of its topics. */
   readonly queues: readonly QueueHealth[]
   /**
-   * How many stored messages of its queues the group has not consumed. Messages that the subscription leaves out count
-   * too. `NaN` if any part of it is unknown.
+   * How many messages of these queues the group has not consumed, including those that the filter excludes. With POP,
+   * those not yet delivered. `NaN` if any part is unknown.
    */
   readonly lag: number
   /** How many messages expired before this member could pull them, since its start. Absent unless it runs. */
   readonly expiredMessages?: number
 }
 
-/** Whether a broker answers. */
+/** Whether a broker is reachable. */
 export interface BrokerHealth {
   /** `host:port` */
   readonly address: string
-  /** Whether the broker answered. */
+  /** Whether the broker responded. */
   readonly reached: boolean
-  /** Why it did not answer, or why it refused the request. */
+  /** Why it did not respond, or why it rejected the request. */
   readonly error: Error | undefined
 }
 
-/** How far the group has consumed a queue. */
+/** The group's progress in a queue. */
 export interface QueueHealth {
   readonly messageQueue: MessageQueue
   /** The group has consumed everything below this offset; −1 if unknown. */
@@ -58,12 +59,12 @@ export interface QueueHealth {
   /** How many messages this consumer has fetched and not finished. */
   readonly heldMessages: number
   /**
-   * The reason why the queue makes no progress: the consumer is `suspended` or the queue is paused, the `broker` does not
-   * serve it, or the `listener` has messages of the queue and has finished none for 10 s. Of a `LitePullConsumer`,
-   * `listener` means the program that asks for messages.
+   * Why the queue makes no progress: the consumer is `suspended` or the queue is paused, the `broker` does not serve
+   * it, or the `listener` has finished none of its buffered messages for 10 s. For a `LitePullConsumer`, `listener`
+   * means the application. POP consumers never report `listener`.
    */
   readonly heldUpBy: 'suspended' | 'broker' | 'listener' | undefined
-  /** Why the queue cannot be read; present if the `broker` holds it up. */
+  /** Why the queue cannot be read; set if `heldUpBy` is `'broker'`. */
   readonly error?: Error
 }
 
@@ -86,15 +87,16 @@ export async function healthOf(
   const missing = topics.filter(topic => instance.routes.anyBrokerAddress(topic) === undefined)
   const existing = topics.filter(topic => !missing.includes(topic))
   const isReadable = existing.every(topic => subscribeQueues(topic, instance.routes.get(topic)!).length > 0)
-  const isAssigned = existing.every(topic => assignment.knowsShareOf(topic))
+  const isAssigned = member.popping !== undefined || existing.every(topic => assignment.knowsShareOf(topic))
   const [brokers, queues] = await Promise.all([
     Promise.all(instance.routes.addresses(true).map(address => healthOfBroker(member, address, signal))),
     Promise.all([
       ...assignment.readers.map(reader => healthOfReader(member, reader, signal)),
-      ...assignment.pending.map(pending => healthOfPending(member, pending, signal))
+      ...assignment.pending.map(pending => healthOfPending(member, pending, signal)),
+      ...(member.popping?.queues ?? []).map(shared => healthOfShared(member, shared, signal))
     ])
   ])
-  if (signal?.aborted === true) throw new AbortedError('asking how the consumer is', signal)
+  if (signal?.aborted === true) throw new AbortedError('checking the health of the consumer', signal)
   return {
     healthy: brokers.length > 0 && isReadable && [...brokers, ...queues].every(({ error }) => error === undefined),
     state,
@@ -155,6 +157,16 @@ async function healthOfPending(
     heldUpBy: undefined,
     ...(error && { heldUpBy: 'broker', error })
   }
+}
+
+async function healthOfShared(
+  member: GroupMember,
+  shared: SharedQueue,
+  signal: AbortSignal | undefined
+): Promise<QueueHealth> {
+  const health = await healthOfPending(member, shared, signal)
+  const heldUpBy = health.heldUpBy ?? (member.suspended ? 'suspended' : undefined)
+  return { ...health, heldMessages: shared.heldMessages, heldUpBy }
 }
 
 /** −1 if it is unknown. An `offsetStore` has no timeout of its own, and a health check must not hang. */

@@ -7,15 +7,12 @@ import type { MessageQueue } from '../../message/message-queue.js'
 import type { AsyncTraceDispatcher } from '../../trace/async-trace-dispatcher.js'
 
 /**
- * How a call of a listener ended (`client/consumer/listener/ConsumeReturnType.java`). TIME_OUT: it took longer than
+ * How a listener call ended (`client/consumer/listener/ConsumeReturnType.java`). TIME_OUT means that it exceeded
  * `consumeTimeout`.
  */
 export type ConsumeReturnType = 'SUCCESS' | 'TIME_OUT' | 'EXCEPTION' | 'RETURNNULL' | 'FAILED'
 
-/**
- * One call of a listener (`client/hook/ConsumeMessageContext.java`). Topics and groups have no namespace before their
- * names.
- */
+/** One listener call (`client/hook/ConsumeMessageContext.java`). Topic and group names exclude the namespace. */
 export interface ConsumeMessageContext {
   readonly consumerGroup: string
   /** The messages that the listener gets. */
@@ -23,7 +20,7 @@ export interface ConsumeMessageContext {
   readonly mq: MessageQueue
   /** The namespace of the consumer, if it has one. */
   readonly namespace: string | undefined
-  /** After the call: whether the messages are done. */
+  /** After the call: whether the messages were processed. */
   success: boolean
   /**
    * After the call: the result of the listener, such as `CONSUME_SUCCESS`, `RECONSUME_LATER`, or `SUCCESS` of an
@@ -32,9 +29,9 @@ export interface ConsumeMessageContext {
   status: string | undefined
   /** After the call: how it ended. */
   returnType: ConsumeReturnType | undefined
-  /** A value that a hook wants to find again after the call. All hooks share this place, as in Java. */
+  /** State that a hook keeps across the call. All hooks share it, as in Java. */
   mqTraceContext: unknown
-  /** Values that hooks want to find again after the call, by name. */
+  /** Named state that hooks keep across the call. */
   props: Map<string, string> | undefined
 }
 
@@ -59,11 +56,11 @@ export function consumeContext(
 }
 
 /**
- * Called before and after each call of the listener (`client/hook/ConsumeMessageHook.java`). If it throws, the consumer
- * reports that and goes on.
+ * Called before and after each listener call (`client/hook/ConsumeMessageHook.java`). Its exceptions are reported and
+ * otherwise ignored.
  */
 export interface ConsumeMessageHook {
-  /** For error texts. */
+  /** Identifies the hook in error reports. */
   readonly hookName: string
   /** Called before the listener. */
   consumeMessageBefore(context: ConsumeMessageContext): void
@@ -71,21 +68,21 @@ export interface ConsumeMessageHook {
   consumeMessageAfter(context: ConsumeMessageContext): void
 }
 
-/** Messages that a pull brought, before any listener gets them (`client/hook/FilterMessageContext.java`). */
+/** Fetched messages, before they reach the application (`client/hook/FilterMessageContext.java`). */
 export interface FilterMessageContext {
   readonly consumerGroup: string
-  /** The messages. Take some out, or set another list: the others count as consumed, and no listener gets them. */
+  /** The messages. Remove some, or replace the array. Removed messages count as consumed, and are not delivered. */
   msgList: MessageExt[]
   readonly mq: MessageQueue
   readonly unitMode: boolean
 }
 
 /**
- * Chooses among the messages of each pull (`client/hook/FilterMessageHook.java`). It must not be asynchronous. If it
- * throws, the consumer reports that and goes on.
+ * Filters each batch of fetched messages (`client/hook/FilterMessageHook.java`). It must be synchronous. Its
+ * exceptions are reported and otherwise ignored.
  */
 export interface FilterMessageHook {
-  /** For error texts. */
+  /** Identifies the hook in error reports. */
   readonly hookName: string
   filterMessage(context: FilterMessageContext): void
 }

@@ -2,71 +2,83 @@ import type { ClientInstance } from '../../client/client-instance.js'
 import { wrapNamespace } from '../../client/namespace.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { BrokerError, toError } from '../../errors.js'
-import { MessageConst, checkPropertiesLength, encodeProperty } from '../../message/properties.js'
+import type { MessageFailure } from '../../message/failure.js'
+import { encodeFailure } from '../../message/failure.js'
+import { MAX_PROPERTIES_BYTES, MessageConst, checkPropertiesLength, encodeProperty } from '../../message/properties.js'
 import { createUniqueId } from '../../message/message-id.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { COMPRESSION_FLAGS } from '../../message/sys-flag.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { isLogical } from '../../route/logical-queues.js'
 import type { MemberConfig } from '../config/options.js'
+import type { RetryLimits } from './retry-limits.js'
+import { DEFAULT_MAX_RECONSUME_TIMES } from './retry-limits.js'
 
-/** Time allowed for sending a message back (`DefaultMQPushConsumerImpl.java#sendMessageBack`). */
+/** The timeout of a send-back request (`DefaultMQPushConsumerImpl.java#sendMessageBack`). */
 const TIMEOUT_MS = 5_000
-/** The limit where the broker cannot retry, and so cannot apply that of the group. */
-const DEFAULT_MAX_RECONSUME_TIMES = 16
-/** The delay of the first delivery that was sent back: level 3, then one more each time. */
-const FIRST_DELAY_LEVEL = 3
-/** The delay level of what is not to be delivered again. */
+/** The delay level of the first retry. Each later retry uses the next level. */
+export const FIRST_DELAY_LEVEL = 3
+/** The delay level that means "do not retry". */
 export const DEAD_LETTER = -1
+/** Left free for the properties that a broker adds to a delayed message. */
+const BROKER_PROPERTIES_BYTES = 1_024
 
-/** Properties of the earlier delivery. Those of timers would delay the copy again. */
+/** Properties of the earlier delivery. Those of timers would delay the copy again, or disable its own delay. */
 const STALE_PROPERTIES = [
   MessageConst.MIN_OFFSET,
   MessageConst.MAX_OFFSET,
   MessageConst.DELAY,
+  MessageConst.POP_CK,
   'TRAN_MSG',
   'TIMER_DELIVER_MS',
   'TIMER_DELAY_MS',
-  'TIMER_DELAY_SEC'
+  'TIMER_DELAY_SEC',
+  'TIMER_OUT_MS',
+  'TIMER_ENQUEUE_MS',
+  'TIMER_DEQUEUE_MS',
+  'TIMER_ROLL_TIMES'
 ]
 
-interface Retry {
+/** When a failed message is redelivered, and why it failed. */
+export interface Retry {
+  /** −1 for the dead letter queue, 0 for the next level in turn. */
   readonly delayLevel: number
-  /** Undefined lets the broker apply the group's `retryMaxTimes`. */
-  readonly maxReconsumeTimes: number | undefined
+  /** Replaces the delay level with a timer. Only a copy can have one. */
+  readonly delayMs?: number | undefined
+  readonly failure: MessageFailure | undefined
 }
 
 /** The member that sends messages back. */
 export interface SendBackContext {
   readonly instance: ClientInstance
   readonly config: MemberConfig
-  /** The retry topic of the group. */
+  /** The group's retry topic. */
   readonly retryTopic: string
+  readonly retryLimits: RetryLimits
   readonly report: ErrorReporter
 }
 
 /**
- * Asks the broker of a message to deliver it to the group again; where it does not, the message goes there as a new one
- * (`impl/consumer/DefaultMQPushConsumerImpl.java#sendMessageBack`). After `maxReconsumeTimes` it is a dead letter. Brokers count
- * deliveries of their own; those that a refusing one left to this client count as well.
+ * Asks a message's broker to redeliver it to the group, and sends a copy if the broker refuses
+ * (`impl/consumer/DefaultMQPushConsumerImpl.java#sendMessageBack`). After `maxReconsumeTimes` it becomes a dead letter. Local
+ * retries count as well as the broker's.
  *
- * @param delayLevel −1 dead letter queue, 0 as the broker sees fit, above 0 that delay level
- * @throws what the broker says, if it has no delayed delivery; AbortedError; the failure to send it as a new message
+ * @throws BrokerError if the broker has no delayed delivery; AbortedError; the error of sending the copy
  */
 export async function sendMessageBack(
   context: SendBackContext,
-  given: MessageExt,
-  delayLevel: number,
+  message: MessageExt,
+  { delayLevel, failure }: Retry,
   signal?: AbortSignal
 ): Promise<void> {
-  const { maxReconsumeTimes: limit, namespace } = context.config
-  const message = asStored(given, namespace)
-  const retry: Retry = {
-    delayLevel: limit >= 0 && message.reconsumeTimes >= limit ? DEAD_LETTER : delayLevel,
-    maxReconsumeTimes: limit < 0 ? undefined : limit
-  }
-  // Brokers take nothing back from a logical queue.
+  const { maxReconsumeTimes: limit } = context.config
+  const retry = { delayLevel: limit >= 0 && message.reconsumeTimes >= limit ? DEAD_LETTER : delayLevel, failure }
+  // Brokers do not accept a send-back for a logical queue.
   if (isLogical(message.brokerName)) return sendCopy(context, message, retry)
+  // Apache's broker ignores the failure in a send-back request, so only a copy takes it to the dead letter queue.
+  if (failure !== undefined && signal?.aborted !== true && (await isLastAttempt(context, message, retry))) {
+    return sendCopyOrReference(context, message, retry)
+  }
   try {
     return await sendReference(context, message, retry, signal)
   } catch (error) {
@@ -77,84 +89,117 @@ export async function sendMessageBack(
     }
     context.report(
       toError(error),
-      `giving ${message.toString()} back; it is sent to the group as a new message instead`
+      `sending ${message.toString()} back; it is sent to the group as a new message instead`
     )
     return sendCopy(context, message, retry)
   }
 }
 
+/** Moves a message to the dead letter queue (`impl/consumer/ConsumeMessageOrderlyService.java#sendMessageBack`). */
+export function sendToDeadLetters(
+  context: SendBackContext,
+  message: MessageExt,
+  failure: MessageFailure | undefined
+): Promise<void> {
+  return sendCopyOrReference(context, message, { delayLevel: DEAD_LETTER, failure })
+}
+
 /**
- * Makes a message of an orderly listener a dead letter (`impl/consumer/ConsumeMessageOrderlyService.java#sendMessageBack`).
- * A copy keeps the count of local retries. If it is refused, say as too large, the broker moves its own record instead.
+ * A copy carries the failure, the count of local retries and an exact delay on every broker. If it is refused, for example as
+ * too large, the broker is asked to use its own record.
  */
-export async function sendToDeadLetters(context: SendBackContext, given: MessageExt): Promise<void> {
-  const message = asStored(given, context.config.namespace)
-  const retry = { delayLevel: DEAD_LETTER, maxReconsumeTimes: 0 }
+export async function sendCopyOrReference(context: SendBackContext, message: MessageExt, retry: Retry): Promise<void> {
   try {
     await sendCopy(context, message, retry)
   } catch (error) {
     if (isLogical(message.brokerName)) throw error
-    context.report(toError(error), `copying ${message.toString()} to the dead letters; its broker is asked to move it`)
+    const target = retry.delayLevel < 0 ? 'the dead letters' : 'the retry topic'
+    context.report(toError(error), `copying ${message.toString()} to ${target}; its broker is asked to move it`)
     await sendReference(context, message, retry)
   }
 }
 
-/** Names the message by its place in the commit log, so its body does not travel. */
+async function isLastAttempt({ retryLimits }: SendBackContext, message: MessageExt, retry: Retry): Promise<boolean> {
+  return retry.delayLevel < 0 || message.reconsumeTimes >= (await retryLimits.at(message.brokerName))
+}
+
+/** Identifies the message by its commit log offset, so that its body is not sent. */
 async function sendReference(
   { instance, config }: SendBackContext,
   message: MessageExt,
-  retry: Retry,
+  { delayLevel, failure }: Retry,
   signal?: AbortSignal
 ): Promise<void> {
   const address = instance.routes.masterAddress(message.brokerName)
   if (address === undefined) throw instance.brokerNotExist(message.brokerName)
-  await instance.brokerApi.consumerSendMessageBack(address, config.consumerGroup, message, retry, {
+  const stored = config.namespace === undefined ? message : message.withTopic(wireTopic(config, message))
+  const retry = { delayLevel, maxReconsumeTimes: ownLimit(config), failure: failure && encodeFailure(failure) }
+  await instance.brokerApi.consumerSendMessageBack(address, config.consumerGroup, stored, retry, {
     timeoutMs: TIMEOUT_MS,
     signal
   })
 }
 
-/** The message with the name that its topic has on the wire. */
-function asStored(message: MessageExt, namespace: string | undefined): MessageExt {
-  return namespace === undefined ? message : message.withTopic(wrapNamespace(namespace, message.topic))
+/** Undefined lets the broker apply the group's `retryMaxTimes`. */
+function ownLimit({ maxReconsumeTimes }: MemberConfig): number | undefined {
+  return maxReconsumeTimes < 0 ? undefined : maxReconsumeTimes
 }
 
-/** Whether the broker has no delayed delivery at all: a message sent there to come later would come at once. */
+function wireTopic({ namespace }: MemberConfig, message: MessageExt): string {
+  return wrapNamespace(namespace, message.topic)
+}
+
+/** Whether the broker has no delayed delivery, so that a delayed copy would be delivered immediately. */
 function cannotBeDelayed(error: unknown): boolean {
   return error instanceof BrokerError && error.responseCode === ResponseCode.REQUEST_CODE_NOT_SUPPORTED
 }
 
 /**
- * Sends a message that its broker did not take back to the group's retry topic, wherever that lies
- * (`impl/consumer/DefaultMQPushConsumerImpl.java#sendMessageBackAsNormalMessage`). What Java
- * first writes into the properties RECONSUME_TIME and MAX_RECONSUME_TIMES is in the header on the wire, as here
- * (`impl/producer/DefaultMQProducerImpl.java#sendKernelImpl`).
+ * Sends a copy to the group's retry topic, on any broker that has it
+ * (`impl/consumer/DefaultMQPushConsumerImpl.java#sendMessageBackAsNormalMessage`).
  *
  * @throws what `InnerProducer.send` throws
  */
 async function sendCopy(
-  { instance, retryTopic }: SendBackContext,
+  { instance, config, retryTopic }: SendBackContext,
   message: MessageExt,
-  { delayLevel, maxReconsumeTimes }: Retry
+  retry: Retry
 ): Promise<void> {
-  const isDead = delayLevel < 0
-  const properties = new Map(message.properties)
-  for (const name of STALE_PROPERTIES) properties.delete(name)
-  properties.set('ORIGIN_MESSAGE_ID', properties.get('ORIGIN_MESSAGE_ID') ?? message.msgId)
-  properties.set(MessageConst.RETRY_TOPIC, message.topic)
-  if (!isDead) properties.set(MessageConst.DELAY, String(delayLevel || FIRST_DELAY_LEVEL + message.reconsumeTimes))
-  if (!properties.has(MessageConst.UNIQ_KEY)) properties.set(MessageConst.UNIQ_KEY, createUniqueId(Date.now()))
-  let encoded = ''
-  for (const [name, value] of properties) encoded += encodeProperty(name, value)
   const fields = {
     // Keeps the compression type, and the flag of a body that could not be decompressed.
     sysFlag: message.sysFlag & COMPRESSION_FLAGS,
     flag: message.flag,
-    bornTimestampMs: Date.now(),
-    properties: checkPropertiesLength(encoded),
+    bornTimestampMs: message.bornTimestamp,
+    properties: propertiesOfCopy(message, wireTopic(config, message), retry),
     body: message.body,
     reconsumeTimes: message.reconsumeTimes + 1
   }
   // A limit that the message has already exceeded makes it a dead letter.
-  await instance.innerProducer.send(retryTopic, fields, isDead ? message.reconsumeTimes : maxReconsumeTimes)
+  await instance.innerProducer.send(
+    retryTopic,
+    fields,
+    retry.delayLevel < 0 ? message.reconsumeTimes : ownLimit(config)
+  )
+}
+
+function propertiesOfCopy(message: MessageExt, topic: string, { delayLevel, delayMs, failure }: Retry): string {
+  const properties = new Map(message.properties)
+  for (const name of STALE_PROPERTIES) properties.delete(name)
+  properties.set('ORIGIN_MESSAGE_ID', properties.get('ORIGIN_MESSAGE_ID') ?? message.msgId)
+  properties.set(MessageConst.RETRY_TOPIC, topic)
+  if (!properties.has(MessageConst.UNIQ_KEY)) properties.set(MessageConst.UNIQ_KEY, createUniqueId(Date.now()))
+  if (delayLevel >= 0 && delayMs === undefined) {
+    properties.set(MessageConst.DELAY, String(delayLevel || FIRST_DELAY_LEVEL + message.reconsumeTimes))
+  } else if (delayLevel >= 0 && delayMs! > 0) {
+    properties.set(MessageConst.TIMER_DELAY_MS, String(delayMs))
+  }
+  if (failure !== undefined) properties.delete(MessageConst.FAILURE)
+  let encoded = ''
+  for (const [name, value] of properties) encoded += encodeProperty(name, value)
+  if (failure !== undefined) {
+    const withFailure = encoded + encodeProperty(MessageConst.FAILURE, encodeFailure(failure))
+    // The message matters more than its reason.
+    if (Buffer.byteLength(withFailure) + BROKER_PROPERTIES_BYTES <= MAX_PROPERTIES_BYTES) return withFailure
+  }
+  return checkPropertiesLength(encoded)
 }

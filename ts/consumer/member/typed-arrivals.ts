@@ -1,7 +1,8 @@
 import type { ConsumeMessageDirectlyResult } from '../../client/consumer-info.js'
-import { ConfigError, toError } from '../../errors.js'
+import type { ErrorReporter } from '../../diagnostics.js'
+import { failedMessage } from '../../diagnostics.js'
+import { ConfigError, ProtocolError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
-import type { Deserializer } from '../../message/serializer.js'
 import { isReadable } from '../../message/sys-flag.js'
 import type { Arrivals } from '../queues/arrivals.js'
 import { valueOf } from '../config/deserializer.js'
@@ -17,17 +18,39 @@ import type { Frame } from '../queues/call-stack.js'
 const RETRY_MS = 5_000
 
 /** How messages get their values. */
-interface ReadingOptions extends Pick<PushConsumerConfig, 'whenUnreadable'> {
-  readonly deserializer: Deserializer<unknown>
+export type ReadingOptions = Pick<PushConsumerConfig, 'deserializer' | 'whenUnreadable'>
+
+/** Puts the consumer's deserializer, if it has one, in front of the destination of its messages. */
+export function withValues(next: Arrivals, member: GroupMember, options: ReadingOptions): Arrivals {
+  return options.deserializer === undefined ? next : new TypedArrivals(next, member, options)
 }
 
-/** Puts the deserializer of a consumer before the place where its messages go, if it has one. */
-export function withValues(
-  next: Arrivals,
-  member: GroupMember,
-  { deserializer, whenUnreadable }: Pick<PushConsumerConfig, 'deserializer' | 'whenUnreadable'>
-): Arrivals {
-  return deserializer === undefined ? next : new TypedArrivals(next, member, { deserializer, whenUnreadable })
+/** Sets the `value` of a message. Returns the error if the message must be kept from the application. */
+export function readValue(
+  message: MessageExt,
+  { deserializer, whenUnreadable }: ReadingOptions,
+  report: ErrorReporter
+): Error | undefined {
+  if (deserializer === undefined) return undefined
+  try {
+    Object.assign(message, { value: valueOf(deserializer, message) })
+    return undefined
+  } catch (thrown) {
+    const error = toError(thrown)
+    report(error, 'reading messages by the option deserializer', failedMessage([message]))
+    Object.defineProperty(message, 'value', {
+      get() {
+        throw error
+      }
+    })
+    // An unusable schema is not the message's fault, and skipping would lose every message.
+    return whenUnreadable === 'fail' || error.cause instanceof ConfigError ? undefined : error
+  }
+}
+
+/** The failure of a message whose body is still compressed. */
+export function decompressionError(): Error {
+  return new ProtocolError('the message body cannot be decompressed')
 }
 
 /** Gives messages their values on their way to others, and keeps from them what cannot be read. */
@@ -57,11 +80,15 @@ class TypedArrivals implements Arrivals {
   }
 
   take(messages: readonly MessageExt[], queue: ProcessQueue): void {
-    const unreadable = messages.filter(message => isReadable(message) && !this.#read(message))
-    this.#next.take(unreadable.length === 0 ? messages : messages.filter(each => !unreadable.includes(each)), queue)
-    queue.stats.failed += unreadable.length
-    if (this.#options.whenUnreadable === 'skip' || !this.#member.clustering) this.#done(unreadable, queue)
-    else for (const message of unreadable) void this.#deadLetter(message, queue)
+    const unreadable = new Map<MessageExt, Error>()
+    for (const message of messages) {
+      const error = isReadable(message) ? readValue(message, this.#options, this.#member.report) : undefined
+      if (error !== undefined) unreadable.set(message, error)
+    }
+    this.#next.take(unreadable.size === 0 ? messages : messages.filter(each => !unreadable.has(each)), queue)
+    queue.stats.failed += unreadable.size
+    if (this.#options.whenUnreadable === 'skip' || !this.#member.clustering) this.#done([...unreadable.keys()], queue)
+    else for (const [message, error] of unreadable) void this.#deadLetter(message, queue, error)
   }
 
   async stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
@@ -79,37 +106,19 @@ class TypedArrivals implements Arrivals {
   }
 
   consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult> {
-    this.#read(message)
+    readValue(message, this.#options, this.#member.report)
     return this.#next.consumeDirectly(message)
   }
 
-  /** Whether others may have the message. */
-  #read(message: MessageExt): boolean {
-    const { deserializer, whenUnreadable } = this.#options
-    try {
-      Object.assign(message, { value: valueOf(deserializer, message) })
-      return true
-    } catch (error) {
-      this.#member.report(toError(error), 'reading messages by the option deserializer')
-      Object.defineProperty(message, 'value', {
-        get() {
-          throw error
-        }
-      })
-      // A schema that cannot be used is not the fault of the message: to skip would lose them all.
-      return whenUnreadable === 'fail' || toError(error).cause instanceof ConfigError
-    }
-  }
-
-  async #deadLetter(message: MessageExt, queue: ProcessQueue): Promise<void> {
+  async #deadLetter(message: MessageExt, queue: ProcessQueue, cause: Error): Promise<void> {
     if (this.#stopped || queue.dropped) return
     this.#inFlight.began(queue)
     try {
-      await this.#member.sendMessageBack(message, DEAD_LETTER)
+      await this.#member.sendMessageBack(message, DEAD_LETTER, { error: cause })
       this.#done([message], queue)
     } catch (error) {
       this.#member.report(toError(error), `sending ${message.toString()} to the dead letters`)
-      timers.setTimeout(() => void this.#deadLetter(message, queue), RETRY_MS).unref()
+      timers.setTimeout(() => void this.#deadLetter(message, queue, cause), RETRY_MS).unref()
     }
     this.#inFlight.ended(queue)
   }

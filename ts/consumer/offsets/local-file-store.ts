@@ -42,7 +42,7 @@ export class LocalFileOffsetStore extends OffsetStore {
       }
     }
     if (damaged.length > 0) {
-      const next = store.#stored.size > 0 ? `those of ${path}.bak count` : 'this consumer begins as a new one'
+      const next = store.#stored.size > 0 ? `using ${path}.bak` : 'this consumer starts as a new one'
       const text = `offsets are not readable: ${damaged.join('; ')}; ${next}`
       report(new ProtocolError(text), 'loading the offsets of a broadcasting consumer')
     }
@@ -63,12 +63,13 @@ export class LocalFileOffsetStore extends OffsetStore {
   }
 
   protected describe(): string {
-    return `storing offsets in ${this.#path}, a place of the option localOffsetStoreDir`
+    return `storing offsets in ${this.#path} (option localOffsetStoreDir)`
   }
 
   #read(text: string): void {
     const offsets = parseOffsetTable(text)
-    if (offsets === undefined) throw new ProtocolError(`there is no whole offsetTable in its ${text.length} characters`)
+    if (offsets === undefined)
+      throw new ProtocolError(`there is no complete offsetTable in its ${text.length} characters`)
     for (const [mq, offset] of offsets) this.#stored.set(mq.key, { mq, offset })
   }
 

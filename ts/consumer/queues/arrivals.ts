@@ -2,6 +2,22 @@ import type { ConsumeMessageDirectlyResult } from '../../client/consumer-info.js
 import type { MessageExt } from '../../message/message-ext.js'
 import type { ProcessQueue } from './process-queue.js'
 import type { Frame } from './call-stack.js'
+import type { MessageQueue } from '../../message/message-queue.js'
+import type { ConsumeStats } from './consume-stats.js'
+
+/** Unfinished messages of one queue: a {@link ProcessQueue}, which documents the members, or the result of a POP request. */
+export interface HeldMessages {
+  readonly messageQueue: MessageQueue
+  readonly userQueue: MessageQueue
+  readonly stats: ConsumeStats
+  readonly heldSinceMs: number
+  readonly dropped: boolean
+  readonly offsetReleased: boolean
+  remove(messages: readonly MessageExt[]): number
+  contains(message: MessageExt): boolean
+  began(): void
+  ended(): void
+}
 
 /** Where the messages of a member's queues go when they are here: to a listener, or to whoever asks for them. */
 export interface Arrivals {

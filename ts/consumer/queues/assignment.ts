@@ -231,7 +231,7 @@ export class Assignment {
       } catch (error) {
         if (!isWanted()) break
         pending.error = toError(error)
-        report(pending.error, `finding where to begin in ${mq.toString()}`)
+        report(pending.error, `finding the start offset of ${mq.toString()}`)
         await pause(RETRY_MS)
       }
     }

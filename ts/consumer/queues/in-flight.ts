@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events'
 import { abortable } from '../../client/abortable.js'
-import type { ProcessQueue } from './process-queue.js'
+import type { HeldMessages } from './arrivals.js'
 import { timers } from '../../timers.js'
 import type { Frame } from './call-stack.js'
 
@@ -24,12 +24,12 @@ export class InFlight {
     setMaxListeners(0, this.signal)
   }
 
-  began(queue: ProcessQueue): void {
+  began(queue: HeldMessages): void {
     this.#count++
     queue.began()
   }
 
-  ended(queue: ProcessQueue): void {
+  ended(queue: HeldMessages): void {
     queue.ended()
     this.#count--
     if (this.#count === 0) this.#onDrained?.()

@@ -53,7 +53,7 @@ export class Rebalance {
     )
     this.#duplicateIds = new DuplicateIdDetector(
       instance.clientId,
-      'both get the same queues, and others are read by nobody',
+      'both get the same queues, and nobody reads the others',
       report
     )
     this.#subscriptionWatch = new SubscriptionWatch(

@@ -94,9 +94,9 @@ export class SubscriptionWatch {
     this.#reported = told
     const who = this.#others.length === 1 ? others : `one of ${others}`
     const error = new ConfigError(
-      `the members of the consumer group ${this.#group} must subscribe to the same, but this one (${this.#instance.clientId}) ` +
+      `the members of the consumer group ${this.#group} must have the same subscriptions, but this one (${this.#instance.clientId}) ` +
         `subscribes to ${owns[0]}, and another (${who}) to ${theirs}; each gets only a part of its messages: subscribe to the ` +
-        'same topics and tags in all of them, or give those that differ a group of their own'
+        'same topics and tags in all of them, or move those that differ to another group'
     )
     this.#report(error, 'comparing the subscriptions of the group')
   }

@@ -1,7 +1,7 @@
 import { InvalidArgumentError } from '../../errors.js'
 
 /**
- * Says which messages of a topic a consumer wants (`client/consumer/MessageSelector.java`).
+ * Filters the messages of a subscription (`client/consumer/MessageSelector.java`).
  *
  * ```ts
  * consumer.subscribe('Orders', MessageSelector.bySql("region = 'north' AND amount BETWEEN 10 AND 99"))
@@ -19,20 +19,23 @@ export class MessageSelector {
   }
 
   /**
-   * Picks messages by an SQL92 expression over their properties. The broker evaluates it and needs `enablePropertyFilter=true`. An expression
-   * has names of properties, `'texts'`, numbers, `TRUE`, `FALSE`; `=`, `<>`, `>`, `>=`, `<`, `<=`, `BETWEEN`, `IN`, `IS NULL`, `CONTAINS`,
-   * `STARTSWITH`, `ENDSWITH`; `NOT`, `AND`, `OR`.
+   * Selects messages by an SQL92 expression over their properties. The broker evaluates it, and needs
+   * `enablePropertyFilter=true`. It supports property names, `'strings'`, numbers, `TRUE`, `FALSE`; `=`, `<>`, `>`,
+   * `>=`, `<`, `<=`, `BETWEEN`, `IN`, `IS NULL`, `CONTAINS`, `STARTSWITH`, `ENDSWITH`; `NOT`, `AND`, `OR`.
    *
-   * @throws InvalidArgumentError if the expression is empty. A wrong one is refused by the broker
+   * @throws InvalidArgumentError if the expression is empty. The broker checks its syntax
    */
   static bySql(sql: string): MessageSelector {
     if (typeof sql !== 'string' || sql.trim() === '') {
-      throw new InvalidArgumentError("an SQL92 expression must be a text such as 'a > 5'")
+      throw new InvalidArgumentError("an SQL92 expression must be a string such as 'a > 5'")
     }
     return new MessageSelector('SQL92', sql)
   }
 
-  /** Picks messages with one of these tags, `A || B`; `*` or null picks all. The text alone does the same. */
+  /**
+   * Selects messages with one of these tags, as in `A || B`; `*` or null selects all. Equivalent to passing the
+   * string.
+   */
   static byTag(tag: string | null): MessageSelector {
     return new MessageSelector('TAG', tag)
   }

@@ -28,7 +28,7 @@ export function buildSubscriptionData(
   const expression = selector.expression ?? SUB_ALL
   if (typeof expression !== 'string') {
     throw new InvalidArgumentError(
-      `the expression for topic ${topic} must be a text such as 'A || B', null for all, or a MessageSelector`
+      `the expression for topic ${topic} must be a string such as 'A || B', null for all, or a MessageSelector`
     )
   }
   const common = { classFilterMode: false, topic, subVersion: nowMs, expressionType }
@@ -71,7 +71,7 @@ export function warningAbout({ topic, subString, tagsSet }: SubscriptionData): s
   if (!tagsSet.some(tag => UNUSUAL_TAG.test(tag))) return undefined
   const tags = tagsSet.map(tag => JSON.stringify(tag)).join(' or ')
   return (
-    `the expression ${JSON.stringify(subString)} for topic ${topic} is taken for messages whose tag is exactly ${tags}; ` +
+    `the expression ${JSON.stringify(subString)} for topic ${topic} only matches messages whose tag is exactly ${tags}; ` +
     'tags are written as A || B, and * alone means all messages'
   )
 }

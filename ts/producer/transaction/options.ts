@@ -6,9 +6,9 @@ import type { ProducerOptions } from '../options.js'
 import { PRODUCER_OPTIONS } from '../options.js'
 import type { LocalTransactionOutcome, TransactionListener } from './types.js'
 
-/** Options of a producer of transactions beside those of every producer (`client/producer/TransactionMQProducer.java`). */
+/** The options that only a transaction producer has (`client/producer/TransactionMQProducer.java`). */
 export const TRANSACTION_OPTIONS = {
-  /** Runs local transactions, and answers when a broker asks how one ended. Required. */
+  /** Runs local transactions, and responds to the broker's transaction checks. Required. */
   transactionListener: custom<TransactionListener | undefined, TransactionListener<never>>(undefined, (key, given) => {
     if (typeof given?.checkLocalTransaction !== 'function') {
       throw new ConfigError(`option ${key} must be an object with a function checkLocalTransaction`)
@@ -16,27 +16,27 @@ export const TRANSACTION_OPTIONS = {
     // What its local transactions take is what the caller gives with each message.
     return given as TransactionListener
   }),
-  /** How many checks run side by side. @default 1 */
+  /** How many transaction checks run concurrently. @default 1 */
   checkThreadPoolMinSize: int(1, 1),
-  /** How many checks run side by side while `checkRequestHoldMax` others wait. @default 1 */
+  /** How many checks run concurrently once `checkRequestHoldMax` others are queued. @default 1 */
   checkThreadPoolMaxSize: int(1, 1),
-  /** How many checks may wait. The producer drops those beyond, and the broker asks again. @default 2000 */
+  /** The maximum number of queued checks. Further ones are dropped, and the broker repeats them. @default 2000 */
   checkRequestHoldMax: int(2_000, 1)
 }
 
-/** All options of a producer of transactions. The type has names for the sake of the docstrings, as that of `PRODUCER_OPTIONS`. */
+/** All options of a transaction producer. The type is spelt out to keep the docstrings, as for `PRODUCER_OPTIONS`. */
 export const TRANSACTION_PRODUCER_OPTIONS: typeof PRODUCER_OPTIONS & typeof TRANSACTION_OPTIONS = {
   ...PRODUCER_OPTIONS,
   ...TRANSACTION_OPTIONS
 }
 
-/** What a producer of transactions is made from. `Result` is what the functions of its listener return. @interface */
+/** The options of a `TransactionProducer`. `Result` is the return type of its listener's functions. @interface */
 export type TransactionProducerOptions<
   Body = MessageBody,
   Result = LocalTransactionOutcome | Promise<LocalTransactionOutcome>
 > = ProducerOptions<Body> &
   Omit<OptionsInput<typeof TRANSACTION_OPTIONS>, 'transactionListener'> & {
-    /** Runs local transactions, and answers when a broker asks how one ended. Required. */
+    /** Runs local transactions, and responds to the broker's transaction checks. Required. */
     transactionListener: TransactionListener<never, Result>
   }
 /** The checked values of {@link TRANSACTION_PRODUCER_OPTIONS}. */

@@ -43,15 +43,15 @@ interface Ended {
 }
 
 /**
- * Sends messages that are delivered when a local transaction commits (`client/producer/TransactionMQProducer.java`). The broker
- * stores the message out of sight, the local transaction runs, and its end decides. When the broker hears of no end,
- * because this process crashed or nobody knows yet, it asks a producer of the group, whichever lives.
+ * Sends messages that are delivered only if a local transaction commits (`client/producer/TransactionMQProducer.java`). The
+ * broker stores a hidden half message, the local transaction runs, and its outcome commits or rolls back the message. If the
+ * broker gets no outcome, for example after a crash, it checks with any live producer of the group.
  *
  * ```ts
  * const producer = new TransactionProducer({
  *   namesrvAddr: '127.0.0.1:9876',
  *   producerGroup: 'orders',
- *   transactionListener: { checkLocalTransaction: async message => (await isPaid(message.keys)) ? 'COMMIT_MESSAGE' : 'UNKNOW' }
+ *   transactionListener: { checkLocalTransaction: async message => (await isPaid(message.keys)) ? 'COMMIT_MESSAGE' : 'UNKNOWN' }
  * })
  * await producer.start()
  * await producer.sendMessageInTransaction({ topic: 'Orders', body: 'paid', keys: '1' }, async message => {
@@ -64,15 +64,15 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
   readonly #config: TransactionProducerConfig
   readonly #listener: TransactionListener
   readonly #running = new Set<Promise<unknown>>()
-  readonly #greeted = new Set<string>()
+  readonly #announced = new Set<string>()
   #context: Sender | undefined
   #checks: TransactionChecks | undefined
 
   /**
-   * Checks the options; connects to nothing.
+   * Validates the options. Does not connect.
    *
    * @param registry where client instances live; for tests
-   * @throws ConfigError for an option that is unknown or wrong, and for a missing listener
+   * @throws ConfigError if an option is unknown or invalid, or the listener is missing
    */
   constructor(options: TransactionProducerOptions<Body, Promised<LocalTransactionOutcome>>, registry?: ClientRegistry)
   constructor(options: TransactionProducerOptions<Body>, registry?: ClientRegistry)
@@ -94,16 +94,16 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
   }
 
   /**
-   * Stores a half message, runs the local transaction, and tells the broker how it ended
-   * (`impl/producer/DefaultMQProducerImpl.java#sendMessageInTransaction`). A local transaction that throws leaves the state
-   * `UNKNOW`, and the error in the result; a half message that is stored less safely than asked for is rolled back, and
-   * no local transaction runs.
+   * Stores a half message, runs the local transaction, and sends its outcome to the broker. If the local transaction
+   * throws, the state is `UNKNOW` and the result has the error. If the half message was not flushed or replicated as
+   * configured, it is rolled back and the local transaction does not run.
    *
-   * @param message one that is not delayed; the local transaction gets a copy with its `transactionId`
-   * @param execute the local transaction; without it that of the listener
-   * @param arg given to the local transaction; must not be a function
-   * @throws NotSupportedError when the broker has no transactions
-   * @throws SendError and whatever else `send` throws, when the half message was not stored: no local transaction ran
+   * @param message must not be delayed; the local transaction gets a copy with its `transactionId`
+   * @param execute the local transaction. @default the listener's `executeLocalTransaction`
+   * @param arg passed to the local transaction; must not be a function
+   * @throws NotSupportedError if the broker does not support transactions
+   * @throws SendError, or any other error of `send()`, if the half message was not stored; the local transaction has
+   *   not run
    */
   sendMessageInTransaction<A>(
     message: Sendable<Body>,
@@ -164,10 +164,12 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
     arg: unknown
   ): Promise<TransactionSendResult> {
     if (execute === undefined) {
-      throw new InvalidArgumentError('there is no local transaction: give a function, or a listener that has one')
+      throw new InvalidArgumentError(
+        'there is no local transaction: pass a function, or set transactionListener.executeLocalTransaction'
+      )
     }
     const message = toMessage(given, this.#config.serializer)
-    if (message.delayed) throw new InvalidArgumentError('messages of transactions cannot be delayed')
+    if (message.delayed) throw new InvalidArgumentError('transactional messages cannot be delayed')
     const half = withProperties(message, {
       [MessageConst.TRANSACTION_PREPARED]: 'true',
       // As it is on the wire, in its namespace.
@@ -175,7 +177,7 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
     })
     const sent = await this.send(half)
     const context = this.#context!
-    this.#greet(context, half.topic)
+    this.#announce(context, half.topic)
     half.transactionId = sent.msgId
     const { state, error } = await this.#execute(half, sent, execute, arg)
     try {
@@ -210,7 +212,8 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
     const { instance, config, table } = context
     const brokerName = table.brokerNameOf(sent.messageQueue)
     const address = instance.routes.masterAddress(brokerName)
-    if (address === undefined) throw new RouteError(`the broker ${brokerName} is not known any more; it will ask`)
+    if (address === undefined)
+      throw new RouteError(`the broker ${brokerName} is no longer in the route; it will check the transaction later`)
     const header: EndTransactionHeader = {
       topic: table.wireTopic(half.topic),
       producerGroup: config.producerGroup,
@@ -223,7 +226,7 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
       bname: brokerName
     }
     const remark = error === undefined ? undefined : `executeLocalTransactionBranch exception: ${String(error)}`
-    tellEnd(context, address, header, half, state)
+    runEndHooks(context, address, header, half, state)
     instance.brokerApi.endTransaction(address, header, remark)
   }
 
@@ -255,20 +258,20 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
       bname
     }
     const remark = error === undefined ? undefined : `checkLocalTransactionState Exception: ${simpleDescription(error)}`
-    tellEnd(context, address, header, message, state)
+    runEndHooks(context, address, header, message, state)
     instance.brokerApi.endTransaction(address, header, remark)
   }
 
-  /** A broker that is to ask must know who belongs to the group; without this it learns by the next regular heartbeat. */
-  #greet(context: Sender, topic: string): void {
-    if (this.#greeted.has(topic)) return
-    this.#greeted.add(topic)
+  /** Registers with the topic's brokers now, so that they can send checks before the next regular heartbeat. */
+  #announce(context: Sender, topic: string): void {
+    if (this.#announced.has(topic)) return
+    this.#announced.add(topic)
     greetBrokersOf(context, topic).catch((error: unknown) => context.instance.report(toError(error), 'a heartbeat'))
   }
 }
 
 /** `impl/producer/DefaultMQProducerImpl.java#doExecuteEndTransactionHook`. */
-function tellEnd(
+function runEndHooks(
   { hooks, instance, config }: Sender,
   brokerAddr: string,
   { msgId, fromTransactionCheck }: EndTransactionHeader,
@@ -284,16 +287,16 @@ function tellEnd(
   )
 }
 
-/** What the user's function said; what it threw, and what is no state, stands for `UNKNOW`. */
+/** The result of the application's function. An exception or an invalid state counts as `UNKNOW`. */
 async function outcomeOf(
   what: string,
   ask: () => LocalTransactionOutcome | Promise<LocalTransactionOutcome>
 ): Promise<Ended> {
   try {
     const state = (await ask()) ?? undefined
-    if (state === undefined) return UNKNOW
+    if (state === undefined || state === 'UNKNOWN') return UNKNOW
     if (Object.values(LocalTransactionState).includes(state)) return { state, error: undefined }
-    throw new InvalidArgumentError(`${what} must give a LocalTransactionState, not ${shortened(String(state))}`)
+    throw new InvalidArgumentError(`${what} must return a LocalTransactionState, not ${shortened(String(state))}`)
   } catch (error) {
     return { state: LocalTransactionState.UNKNOW, error: toError(error) }
   }

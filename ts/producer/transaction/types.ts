@@ -3,13 +3,13 @@ import type { Message } from '../../message/message.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { SendResult } from '../types.js'
 
-/** How a local transaction ended (`client/producer/LocalTransactionState.java`). */
+/** The outcome of a local transaction (`client/producer/LocalTransactionState.java`). */
 export const LocalTransactionState = {
   /** The broker delivers the message. */
   COMMIT_MESSAGE: 'COMMIT_MESSAGE',
   /** The broker drops the message. */
   ROLLBACK_MESSAGE: 'ROLLBACK_MESSAGE',
-  /** Nobody knows yet; the broker asks later. Apache's spelling. */
+  /** The outcome is not known yet, and the broker checks later. This is Apache's spelling. */
   UNKNOW: 'UNKNOW',
   /** The same as `UNKNOW`, spelt in full. */
   UNKNOWN: 'UNKNOW'
@@ -17,13 +17,13 @@ export const LocalTransactionState = {
 /** One of {@link LocalTransactionState}. */
 export type LocalTransactionState = (typeof LocalTransactionState)[keyof typeof LocalTransactionState]
 
-/** The result of a local transaction. Nothing stands for `UNKNOW`, as null does in Java. */
-export type LocalTransactionOutcome = LocalTransactionState | undefined | void
+/** The result of a local transaction. `'UNKNOWN'` and no value both mean `UNKNOW`. */
+export type LocalTransactionOutcome = LocalTransactionState | 'UNKNOWN' | undefined | void
 
 /**
- * Runs a local transaction after its half message was stored. The message has its `transactionId`.
+ * Runs a local transaction after its half message is stored. `message.transactionId` is set.
  *
- * @typeParam Result what it returns: the outcome, a promise of it, or either
+ * @typeParam Result the outcome, a promise of it, or either
  */
 export type ExecuteLocalTransaction<
   A = unknown,
@@ -31,23 +31,24 @@ export type ExecuteLocalTransaction<
 > = (message: Message, arg: A) => Result
 
 /**
- * Knows about the local transactions of a producer group (`client/producer/TransactionListener.java`). In TypeScript, one that
- * has a synchronous function and an `async` one returns `LocalTransactionState.COMMIT_MESSAGE` rather than the text.
+ * Runs and checks the local transactions of a producer group (`client/producer/TransactionListener.java`). In
+ * TypeScript, if one function is synchronous and the other `async`, return `LocalTransactionState.COMMIT_MESSAGE`
+ * rather than a string literal.
  *
- * @typeParam Result what its functions return: the outcome, a promise of it, or either
+ * @typeParam Result the outcome, a promise of it, or either
  */
 export interface TransactionListener<A = unknown, Result = LocalTransactionOutcome | Promise<LocalTransactionOutcome>> {
-  /** Runs the local transaction of a send that has no function of its own. If it throws, the outcome is `UNKNOW`. */
+  /** Runs the local transaction of a send that passes no function. If it throws, the outcome is `UNKNOW`. */
   executeLocalTransaction?: ExecuteLocalTransaction<A, Result>
   /**
-   * Answers a broker that does not know how a transaction ended. Another producer of the group may have begun it, one that crashed for
-   * example. So look the outcome up where you keep it, by `message.transactionId` or by the keys. If it throws, the outcome is `UNKNOW`, and
-   * the broker asks again.
+   * Returns the outcome of a transaction that the broker has no result for. Another producer of the group may have
+   * started it and crashed, so look it up in your database by `message.transactionId` or the keys. If it throws, the
+   * outcome is `UNKNOW` and the broker checks again.
    */
   checkLocalTransaction(message: MessageExt): Result
 }
 
-/** What a local transaction of a listener may be given with its message. */
+/** The argument that can be passed to a listener's local transaction: anything but a function. */
 export type TransactionArgument =
   | string
   | number
@@ -59,9 +60,9 @@ export type TransactionArgument =
   // Of all objects only functions have this; a function would be taken for the local transaction.
   | ((object | { readonly [name: string]: unknown }) & { readonly [Symbol.hasInstance]?: never })
 
-/** The answer to a message sent in a transaction (`client/producer/TransactionSendResult.java`). */
+/** The result of a transactional send (`client/producer/TransactionSendResult.java`). */
 export interface TransactionSendResult extends SendResult {
-  /** What the broker was told. */
+  /** The outcome that was sent to the broker. */
   readonly localTransactionState: LocalTransactionState
   /** The error that the local transaction threw. The outcome is `UNKNOW` then. */
   readonly localTransactionError: Error | undefined

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { StandardSchema } from '../../../../ts/consumer/config/deserializer.js'
+import type { StandardSchema } from '../../../../ts/message/schema.js'
 import { parseDeserializer, valueOf } from '../../../../ts/consumer/config/deserializer.js'
 import { viewRecords } from '../../../../ts/message/message-ext.js'
 import { jsonSerializer } from '../../../../ts/message/serializer.js'
@@ -39,6 +39,6 @@ describe('the option deserializer', () => {
       'deserializer',
       schemaOf(async value => ({ value }))
     )
-    assert.throws(() => reader.deserialize(body, 'T'), /the test schema answers with a promise/)
+    assert.throws(() => reader.deserialize(body, 'T'), /the test schema returned a promise/)
   })
 })

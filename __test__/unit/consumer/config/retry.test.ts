@@ -8,7 +8,7 @@ describe('the option retry', () => {
   it('counts deliveries in all, where maxReconsumeTimes counts those after the first', () => {
     assert.equal(read({ retry: { attempts: 1 } }).maxReconsumeTimes, 0)
     assert.equal(read({ retry: { backoff: 10 }, maxReconsumeTimes: 4 }).maxReconsumeTimes, 4)
-    assert.throws(() => read({ retry: { attempts: 3 }, maxReconsumeTimes: 4 }), /say the same/)
+    assert.throws(() => read({ retry: { attempts: 3 }, maxReconsumeTimes: 4 }), /mutually exclusive/)
   })
 
   it('refuses what nobody can mean', () => {

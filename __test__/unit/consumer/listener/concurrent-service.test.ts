@@ -270,7 +270,7 @@ describe('a message the broker does not take back', () => {
     assert.deepEqual(commits, [1])
     assert.equal(queue.messageCount, 1)
     assert.equal(reports.length, 1)
-    assert.match(reports[0]!, /giving MessageExt .* back to the broker/)
+    assert.match(reports[0]!, /sending MessageExt .* back to the broker/)
     t.mock.timers.tick(4999)
     assert.equal(seen.length, 2)
     t.mock.timers.tick(1)

@@ -1,5 +1,6 @@
 /** Compiled, never run: what listeners may return, synchronously or not. */
-import type { MessageExt, MessageListenerConcurrently, PushConsumer } from '../../../../ts/index.js'
+import type { MessageExt, MessageListenerConcurrently, StandardSchema } from '../../../../ts/index.js'
+import { Producer, PushConsumer } from '../../../../ts/index.js'
 
 const either: MessageListenerConcurrently = messages => (messages.length > 1 ? 'CONSUME_SUCCESS' : Promise.resolve())
 
@@ -49,4 +50,22 @@ export function orderlyForms(consumer: PushConsumer, handle: (message: MessageEx
   consumer.registerMessageListener(() => 'CONSUME_SUCCESS', { orderly: true })
   // @ts-expect-error the same behind a promise
   consumer.registerMessageListener(async () => 'CONSUME_SUCCESS', { orderly: true })
+}
+
+/** One schema types what a producer sends, and what handlers and key functions get. */
+export function schemaForms(schema: StandardSchema<{ id: number; at: Date }, { id: number; at: string }>): void {
+  const producer = new Producer({ producerGroup: 'p', serializer: schema })
+  void producer.send({ topic: 'T', body: { id: 1, at: 'noon' } })
+  // @ts-expect-error producers send the schema's input
+  void producer.send({ topic: 'T', body: { id: 1, at: new Date() } })
+  const consumer = new PushConsumer({ consumerGroup: 'c', deserializer: schema })
+  consumer.eachMessage(async m => void m.value.at.getTime(), { orderly: m => m.value.id })
+  consumer.registerMessageListener(() => 'SUCCESS', { orderly: m => m.value.id })
+  consumer.subscribe('T', '*', async m => m.value.at.getTime(), { orderly: m => m.value.id })
+  consumer.subscribe('T', null, (m, context) => void (context.ackIndex = m.value.id))
+  consumer.subscribe('T', '*', async () => 'RECONSUME_LATER')
+  // @ts-expect-error the value has no such field
+  consumer.subscribe('T', '*', () => undefined, { orderly: m => m.value.name })
+  // @ts-expect-error a status of the other kind of listener
+  consumer.subscribe('T', '*', async () => 'SUCCESS')
 }

@@ -210,7 +210,7 @@ describe('offsets in a file', () => {
       assert.equal(await store.readFromStore(MQ), 5_000_000_000)
       assert.match(
         reports.join(),
-        /offsets are not readable: .*offsets\.json is kept as .*offsets\.json\.damaged .* those of .*\.bak count$/
+        /offsets are not readable: .*offsets\.json is kept as .*offsets\.json\.damaged .* using .*\.bak$/
       )
       store.update(MQ, 5_000_000_001, true)
       await store.flush(new Set([MQ.key]))
@@ -227,7 +227,7 @@ describe('offsets in a file', () => {
     const reports: string[] = []
     const store = await LocalFileOffsetStore.load(directory, error => reports.push(error.message))
     assert.equal(await store.readFromStore(MQ), -1)
-    assert.match(reports.join(), /offsets\.json\.damaged .*offsets\.json\.bak\.damaged .* begins as a new one$/)
+    assert.match(reports.join(), /offsets\.json\.damaged .*offsets\.json\.bak\.damaged .* starts as a new one$/)
     assert.deepEqual(readdirSync(directory), ['offsets.json.bak.damaged', 'offsets.json.damaged'])
   })
 
@@ -241,10 +241,7 @@ describe('offsets in a file', () => {
     store.update(MQ, 5, true)
     reports.length = 0
     await store.flush(new Set([MQ.key]))
-    assert.match(
-      reports.join(),
-      /^storing offsets in .*place.offsets\.json, a place of the option localOffsetStoreDir: E/
-    )
+    assert.match(reports.join(), /^storing offsets in .*place.offsets\.json \(option localOffsetStoreDir\): E/)
     rmSync(directory)
     await store.flush(new Set([MQ.key]))
     assert.equal(await (await load(directory)).readFromStore(MQ), 5)

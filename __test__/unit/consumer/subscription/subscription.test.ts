@@ -56,7 +56,7 @@ describe('a subscription', () => {
       'undefined'
     ]
     for (const expression of unusual)
-      assert.match(doubt(expression) ?? '', /^the expression .* for topic T is taken for/)
+      assert.match(doubt(expression) ?? '', /^the expression .* for topic T only matches/)
     assert.match(
       doubt('a || b,c')!,
       /^the expression "a \|\| b,c" .* whose tag is exactly "a" or "b,c"; tags are written/

@@ -1,0 +1,46 @@
+import type { ErrorReporter } from '../../diagnostics.js'
+import { ConfigError, quoted, toError } from '../../errors.js'
+import type { MessageFailure } from '../../message/failure.js'
+import type { MessageExt } from '../../message/message-ext.js'
+
+/** Returns the name and message to store as a failure's reason, or undefined to store none. It must be synchronous. */
+export type FailureRedactor = (
+  error: Error,
+  message: MessageExt
+) => Pick<MessageFailure, 'name' | 'message'> | undefined
+
+/** @throws ConfigError if the option is neither a boolean nor a function */
+export function parseRecordFailure(key: string, given: boolean | FailureRedactor): boolean | FailureRedactor {
+  if (typeof given === 'boolean' || typeof given === 'function') return given
+  throw new ConfigError(`option ${key} must be true, false or a function that redacts the error, not ${quoted(given)}`)
+}
+
+/** The consumer on whose behalf a failure is recorded. */
+export interface FailureContext {
+  readonly instance: { readonly clientId: string }
+  readonly config: { readonly recordFailure: boolean | FailureRedactor }
+  readonly report: ErrorReporter
+}
+
+/** What to store with a message that failed. If the redactor fails nothing is stored, so that nothing leaks. */
+export function failureOf(
+  { instance, config: { recordFailure }, report }: FailureContext,
+  message: MessageExt,
+  error: Error | undefined
+): MessageFailure | undefined {
+  if (error === undefined || recordFailure === false) return undefined
+  try {
+    const reason =
+      recordFailure === true
+        ? { name: String(error.name), message: String(error.message) }
+        : recordFailure(error, message)
+    if (reason === undefined) return undefined
+    if (typeof reason?.name !== 'string' || typeof reason.message !== 'string') {
+      throw new ConfigError(`option recordFailure must return { name, message } or undefined, not ${quoted(reason)}`)
+    }
+    return { name: reason.name, message: reason.message, timestamp: Date.now(), clientId: instance.clientId }
+  } catch (thrown) {
+    report(toError(thrown), 'recording the reason for a failure')
+    return undefined
+  }
+}

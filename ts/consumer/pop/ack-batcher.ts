@@ -1,0 +1,53 @@
+import { LOOK_AGAIN_MS } from '../../client/retry-rule.js'
+import { asRocketMQError } from '../../errors.js'
+import { timers } from '../../timers.js'
+import type { Checkpoint, PopRequests } from './requests.js'
+
+/** Bounds the size of a request. */
+const MAX_CHECKPOINTS = 512
+
+interface Batch {
+  readonly offsets: Map<Checkpoint, number[]>
+  readonly sent: Promise<void>
+}
+
+/** Sends the acknowledgements of one event loop iteration as one request to each broker. */
+export class AckBatcher {
+  readonly #requests: PopRequests
+  readonly #retryForMs: number
+  readonly #open = new Map<string, Batch>()
+
+  /** @param retryForMs how long a batch is retried while its broker is unavailable */
+  constructor(requests: PopRequests, retryForMs: number) {
+    this.#requests = requests
+    this.#retryForMs = retryForMs
+  }
+
+  /** Returns the promise of the whole batch. */
+  add(checkpoint: Checkpoint, offset: number): Promise<void> {
+    let batch = this.#open.get(checkpoint.brokerName)
+    if (batch === undefined || batch.offsets.size === MAX_CHECKPOINTS) {
+      const offsets = new Map<Checkpoint, number[]>()
+      batch = { offsets, sent: this.#send(checkpoint.brokerName, offsets) }
+      this.#open.set(checkpoint.brokerName, batch)
+    }
+    const offsets = batch.offsets.get(checkpoint)
+    if (offsets === undefined) batch.offsets.set(checkpoint, [offset])
+    else if (!offsets.includes(offset)) offsets.push(offset)
+    return batch.sent
+  }
+
+  async #send(brokerName: string, offsets: Map<Checkpoint, number[]>): Promise<void> {
+    await new Promise(resolve => timers.setImmediate(resolve))
+    this.#open.delete(brokerName)
+    const deadlineMs = timers.now() + this.#retryForMs
+    for (;;) {
+      try {
+        return await this.#requests.ack(brokerName, offsets)
+      } catch (error) {
+        if (!asRocketMQError(error).retryable || timers.now() + LOOK_AGAIN_MS >= deadlineMs) throw error
+        await new Promise(resolve => timers.setTimeout(resolve, LOOK_AGAIN_MS))
+      }
+    }
+  }
+}

@@ -1,0 +1,227 @@
+import type { ErrorReporter } from '../../diagnostics.js'
+import { failedMessage } from '../../diagnostics.js'
+import { ClientStateError, InvalidArgumentError, toError } from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import { timers } from '../../timers.js'
+import { AckBatcher } from './ack-batcher.js'
+import type { Change, Checkpoint, PopRequests } from './requests.js'
+
+/**
+ * Apache's broker identifies a checkpoint by its first offset and its time in milliseconds. If the old and the new one shared
+ * both, the acknowledgement of the old one would also end the new one.
+ */
+const MIN_CHECKPOINT_AGE_MS = 2
+
+const RELEASE: Change = { invisibleTimeMs: 0, suspend: true }
+
+/** This consumer's exclusive right to a message, until its invisible time expires. */
+class Lease {
+  checkpoint: Checkpoint
+  readonly offset: number
+  /** What a renewal asks for. */
+  readonly invisibleTimeMs: number
+  /** When the checkpoint was received, and when it expires, by the local monotonic clock. */
+  sinceMs: number
+  expiresAtMs: number
+  /** The change in flight, which later requests wait for because it replaces the checkpoint. Never rejects. */
+  changing: Promise<void> | undefined
+  state: 'open' | 'expired' | 'acknowledged' | 'postponed' = 'open'
+
+  constructor(checkpoint: Checkpoint, offset: number, nowMs: number) {
+    this.checkpoint = checkpoint
+    this.offset = offset
+    this.invisibleTimeMs = checkpoint.invisibleTime
+    this.sinceMs = nowMs
+    this.expiresAtMs = nowMs + checkpoint.invisibleTime
+  }
+}
+
+/**
+ * The messages that a POP member has received. Those that it holds are renewed until they are finished or released. Those
+ * that it has handed out are the application's responsibility, and are not kept in memory.
+ */
+export class Leases {
+  readonly #requests: PopRequests
+  readonly #acks: AckBatcher
+  readonly #report: ErrorReporter
+  readonly #held = new Map<MessageExt, Lease>()
+  readonly #handedOut = new WeakMap<MessageExt, Lease>()
+  readonly #inFlight = new Set<Promise<void>>()
+  /** Acknowledgements share the promise of their batch, which needs only one handler. */
+  #lastAck: Promise<void> | undefined
+
+  constructor(requests: PopRequests, ackRetryMs: number, report: ErrorReporter) {
+    this.#requests = requests
+    this.#acks = new AckBatcher(requests, ackRetryMs)
+    this.#report = report
+  }
+
+  get heldCount(): number {
+    return this.#held.size
+  }
+
+  /** The checkpoint of each held message. */
+  get checkpoints(): Checkpoint[] {
+    return Array.from(this.#held.values(), lease => lease.checkpoint)
+  }
+
+  hold(message: MessageExt, checkpoint: Checkpoint, nowMs: number): void {
+    this.#held.set(message, new Lease(checkpoint, message.queueOffsetNumber, nowMs))
+  }
+
+  holds(message: MessageExt): boolean {
+    return this.#held.has(message)
+  }
+
+  /** Acknowledges held messages in the background. */
+  finish(messages: readonly MessageExt[]): void {
+    for (const message of messages) {
+      const lease = this.#held.get(message)
+      if (lease === undefined) continue
+      this.#held.delete(message)
+      const sent = this.#ack(lease)
+      if (sent === this.#lastAck) continue
+      this.#lastAck = sent
+      this.#track(sent, `acknowledging messages at ${lease.checkpoint.brokerName}; they will be redelivered`)
+    }
+  }
+
+  /** Makes held messages visible to the group again, without counting an attempt. By default, all of them. */
+  release(messages: Iterable<MessageExt> = this.#held.keys()): void {
+    const changes: Promise<void>[] = []
+    for (const message of messages) {
+      const lease = this.#held.get(message)
+      this.#held.delete(message)
+      if (lease !== undefined && timers.now() < lease.expiresAtMs) changes.push(this.#change(message, lease, RELEASE))
+    }
+    if (changes.length === 0) return
+    this.#track(Promise.all(changes), 'handing messages back; they will be redelivered after their invisible time')
+  }
+
+  /** Extends the held messages that have used half of their invisible time. A failed renewal is retried by the next call. */
+  renew(): void {
+    const nowMs = timers.now()
+    for (const [message, lease] of this.#held) {
+      const { invisibleTimeMs } = lease
+      if (lease.expiresAtMs - nowMs > invisibleTimeMs / 2 || lease.changing !== undefined || lease.state !== 'open')
+        continue
+      if (nowMs >= lease.expiresAtMs) lease.state = 'expired'
+      this.#change(message, lease, { invisibleTimeMs }).catch((error: unknown) =>
+        this.#report(toError(error), 'renewing the invisible time of a message', failedMessage([message]))
+      )
+    }
+  }
+
+  /** Stops renewing a held message. Returns how long it remains invisible, in milliseconds. */
+  handOut(message: MessageExt, nowMs: number): number {
+    const lease = this.#held.get(message)!
+    this.#held.delete(message)
+    this.#handedOut.set(message, lease)
+    return lease.expiresAtMs - nowMs
+  }
+
+  /** Acknowledges a message that was handed out. Returns false if its invisible time had expired. */
+  async acknowledge(message: MessageExt): Promise<boolean> {
+    const lease = this.#leaseOf(message)
+    while (lease.changing !== undefined) await lease.changing
+    // Its checkpoint is now that of the retry, which an acknowledgement would cancel.
+    if (lease.state === 'postponed') checkOpen(message, lease)
+    if (lease.state === 'open') lease.state = timers.now() < lease.expiresAtMs ? 'acknowledged' : 'expired'
+    const sent = this.#ack(lease)
+    if (sent !== this.#lastAck) this.#track((this.#lastAck = sent))
+    await sent
+    return lease.state === 'acknowledged'
+  }
+
+  /** Acknowledges a failed message, held or handed out, once its copy is stored. */
+  replace(message: MessageExt, copied: Promise<void>): Promise<void> {
+    const replaced = (async () => {
+      await copied
+      if (this.#handedOut.has(message)) await this.acknowledge(message)
+      else this.finish([message])
+    })()
+    void this.#track(replaced)
+    return replaced
+  }
+
+  /** Leaves a failed message, held or handed out, to the broker, which redelivers it after the new invisible time. */
+  async postpone(message: MessageExt, change: Change): Promise<void> {
+    const lease = this.#held.get(message) ?? this.#handedOut.get(message)
+    if (lease !== undefined && timers.now() < lease.expiresAtMs) {
+      await this.#change(message, lease, change)
+      lease.state = 'postponed'
+    }
+    this.#held.delete(message)
+  }
+
+  /** The checkpoint of a message that is held or handed out. */
+  checkpointOf(message: MessageExt): Checkpoint | undefined {
+    return (this.#held.get(message) ?? this.#handedOut.get(message))?.checkpoint
+  }
+
+  /** Changes the invisible time of a message that was handed out. */
+  async change(message: MessageExt, invisibleTimeMs: number): Promise<void> {
+    await this.#change(message, this.#leaseOf(message), { invisibleTimeMs })
+  }
+
+  /** @throws ClientStateError if a message that was handed out is settled or has expired */
+  checkOpen(message: MessageExt): void {
+    checkOpen(message, this.#leaseOf(message))
+  }
+
+  /** Waits for all requests in flight. */
+  async flush(): Promise<void> {
+    while (this.#inFlight.size > 0) await Promise.all(this.#inFlight)
+  }
+
+  #leaseOf(message: MessageExt): Lease {
+    const lease = this.#handedOut.get(message)
+    if (lease !== undefined) return lease
+    throw new InvalidArgumentError('the message was not received by this consumer; pass the object itself, not a copy')
+  }
+
+  #ack(lease: Lease): Promise<void> {
+    if (lease.changing === undefined) return this.#acks.add(lease.checkpoint, lease.offset)
+    return lease.changing.then(() => this.#ack(lease))
+  }
+
+  #change(message: MessageExt, lease: Lease, change: Change): Promise<void> {
+    const previous = lease.changing
+    const changed = (async () => {
+      await previous
+      if (timers.now() - lease.sinceMs < MIN_CHECKPOINT_AGE_MS) {
+        await new Promise(resolve => timers.setTimeout(resolve, MIN_CHECKPOINT_AGE_MS))
+      }
+      // The broker would accept the change, and deliver the message once more than it already does.
+      checkOpen(message, lease)
+      const sentMs = timers.now()
+      lease.checkpoint = await this.#requests.changeInvisibleTime(lease.checkpoint, lease.offset, change)
+      lease.sinceMs = timers.now()
+      lease.expiresAtMs = sentMs + change.invisibleTimeMs
+    })()
+    const changing: Promise<void> = this.#track(changed).finally(() => {
+      if (lease.changing === changing) lease.changing = undefined
+    })
+    lease.changing = changing
+    return changed
+  }
+
+  /** @param doing reports a failure; without it the caller handles the failure */
+  #track(request: Promise<unknown>, doing?: string): Promise<void> {
+    const settled: Promise<void> = request
+      .catch((error: unknown) => doing !== undefined && this.#report(toError(error), doing))
+      .then(() => void this.#inFlight.delete(settled))
+    this.#inFlight.add(settled)
+    return settled
+  }
+}
+
+function checkOpen(message: MessageExt, { state, expiresAtMs }: Lease): void {
+  if (state === 'acknowledged' || state === 'postponed') {
+    throw new ClientStateError(`${message.toString()} was already passed to ack() or nack()`)
+  }
+  if (timers.now() < expiresAtMs) return
+  throw new ClientStateError(
+    `the invisible time of ${message.toString()} has expired, so the broker redelivers it; increase invisibleTimeMs`
+  )
+}

@@ -1,0 +1,88 @@
+import { withoutNamespace } from '../../client/namespace.js'
+import { ProtocolError } from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import { viewRecords } from '../../message/message-ext.js'
+import { MessageQueue } from '../../message/message-queue.js'
+import { MessageConst } from '../../message/properties.js'
+import { inflateRecords } from '../../message/view-record.js'
+import type { GroupMember } from '../member/group-member.js'
+import type { HeldMessages } from '../queues/arrivals.js'
+import type { ConsumeStats } from '../queues/consume-stats.js'
+import type { Leases } from './leases.js'
+import type { Checkpoint, PopResponse } from './requests.js'
+
+/** The messages of one checkpoint. To the listener's service they are a queue whose finished messages are acknowledged. */
+export class PoppedMessages implements HeldMessages {
+  readonly messageQueue: MessageQueue
+  readonly userQueue: MessageQueue
+  readonly stats: ConsumeStats
+  readonly heldSinceMs: number
+  readonly dropped = false
+  readonly offsetReleased = false
+  readonly #leases: Leases
+
+  constructor(member: GroupMember, leases: Leases, { topic, brokerName, queueId }: Checkpoint, nowMs: number) {
+    this.messageQueue = new MessageQueue(topic, brokerName, queueId)
+    this.userQueue = new MessageQueue(withoutNamespace(member.config.namespace, topic), brokerName, queueId)
+    this.stats = member.stats(topic)
+    this.heldSinceMs = nowMs
+    this.#leases = leases
+  }
+
+  remove(messages: readonly MessageExt[]): number {
+    this.#leases.finish(messages)
+    return -1
+  }
+
+  contains(message: MessageExt): boolean {
+    return this.#leases.holds(message)
+  }
+
+  began(): void {}
+
+  ended(): void {}
+}
+
+/**
+ * The messages of a response, by checkpoint, with the topics that the application knows.
+ *
+ * @throws ProtocolError if a record is malformed or belongs to no checkpoint
+ */
+export function messagesOf(member: GroupMember, response: PopResponse): Map<Checkpoint, MessageExt[]> {
+  const { records, checkpoints, redeliveries } = response
+  const grouped = new Map<Checkpoint, MessageExt[]>()
+  if (records.length === 0) return grouped
+  if (checkpoints.length === 0) throw new ProtocolError('the POP response has messages but no startOffsetInfo')
+  const { brokerName, topic } = checkpoints[0]!
+  const { retryTopic, config } = member
+  const isRetryTopic = topic === retryTopic
+  const from = { brokerName, offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic }
+  const messages = viewRecords(
+    inflateRecords(records),
+    isRetryTopic ? from : { ...from, topic: withoutNamespace(config.namespace, topic) }
+  )
+  const hasRevived = checkpoints.some(({ retryFlag }) => retryFlag !== '0')
+  for (const message of messages) {
+    // Depending on a broker setting, a revived message has either its retry topic or a receipt handle.
+    const isRevived =
+      hasRevived && (message.storedTopic !== topic || message.getProperty(MessageConst.POP_CK) !== undefined)
+    const { queueId } = message
+    const checkpoint = checkpoints.find(each => each.queueId === queueId && (each.retryFlag !== '0') === isRevived)
+    if (checkpoint === undefined || message.queueOffsetNumber < checkpoint.startOffset) {
+      throw new ProtocolError(`the POP response has no checkpoint for ${message.toString()}`)
+    }
+    const count = redeliveries?.get(`${queueId}%${message.queueOffsetNumber}`)
+    if (count !== undefined) while (message.reconsumeTimes < count) message.countRedelivery()
+    const named = isRetryTopic ? message.withTopic(originalTopic(member, message)) : message
+    const known = grouped.get(checkpoint)
+    if (known === undefined) grouped.set(checkpoint, [named])
+    else known.push(named)
+  }
+  return grouped
+}
+
+/** When Apache's broker moves a revived message itself, it records `%RETRY%group_topic` as the original topic. */
+function originalTopic({ retryTopic, config }: GroupMember, { topic }: MessageExt): string {
+  const isRevived = topic.startsWith(`${retryTopic}_`) || topic.startsWith(`${retryTopic}+`)
+  return withoutNamespace(config.namespace, isRevived ? topic.slice(retryTopic.length + 1) : topic)
+}

@@ -1,0 +1,44 @@
+import { ConfigError } from '../../errors.js'
+import { ConsumeConcurrentlyService } from '../listener/concurrent-service.js'
+import type { ListenerSetup } from '../listener/kinds.js'
+import { concurrentOptions } from '../listener/kinds.js'
+import type { ConsumerKind } from '../member/group-member.js'
+import { withValues } from '../member/typed-arrivals.js'
+import type { PopSink } from './receiver.js'
+import { PopReceiver } from './receiver.js'
+
+/** A push consumer in POP mode. It requests only as many messages as it has idle workers. */
+export function popKind(setup: ListenerSetup): ConsumerKind {
+  const { config, hooks, ordering, batchMaxSize } = setup
+  if (ordering !== 'none') {
+    throw new ConfigError("an orderly listener needs consumeMode 'PULL'; POP mode does not preserve order")
+  }
+  // Failed messages stay here while brokers refuse their retries.
+  const maxHeld = config.consumeThreadMax * batchMaxSize + config.pullThresholdForQueue
+  let service: ConsumeConcurrentlyService
+  let receiver: PopReceiver
+  const sink: PopSink = {
+    demand: () => ({
+      count: Math.min(service.capacity, maxHeld - receiver.leases.heldCount),
+      invisibleTimeMs: config.invisibleTimeMs,
+      waitMs: Infinity
+    }),
+    take: (messages, queue) => service.take(messages, queue),
+    withdraw: beforeMs => service.withdraw(beforeMs)
+  }
+  return {
+    consumeType: 'CONSUME_POP',
+    orderly: false,
+    hooks,
+    createArrivals(member) {
+      service = new ConsumeConcurrentlyService({
+        ...concurrentOptions(member, setup),
+        sendMessageBack: (message, delayLevel, error) => receiver.retries.sendBack(message, { delayLevel, error }),
+        onCapacity: () => receiver.wake()
+      })
+      // For messages that an administrator sends directly. The receiver deserializes all others.
+      return withValues(service, member, config)
+    },
+    createPopping: member => (receiver = new PopReceiver(member, sink, config))
+  }
+}

@@ -1,0 +1,323 @@
+import { BrokerError, NotSupportedError, RouteError, toError } from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import { MessageQueue } from '../../message/message-queue.js'
+import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
+import { ResponseCode } from '../../remoting/request-code.js'
+import { timers } from '../../timers.js'
+import type { RetryOptions } from '../config/retry.js'
+import type { GroupMember } from '../member/group-member.js'
+import type { Popping, SharedQueue } from '../member/popping.js'
+import type { ReadingOptions } from '../member/typed-arrivals.js'
+import type { HeldMessages } from '../queues/arrivals.js'
+import { Intake } from './intake.js'
+import { Leases } from './leases.js'
+import { PoppedMessages, messagesOf } from './popped-messages.js'
+import type { PopResponse } from './requests.js'
+import { MAX_POP_MESSAGES, PopRequests } from './requests.js'
+import { PopRetries } from './retries.js'
+import type { Source } from './sources.js'
+import { Sources } from './sources.js'
+
+/** How long a broker may hold a request. */
+const LONG_POLL_MS = 15_000
+/** Apache's broker does not wake requests for a group's retry topic. It only reads the topic again when they expire. */
+const RETRY_TOPIC_POLL_MS = 1_000
+/** Apache's broker ends a long poll up to this much early, and does not hold a shorter one. */
+const EARLY_RETURN_MS = 50
+const MAX_REQUESTS_PER_SOURCE = 4
+/** How often leases are renewed and waiting messages are checked. */
+const TICK_MS = 200
+/** A long poll may return when nobody is free any more. Its messages go back to the group if they wait this long. */
+const MAX_WAIT_MS = 1_000
+/** At shutdown a long poll gets this long to return. It cannot be cancelled, and its response may be on its way. */
+const LONG_POLL_GRACE_MS = 100
+
+/** What the application can take right now. */
+export interface Demand {
+  readonly count: number
+  readonly invisibleTimeMs: number
+  /** How long it is willing to wait. */
+  readonly waitMs: number
+}
+
+/** Where popped messages go. It calls {@link PopReceiver.wake} when its demand grows. */
+export interface PopSink {
+  demand(): Demand
+  take(messages: readonly MessageExt[], queue: HeldMessages): void
+  /** Removes and returns the messages that arrived before this time and that the application has not got. */
+  withdraw(beforeMs: number): MessageExt[]
+  /** Every subscribed topic fails on every broker. */
+  failed?(error: Error): void
+}
+
+/** Pops as many messages as its sink can take, from all brokers of all subscribed topics. */
+export class PopReceiver implements Popping {
+  readonly leases: Leases
+  readonly retries: PopRetries
+  readonly #member: GroupMember
+  readonly #sink: PopSink
+  readonly #requests: PopRequests
+  readonly #sources: Sources
+  readonly #intake: Intake
+  /** The requests in flight that brokers respond to immediately, and those that they may hold. */
+  readonly #immediate = new Set<Promise<void>>()
+  readonly #longPolls = new Set<Promise<void>>()
+  /** How many messages were requested from sources with a backlog, and are therefore expected. */
+  #reserved = 0
+  /** The source that is served first. It rotates, so that one backlog does not starve the others. */
+  #turn = 0
+  #isScheduled = false
+  #ticks: NodeJS.Timeout | undefined
+  #state: 'created' | 'running' | 'stopping' | 'closed' = 'created'
+
+  constructor(member: GroupMember, sink: PopSink, options: ReadingOptions & { readonly retry: RetryOptions }) {
+    const { instance, config, report } = member
+    this.#member = member
+    this.#sink = sink
+    this.#requests = new PopRequests(instance, config.consumerGroup)
+    this.#sources = new Sources(member)
+    this.leases = new Leases(this.#requests, config.mqClientApiTimeout, report)
+    this.retries = new PopRetries(member, this.leases, options.retry)
+    this.#intake = new Intake(member, this.leases, this.retries, options)
+  }
+
+  get queues(): SharedQueue[] {
+    const { routes } = this.#member.instance
+    const held = new Map<string, number>()
+    for (const { topic, brokerName, queueId } of this.leases.checkpoints) {
+      const { key } = new MessageQueue(topic, brokerName, queueId)
+      held.set(key, (held.get(key) ?? 0) + 1)
+    }
+    return this.#sources.all.flatMap(({ subscription: { topic }, brokerName, error }) => {
+      const length = routes.get(topic)?.queueDatas.find(data => data.brokerName === brokerName)?.readQueueNums ?? 0
+      return Array.from({ length }, (_, queueId) => {
+        const mq = new MessageQueue(topic, brokerName, queueId)
+        return { mq, heldMessages: held.get(mq.key) ?? 0, ...(error && { error }) }
+      })
+    })
+  }
+
+  /** The error of a subscribed topic, if all of them fail on all brokers. */
+  get error(): Error | undefined {
+    const sources = this.#topicSources()
+    return sources.every(({ error }) => error !== undefined) ? sources[0]?.error : undefined
+  }
+
+  async start(): Promise<void> {
+    const { instance, retryTopic } = this.#member
+    // The first heartbeat has just created it.
+    if (instance.routes.get(retryTopic) === undefined) await instance.updateTopicRoute(retryTopic)
+    if (this.#state !== 'created') return
+    this.#state = 'running'
+    this.#ticks = timers.setInterval(() => this.#tick(), TICK_MS).unref()
+    this.#sources.update()
+    await this.pollNow()
+    const fatal = this.#topicSources().find(({ error }) => isFatal(error))
+    if (fatal !== undefined) throw fatal.error
+  }
+
+  topicMissing(topic: string): void {
+    this.#sources.topicMissing(topic)
+  }
+
+  update(): void {
+    if (this.#state !== 'running') return
+    this.#sources.update()
+    this.wake()
+  }
+
+  resume(): void {
+    for (const source of this.#sources.all) this.#endPause(source)
+    this.wake()
+  }
+
+  /** Sends requests for the sink's demand, once the current event loop iteration has freed all that it will. */
+  wake(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    timers.setImmediate(() => {
+      this.#isScheduled = false
+      this.#poll()
+    })
+  }
+
+  /** Sends requests now, and waits for those that brokers respond to immediately. */
+  async pollNow(): Promise<void> {
+    for (const source of this.#sources.all) if (source.error === undefined) this.#endPause(source)
+    this.#poll()
+    await Promise.all(this.#immediate)
+  }
+
+  stop(): void {
+    this.#state = 'stopping'
+    this.#sources.stop()
+    for (const source of this.#sources.all) this.#endPause(source)
+    this.leases.release(this.#sink.withdraw(Infinity))
+  }
+
+  flush(): Promise<void> {
+    return this.leases.flush()
+  }
+
+  async close(): Promise<void> {
+    let timer: NodeJS.Timeout | undefined
+    const grace = new Promise(resolve => (timer = timers.setTimeout(resolve, LONG_POLL_GRACE_MS)))
+    await Promise.all([...this.#immediate, Promise.race([Promise.all(this.#longPolls), grace])])
+    timers.clearTimeout(timer)
+    await this.#intake.flush()
+    timers.clearInterval(this.#ticks)
+    this.leases.release()
+    await this.leases.flush()
+    this.#state = 'closed'
+  }
+
+  #topicSources(): Source[] {
+    return this.#sources.all.filter(({ subscription }) => subscription.topic !== this.#member.retryTopic)
+  }
+
+  #tick(): void {
+    this.leases.release(this.#sink.withdraw(timers.now() - MAX_WAIT_MS))
+    this.leases.renew()
+  }
+
+  #poll(): void {
+    if (this.#state !== 'running') return
+    const { all } = this.#sources
+    const demand = this.#sink.demand()
+    const count = this.#member.suspended ? 0 : demand.count
+    const first = this.#turn
+    for (let i = 0; i < all.length; i++) {
+      const index = (first + i) % all.length
+      const source = all[index]!
+      if (source.pause !== undefined) continue
+      if (source.isReady && source.hasBacklog) {
+        if (this.#drainBacklog(source, count, demand)) this.#turn = index + 1
+      } else if (source.inFlight === 0) {
+        if (!source.isReady) this.#request(source, 0, 0, demand)
+        else if (count > 0) this.#longPoll(source, count, demand)
+      }
+    }
+  }
+
+  /** Only full requests run in parallel, so that single free slots add up to larger requests. */
+  #drainBacklog(source: Source, count: number, demand: Demand): boolean {
+    const before = source.inFlight
+    while (source.inFlight < MAX_REQUESTS_PER_SOURCE) {
+      const wanted = Math.min(count - this.#reserved, MAX_POP_MESSAGES)
+      if (wanted < (source.inFlight === 0 ? 1 : MAX_POP_MESSAGES)) break
+      this.#request(source, wanted, 0, demand)
+    }
+    return source.inFlight > before
+  }
+
+  /** Nobody knows which source will have the next message, so all are polled, each for its share of the demand. */
+  #longPoll(source: Source, count: number, demand: Demand): void {
+    const isRetryTopic = source.subscription.topic === this.#member.retryTopic
+    const share = Math.min(Math.ceil(count / Math.max(1, this.#topicSources().length)), MAX_POP_MESSAGES)
+    this.#request(source, share, Math.min(demand.waitMs, isRetryTopic ? RETRY_TOPIC_POLL_MS : LONG_POLL_MS), demand)
+  }
+
+  #request(source: Source, maxMessages: number, pollMs: number, { invisibleTimeMs }: Demand): void {
+    const { brokerName, subscription, fromFirstOffset } = source
+    const reserved = source.hasBacklog ? maxMessages : 0
+    const inFlight = pollMs === 0 ? this.#immediate : this.#longPolls
+    const startMs = timers.now()
+    source.inFlight++
+    this.#reserved += reserved
+    const request: Promise<void> = this.#requests
+      .pop({ brokerName, subscription, maxMessages, invisibleTimeMs, pollMs, fromFirstOffset })
+      .then(response => {
+        const isEmpty = response.records.length === 0
+        source.error = undefined
+        source.isReady = true
+        // The group has offsets now, so a queue without one is new.
+        source.fromFirstOffset = true
+        source.hasBacklog = response.hasMore && (!isEmpty || maxMessages === 0)
+        if (!isEmpty) return this.#received(source, response, startMs)
+        if (pollMs > 0 && timers.now() - startMs < Math.min(pollMs, EARLY_RETURN_MS))
+          this.#pause(source, EARLY_RETURN_MS)
+        return undefined
+      })
+      .catch((error: unknown) => this.#failed(source, toError(error)))
+      .finally(() => {
+        source.inFlight--
+        this.#reserved -= reserved
+        inFlight.delete(request)
+        this.wake()
+      })
+    inFlight.add(request)
+  }
+
+  async #received({ subscription, brokerName }: Source, response: PopResponse, startMs: number): Promise<void> {
+    const member = this.#member
+    const nowMs = timers.now()
+    const grouped = messagesOf(member, response)
+    const stats = member.stats(subscription.topic)
+    let hasRetries = false
+    for (const [checkpoint, messages] of grouped) {
+      for (const message of messages) {
+        this.leases.hold(message, checkpoint, nowMs)
+        hasRetries ||= message.reconsumeTimes > 0
+      }
+      stats.pulledMessages += messages.length
+    }
+    stats.pulls++
+    stats.pullMs += nowMs - startMs
+    stats.sample(nowMs)
+    // The count of a dead letter belongs to the group that failed to process it.
+    const isLimited = hasRetries && !subscription.topic.startsWith(DEAD_LETTER_PREFIX)
+    const retryLimit = isLimited && this.#state === 'running' ? await this.retries.limits.at(brokerName) : Infinity
+    for (const [checkpoint, messages] of grouped) {
+      if (this.#state !== 'running' || member.suspended || !member.subscriptions.current.has(subscription.topic)) {
+        this.leases.release(messages)
+        continue
+      }
+      const queue = new PoppedMessages(member, this.leases, checkpoint, nowMs)
+      this.#sink.take(this.#intake.admit(messages, queue, subscription, retryLimit), queue)
+    }
+  }
+
+  #failed(source: Source, error: Error): void {
+    if (this.#state !== 'running' || !this.#sources.all.includes(source)) return
+    const { instance, config, report, retryTopic } = this.#member
+    const { topic } = source.subscription
+    const wasFailing = source.error !== undefined
+    source.error = error
+    source.isReady = false
+    source.hasBacklog = false
+    this.#pause(source, config.pullTimeDelayMillsWhenException)
+    // A broker that fails for all topics is reported for those that the application knows.
+    if (topic !== retryTopic || !wasFailing) {
+      report(
+        error,
+        `receiving topic ${topic} from ${instance.routes.masterAddress(source.brokerName) ?? source.brokerName}`
+      )
+    }
+    if (error instanceof RouteError) {
+      instance.updateTopicRoute(topic).catch((thrown: unknown) => report(toError(thrown), 'refreshing topic routes'))
+    }
+    if (this.error !== undefined) this.#sink.failed?.(this.error)
+  }
+
+  #pause(source: Source, ms: number): void {
+    if (this.#state !== 'running') return
+    timers.clearTimeout(source.pause)
+    source.pause = timers
+      .setTimeout(() => {
+        source.pause = undefined
+        this.#poll()
+      }, ms)
+      .unref()
+  }
+
+  #endPause(source: Source): void {
+    timers.clearTimeout(source.pause)
+    source.pause = undefined
+  }
+}
+
+/** Whether the consumer can never work with this broker as it is configured. */
+function isFatal(error: Error | undefined): boolean {
+  const isBadFilter = error instanceof BrokerError && error.responseCode === ResponseCode.SUBSCRIPTION_PARSE_FAILED
+  return isBadFilter || error instanceof NotSupportedError
+}

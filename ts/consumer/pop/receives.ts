@@ -1,0 +1,197 @@
+import { listenToAbort, stopListening } from '../../abort-listeners.js'
+import { abortable } from '../../client/abortable.js'
+import type { ConsumeMessageDirectlyResult } from '../../client/consumer-info.js'
+import { AbortedError, NotSupportedError, asRocketMQError, toError } from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import { timers } from '../../timers.js'
+import type { DeliveryHooks } from '../lite-pull/delivery-hooks.js'
+import type { GroupMember } from '../member/group-member.js'
+import type { Arrivals, HeldMessages } from '../queues/arrivals.js'
+import type { Frame } from '../queues/call-stack.js'
+import type { SimpleConsumerConfig } from './options.js'
+import type { Demand, PopSink } from './receiver.js'
+import { PopReceiver } from './receiver.js'
+
+/** A message's remaining invisible time may differ by this fraction from what the caller asked for. */
+const INVISIBLE_TIME_TOLERANCE = 0.1
+
+export interface ReceiveRequest {
+  readonly maxMessages: number
+  readonly invisibleTimeMs: number
+  readonly waitMs: number
+  readonly signal: AbortSignal | undefined
+}
+
+/** A `receive()` call that waits for messages. */
+interface Waiter extends ReceiveRequest {
+  readonly deadlineMs: number
+  timer: NodeJS.Timeout | undefined
+  /** Its time is up, and it only waits for responses that are on their way. */
+  isExpired: boolean
+  resolve(messages: MessageExt[] | Promise<MessageExt[]>): void
+  reject(error: Error): void
+  handleAbort(): void
+}
+
+/** Matches the `receive()` calls of a simple consumer with popped messages, first come, first served. */
+export class Receives implements Arrivals, PopSink {
+  readonly receiver: PopReceiver
+  readonly concurrency = 1
+  readonly maxSpan = Infinity
+  readonly #member: GroupMember
+  readonly #hooks: DeliveryHooks
+  readonly #defaultInvisibleTimeMs: number
+  readonly #waiters = new Set<Waiter>()
+  /** Messages that arrived when no call was waiting, oldest first. */
+  #buffered: { readonly message: MessageExt; readonly queue: HeldMessages }[] = []
+  #isServeScheduled = false
+  /** The unsettled messages that loop bodies are processing, each with the source location of its loop. */
+  readonly #inLoops = new Map<MessageExt, string | undefined>()
+  #onLoopProgress: (() => void)[] = []
+
+  constructor(member: GroupMember, config: SimpleConsumerConfig, hooks: DeliveryHooks) {
+    this.#member = member
+    this.#hooks = hooks
+    this.#defaultInvisibleTimeMs = config.invisibleTimeMs
+    this.receiver = new PopReceiver(member, this, config)
+  }
+
+  receive(request: ReceiveRequest): Promise<MessageExt[]> {
+    const { signal, waitMs } = request
+    return new Promise((resolve, reject) => {
+      if (signal?.aborted === true) throw new AbortedError('receiving messages', signal)
+      const waiter: Waiter = {
+        ...request,
+        deadlineMs: timers.now() + waitMs,
+        timer: undefined,
+        isExpired: false,
+        resolve,
+        reject,
+        handleAbort: () => this.#remove(waiter).reject(new AbortedError('receiving messages', signal!))
+      }
+      this.#waiters.add(waiter)
+      this.#serve()
+      if (!this.#waiters.has(waiter)) return
+      waiter.timer = timers.setTimeout(() => void this.#expire(waiter), waitMs)
+      if (signal !== undefined) listenToAbort(signal, waiter)
+      this.receiver.wake()
+    })
+  }
+
+  demand(): Demand {
+    let count = -this.#buffered.length
+    let deadlineMs = 0
+    let invisibleTimeMs: number | undefined
+    for (const waiter of this.#waiters) {
+      if (waiter.isExpired) continue
+      count += waiter.maxMessages
+      deadlineMs = Math.max(deadlineMs, waiter.deadlineMs)
+      invisibleTimeMs ??= waiter.invisibleTimeMs
+    }
+    const waitMs = Math.max(0, deadlineMs - timers.now())
+    return { count, waitMs, invisibleTimeMs: invisibleTimeMs ?? this.#defaultInvisibleTimeMs }
+  }
+
+  take(messages: readonly MessageExt[], queue: HeldMessages): void {
+    for (const message of messages) this.#buffered.push({ message, queue })
+    if (this.#isServeScheduled) return
+    this.#isServeScheduled = true
+    // A response arrives as one call for each queue, and a caller should get all of it.
+    void Promise.resolve().finally(() => {
+      this.#isServeScheduled = false
+      this.#serve()
+    })
+  }
+
+  withdraw(beforeMs: number): MessageExt[] {
+    const stale = this.#buffered.filter(({ queue }) => queue.heldSinceMs < beforeMs)
+    this.#buffered = this.#buffered.filter(({ queue }) => queue.heldSinceMs >= beforeMs)
+    return stale.map(({ message }) => message)
+  }
+
+  /** An outage may end while calls wait, but a refusal will not. */
+  failed(error: Error): void {
+    if (asRocketMQError(error).retryable) return
+    for (const waiter of this.#waiters) this.#remove(waiter).reject(error)
+  }
+
+  /** A loop passes a message to its body. The shutdown waits until {@link leaveLoop}. */
+  enterLoop(message: MessageExt, location: string | undefined): void {
+    this.#inLoops.set(message, location)
+  }
+
+  /** A message is settled, or its loop has moved on. */
+  leaveLoop(message: MessageExt): void {
+    if (this.#inLoops.delete(message)) for (const notify of this.#onLoopProgress.splice(0)) notify()
+  }
+
+  async stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
+    for (const waiter of this.#waiters) this.#remove(waiter).resolve([])
+    let timer: NodeJS.Timeout | undefined
+    const timeout = new Promise<boolean>(resolve => (timer = timers.setTimeout(resolve, deadlineMs, false)))
+    try {
+      const finished = this.#loopsFinished([]).then(() => true)
+      return await abortable('waiting for message loops', Promise.race([finished, timeout]), signal)
+    } finally {
+      timers.clearTimeout(timer)
+    }
+  }
+
+  drainOthers(callers: readonly Frame[]): Promise<void> | undefined {
+    const locations = [...this.#inLoops.values()].filter(own => callers.some(({ location }) => location === own))
+    return locations.length === 0 ? undefined : this.#loopsFinished(locations)
+  }
+
+  consumeDirectly(): Promise<ConsumeMessageDirectlyResult> {
+    return Promise.reject(new NotSupportedError('a SimpleConsumer has no listener to pass a message to'))
+  }
+
+  async #loopsFinished(except: readonly (string | undefined)[]): Promise<void> {
+    while ([...this.#inLoops.values()].some(location => !except.includes(location))) {
+      await new Promise<void>(resolve => this.#onLoopProgress.push(resolve))
+    }
+  }
+
+  async #expire(waiter: Waiter): Promise<void> {
+    const responded = this.receiver.pollNow()
+    waiter.isExpired = true
+    await responded
+    this.#serve()
+    if (!this.#waiters.has(waiter)) return
+    const { error } = this.receiver
+    if (error === undefined) this.#remove(waiter).resolve([])
+    else this.#remove(waiter).reject(error)
+  }
+
+  #serve(): void {
+    for (const waiter of this.#waiters) {
+      if (this.#buffered.length === 0) return
+      this.#remove(waiter).resolve(this.#handOut(waiter))
+    }
+  }
+
+  #handOut({ maxMessages, invisibleTimeMs }: Waiter): MessageExt[] | Promise<MessageExt[]> {
+    const { leases } = this.receiver
+    const nowMs = timers.now()
+    const changes: Promise<void>[] = []
+    const messages = this.#buffered.splice(0, maxMessages).map(({ message, queue }) => {
+      // It may have waited here, or have been popped for a call with another invisible time.
+      if (Math.abs(leases.handOut(message, nowMs) - invisibleTimeMs) > invisibleTimeMs * INVISIBLE_TIME_TOLERANCE) {
+        changes.push(leases.change(message, invisibleTimeMs))
+      }
+      this.#hooks.begin([message], queue)
+      return message
+    })
+    if (changes.length === 0) return messages
+    return Promise.all(changes)
+      .catch((error: unknown) => this.#member.report(toError(error), 'setting the invisible time of received messages'))
+      .then(() => messages)
+  }
+
+  #remove(waiter: Waiter): Waiter {
+    this.#waiters.delete(waiter)
+    timers.clearTimeout(waiter.timer)
+    if (waiter.signal !== undefined) stopListening(waiter.signal, waiter)
+    return waiter
+  }
+}

@@ -1,0 +1,227 @@
+import type { ClientInstance } from '../../client/client-instance.js'
+import type { SubscriptionData } from '../../client/heartbeat.js'
+import { BrokerError, NotSupportedError, ProtocolError } from '../../errors.js'
+import type { MessageFailure } from '../../message/failure.js'
+import { encodeFailure } from '../../message/failure.js'
+import { RETRY_PREFIX } from '../../message/topics.js'
+import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
+import type { RemotingCommand } from '../../remoting/types.js'
+
+/** The most messages that a broker returns for one request. */
+export const MAX_POP_MESSAGES = 32
+
+/** How much longer than its poll time the response to a long poll may take (`MQClientAPIImpl.java#popMessageAsync`). */
+const LONG_POLL_MARGIN_MS = 10_000
+
+/** Where messages were read: the topic itself, or the broker's retry topic for it in version 1 or 2. */
+export type RetryFlag = '0' | '1' | '2'
+
+/** The broker's record of the messages that one request took from one queue (`store/pop/PopCheckPoint.java`). */
+export interface Checkpoint {
+  readonly brokerName: string
+  /** The topic in the request, also for messages from its retry topic. */
+  readonly topic: string
+  readonly retryFlag: RetryFlag
+  readonly queueId: number
+  readonly startOffset: number
+  readonly popTime: number
+  readonly invisibleTime: number
+  readonly reviveQueueId: number
+}
+
+/** A new invisible time for one message. */
+export interface Change {
+  readonly invisibleTimeMs: number
+  /** Whether the next delivery does not count as an attempt. */
+  readonly suspend?: boolean
+  /** Stored with the redelivered message. An extension that Apache's broker ignores. */
+  readonly failure?: MessageFailure | undefined
+}
+
+export interface PopRequest {
+  readonly brokerName: string
+  readonly subscription: SubscriptionData
+  /** With 0 the broker only validates the request and stores the initial offsets of a new group. */
+  readonly maxMessages: number
+  readonly invisibleTimeMs: number
+  /** How long the broker may hold the request if it has no messages. */
+  readonly pollMs: number
+  /** Where a group without offsets starts. */
+  readonly fromFirstOffset: boolean
+}
+
+export interface PopResponse {
+  /** The stored records, concatenated. */
+  readonly records: Buffer
+  readonly checkpoints: readonly Checkpoint[]
+  /** For an ordered read: how often messages were delivered before, by `queueId%offset`. Their records do not say. */
+  readonly redeliveries?: ReadonlyMap<string, number>
+  /** Whether the broker has more messages for the group. */
+  readonly hasMore: boolean
+}
+
+/**
+ * A retry topic of pull mode is read in order, one batch at a time, because that writes no checkpoint. On Apache's broker a
+ * checkpoint for such a topic stops redelivery for all groups (`common/KeyBuilder.java#parseNormalTopic` throws).
+ */
+export function isReadInOrder(topic: string): boolean {
+  return topic.startsWith(RETRY_PREFIX)
+}
+
+/** The POP requests of one consumer group (`impl/MQClientAPIImpl.java`, `remoting/protocol/header/ExtraInfoUtil.java`). */
+export class PopRequests {
+  readonly #instance: ClientInstance
+  readonly #group: string
+  /** Brokers before 5.1.4, and proxies. */
+  readonly #withoutBatchAck = new Set<string>()
+
+  constructor(instance: ClientInstance, group: string) {
+    this.#instance = instance
+    this.#group = group
+  }
+
+  /** POP_MESSAGE (200050), from all queues of the topic on one broker. */
+  async pop(request: PopRequest): Promise<PopResponse> {
+    const { brokerName, subscription, pollMs } = request
+    const address = this.#addressOf(brokerName)
+    const code = RequestCode.POP_MESSAGE
+    const extFields = {
+      consumerGroup: this.#group,
+      topic: subscription.topic,
+      queueId: -1,
+      maxMsgNums: request.maxMessages,
+      invisibleTime: request.invisibleTimeMs,
+      pollTime: pollMs,
+      // The broker substitutes its own time. With ours, clock skew would make it discard requests as expired.
+      bornTime: 0,
+      initMode: request.fromFirstOffset ? 0 : 1,
+      expType: subscription.expressionType,
+      exp: subscription.subString,
+      order: isReadInOrder(subscription.topic),
+      bname: brokerName
+    }
+    const timeoutMs = pollMs === 0 ? this.#instance.config.mqClientApiTimeout : pollMs + LONG_POLL_MARGIN_MS
+    const response = await this.#instance.remoting.invoke(address, { code, extFields }, { timeoutMs })
+    const hasMore = Number(response.extFields['restNum']) > 0
+    switch (response.code) {
+      case ResponseCode.SUCCESS:
+        return {
+          records: response.body,
+          checkpoints: checkpointsOf(response, request),
+          ...redeliveriesOf(response),
+          hasMore
+        }
+      case ResponseCode.POLLING_TIMEOUT:
+      case ResponseCode.PULL_NOT_FOUND:
+        return { records: Buffer.alloc(0), checkpoints: [], hasMore }
+      case ResponseCode.REQUEST_CODE_NOT_SUPPORTED:
+        throw new NotSupportedError(
+          `broker ${brokerName} (${address}) does not support POP for topic ${subscription.topic}: ${response.remark ?? ''}; ` +
+            'upgrade it to RocketMQ 5, or use a PushConsumer in PULL mode'
+        )
+      default:
+        throw new BrokerError(response.code, response.remark, address, code)
+    }
+  }
+
+  /** BATCH_ACK_MESSAGE (200151), or one ACK_MESSAGE (200051) for each message if the broker lacks it. */
+  async ack(brokerName: string, offsets: ReadonlyMap<Checkpoint, readonly number[]>): Promise<void> {
+    const { brokerApi } = this.#instance
+    const address = this.#addressOf(brokerName)
+    const limits = this.#instance.waitOptions()
+    if (!this.#withoutBatchAck.has(address)) {
+      const acks = [...offsets].map(([checkpoint, acked]) => this.#batchAck(checkpoint, acked))
+      const body = Buffer.from(JSON.stringify({ brokerName, acks }))
+      try {
+        await brokerApi.invoke(address, RequestCode.BATCH_ACK_MESSAGE, { bname: brokerName }, limits, body)
+        return
+      } catch (error) {
+        if (!(error instanceof BrokerError) || error.responseCode !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+          throw error
+        this.#withoutBatchAck.add(address)
+      }
+    }
+    const requests = [...offsets].flatMap(([checkpoint, acked]) =>
+      acked.map(offset => brokerApi.invoke(address, RequestCode.ACK_MESSAGE, this.#handle(checkpoint, offset), limits))
+    )
+    await Promise.all(requests)
+  }
+
+  /** CHANGE_MESSAGE_INVISIBLETIME (200053). Returns the checkpoint that replaces the given one for this message. */
+  async changeInvisibleTime(old: Checkpoint, offset: number, change: Change): Promise<Checkpoint> {
+    const { invisibleTimeMs: invisibleTime, suspend = false, failure } = change
+    const { brokerName } = old
+    const code = RequestCode.CHANGE_MESSAGE_INVISIBLETIME
+    const fields = { ...this.#handle(old, offset), invisibleTime, suspend, failure: failure && encodeFailure(failure) }
+    const limits = this.#instance.waitOptions()
+    const response = await this.#instance.brokerApi.invoke(this.#addressOf(brokerName), code, fields, limits)
+    return { ...old, startOffset: offset, ...timesOf(response, brokerName) }
+  }
+
+  #addressOf(brokerName: string): string {
+    const address = this.#instance.routes.masterAddress(brokerName)
+    if (address === undefined) throw this.#instance.brokerNotExist(brokerName)
+    return address
+  }
+
+  /** The header fields that identify one delivery of a message. */
+  #handle(checkpoint: Checkpoint, offset: number): Record<string, string | number> {
+    const { brokerName, topic, retryFlag, queueId, startOffset, popTime, invisibleTime, reviveQueueId } = checkpoint
+    return {
+      consumerGroup: this.#group,
+      topic: retryFlag === '0' ? topic : `${RETRY_PREFIX}${this.#group}${retryFlag === '1' ? '_' : '+'}${topic}`,
+      queueId,
+      offset,
+      extraInfo: [startOffset, popTime, invisibleTime, reviveQueueId, retryFlag, brokerName, queueId, offset].join(' '),
+      bname: brokerName
+    }
+  }
+
+  /** `remoting/protocol/body/BatchAck.java` */
+  #batchAck(checkpoint: Checkpoint, offsets: readonly number[]): object {
+    const { topic, retryFlag, queueId, startOffset, popTime, invisibleTime, reviveQueueId } = checkpoint
+    const bits = Buffer.alloc(((Math.max(...offsets) - startOffset) >> 3) + 1)
+    for (const offset of offsets) bits[(offset - startOffset) >> 3]! |= 1 << ((offset - startOffset) & 7)
+    return {
+      c: this.#group,
+      t: topic,
+      r: retryFlag,
+      so: startOffset,
+      q: queueId,
+      rq: reviveQueueId,
+      pt: popTime,
+      it: invisibleTime,
+      b: bits.toString('base64')
+    }
+  }
+}
+
+function checkpointsOf(response: RemotingCommand, { brokerName, subscription: { topic } }: PopRequest): Checkpoint[] {
+  const times = timesOf(response, brokerName)
+  const entries = (response.extFields['startOffsetInfo'] ?? '').split(';').filter(entry => entry !== '')
+  return entries.map(entry => {
+    const [, flag, queueId, startOffset] = /^([012]) (\d+) (\d+)$/.exec(entry) ?? []
+    if (flag === undefined) throw new ProtocolError(`broker ${brokerName} sent a malformed startOffsetInfo`)
+    // Brokers derive the flag from the topic's name, but a retry topic that is read directly has no retry topic of its own.
+    const retryFlag = isReadInOrder(topic) ? '0' : (flag as RetryFlag)
+    return { brokerName, topic, retryFlag, queueId: Number(queueId), startOffset: Number(startOffset), ...times }
+  })
+}
+
+function redeliveriesOf({ extFields: { orderCountInfo } }: RemotingCommand): Pick<PopResponse, 'redeliveries'> {
+  if (orderCountInfo === undefined) return {}
+  const entries = [...orderCountInfo.matchAll(/qo(\d+%\d+) (\d{1,6})/g)]
+  return { redeliveries: new Map(entries.map(([, place, count]) => [place!, Number(count)])) }
+}
+
+function timesOf(
+  { extFields }: RemotingCommand,
+  brokerName: string
+): Pick<Checkpoint, 'popTime' | 'invisibleTime' | 'reviveQueueId'> {
+  const field = (name: string): number => {
+    const value = Number(extFields[name])
+    if (!Number.isSafeInteger(value)) throw new ProtocolError(`the POP response of broker ${brokerName} has no ${name}`)
+    return value
+  }
+  return { popTime: field('popTime'), invisibleTime: field('invisibleTime'), reviveQueueId: field('reviveQid') }
+}

@@ -1,0 +1,64 @@
+import { asRocketMQError } from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import { failureOf } from '../config/record-failure.js'
+import type { RetryOptions } from '../config/retry.js'
+import { backoffOf } from '../config/retry.js'
+import type { GroupMember } from '../member/group-member.js'
+import { DEFAULT_MAX_RECONSUME_TIMES, RetryLimits } from '../member/retry-limits.js'
+import { DEAD_LETTER, FIRST_DELAY_LEVEL, sendCopyOrReference } from '../member/send-back.js'
+import { MAX_INVISIBLE_TIME_MS } from '../config/options.js'
+import { defaultDelayMs } from '../listener/delay-levels.js'
+import type { Leases } from './leases.js'
+import { isReadInOrder } from './requests.js'
+
+/** Why a message failed, and when to redeliver it. By default `retry.backoff` decides. */
+export interface Failed {
+  readonly error: Error | undefined
+  /** −1 for the dead letter queue. */
+  readonly delayLevel?: number
+  readonly delayMs?: number | undefined
+}
+
+/** Retries and dead letters of a POP member. Brokers redeliver forever, so the client enforces the limit. */
+export class PopRetries {
+  readonly #member: GroupMember
+  readonly #leases: Leases
+  readonly #options: RetryOptions
+  readonly limits: RetryLimits
+
+  constructor(member: GroupMember, leases: Leases, options: RetryOptions) {
+    this.#member = member
+    this.#leases = leases
+    this.#options = options
+    this.limits = new RetryLimits(member.instance, member.config, (error, brokerName) =>
+      member.report(
+        asRocketMQError(error),
+        `reading the group's retryMaxTimes from ${brokerName}; ${DEFAULT_MAX_RECONSUME_TIMES} is assumed unless retry.attempts is set`
+      )
+    )
+  }
+
+  /** Settles a failed message: it is retried later, or becomes a dead letter. */
+  async sendBack(message: MessageExt, { error, delayLevel = 0, delayMs }: Failed): Promise<void> {
+    const member = this.#member
+    const leases = this.#leases
+    const failure = failureOf(member, message, error)
+    if (delayLevel < 0 || message.reconsumeTimes >= (await this.limits.at(message.brokerName))) {
+      return leases.replace(message, sendCopyOrReference(member, message, { delayLevel: DEAD_LETTER, failure }))
+    }
+    if (delayLevel === 0) delayMs ??= backoffOf(this.#options, message, member.report)
+    delayMs ??= defaultDelayMs(delayLevel || FIRST_DELAY_LEVEL + message.reconsumeTimes)
+    delayMs = Math.min(Math.ceil(delayMs), MAX_INVISIBLE_TIME_MS)
+    // In an ordered read, an invisible message would block its queue for the whole delay.
+    if (isReadInOrder(leases.checkpointOf(message)?.topic ?? '')) {
+      return leases.replace(message, sendCopyOrReference(member, message, { delayLevel, delayMs, failure }))
+    }
+    return leases.postpone(message, { invisibleTimeMs: delayMs, failure })
+  }
+}
+
+/** The failure of a message that used up its attempts without an outcome, for example because it crashed each consumer. */
+export function deliveryLimitError({ reconsumeTimes }: MessageExt): Error {
+  const text = `the message was delivered ${reconsumeTimes} times, and the last delivery was not acknowledged within its invisible time`
+  return Object.assign(new Error(text), { name: 'DeliveryLimitError' })
+}
