@@ -1,18 +1,18 @@
-/** Charges orders: a failure is tried again, a hopeless one becomes a dead letter, and a stop leaves nothing half done. */
+/** Charges orders: a transient failure is retried, a permanent one becomes a dead letter, and SIGTERM stops it cleanly. */
 import { once } from 'node:events'
-import { Producer, PushConsumer, jsonSerializer, startServer } from 'rocketmq-native'
+import { NonRetryableError, Producer, PushConsumer, startServer } from 'rocketmq-native'
+import { z } from 'zod'
 
-interface Order {
-  readonly id: string
-  readonly card: 'good' | 'expired' | 'bank is busy'
-}
+// One schema types and validates the messages of the producer and of both consumers.
+const Order = z.object({ id: z.string(), card: z.enum(['good', 'expired', 'bank is busy']) })
+type Order = z.infer<typeof Order>
 
-class CardError extends Error {}
+class CardError extends NonRetryableError {}
 
-/** Stands for your payment provider. */
-async function charge({ id, card }: Order, attemptsBefore: number): Promise<void> {
-  if (card === 'expired') throw new CardError(`order ${id}: the card has expired`)
-  if (card === 'bank is busy' && attemptsBefore === 0) throw new Error(`order ${id}: the bank does not answer`)
+/** Stands in for your payment provider. */
+async function charge({ card }: Order, earlierAttempts: number): Promise<void> {
+  if (card === 'expired') throw new CardError('the card has expired')
+  if (card === 'bank is busy' && earlierAttempts === 0) throw new Error('the bank timed out')
 }
 
 const orders: Order[] = [
@@ -22,7 +22,7 @@ const orders: Order[] = [
 ]
 const open = new Set(orders.map(order => order.id))
 
-// Clients use the cluster that NAMESRV_ADDR names. Without it the example starts a server of its own.
+// Clients use the cluster in NAMESRV_ADDR. Without it the example starts its own server.
 await using server = process.env['NAMESRV_ADDR'] ? undefined : await startServer()
 const namesrvAddr = server?.nameServerAddress
 
@@ -30,45 +30,45 @@ const stop = new AbortController()
 const stopped = once(stop.signal, 'abort')
 process.once('SIGINT', () => stop.abort()).once('SIGTERM', () => stop.abort())
 
-await using producer = new Producer({ namesrvAddr, producerGroup: 'shop', serializer: jsonSerializer<Order>() })
+await using producer = new Producer({ namesrvAddr, producerGroup: 'shop', serializer: Order })
 await producer.start()
 
-// What `await using` made is shut down at the end, the last one first: consumers finish the orders they work on.
+// `await using` shuts these down in reverse order, so consumers finish their current orders first.
 await using billing = new PushConsumer({
   namesrvAddr,
   consumerGroup: 'billing',
-  consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET', // a new group begins with the orders that are there already
-  maxReconsumeTimes: 5, // an order that fails once more after them is a dead letter
-  onError: error => console.log(`  ${error.message}`)
+  consumeMode: 'POP', // run as many copies of this service as you like
+  consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET', // a new group starts with the existing orders
+  deserializer: Order,
+  retry: { attempts: 6, backoff: attempt => 1_000 * attempt },
+  rateLimit: { max: 50 }, // charges per second
+  onError: (error, doing, failed) =>
+    console.log(failed ? `  order ${failed.keys}, attempt ${failed.attempt}: ${error.message}` : `${doing}: ${error}`)
 })
-billing.subscribe('Orders')
-billing.eachMessage(async (message, context) => {
-  const order = message.json<Order>()
-  try {
-    // A message can come twice: give your payment provider the id of the order, so that it charges once.
-    await charge(order, message.reconsumeTimes)
-  } catch (error) {
-    // 1 stands for a second, −1 for a dead letter at once. By default a message comes again after 10 s, 30 s, 1 min ...
-    context.delayLevelWhenNextConsume = error instanceof CardError ? -1 : 1
-    throw error
-  }
+billing.subscribe('Orders', '*', async ({ value: order, reconsumeTimes }) => {
+  // A message can be delivered twice: give your payment provider the order's id as an idempotency key.
+  await charge(order, reconsumeTimes)
   console.log(`order ${order.id}: charged`)
   open.delete(order.id)
-  if (open.size === 0) stop.abort() // a real service goes on until it is told to stop
+  if (open.size === 0) stop.abort() // a real service runs until it gets a signal
 })
 await billing.start()
 
 await using support = new PushConsumer({
   namesrvAddr,
   consumerGroup: 'support',
-  consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET'
+  consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
+  deserializer: Order
 })
-support.subscribe('%DLQ%billing') // the dead letters of the group billing
-support.eachMessage(async message => {
-  const order = message.json<Order>()
-  console.log(`order ${order.id}: a dead letter; the customer gives another card`)
-  await producer.send({ topic: 'Orders', keys: order.id, body: { ...order, card: 'good' } })
-})
+support.subscribe(
+  billing.deadLetterTopic,
+  '*',
+  async ({ value: order, failure }) => {
+    console.log(`order ${order.id}: dead letter (${failure?.name}: ${failure?.message}); trying another card`)
+    await producer.send({ topic: 'Orders', keys: order.id, body: { ...order, card: 'good' } })
+  },
+  { orderly: message => message.value.id } // one dead letter of an order at a time
+)
 await support.start()
 
 for (const order of orders) await producer.send({ topic: 'Orders', keys: order.id, body: order })
