@@ -17,6 +17,8 @@ export declare class NativeBroker {
   get advertisedAddress(): string
   /** `host:port` where Prometheus finds its metrics, if they are served. */
   get metricsAddress(): string | null
+  /** `host:port` of its gRPC port, if it has one. */
+  get grpcAddress(): string | null
   /** Which connections it accepts. */
   get tlsMode(): 'disabled' | 'permissive' | 'enforcing'
   /** Whether authentication is enabled. */

@@ -1,10 +1,11 @@
 # A name server and a broker with no JVM:
 #
 #   docker build -f docker/Dockerfile -t rocketmq-native .
-#   docker run -p 9876:9876 -p 10911:10911 -v rocketmq:/data rocketmq-native
+#   docker run -p 9876:9876 -p 10911:10911 -p 8081:8081 -v rocketmq:/data rocketmq-native
 #
 # Clients get the broker's address from the name server. ADVERTISE is the host name in that address, so pass
-# -e ADVERTISE=mq.example for clients on other machines. Published ports must equal the container's ports.
+# -e ADVERTISE=mq.example for clients on other machines. Published ports must equal the container's ports,
+# except 8081: gRPC clients (Apache's 5.x SDKs) may reach that by any host and port.
 FROM rust:1-slim-bookworm AS rust
 
 FROM node:22-bookworm AS build
@@ -24,8 +25,8 @@ RUN install -d -o node -g node /data
 USER 1000
 WORKDIR /data
 VOLUME /data
-EXPOSE 9876 10911
+EXPOSE 9876 10911 8081
 HEALTHCHECK --interval=10s --timeout=3s --start-period=5m \
   CMD ["node", "-e", "require('node:net').connect(10911, '127.0.0.1', () => process.exit(0)).on('error', () => process.exit(1))"]
 # `exec` makes the broker the process that gets SIGTERM: it completes the requests in flight and flushes.
-CMD ["sh", "-c", "exec rocketmq-native broker --host 0.0.0.0 --advertise \"$ADVERTISE\" --data /data"]
+CMD ["sh", "-c", "exec rocketmq-native broker --grpc-port 8081 --host 0.0.0.0 --advertise \"$ADVERTISE\" --data /data"]

@@ -2,14 +2,14 @@
 #
 #   docker compose -f docker/compose.cluster.yaml up --build --wait
 #
-# Clients join this network and use namesrvAddr 'mq1:9876;mq2:9876;mq3:9876'.
+# Clients join this network and use namesrvAddr 'mq1:9876;mq2:9876;mq3:9876'. gRPC clients use port 8081 (docs/grpc.md).
 
 # Compose would name the project, and so the volumes, after this folder.
 name: rocketmq-native
 
 x-node: &node
   build: { context: .., dockerfile: docker/Dockerfile }
-  command: rocketmq-native broker --peers mq1,mq2,mq3 --data /data
+  command: rocketmq-native broker --peers mq1,mq2,mq3 --grpc-port 8081 --data /data
   restart: unless-stopped
   stop_grace_period: 1m
 

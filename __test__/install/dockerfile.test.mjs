@@ -17,6 +17,7 @@ describe('the steps of the Dockerfile', { skip: process.platform !== 'linux' }, 
     const steps = readFileSync(join(root, 'docker/Dockerfile'), 'utf8')
       .replaceAll(/ \/(?:tmp|(opt|data))/g, ` ${image}/$1`)
       .replace('0.0.0.0', '127.0.0.1 --port 0 --name-server-port 0')
+      .replace('--grpc-port 8081', '--grpc-port 0')
     const env = { ...process.env, PATH: `${image}/opt/rocketmq-native/bin:${process.env.PATH}`, ADVERTISE: '127.0.0.1' }
     const run = async (command, ...given) => (await promisify(execFile)(command, given, { cwd: root, env })).stdout
 
@@ -34,6 +35,7 @@ describe('the steps of the Dockerfile', { skip: process.platform !== 'linux' }, 
     }
     const [, nameServer] = await printed(/name server +(\S+)/)
     const [, port] = await printed(/broker +\S+:(\d+)/)
+    await printed(/gRPC +\S+/)
 
     await run(...healthCheck.map(word => word.replace('10911', port)))
     const place = ['-n', nameServer, '-t', 'Greetings']

@@ -20,6 +20,7 @@ import { VERSION } from './version.js'
 interface Options extends ConsoleCommandOptions, TlsFlags, LogFlags {
   readonly port?: number
   readonly nameServerPort: number
+  readonly grpcPort?: number
   readonly metricsPort?: number
   readonly host?: string
   readonly advertise?: string
@@ -62,6 +63,7 @@ export function brokerCommand(): Command {
         .argParser(port)
         .conflicts('nameServer')
     )
+    .option('--grpc-port <port>', "serve Apache's 5.x SDKs there over gRPC, usually 8081 (default: off)", port)
     .option('--metrics-port <port>', 'serve metrics to Prometheus there, under /metrics', port)
     .option('--host <ip>', 'IP address to listen on, 0.0.0.0 for all (default: 127.0.0.1)')
     .option('--advertise <host>', 'host that clients are told to connect to, if another')
@@ -92,6 +94,7 @@ async function run(options: Options): Promise<void> {
     host: options.host,
     port: options.port,
     nameServerPort: options.nameServerPort,
+    grpcPort: options.grpcPort,
     metricsPort: options.metricsPort,
     dataDir: options.data,
     advertise: options.advertise,
@@ -178,6 +181,7 @@ function greet(server: Server, nameServer: string, page: Console | undefined, se
   print()
   print(`  name server   ${nameServer}${server.hasNameServer ? '' : ' (external)'}`)
   print(`  broker        ${server.brokerAddress}`)
+  if (server.grpcAddress !== undefined) print(`  gRPC          ${server.grpcAddress}`)
   if (server.metricsAddress !== undefined) print(`  metrics       http://${server.metricsAddress}/metrics`)
   print(`  data          ${resolve(server.dataDir)}`)
   if (page !== undefined) print(`  console       ${page.url}`)

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Admin } from '../admin/admin.js'
 import { ServerError, toError } from '../errors.js'
-import { type OptionsInput, int, readOptions } from '../options.js'
+import { type OptionsInput, int, optionalInt, readOptions } from '../options.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
 import { SERVER_OPTIONS } from '../server/options.js'
 import { MIN_NODES } from '../server/peers.js'
@@ -19,6 +19,11 @@ const POLL_MS = 25
 export const CLUSTER_OPTIONS = {
   /** The number of nodes, from 3 to 7. @default 3 */
   replicas: int(MIN_NODES, MIN_NODES, 7),
+  /**
+   * Gives every node a gRPC port: 0 takes free ones; any other port is the first node's, and the others count up from it.
+   * @default none: gRPC is off
+   */
+  grpcPort: optionalInt(0, 65_529),
   /** Settings of every broker, by their names in a broker.conf. @default {} */
   config: SERVER_OPTIONS.config,
   /** Receives a line for each election, role change and failure, prefixed with the node's index. @default none */
@@ -40,13 +45,15 @@ export type ClusterOptions = OptionsInput<typeof CLUSTER_OPTIONS>
 export class Cluster {
   /** `host:port` of all name servers, separated by `;`. It is the `namesrvAddr` of clients. */
   readonly nameServerAddress: string
+  /** `host:port` of all gRPC ports, separated by `;`: the `endpoints` of Apache's 5.x SDKs. `undefined` without `grpcPort`. */
+  readonly grpcAddress: string | undefined
   /** All nodes, running or not. */
   readonly nodes: readonly ClusterNode[]
   readonly #network: Network
   readonly #directory: string
   readonly #admin: Admin
 
-  private constructor(network: Network, directory: string, { config, onEvent }: ClusterOptions) {
+  private constructor(network: Network, directory: string, { grpcPort, config, onEvent }: ClusterOptions) {
     this.#network = network
     this.#directory = directory
     this.nameServerAddress = network.nameServerAddress
@@ -54,8 +61,14 @@ export class Cluster {
     this.#admin = new Admin({ namesrvAddr: this.nameServerAddress, onError: () => undefined })
     const cut = (): void => network.cut((...ends) => ends.some(index => this.nodes[index]?.isIsolated))
     this.nodes = network.nodes.map(
-      (plan, index) => new ClusterNode(plan, { config, onEvent: line => onEvent?.(`node ${index}: ${line}`) }, cut)
+      (plan, index) =>
+        new ClusterNode(
+          plan,
+          { grpcPort: grpcPort && grpcPort + index, config, onEvent: line => onEvent?.(`node ${index}: ${line}`) },
+          cut
+        )
     )
+    this.grpcAddress = grpcPort === undefined ? undefined : this.nodes.map(node => node.grpcAddress).join(';')
   }
 
   /** See {@link startCluster}. */

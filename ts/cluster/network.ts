@@ -7,7 +7,7 @@ import { type Blockage, LOOPBACK, Relay } from './relay.js'
 
 /** Below the ephemeral range, so that no outgoing connection takes the port of a stopped node. */
 const PORT_RANGE = [12_000, 31_000] as const
-/** A block has its reservation, then the name server (+1), the VIP channel (+2), the broker (+4) and replication (+5). */
+/** A block has its reservation, then the name server (+1), the VIP channel (+2), the broker (+4), replication (+5) and gRPC (+6). */
 const PORT_BLOCK = 8
 /** A slave's handshake ends with its id. */
 const HANDSHAKE_BYTES = 16
@@ -17,6 +17,7 @@ export interface NodePlan {
   readonly dataDir: string
   readonly nameServerPort: number
   readonly port: number
+  readonly grpcPort: number
   readonly peers: readonly string[]
   readonly config: { readonly haAdvertisedPort: number }
 }
@@ -69,6 +70,7 @@ export class Network {
         dataDir: join(directory, `node-${self}`),
         nameServerPort: block + 1,
         port: block + 4,
+        grpcPort: block + 6,
         peers,
         config: { haAdvertisedPort }
       })

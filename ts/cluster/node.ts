@@ -9,6 +9,8 @@ export class ClusterNode {
   readonly brokerAddress: string
   /** `host:port` of its name server. */
   readonly nameServerAddress: string
+  /** `host:port` of its gRPC port; `undefined` without `grpcPort`. */
+  readonly grpcAddress: string | undefined
   /** The directory of its data. */
   readonly dataDir: string
   readonly #options: ServerOptions
@@ -23,7 +25,10 @@ export class ClusterNode {
     this.brokerAddress = `${LOOPBACK}:${plan.port}`
     this.nameServerAddress = `${LOOPBACK}:${plan.nameServerPort}`
     this.dataDir = plan.dataDir
-    this.#options = { ...options, ...plan, config: { ...options.config, ...plan.config } }
+    // A port of the plan, because the one that the system picks for 0 would change with each restart.
+    const grpcPort = options.grpcPort === 0 ? plan.grpcPort : options.grpcPort
+    this.grpcAddress = grpcPort === undefined ? undefined : `${LOOPBACK}:${grpcPort}`
+    this.#options = { ...options, ...plan, grpcPort, config: { ...options.config, ...plan.config } }
     this.#onIsolation = onIsolation
   }
 

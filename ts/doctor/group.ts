@@ -134,7 +134,7 @@ function wishOf({ topic, subString, tagsSet }: GroupSubscription): string {
 async function unreadQueues(
   admin: Admin,
   group: string,
-  { subscriptions, messageModel }: GroupMembers,
+  { subscriptions, messageModel, consumeType }: GroupMembers,
   members: readonly Member[],
   only: string | undefined
 ): Promise<Finding[]> {
@@ -179,6 +179,8 @@ async function unreadQueues(
           )
         ]
       }
+      // POP consumers share all queues.
+      if (consumeType === 'CONSUME_POP') return []
       const unread = subscribeQueues(topic, route).filter(({ key }) => !read.has(key))
       if (unread.length === 0) return []
       const which = unread.map(queue => `${queue.brokerName}:${queue.queueId}`).join(', ')

@@ -43,14 +43,16 @@ export class Broker {
 
   /** @internal */
   static async startWith(options: BrokerOptions, ownNameServer: NativeNameServer | undefined): Promise<Broker> {
-    const { config, configText, tls, auth, nameServerCredentials, onEvent, onRecovery, clock } = readOptions(
+    const { config, configText, grpcPort, tls, auth, nameServerCredentials, onEvent, onRecovery, clock } = readOptions(
       'Broker',
       BROKER_OPTIONS,
       options
     )
     try {
       const conf =
-        configText + brokerConf({ ...tls, ...auth, namesrvCredentials: nameServerCredentials }) + brokerConf(config)
+        configText +
+        brokerConf({ ...tls, ...auth, namesrvCredentials: nameServerCredentials, grpcPort }) +
+        brokerConf(config)
       checkSecrets(conf)
       return new Broker(
         await startBroker(
@@ -69,6 +71,11 @@ export class Broker {
   /** `host:port` of the broker. For port 0 it has the port that was free. */
   get address(): string {
     return this.#native.address
+  }
+
+  /** `host:port` of the gRPC port; `undefined` without `grpcPort`. */
+  get grpcAddress(): string | undefined {
+    return this.#native.grpcAddress ?? undefined
   }
 
   /** `host:port` of the metrics for Prometheus, under `/metrics`; `undefined` if they are not served. */

@@ -62,6 +62,8 @@ export const BROKER_OPTIONS = {
     checkConf(given, `option ${key}`)
     return given
   }),
+  /** The port for gRPC clients, which Apache's 5.x SDKs are; 0 takes any free one. @default none: gRPC is off */
+  grpcPort: optionalInt(0, MAX_PORT),
   /** TLS mode, certificate and client certificates. @default TLS is optional, with a self-signed certificate */
   tls,
   /** Requires credentials and a permission for every request. @default none: everyone may do everything */

@@ -25,6 +25,8 @@ export class Server {
   readonly nameServerAddress: string
   /** `host:port` of the broker. */
   readonly brokerAddress: string
+  /** `host:port` of the gRPC port, the `endpoints` of Apache's 5.x SDKs; `undefined` without `grpcPort`. */
+  readonly grpcAddress: string | undefined
   /** `host:port` of the metrics for Prometheus, under `/metrics`; `undefined` if they are not served. */
   readonly metricsAddress: string | undefined
   /** The directory of the data. */
@@ -51,6 +53,7 @@ export class Server {
     this.#nameServer = nameServer
     this.nameServerAddress = nameServerAddress
     this.brokerAddress = broker.address
+    this.grpcAddress = broker.grpcAddress
     this.metricsAddress = broker.metricsAddress
     this.dataDir = dataDir
     this.#temporary = temporary
@@ -137,11 +140,12 @@ export class Server {
 
 /** Defaults, the user's text, and the user's options; of equal keys the last one counts. */
 function mergedConf(options: OptionsOf<typeof SERVER_OPTIONS>, temporaryDir: string): string {
-  const { host, port, metricsPort, dataDir, advertise, nameServers, config, configText } = options
+  const { host, port, grpcPort, metricsPort, dataDir, advertise, nameServers, config, configText } = options
   const defaults = { listenPort: 0, storePathRootDir: temporaryDir }
   const given = {
     bindAddress: host,
     listenPort: port,
+    grpcPort,
     storePathRootDir: dataDir,
     storePathCommitLog: dataDir === undefined ? undefined : join(dataDir, 'commitlog'),
     brokerIP1: advertise,

@@ -1,6 +1,6 @@
 //! Wiring: a broker from start to stop.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -12,17 +12,19 @@ use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::error::BrokerError;
 use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::meta::routes::{RouteRequests, RouteUpdates};
-use rocketmq_broker_core::metrics::prometheus::metrics_page;
 use rocketmq_broker_core::role::Runtime;
 use rocketmq_broker_core::stats::history::Totals;
 use rocketmq_env::{Clock, Fs, sleep};
-use rocketmq_remoting::{ChannelOptions, Client, EventLoops, Server, ServerOptions, serve_text};
+use rocketmq_remoting::{ChannelOptions, Client, EventLoops, Server, ServerOptions};
 
 use crate::cluster::node::Node;
 use crate::cluster::registration::Registrar;
 use crate::cluster::replication::Replication;
 use crate::front::context::Front;
 use crate::front::oneways::COUNTING;
+use crate::grpc::{Grpc, GrpcServer, advertisement};
+use crate::listener::Listener;
+use crate::metrics_server::serve_metrics;
 use crate::security::Security;
 use crate::tasks::Tasks;
 
@@ -54,6 +56,7 @@ pub struct Broker {
     servers: Vec<Server>,
     local_address: SocketAddr,
     metrics_address: Option<SocketAddr>,
+    grpc: Option<GrpcServer>,
     warnings: Vec<String>,
     front: Arc<Front>,
     registrar: Arc<Registrar>,
@@ -110,6 +113,8 @@ impl Broker {
         let address = SocketAddr::new(config.bind_address, config.listen_port);
         let server = listen(address).map_err(|source| BrokerError::Bind { address, source })?;
         let local_address = server.local_addr();
+        let bind_grpc = |port| Listener::bind(SocketAddr::new(config.bind_address, port), loops);
+        let grpc_listener = config.grpc_port.map(bind_grpc).transpose()?;
         runtime.start(local_address)?;
         let mut servers = vec![server];
         if let Some(address) = vip_address(local_address) {
@@ -123,7 +128,12 @@ impl Broker {
             }
         }
         let tasks = Tasks::new(Arc::clone(loops), Arc::clone(&core.stats));
-        let registrar = Registrar::new(Arc::clone(&core.meta), client, Arc::clone(&clock));
+        let advertised = grpc_listener.as_ref().map(|listener| advertisement(&core.meta, listener.address.port()));
+        let grpc = grpc_listener.zip(advertised.clone()).map(|(listener, advertised)| {
+            let grpc = Grpc::new(core, &front.access, &audit, &client, advertised);
+            GrpcServer::start(listener, grpc, Arc::clone(&admission), loops, &tasks)
+        });
+        let registrar = Registrar::new(Arc::clone(&core.meta), client, Arc::clone(&clock), advertised);
         let replicate = || {
             let node = Node {
                 runtime: Arc::clone(&runtime),
@@ -147,8 +157,19 @@ impl Broker {
                 counted.refused_oneways.report_counts();
             }
         });
-        let metrics_address = serve_metrics(core, &tasks)?;
-        Ok(Broker { servers, local_address, metrics_address, warnings, front, registrar, replication, tasks, runtime })
+        let metrics_address = start_metrics(core, loops, &tasks)?;
+        Ok(Broker {
+            servers,
+            local_address,
+            metrics_address,
+            grpc,
+            warnings,
+            front,
+            registrar,
+            replication,
+            tasks,
+            runtime,
+        })
     }
 
     /// Where the broker listens, with the port that was picked for port 0.
@@ -159,6 +180,11 @@ impl Broker {
     /// Where Prometheus finds the metrics, if they are served.
     pub fn metrics_addr(&self) -> Option<SocketAddr> {
         self.metrics_address
+    }
+
+    /// Where gRPC clients connect, if `grpcPort` is set.
+    pub fn grpc_addr(&self) -> Option<SocketAddr> {
+        self.grpc.as_ref().map(|grpc| grpc.address)
     }
 
     /// What clients are told to connect to, `host:port`.
@@ -213,7 +239,10 @@ impl Broker {
             () = self.runtime.drained() => {}
             () = sleep(&core.clock, STOP_GRACE) => {}
         }
-        let mut connections_closed = 0;
+        let mut connections_closed = match &self.grpc {
+            Some(grpc) => grpc.shutdown().await,
+            None => 0,
+        };
         for server in &self.servers {
             connections_closed += server.shutdown(STOP_GRACE, &core.clock).await;
         }
@@ -237,23 +266,15 @@ impl Broker {
 }
 
 /// Serves the metrics if they are wanted, and returns where.
-fn serve_metrics(core: &Arc<Core>, tasks: &Tasks) -> Result<Option<SocketAddr>, BrokerError> {
+fn start_metrics(core: &Arc<Core>, loops: &EventLoops, tasks: &Tasks) -> Result<Option<SocketAddr>, BrokerError> {
     let config = core.meta.config();
     if config.metrics_exporter_type != MetricsExporterType::Prom {
         return Ok(None);
     }
     let address = SocketAddr::new(config.metrics_prom_exporter_host, config.metrics_prom_exporter_port);
-    let bind = || {
-        let listener = TcpListener::bind(address)?;
-        Ok((listener.local_addr()?, listener))
-    };
-    let (address, listener) = bind().map_err(|source| BrokerError::Bind { address, source })?;
-    let (clock, stats, core) = (Arc::clone(&core.clock), Arc::clone(&core.stats), Arc::clone(core));
-    tasks.spawn("metrics", async move {
-        if let Err(error) = serve_text(listener, clock, "/metrics", Arc::new(move || metrics_page(&core))).await {
-            stats.health.round_ended("metrics", Some(error.to_string()));
-        }
-    });
+    let listener = Listener::bind(address, loops)?;
+    let address = listener.address;
+    tasks.spawn("metrics", serve_metrics(listener, Arc::clone(core)));
     Ok(Some(address))
 }
 

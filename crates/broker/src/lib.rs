@@ -1,4 +1,4 @@
-//! The broker on the network: the remoting front end and the links to other servers, around `rocketmq-broker-core`.
+//! The broker on the network: the remoting and gRPC front ends and the links to other servers, around `rocketmq-broker-core`.
 //!
 //! The sends of one socket read are collected into a batch, stored by one append and answered together. The thread that stored them then
 //! answers the pulls that waited for them.
@@ -8,6 +8,10 @@
 mod broker;
 mod cluster;
 mod front;
+mod grpc;
+mod identity;
+mod listener;
+mod metrics_server;
 mod security;
 mod tasks;
 

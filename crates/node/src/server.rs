@@ -197,6 +197,7 @@ pub struct NativeBroker {
     address: String,
     advertised_address: String,
     metrics_address: Option<String>,
+    grpc_address: Option<String>,
     tls_mode: &'static str,
     requires_credentials: bool,
     warnings: Vec<String>,
@@ -222,6 +223,12 @@ impl NativeBroker {
     #[napi(getter)]
     pub fn metrics_address(&self) -> Option<String> {
         self.metrics_address.clone()
+    }
+
+    /// `host:port` of its gRPC port, if it has one.
+    #[napi(getter)]
+    pub fn grpc_address(&self) -> Option<String> {
+        self.grpc_address.clone()
     }
 
     /// Which connections it accepts.
@@ -351,6 +358,7 @@ impl Task for StartBroker {
             requires_credentials: security.acl.authentication_enabled,
             address: broker.local_addr().to_string(),
             advertised_address: broker.advertised_addr(),
+            grpc_address: broker.grpc_addr().map(|address| address.to_string()),
             metrics_address: broker.metrics_addr().map(|address| address.to_string()),
             warnings,
             clock: self.clock.take(),

@@ -40,6 +40,14 @@ pub struct BrokerConfig {
     /// `advertisedPort`: the port that clients are told to connect to, behind port forwarding. Apache has no such setting.
     /// Default: the port listened on.
     pub advertised_port: Option<u16>,
+    /// `grpcPort`: the port for gRPC clients, which Apache's 5.x SDKs are; 0 takes any free one. Apache's proxy uses 8081.
+    /// Default: none, so gRPC is off.
+    pub grpc_port: Option<u16>,
+    /// `grpcAdvertisedPort`: the gRPC port to which other brokers send clients, behind port forwarding. Default: the port
+    /// listened on.
+    pub grpc_advertised_port: Option<u16>,
+    /// `maxDelayTimeMills`: the longest delay of a message from a gRPC client, in milliseconds. Default: `86400000`.
+    pub max_delay_time_mills: i64,
     /// `namesrvAddr`: the name servers to register with, as `host:port`, separated by `;` or `,`. Default: none.
     pub namesrv_addrs: Vec<String>,
     /// `brokerPermission`: what clients may do: 4 read, 2 write, 6 both. Default: `6`.
@@ -203,6 +211,9 @@ impl BrokerConfig {
             listen_port: 10911,
             broker_ip1: None,
             advertised_port: None,
+            grpc_port: None,
+            grpc_advertised_port: None,
+            max_delay_time_mills: 24 * 3_600_000,
             namesrv_addrs: Vec::new(),
             broker_permission: perm::READ | perm::WRITE,
             default_topic_queue_nums: 8,

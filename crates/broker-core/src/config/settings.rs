@@ -57,6 +57,9 @@ pub(crate) const SETTINGS: &[Setting] = &[
     setting!("listenPort", listen_port),
     setting!("brokerIP1", broker_ip1),
     setting!("advertisedPort", advertised_port),
+    setting!("grpcPort", grpc_port),
+    setting!("grpcAdvertisedPort", grpc_advertised_port),
+    setting!("maxDelayTimeMills", max_delay_time_mills, while running),
     setting!("namesrvAddr", namesrv_addrs),
     setting!("brokerPermission", broker_permission, while running),
     Setting {

@@ -15,7 +15,7 @@ pub(crate) const LITE_BIND_TOPIC: &str = "lite.bind.topic";
 
 /// Kinds of messages a topic may be marked for (`TopicMessageType.java`); LITE needs light-weight topics, which are not
 /// there.
-const MESSAGE_TYPES: [&str; 6] = ["UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY"];
+const MESSAGE_TYPES: [&str; 7] = ["UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY", "MIXED"];
 
 /// Reads `+key=value,-key` (`AttributeParser#parseToMap`). Keys keep their sign.
 pub fn parse(text: &str) -> Result<Attributes, String> {

@@ -37,6 +37,8 @@ pub struct TopicConfigManager {
     unpublished: Mutex<Option<BTreeSet<SmolStr>>>,
     file: TableFile,
     auto_create_topic_enable: AtomicBool,
+    /// With gRPC on, they let a topic that a send creates accept every type of message.
+    auto_created_attributes: attributes::Attributes,
     own_system_topics: Vec<String>,
     /// An upper bound of the table's size as JSON.
     bytes: AtomicUsize,
@@ -94,6 +96,7 @@ impl TopicConfigManager {
             unpublished: Mutex::new(None),
             file,
             auto_create_topic_enable: AtomicBool::new(config.auto_create_topic_enable),
+            auto_created_attributes: config.grpc_port.iter().map(|_| ("message.type".into(), "MIXED".into())).collect(),
             own_system_topics,
         })
     }
@@ -203,6 +206,7 @@ impl TopicConfigManager {
             perm: template.config.perm & !perm::INHERIT,
             topic_sys_flag,
             topic_filter_type: template.config.topic_filter_type,
+            attributes: self.auto_created_attributes.clone(),
             ..plain(topic, queue_nums, perm::READ | perm::WRITE)
         };
         Some(self.create(config, 0))

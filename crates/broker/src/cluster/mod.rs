@@ -7,3 +7,4 @@ pub(crate) mod node;
 pub(crate) mod registration;
 pub(crate) mod replication;
 mod slave;
+pub(crate) mod topic_routes;

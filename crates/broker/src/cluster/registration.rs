@@ -51,6 +51,8 @@ struct Increment {
 pub(crate) struct Registrar {
     meta: Arc<Meta>,
     broker_addr: String,
+    /// Registered as its only filter server.
+    grpc_advertisement: Option<String>,
     client: Arc<Client>,
     clock: Arc<dyn Clock>,
     /// For each name server, the number of the last round that it has answered or failed.
@@ -60,10 +62,16 @@ pub(crate) struct Registrar {
 }
 
 impl Registrar {
-    pub(crate) fn new(meta: Arc<Meta>, client: Arc<Client>, clock: Arc<dyn Clock>) -> Arc<Self> {
+    pub(crate) fn new(
+        meta: Arc<Meta>,
+        client: Arc<Client>,
+        clock: Arc<dyn Clock>,
+        grpc_advertisement: Option<String>,
+    ) -> Arc<Self> {
         let finished = watch::Sender::new(vec![0; meta.config().namesrv_addrs.len()]);
         Arc::new(Self {
             broker_addr: meta.advertised().address(),
+            grpc_advertisement,
             meta,
             client,
             clock,
@@ -190,7 +198,7 @@ impl Registrar {
             }
         }
         json::to_vec(&RegisterBrokerBody {
-            filter_server_list: Vec::new(),
+            filter_server_list: self.grpc_advertisement.iter().cloned().collect(),
             topic_config_serialize_wrapper: TopicConfigSerializeWrapper {
                 data_version: data_version.clone(),
                 mapping_data_version: Some(Default::default()),

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::client_calls::{CALL_TIMEOUT, CallError, ClientCalls};
 use super::context::Call;
+use crate::grpc::channel::GrpcChannel;
 
 /// How long a client may take to tell its offsets.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -114,6 +115,23 @@ fn call_consumer(
         let remark = format!("The Consumer <{group}> <{client_id}> not online");
         return Err(Refusal::new(response_code::SYSTEM_ERROR, remark));
     };
+    if let Some(client) = GrpcChannel::of(&*consumer.connection) {
+        let (asker, clock) = (Asker::of(connection, request), Arc::clone(&core.clock));
+        let response = if request.code == request_code::CONSUME_MESSAGE_DIRECTLY {
+            client.consume_directly(clock, body)
+        } else {
+            client.running_info(clock, request.ext.get("jstackEnable") == Some("true"))
+        };
+        tokio::spawn(async move {
+            match response.await {
+                Ok(body) => asker.send(
+                    &asker.frame(response_code::SUCCESS, None, |frame| frame.begin_body().extend_from_slice(&body)),
+                ),
+                Err(refusal) => asker.refuse(&refusal),
+            }
+        });
+        return Ok(());
+    }
     refuse_older_than(VERSION_CALLS, &members)?;
     let name = format!("consumer <{group}> <{client_id}>");
     let failed = move |error: CallError| match error {

@@ -5,14 +5,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 
-use rocketmq_auth::{AccessControl, Actions, Denied, Resource, User};
+use rocketmq_auth::{Actions, Resource};
 use rocketmq_broker_core::clients::channel::{ClientChannel, Notification};
-use rocketmq_broker_core::ops::access::authorize;
 use rocketmq_codec::body::MessageQueueKey;
 use rocketmq_codec::header::{NotifyConsumerIdsChangedRequestHeader, ResetOffsetRequestHeader};
 use rocketmq_codec::{EncodeHeader, FLAG_ONEWAY, FrameWriter, Head, Refusal, SerializeType, json, request_code};
 use rocketmq_remoting::Connection;
 use serde::Serialize;
+
+use crate::identity::Identity;
 
 /// The core's handle of a connection.
 #[derive(Debug)]
@@ -20,14 +21,6 @@ pub(crate) struct RemotingChannel {
     connection: Arc<Connection>,
     /// `None` without authentication.
     identity: Option<Identity>,
-}
-
-/// Who sent a request whose effect lasts: a held pull or a heartbeat.
-#[derive(Debug)]
-pub(super) struct Identity {
-    pub(super) access: Arc<AccessControl>,
-    pub(super) user: Option<Arc<User>>,
-    pub(super) needs_permission: bool,
 }
 
 impl RemotingChannel {
@@ -81,20 +74,11 @@ impl ClientChannel for RemotingChannel {
     }
 
     fn authorize(&self, resource: Resource<'_>, actions: Actions) -> Result<(), Refusal> {
-        let Some(Identity { access, user, needs_permission }) = &self.identity else { return Ok(()) };
-        let users = access.users();
-        let current = user.as_deref().map(|user| users.reauthenticate(user)).transpose()?;
-        if *needs_permission {
-            authorize(current.ok_or(Denied::Unsigned)?, resource, actions, self.peer().ip())?;
-        }
-        Ok(())
+        self.identity.as_ref().map_or(Ok(()), |identity| Ok(identity.authorize(resource, actions, self.peer().ip())?))
     }
 
     fn may_stay_in(&self, group: &str) -> bool {
-        let Some(Identity { access, user: Some(user), needs_permission }) = &self.identity else { return true };
-        access.users().get(user.name()).filter(|user| user.is_enabled()).is_some_and(|user| {
-            !needs_permission || authorize(user, Resource::group(group), Actions::SUB, self.peer().ip()).is_ok()
-        })
+        self.identity.as_ref().is_none_or(|identity| identity.may_stay_in(group, self.peer().ip()))
     }
 
     fn notify(&self, notification: &Notification<'_>) {

@@ -11,10 +11,11 @@ use rocketmq_codec::{Command, SerializeType};
 use rocketmq_remoting::{Client, Connection};
 use tokio::sync::Notify;
 
-use super::channel::{Identity, RemotingChannel};
+use super::channel::RemotingChannel;
 use super::client_calls::ClientCalls;
 use super::oneways::RefusedOneways;
 use super::serial_queue::SerialQueue;
+use crate::identity::Identity;
 
 /// The remoting front end's own state.
 pub(crate) struct Front {

@@ -1,7 +1,9 @@
 //! Deflate with the zlib wrapper (`ZlibCompressor.java`).
 
 use std::cell::RefCell;
+use std::io::Read;
 
+use flate2::bufread::MultiGzDecoder;
 use flate2::{Compress, Compression, Decompress, FlushCompress, FlushDecompress, Status};
 
 use super::{CompressionError, CompressionType, next_room};
@@ -71,4 +73,10 @@ pub(super) fn decompress(data: &[u8], max_bytes: usize, out: &mut Vec<u8>) -> Re
             }
         }
     })
+}
+
+pub(super) fn gunzip(data: &[u8], max_bytes: usize) -> Result<Vec<u8>, CompressionError> {
+    let mut out = Vec::new();
+    MultiGzDecoder::new(data).take((max_bytes as u64).saturating_add(1)).read_to_end(&mut out).map_err(malformed)?;
+    if out.len() > max_bytes { Err(CompressionError::TooLarge { max: max_bytes }) } else { Ok(out) }
 }

@@ -91,6 +91,14 @@ impl Signer {
         mac.verify_slice(claimed.get(..length).unwrap_or_default()).is_ok()
     }
 
+    /// Whether `signature` is the HMAC of `content` in hex of either case, as gRPC clients sign. Compared in constant time.
+    pub fn verify_hex(&self, content: &[u8], signature: &str) -> bool {
+        let digit = |byte: u8| char::from(byte).to_digit(16);
+        let byte = |pair: &[u8]| u8::try_from(digit(*pair.first()?)? << 4 | digit(*pair.get(1)?)?).ok();
+        let claimed: Option<Vec<u8>> = signature.as_bytes().chunks(2).map(byte).collect();
+        claimed.is_some_and(|claimed| self.mac.clone().chain_update(content).verify_slice(&claimed).is_ok())
+    }
+
     /// Has `field` write the fields that a signed frame has; returns how long the signature is, which is the last of them and is to
     /// be overwritten. They come first in a frame: so written, the one-letter fields of a send are in order already.
     pub(super) fn write_fields(&self, mut field: impl FnMut(&str, &str)) -> usize {

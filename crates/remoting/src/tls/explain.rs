@@ -16,7 +16,7 @@ pub(crate) fn explain(error: &Error) -> String {
 }
 
 /// A clause that goes on after "refused the connection from host:port: ".
-pub(super) fn explain_to_server(error: &Error) -> String {
+pub(crate) fn explain_to_server(error: &Error) -> String {
     match error {
         Error::NoCertificatesPresented => "it has no client certificate, which is required".to_owned(),
         Error::InvalidCertificate(CertificateError::UnknownIssuer) => {

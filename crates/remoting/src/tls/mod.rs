@@ -14,6 +14,7 @@ mod session;
 mod verifier;
 
 pub use client::{TlsClient, TlsClientOptions, TlsError, Verification};
+pub(crate) use explain::explain_to_server;
 pub use self_signed::SelfSigned;
 pub(crate) use server::TlsServer;
 pub(crate) use session::TlsSession;

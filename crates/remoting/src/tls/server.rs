@@ -34,8 +34,13 @@ impl TlsServer {
 
     /// The session for a connection that starts with `first_byte`; `None` for a plain one. The error says why it is refused.
     pub(crate) async fn accept(&self, first_byte: u8) -> Result<Option<TlsSession>, String> {
+        self.config_for(first_byte).await?.map(TlsSession::accept).transpose()
+    }
+
+    /// As [`TlsServer::accept`], for a caller that runs the handshake itself.
+    pub(crate) async fn config_for(&self, first_byte: u8) -> Result<Option<Arc<ServerConfig>>, String> {
         match (first_byte, &self.config) {
-            (HANDSHAKE, Some(config)) => TlsSession::accept(config.get().await).map(Some),
+            (HANDSHAKE, Some(config)) => Ok(Some(config.get().await)),
             (HANDSHAKE, None) => Err("it uses TLS, but tls.server.mode is disabled".to_owned()),
             _ if self.is_enforcing => Err("it does not use TLS, but tls.server.mode is enforcing".to_owned()),
             _ => Ok(None),

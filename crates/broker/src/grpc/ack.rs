@@ -1,0 +1,144 @@
+//! What a consumer does with a message that it has received: AckMessage, ChangeInvisibleDuration, ForwardMessageToDeadLetterQueue.
+
+use rocketmq_auth::Actions;
+use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::ops::pop_ack;
+use rocketmq_broker_core::pipeline::writer::Ticket;
+use rocketmq_codec::message::ReceiptHandle;
+use rocketmq_codec::{Refusal, response_code};
+use smol_str::SmolStr;
+
+use super::context::Call;
+use super::leases::Leases;
+use super::proto::{
+    AckMessageRequest, AckMessageResponse, AckMessageResultEntry, ChangeInvisibleDurationRequest,
+    ChangeInvisibleDurationResponse, Code, ForwardMessageToDeadLetterQueueRequest, Status, StatusResponse,
+};
+use super::receive::MAX_INVISIBLE_MS;
+use super::status::{Outcome, ensure};
+
+const MAX_ENTRIES: usize = 4_096;
+
+/// The caller's messages in flight.
+struct InFlight<'a> {
+    core: &'a Core,
+    group: SmolStr,
+    leases: &'a mut Leases,
+}
+
+/// Runs `settle` with the caller's leases locked, so that no renewal changes a handle meanwhile.
+fn with_in_flight<T>(call: &Call, group: &str, settle: impl FnOnce(InFlight<'_>) -> T) -> T {
+    let (core, group) = (&*call.grpc.core, group.into());
+    match call.grpc.clients.get(&call.client) {
+        Some(client) => settle(InFlight { core, group, leases: &mut client.leases.lock() }),
+        None => settle(InFlight { core, group, leases: &mut Leases::default() }),
+    }
+}
+
+impl InFlight<'_> {
+    /// The handle that the client has, and the current one, which differs after a renewal.
+    fn resolve<'h>(&self, text: &'h str) -> Outcome<(ReceiptHandle<'h>, ReceiptHandle<'h>)> {
+        let first =
+            ReceiptHandle::parse(text).map_err(|error| Status::new(Code::InvalidReceiptHandle, error.to_string()))?;
+        let own_name = &self.core.meta.config().broker_name;
+        ensure!(
+            first.broker_name == own_name,
+            InvalidReceiptHandle,
+            "the receipt handle is not from broker {own_name}"
+        );
+        let current = self.leases.current(&self.group, &first).unwrap_or(first);
+        ensure!(
+            current.visible_at() > self.core.clock.now_ms(),
+            InvalidReceiptHandle,
+            "the receipt handle has expired, so the message is redelivered: use a longer invisible duration"
+        );
+        Ok((first, current))
+    }
+
+    /// Runs an operation on one message, and stops renewing it if that succeeds.
+    fn settle<'h, T>(
+        &mut self,
+        text: &'h str,
+        operation: impl FnOnce(&ReceiptHandle<'h>) -> Result<T, Refusal>,
+    ) -> Outcome<T> {
+        let (first, current) = self.resolve(text)?;
+        let result = operation(&current).map_err(status_of)?;
+        self.leases.remove(&self.group, &first);
+        Ok(result)
+    }
+
+    /// Acknowledges with one write. If that fails, it acknowledges one by one, so that each handle gets its own result.
+    fn ack_all(&mut self, topic: &str, handles: &[&str]) -> Vec<Outcome<Ticket>> {
+        let (core, group) = (self.core, self.group.clone());
+        if let [_, _, ..] = handles
+            && let Ok((first, current)) =
+                handles.iter().map(|text| self.resolve(text)).collect::<Outcome<(Vec<_>, Vec<_>)>>()
+            && let Ok(ticket) = pop_ack::ack(core, &group, topic, &current)
+        {
+            first.iter().for_each(|handle| self.leases.remove(&group, handle));
+            return vec![Ok(ticket); handles.len()];
+        }
+        handles.iter().map(|text| self.settle(text, |handle| pop_ack::ack(core, &group, topic, &[*handle]))).collect()
+    }
+}
+
+/// Push consumers repeat an ack until it succeeds or its handle is called invalid.
+fn status_of(refusal: Refusal) -> Status {
+    match refusal.code {
+        response_code::MESSAGE_ILLEGAL | response_code::NO_MESSAGE | response_code::INVALID_PARAMETER => {
+            Status::new(Code::InvalidReceiptHandle, refusal.remark)
+        }
+        _ => refusal.into(),
+    }
+}
+
+pub(super) async fn ack(call: &Call, request: AckMessageRequest) -> Outcome<AckMessageResponse> {
+    let (topic, group) = (call.topic(&request.topic, Actions::SUB)?, call.group(&request.group)?);
+    ensure!((1..=MAX_ENTRIES).contains(&request.entries.len()), BadRequest, "an ack has 1 to {MAX_ENTRIES} entries");
+    let handles: Vec<_> = request.entries.iter().map(|entry| &*entry.receipt_handle).collect();
+    let results = with_in_flight(call, group, |mut in_flight| in_flight.ack_all(topic, &handles));
+    call.grpc.acknowledged(results.iter().flatten().copied().max().unwrap_or_default()).await?;
+    let entries = request.entries.into_iter().zip(results).map(|(entry, result)| AckMessageResultEntry {
+        message_id: entry.message_id,
+        receipt_handle: entry.receipt_handle,
+        status: Some(result.err().unwrap_or_else(Status::ok)),
+    });
+    let entries: Vec<_> = entries.collect();
+    Ok(AckMessageResponse { status: Some(Status::of_entries(entries.iter().map(|entry| &entry.status))), entries })
+}
+
+pub(super) async fn change_invisible_duration(
+    call: &Call,
+    request: ChangeInvisibleDurationRequest,
+) -> Outcome<ChangeInvisibleDurationResponse> {
+    let changed = async {
+        let (topic, group) = (call.topic(&request.topic, Actions::SUB)?, call.group(&request.group)?);
+        let ms = request.invisible_duration.unwrap_or_default().ms();
+        ensure!((0..=MAX_INVISIBLE_MS).contains(&ms), IllegalInvisibleTime, "an invisible duration is at most 12 h");
+        let change =
+            |handle: &_| pop_ack::change_invisible_time(&call.grpc.core, group, topic, handle, ms, request.suspend());
+        let (handle, ticket) =
+            with_in_flight(call, group, |mut in_flight| in_flight.settle(&request.receipt_handle, change))?;
+        call.grpc.acknowledged(ticket).await?;
+        Ok(handle.to_string())
+    };
+    // Java takes over the handle of the response before it looks at the status.
+    let (status, receipt_handle) = match changed.await {
+        Ok(handle) => (Status::ok(), handle),
+        Err(status) => (status, request.receipt_handle),
+    };
+    Ok(ChangeInvisibleDurationResponse { status: Some(status), receipt_handle })
+}
+
+pub(super) async fn forward_to_dead_letter_queue(
+    call: &Call,
+    request: ForwardMessageToDeadLetterQueueRequest,
+) -> Outcome<StatusResponse> {
+    let core = &call.grpc.core;
+    let (topic, group) = (call.topic(&request.topic, Actions::SUB)?, call.group(&request.group)?);
+    let forward = |handle: &_| pop_ack::dead_letter(core, group, topic, handle);
+    let ticket = with_in_flight(call, group, |mut in_flight| in_flight.settle(&request.receipt_handle, forward))?;
+    core.waiters.wake_arrived(&mut Vec::new());
+    call.grpc.acknowledged(ticket).await?;
+    Ok(StatusResponse::ok())
+}

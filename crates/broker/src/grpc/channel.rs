@@ -1,0 +1,86 @@
+//! A gRPC client as the core sees it (`proxy/grpc/v2/channel/GrpcClientChannel.java`).
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use rocketmq_auth::{Actions, Resource};
+use rocketmq_broker_core::clients::channel::{ClientChannel, Notification};
+use rocketmq_codec::Refusal;
+
+use super::client::Client;
+use super::context::Call;
+use super::outgoing::check_command;
+use super::proto::TelemetryCommand;
+use crate::identity::Identity;
+
+/// A client with the credentials of one call.
+#[derive(Debug)]
+pub(crate) struct GrpcChannel {
+    pub(super) client: Arc<Client>,
+    peer: SocketAddr,
+    identity: Option<Identity>,
+    /// Closes the channel of a receive whose call has ended, so that it takes no messages.
+    pub(super) is_cancelled: AtomicBool,
+}
+
+impl GrpcChannel {
+    pub(super) fn new(call: &Call, client: &Arc<Client>) -> Arc<Self> {
+        let (client, identity) = (Arc::clone(client), call.identity.clone());
+        Arc::new(Self { client, peer: call.connection.peer, identity, is_cancelled: AtomicBool::new(false) })
+    }
+
+    /// For removing a client from the core, which needs only its id.
+    pub(super) fn anonymous(client: &Arc<Client>) -> Self {
+        let peer = SocketAddr::from(([0; 4], 0));
+        Self { client: Arc::clone(client), peer, identity: None, is_cancelled: AtomicBool::new(true) }
+    }
+
+    /// `None` for a channel of another front end.
+    pub(crate) fn of(channel: &dyn ClientChannel) -> Option<&Self> {
+        (channel as &dyn std::any::Any).downcast_ref()
+    }
+}
+
+impl ClientChannel for GrpcChannel {
+    fn id(&self) -> u64 {
+        self.client.number
+    }
+
+    fn peer(&self) -> SocketAddr {
+        self.peer
+    }
+
+    fn is_open(&self) -> bool {
+        !self.is_cancelled.load(Ordering::Acquire) && !self.client.is_gone.load(Ordering::Acquire)
+    }
+
+    fn outbound_bytes(&self) -> usize {
+        self.client.queued_bytes.load(Ordering::Relaxed)
+    }
+
+    fn close(&self, _: &str) {
+        self.client.state.lock().is_expired = true;
+    }
+
+    fn authorize(&self, resource: Resource<'_>, actions: Actions) -> Result<(), Refusal> {
+        self.identity.as_ref().map_or(Ok(()), |identity| Ok(identity.authorize(resource, actions, self.peer.ip())?))
+    }
+
+    fn may_stay_in(&self, group: &str) -> bool {
+        self.identity.as_ref().is_none_or(|identity| identity.may_stay_in(group, self.peer.ip()))
+    }
+
+    /// POP consumers neither rebalance nor keep offsets, so only transaction checks concern gRPC clients.
+    fn notify(&self, notification: &Notification<'_>) {
+        let Notification::CheckTransaction(_, record) = notification else { return };
+        // The broker repeats a check that gets no result.
+        match check_command(record)
+            .map(|command| self.client.send(TelemetryCommand { status: None, command: Some(command) }))
+        {
+            Ok(true) => {}
+            Ok(false) => tracing::debug!(client = %self.client.key.id, "a transaction check was not sent"),
+            Err(cause) => tracing::warn!(client = %self.client.key.id, cause, "a transaction check cannot be encoded"),
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! What a handler gets.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rocketmq_auth::{AccessControl, Actions, AuditKind, AuditLog, Denied, Resource};
+use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::names;
+use rocketmq_broker_core::ops::send::SendBatch;
+use rocketmq_broker_core::pipeline::writer::Ticket;
+use rocketmq_env::{Clock, SystemClock};
+use rocketmq_remoting::Client as RemotingClient;
+use tokio::sync::{oneshot, watch};
+
+use super::client::{ClientKey, Clients};
+use super::proto::{self, Code, Status, name_of};
+use super::status::{Outcome, ensure};
+use crate::cluster::topic_routes::TopicRoutes;
+use crate::identity::Identity;
+
+/// The gRPC front end's own state.
+pub(crate) struct Grpc {
+    pub(super) core: Arc<Core>,
+    pub(super) access: Arc<AccessControl>,
+    pub(super) audit: Arc<AuditLog>,
+    pub(super) clients: Clients,
+    pub(super) routes: TopicRoutes,
+    /// Where other brokers send clients to reach this one.
+    pub(super) advertisement: String,
+    /// Whether a route has named another broker with a gRPC port.
+    pub(super) has_peers: AtomicBool,
+    /// The time of clients, whose deadlines and heartbeats do not follow a virtual clock.
+    pub(super) real_time: Arc<dyn Clock>,
+    /// Round-robin counters for the queues of topics, by a hash of the topic.
+    pub(super) next_queues: [AtomicU32; 32],
+    /// Becomes true when the connections are to end.
+    pub(super) closing: watch::Sender<bool>,
+}
+
+impl Grpc {
+    pub(crate) fn new(
+        core: &Arc<Core>,
+        access: &Arc<AccessControl>,
+        audit: &Arc<AuditLog>,
+        name_server_client: &Arc<RemotingClient>,
+        advertisement: String,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            core: Arc::clone(core),
+            access: Arc::clone(access),
+            audit: Arc::clone(audit),
+            clients: Clients::default(),
+            routes: TopicRoutes::new(core.meta.config().namesrv_addrs.clone(), Arc::downgrade(name_server_client)),
+            advertisement,
+            has_peers: AtomicBool::new(false),
+            real_time: Arc::new(SystemClock::new()),
+            next_queues: Default::default(),
+            closing: watch::Sender::new(false),
+        })
+    }
+
+    /// Records a refusal in the audit log, and returns it for the client.
+    pub(super) fn deny(&self, method: &str, peer: SocketAddr, denied: &Denied) -> Status {
+        let redacted = || self.access.users().redact(denied);
+        self.audit.record(AuditKind::Refusal, || format!("refused {method:.64} from {peer}: {}", redacted()));
+        Status::new(Code::Unauthorized, denied.to_string())
+    }
+
+    /// Waits until a write may be acknowledged.
+    pub(super) async fn acknowledged(&self, ticket: Ticket) -> Outcome<()> {
+        /// Roughly what a waiting stream holds.
+        const STREAM_BYTES: usize = 2_048;
+        if ticket.is_ready() {
+            return Ok(());
+        }
+        let (sender, outcome) = oneshot::channel();
+        // The call may have been cancelled.
+        self.core.writer.acknowledge(ticket, STREAM_BYTES, Box::new(|outcome| drop(sender.send(outcome))));
+        Ok(outcome
+            .await
+            .map_err(|_dropped| Status::new(Code::InternalServerError, "the broker is shutting down"))??)
+    }
+}
+
+/// The state of one HTTP/2 connection.
+#[derive(Debug)]
+pub(super) struct Connection {
+    pub(super) peer: SocketAddr,
+    pub(super) is_closed: Arc<AtomicBool>,
+    /// Set by the first valid signature; lifts the limits for unauthenticated connections.
+    pub(super) is_authenticated: Arc<AtomicBool>,
+    /// Set by each request, and cleared by the check for idle connections.
+    pub(super) is_active: AtomicBool,
+    /// Bytes of requests that have not arrived completely.
+    pub(super) partial_bytes: AtomicUsize,
+    /// Reused by all sends.
+    pub(super) batch: Mutex<SendBatch>,
+}
+
+/// One call that has been authenticated.
+pub(super) struct Call {
+    pub(super) grpc: Arc<Grpc>,
+    pub(super) connection: Arc<Connection>,
+    pub(super) method: &'static str,
+    pub(super) client: ClientKey,
+    /// The remoting protocol's code for the client's language.
+    pub(super) language: u8,
+    /// The major and minor version of its SDK.
+    pub(super) version: Option<(u32, u32)>,
+    /// How long the client waits for the response.
+    pub(super) timeout: Option<Duration>,
+    /// `None` without authentication.
+    pub(super) identity: Option<Identity>,
+}
+
+impl Call {
+    /// Checks that the caller may do one of `actions` to `resource`.
+    pub(super) fn authorize(&self, resource: Resource<'_>, actions: Actions) -> Outcome<()> {
+        let (Some(identity), peer) = (&self.identity, self.connection.peer) else { return Ok(()) };
+        identity.authorize(resource, actions, peer.ip()).map_err(|denied| self.grpc.deny(self.method, peer, &denied))
+    }
+
+    /// The name of a topic that is valid, and on which the caller may do one of `actions`.
+    pub(super) fn topic<'a>(&self, topic: &'a Option<proto::Resource>, actions: Actions) -> Outcome<&'a str> {
+        let name = name_of(topic);
+        names::validate_topic(name).map_err(|remark| Status::new(Code::IllegalTopic, remark))?;
+        ensure!(!names::is_system_topic(name), IllegalTopic, "{name} is a system topic, which clients cannot use");
+        let resource = Resource::topic(name);
+        // Retry and dead letter topics belong to their group, whose members have Sub.
+        self.authorize(resource, if resource.is_group() { Actions::SUB } else { actions })?;
+        Ok(name)
+    }
+
+    /// The name of a consumer group that is valid, and in which the caller may consume.
+    pub(super) fn group<'a>(&self, group: &'a Option<proto::Resource>) -> Outcome<&'a str> {
+        let name = name_of(group);
+        names::validate_group(name).map_err(|remark| Status::new(Code::IllegalConsumerGroup, remark))?;
+        let is_system = name.starts_with(names::CID_RMQ_SYS_PREFIX);
+        ensure!(!is_system, IllegalConsumerGroup, "{name} is a system group, which clients cannot use");
+        self.authorize(Resource::group(name), Actions::SUB)?;
+        Ok(name)
+    }
+}

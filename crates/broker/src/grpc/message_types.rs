@@ -1,0 +1,34 @@
+//! Which types of message a topic accepts from gRPC clients (`DefaultTopicMessageTypeValidator.java`).
+
+use rocketmq_codec::body::TopicConfig;
+
+use super::proto::MessageType::{self, Delay, Fifo, Normal, Priority, Transaction};
+use super::status::{Outcome, ensure};
+
+pub(super) const ALL_TYPES: &[MessageType] = &[Normal, Fifo, Delay, Transaction, Priority];
+
+/// The types that a topic accepts, by its attribute `message.type`.
+pub(super) fn accepted_types(topic: &TopicConfig) -> &'static [MessageType] {
+    match topic.attributes.get("message.type").map_or("", String::as_str) {
+        "MIXED" => ALL_TYPES,
+        "FIFO" => &[Fifo],
+        "DELAY" => &[Delay],
+        "TRANSACTION" => &[Transaction],
+        "PRIORITY" => &[Priority],
+        "LITE" => &[MessageType::Lite],
+        _ => &[Normal],
+    }
+}
+
+pub(super) fn check_type(topic: &TopicConfig, message_type: MessageType) -> Outcome<()> {
+    let (accepted, name) = (accepted_types(topic), |kind: &MessageType| format!("{kind:?}").to_uppercase());
+    ensure!(
+        accepted.contains(&message_type),
+        MessagePropertyConflictWithType,
+        "topic {} accepts only {} messages: set its attribute message.type to {} or MIXED",
+        topic.topic_name,
+        accepted.iter().map(name).collect::<String>(),
+        name(&message_type)
+    );
+    Ok(())
+}

@@ -1,0 +1,195 @@
+//! ReceiveMessage: a pop from all queues of this broker, whichever queue the request names.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::stream;
+use rocketmq_auth::Actions;
+use rocketmq_broker_core::clients::channel::ClientChannel;
+use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::ops::pop::{self, MAX_MESSAGES, PopRequest};
+use rocketmq_broker_core::ops::pop_hold::{OnPopped, pop_or_hold};
+use rocketmq_broker_core::subscription::Subscription;
+use rocketmq_codec::body::SubscriptionData;
+use rocketmq_env::sleep;
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
+
+use super::batch::{Batch, Receiver};
+use super::channel::GrpcChannel;
+use super::client::Client;
+use super::context::Call;
+use super::framing::{Response, streaming};
+use super::leases::{LEASE_MS, MAX_LEASES};
+use super::membership::{MAX_TOPICS, register_client, touch};
+use super::proto::{
+    Code, Content, FilterExpression, FilterType, ReceiveMessageRequest, ReceiveMessageResponse, Status, Timestamp,
+};
+use super::route::{may_create, own_topic};
+use super::status::{Outcome, ensure};
+
+pub(super) const MAX_WAIT: Duration = Duration::from_secs(20);
+/// The time that a response gets to reach the client before its deadline.
+const DEADLINE_MARGIN: Duration = Duration::from_secs(1);
+/// How much later than the core's timer the one in real time fires, which ends a wait while a virtual clock stands still.
+const TIMER_SLACK: Duration = Duration::from_millis(100);
+const MIN_INVISIBLE_MS: i64 = 10_000;
+pub(super) const MAX_INVISIBLE_MS: i64 = 12 * 3_600_000;
+const MAX_ATTEMPT_ID_BYTES: usize = 255;
+
+pub(super) fn subscription_of(
+    core: &Core,
+    topic: &str,
+    filter: Option<&FilterExpression>,
+) -> Outcome<Arc<Subscription>> {
+    let is_sql = filter.is_some_and(|filter| filter.r#type() == FilterType::Sql);
+    let kind = if is_sql { SubscriptionData::SQL92 } else { SubscriptionData::TAG };
+    let subscription = pop::subscription(core, topic, filter.map_or("", |filter| &filter.expression), Some(kind));
+    subscription.map_err(|refusal| Status::new(Code::IllegalFilterExpression, refusal.remark))
+}
+
+/// It needs no earlier settings: Python's simple consumer receives before it has sent them.
+pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outcome<Response> {
+    let core = &call.grpc.core;
+    let queue = request.message_queue.as_ref();
+    let topic = call.topic(queue.map_or(&None, |queue| &queue.topic), Actions::SUB)?;
+    let group = call.group(&request.group)?;
+    ensure!(request.batch_size > 0, BadRequest, "batch_size must be at least 1");
+    ensure!(request.attempt_id().len() <= MAX_ATTEMPT_ID_BYTES, BadRequest, "attempt_id is too long");
+    let invisible_time =
+        if request.auto_renew { LEASE_MS } else { request.invisible_duration.unwrap_or_default().ms() };
+    let is_valid = (MIN_INVISIBLE_MS..=MAX_INVISIBLE_MS).contains(&invisible_time);
+    ensure!(is_valid, IllegalInvisibleTime, "the invisible duration of a receive must be between 10 s and 12 h");
+    let wait = wait_of(call, &request)?;
+    let subscription = subscription_of(core, topic, request.filter_expression.as_ref())?;
+    if !core.meta.topics.contains(topic) {
+        own_topic(core, topic, may_create(call, topic))?;
+    }
+    let config = core.meta.groups.find(group).ok_or_else(|| {
+        let remedy = "create it, or set autoCreateSubscriptionGroup=true";
+        Status::new(Code::ConsumerGroupNotFound, format!("consumer group {group} does not exist: {remedy}"))
+    })?;
+    let client = join(call, group, &subscription)?;
+    let has_room = !request.auto_renew || client.leases.lock().len() < MAX_LEASES;
+    ensure!(has_room, TooManyRequests, "the client has {MAX_LEASES} unacknowledged messages, which is the limit");
+    let receiver = Arc::new(Receiver {
+        core: Arc::clone(core),
+        runtime: Handle::current(),
+        group: group.into(),
+        topic: topic.into(),
+        subscription,
+        max_attempts: config.retry_max_times.saturating_add(1),
+        renewed_for: request.auto_renew.then(|| Arc::clone(&client)),
+    });
+    let channel = CancelOnDrop(GrpcChannel::new(call, &client));
+    let ends_at = call.grpc.real_time.uptime() + wait;
+    loop {
+        let wait = ends_at.saturating_sub(call.grpc.real_time.uptime());
+        let pop = PopRequest {
+            group: receiver.group.clone(),
+            subscription: Arc::clone(&receiver.subscription),
+            queue_id: None,
+            max_messages: (request.batch_size as usize).min(MAX_MESSAGES),
+            invisible_time,
+            wait,
+            from_start: false,
+            orderly: config.consume_message_orderly,
+            attempt_id: request.attempt_id.as_deref().filter(|id| !id.is_empty()).map(Into::into),
+        };
+        let popped = pop_batch(call, &channel.0, &receiver, pop).await.map_err(|status| {
+            // A permission that was revoked during the wait has a status of its own.
+            let allowed = call.topic(queue.map_or(&None, |queue| &queue.topic), Actions::SUB);
+            allowed.and_then(|_| call.group(&request.group)).err().unwrap_or(status)
+        })?;
+        let Some(mut batch) = popped else { return Ok(respond(core, not_found(), None)) };
+        if batch.discard_undeliverable() {
+            return Ok(respond(core, Status::ok(), Some(batch)));
+        }
+        if wait.is_zero() {
+            return Ok(respond(core, not_found(), None));
+        }
+        tokio::task::yield_now().await;
+    }
+}
+
+fn not_found() -> Status {
+    Status::new(Code::MessageNotFound, "no new message")
+}
+
+/// How long to wait for messages. Go's simple consumer says that only by its deadline.
+fn wait_of(call: &Call, request: &ReceiveMessageRequest) -> Outcome<Duration> {
+    let asked = request.long_polling_timeout.map_or(Ok(MAX_WAIT), |asked| {
+        let negative = |_| Status::new(Code::IllegalPollingTime, "long_polling_timeout cannot be negative");
+        u64::try_from(asked.ms()).map(Duration::from_millis).map_err(negative)
+    })?;
+    let before_deadline = call.timeout.map_or(MAX_WAIT, |timeout| timeout - DEADLINE_MARGIN.min(timeout / 2));
+    Ok(asked.min(before_deadline).min(MAX_WAIT))
+}
+
+/// Lists the caller as a member of the group, unless its settings have done that.
+fn join(call: &Call, group: &str, subscription: &Subscription) -> Outcome<Arc<Client>> {
+    let (client, data) = (touch(call)?, &subscription.data);
+    let is_news = {
+        let mut state = client.state.lock();
+        let is_known = state.subscriptions.get(&data.topic).is_some_and(|known| known.sub_string == data.sub_string);
+        let is_news = state.group.as_deref() != Some(group) || !is_known && state.subscriptions.len() < MAX_TOPICS;
+        if is_news {
+            if state.group.replace(group.to_owned()).as_deref() != Some(group) {
+                state.subscriptions.clear();
+            }
+            state.subscriptions.insert(data.topic.clone(), data.clone());
+        }
+        is_news
+    };
+    if is_news {
+        register_client(call, &client)?;
+    }
+    Ok(client)
+}
+
+struct CancelOnDrop(Arc<GrpcChannel>);
+
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        self.0.is_cancelled.store(true, Ordering::Release);
+    }
+}
+
+/// `None` if nothing arrived in time.
+async fn pop_batch(
+    call: &Call,
+    channel: &Arc<GrpcChannel>,
+    receiver: &Arc<Receiver>,
+    request: PopRequest,
+) -> Outcome<Option<Batch>> {
+    let (channel, wait): (Arc<dyn ClientChannel>, _) = (channel.clone(), request.wait);
+    let (mut records, mut held) = (Vec::new(), None);
+    let later = || -> OnPopped {
+        let ((sender, result), receiver) = (oneshot::channel(), Arc::clone(receiver));
+        held = Some(result);
+        // If the call has ended, the batch is dropped, which releases its messages.
+        Box::new(move |popped, records| {
+            drop(sender.send(popped.map(|popped| Batch::new(receiver, popped, records.to_vec()))));
+        })
+    };
+    if let Some(popped) = pop_or_hold(&call.grpc.core, &channel, request, &mut records, later)? {
+        return Ok(Batch::new(Arc::clone(receiver), popped, records));
+    }
+    let Some(held) = held else { return Ok(None) };
+    // A pop that does not wait for messages is held only until it is durable, which has a timeout of its own.
+    let limit = if wait.is_zero() { MAX_WAIT } else { wait + TIMER_SLACK };
+    tokio::select! {
+        biased;
+        // The core drops the callback of a client that has left.
+        result = held => Ok(result.unwrap_or(Ok(None))?),
+        () = sleep(&call.grpc.real_time, limit) => Ok(None),
+    }
+}
+
+fn respond(core: &Core, status: Status, batch: Option<Batch>) -> Response {
+    let messages = batch.into_iter().flatten().map(|message| Content::Message(Box::new(message)));
+    let end = Content::DeliveryTimestamp(Timestamp::from_ms(core.clock.now_ms()));
+    let contents = [Content::Status(status)].into_iter().chain(messages).chain([end]);
+    streaming(stream::iter(contents.map(|content| Ok(ReceiveMessageResponse { content: Some(content) }))))
+}

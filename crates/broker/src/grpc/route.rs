@@ -1,0 +1,239 @@
+//! QueryRoute and QueryAssignment: which brokers have a topic, and where their gRPC ports are.
+//!
+//! A broker registers its gRPC address in the list of filter servers. Every name server, Apache's too, passes that list on in
+//! routes, and remoting clients have ignored it since 4.3.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use rocketmq_auth::{Actions, Resource};
+use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::meta::Meta;
+use rocketmq_broker_core::meta::advertised::host_and_port;
+use rocketmq_broker_core::meta::topic::Topic;
+use rocketmq_broker_core::names;
+use rocketmq_codec::body::{MASTER_ID, QueueData, TopicRouteData, perm};
+use rocketmq_codec::language_code;
+use tokio::sync::oneshot;
+
+use super::context::{Call, Grpc};
+use super::message_types::{ALL_TYPES, accepted_types};
+use super::proto::{
+    self, Address, AddressScheme, Assignment, Broker, Code, Endpoints, MessageQueue, MessageType, Permission,
+    QueryAssignmentRequest, QueryAssignmentResponse, QueryRouteRequest, QueryRouteResponse, Status,
+};
+use super::status::{Outcome, ensure};
+
+const SCHEME: &str = "grpc://";
+const TOPIC_OF_EVERY_BROKER: &str = "SELF_TEST_TOPIC";
+/// SDKs refresh their routes every 30 s.
+const ROUTE_LIFETIME: Duration = Duration::from_secs(45);
+/// The queues of one broker in a response. The server picks the queue of a send or a receive, so clients need not know them all.
+const MAX_LISTED_QUEUES: i32 = 1_024;
+/// Every queue of a route repeats the endpoints of the request.
+const MAX_ADDRESSES: usize = 32;
+const MAX_HOST_BYTES: usize = 255;
+
+/// What a broker with this gRPC port registers with the name servers.
+pub(crate) fn advertisement(meta: &Meta, port: u16) -> String {
+    let port = meta.config().grpc_advertised_port.unwrap_or(port);
+    format!("{SCHEME}{}", host_and_port(&meta.advertised().host, port))
+}
+
+fn endpoints_of(advertisement: &str) -> Option<Endpoints> {
+    let (host, port) = advertisement.strip_prefix(SCHEME)?.rsplit_once(':')?;
+    let host = host.trim_matches(['[', ']']);
+    let scheme = match host.parse() {
+        Ok(IpAddr::V4(_)) => AddressScheme::Ipv4,
+        Ok(IpAddr::V6(_)) => AddressScheme::Ipv6,
+        Err(_) => AddressScheme::DomainName,
+    };
+    Some(Endpoints {
+        scheme: scheme.into(),
+        addresses: vec![Address { host: host.to_owned(), port: port.parse().ok()? }],
+    })
+}
+
+/// A topic of this master. It is created if it is missing and `autoCreateTopicEnable` allows it.
+pub(super) fn own_topic(core: &Core, name: &str, may_create: bool) -> Outcome<Arc<Topic>> {
+    let topics = &core.meta.topics;
+    // Retry and dead letter topics are created with the queues that their group needs.
+    let may_create = may_create && !Resource::topic(name).is_group();
+    let create = || topics.create_in_send_message(name, names::AUTO_CREATE_TOPIC_KEY_TOPIC, i32::MAX, 0);
+    let topic = topics.select(name).map(Ok).or_else(|| may_create.then(create).flatten());
+    Ok(topic.ok_or_else(|| not_found(name))??)
+}
+
+fn not_found(topic: &str) -> Status {
+    let remedy = "create it, or set autoCreateTopicEnable=true and use it first with permission to publish";
+    Status::new(Code::TopicNotFound, format!("topic {topic} does not exist: {remedy}"))
+}
+
+/// Whether the caller may have a topic created. As on the remoting port, that takes the permission to send to it.
+pub(super) fn may_create(call: &Call, topic: &str) -> bool {
+    let address = call.connection.peer.ip();
+    call.identity
+        .as_ref()
+        .is_none_or(|identity| identity.authorize(Resource::topic(topic), Actions::PUB, address).is_ok())
+}
+
+/// Checks the endpoints that a client was configured with.
+fn access_point(endpoints: Option<Endpoints>) -> Outcome<Option<Endpoints>> {
+    let Some(endpoints) = endpoints.filter(|endpoints| !endpoints.addresses.is_empty()) else { return Ok(None) };
+    let addresses = &endpoints.addresses;
+    let is_valid = addresses.len() <= MAX_ADDRESSES && addresses.iter().all(|each| each.host.len() <= MAX_HOST_BYTES);
+    ensure!(is_valid, IllegalAccessPoint, "the endpoints are too many or too long");
+    Ok(Some(endpoints))
+}
+
+/// How the caller reaches this broker. Its access point also works behind a mapped port, but may lead to another broker, unless that
+/// is ruled out by `leads_here` or because there is none.
+async fn own_endpoints(grpc: &Grpc, access_point: Option<Endpoints>, leads_here: bool) -> Option<Endpoints> {
+    if access_point.is_some() && (leads_here || !has_peers(grpc).await) {
+        return access_point;
+    }
+    endpoints_of(&grpc.advertisement)
+}
+
+/// Whether another broker with a gRPC port was ever seen. One that is down may still be a client's access point.
+async fn has_peers(grpc: &Grpc) -> bool {
+    if !grpc.has_peers.load(Ordering::Relaxed)
+        && let Some(route) = grpc.routes.lookup(TOPIC_OF_EVERY_BROKER).await
+        && route
+            .filter_server_table
+            .values()
+            .flatten()
+            .any(|each| each.starts_with(SCHEME) && *each != grpc.advertisement)
+    {
+        grpc.has_peers.store(true, Ordering::Relaxed);
+    }
+    grpc.has_peers.load(Ordering::Relaxed)
+}
+
+/// The brokers of a topic that gRPC clients can use, sorted by name.
+async fn find_brokers(call: &Call, topic: &str, own_endpoints: Option<Endpoints>) -> Outcome<Vec<(QueueData, Broker)>> {
+    let (core, routes) = (&call.grpc.core, &call.grpc.routes);
+    let mut route = routes.lookup(topic).await;
+    if route.is_none() && !core.meta.topics.contains(topic) && may_create(call, topic) {
+        if core.meta.is_master() && own_topic(core, topic, true).is_ok() {
+            published(core).await;
+        } else if !core.meta.is_master() && !Resource::topic(topic).is_group() {
+            // A master creates it on first use.
+            route = routes.lookup(names::AUTO_CREATE_TOPIC_KEY_TOPIC).await;
+        }
+    }
+    let route = route.unwrap_or_default();
+    let (own_name, mut queues) = (core.meta.config().broker_name.clone(), route.queue_datas.clone());
+    // The name servers may not know yet.
+    if core.meta.is_master()
+        && queues.iter().all(|data| data.broker_name != own_name)
+        && let Some(own) = core.meta.topics.select(topic)
+    {
+        queues.push(QueueData {
+            broker_name: own_name.clone(),
+            perm: own.config().perm & core.meta.config().broker_permission,
+            read_queue_nums: own.config().read_queue_nums,
+            write_queue_nums: own.config().write_queue_nums,
+            topic_sys_flag: 0,
+        });
+    }
+    if queues.is_empty() {
+        return Err(not_found(topic));
+    }
+    queues.sort_by(|left, right| left.broker_name.cmp(&right.broker_name));
+    let locate = |data: QueueData| {
+        let is_own = data.broker_name == own_name && core.meta.is_master();
+        let endpoints = if is_own { own_endpoints.clone() } else { master_endpoints(&route, &data.broker_name) }?;
+        let broker = Broker { name: data.broker_name.clone(), id: 0, endpoints: Some(endpoints) };
+        Some((data, broker))
+    };
+    let brokers: Vec<_> = queues.into_iter().filter_map(locate).collect();
+    ensure!(!brokers.is_empty(), HaNotAvailable, "no broker of topic {topic} has a master with grpcPort at the moment");
+    Ok(brokers)
+}
+
+fn master_endpoints(route: &TopicRouteData, broker_name: &str) -> Option<Endpoints> {
+    let broker = route.broker_datas.iter().find(|broker| broker.broker_name == broker_name)?;
+    route.filter_server_table.get(broker.broker_addrs.get(&MASTER_ID)?)?.iter().find_map(|each| endpoints_of(each))
+}
+
+/// Waits until the name servers know this broker's topics, so that all clients get the same route.
+async fn published(core: &Core) {
+    let (sender, published) = oneshot::channel();
+    core.meta.routes.publish(Some(Box::new(move || drop(sender))));
+    let _dropped: Result<(), _> = published.await;
+}
+
+/// The queues of all brokers, interleaved: a simple consumer polls them in turn, and would otherwise stay with an idle broker.
+fn list_queues(
+    call: &Call,
+    topic: &Option<proto::Resource>,
+    brokers: &[(QueueData, Broker)],
+    ids_of: impl Fn(&QueueData) -> std::ops::Range<i32>,
+) -> Vec<MessageQueue> {
+    // Routes do not have the types. If this broker does not know them, the one that gets a message checks its type.
+    let own = call.grpc.core.meta.topics.select(proto::name_of(topic));
+    let types = own.map_or(ALL_TYPES, |topic| accepted_types(topic.config()));
+    // These SDKs reject a whole route that has a type they do not know.
+    let is_strict = match call.language {
+        language_code::JAVA => call.version.is_some_and(|version| version < (5, 2)),
+        language => language == language_code::DOTNET,
+    };
+    let is_listed = |kind: &&MessageType| !is_strict || types.len() == 1 || **kind != MessageType::Priority;
+    let mut queues = Vec::new();
+    for (data, broker) in brokers {
+        queues.extend(ids_of(data).take_while(|id| *id < MAX_LISTED_QUEUES).map(|id| MessageQueue {
+            topic: topic.clone(),
+            id,
+            permission: permission(data, id).into(),
+            broker: Some(broker.clone()),
+            accept_message_types: types.iter().filter(is_listed).map(|kind| (*kind).into()).collect(),
+        }));
+    }
+    queues.sort_by_key(|queue| queue.id);
+    queues
+}
+
+fn permission(data: &QueueData, id: i32) -> Permission {
+    let is_readable = data.perm & perm::READ != 0 && id < data.read_queue_nums;
+    match (is_readable, data.perm & perm::WRITE != 0 && id < data.write_queue_nums) {
+        (true, true) => Permission::ReadWrite,
+        (true, false) => Permission::Read,
+        (false, true) => Permission::Write,
+        (false, false) => Permission::None,
+    }
+}
+
+pub(super) async fn query_route(call: &Call, request: QueryRouteRequest) -> Outcome<QueryRouteResponse> {
+    let topic = call.topic(&request.topic, Actions::PUB.or(Actions::SUB))?;
+    let (grpc, access_point) = (&call.grpc, access_point(request.endpoints)?);
+    // Clients ask their access point for routes. Of several addresses, any may have led here.
+    let leads_here = access_point.as_ref().is_some_and(|endpoints| endpoints.addresses.len() == 1);
+    if leads_here {
+        let client = grpc.clients.get_or_add(&call.client, &*grpc.real_time)?;
+        client.state.lock().access_point_until = grpc.real_time.uptime() + ROUTE_LIFETIME;
+    }
+    let brokers = find_brokers(call, topic, own_endpoints(grpc, access_point, leads_here).await).await?;
+    let all = |data: &QueueData| 0..data.read_queue_nums.max(data.write_queue_nums);
+    let message_queues = list_queues(call, &request.topic, &brokers, all);
+    Ok(QueryRouteResponse { status: Some(Status::ok()), message_queues })
+}
+
+/// POP needs no balancing: every member gets every broker, as its queue -1, or all queues if the group is FIFO.
+pub(super) async fn query_assignment(call: &Call, request: QueryAssignmentRequest) -> Outcome<QueryAssignmentResponse> {
+    let (topic, group) = (call.topic(&request.topic, Actions::SUB)?, call.group(&request.group)?);
+    // Clients ask any broker of the route for assignments, but name their access point in the request.
+    let (grpc, access_point) = (&call.grpc, access_point(request.endpoints)?);
+    let client = grpc.clients.get(&call.client);
+    let leads_here = client.is_some_and(|client| client.state.lock().access_point_until > grpc.real_time.uptime());
+    let mut brokers = find_brokers(call, topic, own_endpoints(grpc, access_point, leads_here).await).await?;
+    brokers.retain(|(data, _)| data.perm & perm::READ != 0 && data.read_queue_nums > 0);
+    ensure!(!brokers.is_empty(), Forbidden, "topic {topic} has no readable queue");
+    let is_fifo = call.grpc.core.meta.groups.get(group).is_some_and(|group| group.consume_message_orderly);
+    let ids = |data: &QueueData| if is_fifo { 0..data.read_queue_nums } else { -1..0 };
+    let queues = list_queues(call, &request.topic, &brokers, ids).into_iter();
+    let assignments = queues.map(|queue| Assignment { message_queue: Some(queue) }).collect();
+    Ok(QueryAssignmentResponse { status: Some(Status::ok()), assignments })
+}

@@ -1,0 +1,192 @@
+//! SendMessage and RecallMessage.
+
+use std::sync::atomic::Ordering;
+
+use bytes::{Buf, Bytes};
+use hyper::body::Incoming;
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
+use rocketmq_auth::Actions;
+use rocketmq_broker_core::ops::recall::recall_timer;
+use rocketmq_broker_core::ops::send::{AddedSend, SendBatch, SendRequest};
+use rocketmq_broker_core::pipeline::writer::Ticket;
+use rocketmq_codec::body::perm;
+use rocketmq_codec::header::{RecallMessageRequestHeader, SendMessageRequestHeaderV2};
+use rocketmq_codec::message::java_string_hash;
+
+use super::context::Call;
+use super::framing::{MAX_REQUEST_BYTES, decode, read_message};
+use super::incoming::check;
+use super::message_types::check_type;
+use super::outgoing::transaction_id;
+use super::proto::{
+    Code, Message, MessageType, RecallMessageRequest, RecallMessageResponse, SendMessageRequest, SendMessageResponse,
+    SendResultEntry, Status, name_of,
+};
+use super::route::own_topic;
+use super::status::{Outcome, ensure};
+use super::transaction::accept_checks;
+
+/// Messages in one request.
+const MAX_MESSAGES: usize = 4_096;
+
+pub(super) async fn send(call: &Call, body: Incoming) -> Outcome<SendMessageResponse> {
+    let core = &call.grpc.core;
+    let limit = core.store.config().max_message_bytes + MAX_REQUEST_BYTES;
+    let request =
+        read_message(body, limit, &call.connection.partial_bytes).await.map_err(|status| match status.code() {
+            Code::PayloadTooLarge => Status::new(Code::MessageBodyTooLarge, status.message),
+            _ => status,
+        })?;
+    check_structure(&request)?;
+    let SendMessageRequest { messages } = decode(request)?;
+    let Some(first) = messages.first() else { return Err(Status::new(Code::MessageCorrupted, "there is no message")) };
+    let topic = call.topic(&first.topic, Actions::PUB)?;
+    let has_one_topic = messages.iter().all(|message| name_of(&message.topic) == topic);
+    ensure!(has_one_topic, MessageCorrupted, "the messages of one request must have the same topic");
+    let (entries, ticket) = store(call, topic, &messages)?;
+    drop(messages);
+    core.waiters.wake_arrived(&mut Vec::new());
+    call.grpc.acknowledged(ticket).await?;
+    Ok(SendMessageResponse { status: Some(Status::of_entries(entries.iter().map(|entry| &entry.status))), entries })
+}
+
+/// Limits what decoding allocates: an empty message or key takes two bytes in a request, and many more in memory.
+fn check_structure(request: &Bytes) -> Outcome<()> {
+    const BODY_FIELD: u32 = 4;
+    if request.len() <= 2 * MAX_MESSAGES {
+        return Ok(());
+    }
+    let (mut count, mut metadata_bytes) = (0, request.len());
+    for (_, message) in fields(request) {
+        count += 1;
+        metadata_bytes -=
+            fields(message).filter(|(tag, _)| *tag == BODY_FIELD).map(|(_, body)| body.len()).sum::<usize>();
+    }
+    ensure!(count <= MAX_MESSAGES, PayloadTooLarge, "a request may have at most {MAX_MESSAGES} messages");
+    let is_small = metadata_bytes <= MAX_REQUEST_BYTES;
+    ensure!(is_small, MessagePropertiesTooLarge, "a request may have {MAX_REQUEST_BYTES} bytes besides the bodies");
+    Ok(())
+}
+
+/// The length-delimited fields of an encoded message, up to the first malformed one, at which decoding fails too.
+fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+    std::iter::from_fn(move || {
+        while message.has_remaining() {
+            let (tag, wire_type) = decode_key(&mut message).ok()?;
+            if wire_type == WireType::LengthDelimited {
+                let length = usize::try_from(decode_varint(&mut message).ok()?).ok()?;
+                return Some((tag, message.split_off(..length)?));
+            }
+            skip_field(wire_type, tag, &mut message, DecodeContext::default()).ok()?;
+        }
+        None
+    })
+}
+
+/// Stores the valid messages with one append, and returns an entry for each message.
+fn store(call: &Call, topic: &str, messages: &[Message]) -> Outcome<(Vec<SendResultEntry>, Ticket)> {
+    let mut batch = call.connection.batch.lock();
+    batch.clear();
+    let added: Vec<_> = messages.iter().map(|message| add(call, &mut batch, topic, message)).collect();
+    let stored = if added.iter().any(Result::is_ok) { batch.store(&call.grpc.core)? } else { Ticket::default() };
+    let ticket = added.iter().flatten().map(|(send, _)| send.ticket(stored)).max().unwrap_or_default();
+    let entries = messages.iter().zip(added).map(|(message, added)| {
+        let message_id = message.system_properties.as_ref().map(|system| system.message_id.clone()).unwrap_or_default();
+        let (send, message_type) = match added {
+            Ok(added) => added,
+            Err(status) => return SendResultEntry { status: Some(status), message_id, ..Default::default() },
+        };
+        let outcome = batch.outcomes(&send).next();
+        let half = outcome.filter(|_| message_type == MessageType::Transaction);
+        SendResultEntry {
+            status: Some(Status::ok()),
+            message_id,
+            transaction_id: half.map(|half| transaction_id(half.physical_offset)).unwrap_or_default(),
+            offset: outcome.map_or(0, |outcome| outcome.queue_offset),
+            recall_handle: send.recall_handle.unwrap_or_default(),
+        }
+    });
+    let entries = entries.collect();
+    batch.clear();
+    Ok((entries, ticket))
+}
+
+fn add(call: &Call, batch: &mut SendBatch, topic: &str, message: &Message) -> Outcome<(AddedSend, MessageType)> {
+    let core = &call.grpc.core;
+    // Reached by bodies that were compressed.
+    ensure!(!batch.is_full(), MessageBodyTooLarge, "the messages of the request are too large together");
+    let checked = check(core, message)?;
+    let own = own_topic(core, topic, true)?;
+    let config = own.config();
+    check_type(config, checked.message_type)?;
+    let is_writable = config.perm & core.meta.config().broker_permission & perm::WRITE != 0;
+    ensure!(
+        is_writable && config.write_queue_nums > 0,
+        Forbidden,
+        "topic {topic} has no writable queue on this broker"
+    );
+    let queue_id = match checked.group {
+        Some(group) => consistent_hash(java_string_hash(group), config.write_queue_nums),
+        None => {
+            let counters = &call.grpc.next_queues;
+            let counter = &counters[java_string_hash(topic).cast_unsigned() as usize % counters.len()];
+            (counter.fetch_add(1, Ordering::Relaxed) % config.write_queue_nums.cast_unsigned()).cast_signed()
+        }
+    };
+    if checked.message_type == MessageType::Transaction {
+        accept_checks(call, topic)?;
+    }
+    let header = SendMessageRequestHeaderV2 {
+        producer_group: topic.into(),
+        topic: topic.into(),
+        default_topic: "".into(),
+        default_topic_queue_nums: 0,
+        queue_id,
+        sys_flag: 0,
+        born_timestamp: checked.born_ms,
+        flag: 0,
+        properties: Some(checked.properties.into()),
+        reconsume_times: None,
+        unit_mode: None,
+        max_reconsume_times: None,
+        batch: None,
+        broker_name: None,
+    };
+    let send = batch.add(core, &SendRequest { header, body: &checked.body, peer: call.connection.peer })?;
+    Ok((send, checked.message_type))
+}
+
+/// Jump consistent hashing with the generator of Guava's `Hashing.consistentHash`, so that a message group stays in its queue when
+/// this broker replaces Apache's broker and proxy.
+fn consistent_hash(hash: i32, buckets: i32) -> i32 {
+    let (mut state, mut bucket) = (i64::from(hash).cast_unsigned(), 0);
+    loop {
+        state = state.wrapping_mul(2_862_933_555_777_941_757).wrapping_add(1);
+        let fraction = f64::from(((state >> 33) as i32).wrapping_add(1)) / f64::from(1u32 << 31);
+        match (f64::from(bucket + 1) / fraction) as i32 {
+            next if (0..buckets).contains(&next) => bucket = next,
+            _ => return bucket,
+        }
+    }
+}
+
+pub(super) async fn recall(call: &Call, request: RecallMessageRequest) -> Outcome<RecallMessageResponse> {
+    let (core, topic) = (&call.grpc.core, call.topic(&request.topic, Actions::PUB)?);
+    check_type(own_topic(core, topic, false)?.config(), MessageType::Delay)?;
+    let recall_handle = request.recall_handle.as_str().into();
+    let header = RecallMessageRequestHeader { topic: topic.into(), recall_handle, producer_group: Some(topic.into()) };
+    let (message_id, ticket) = recall_timer(core, &header, call.connection.peer)?;
+    call.grpc.acknowledged(ticket).await?;
+    Ok(RecallMessageResponse { status: Some(Status::ok()), message_id })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn message_groups_are_hashed_as_by_guava() {
+        let buckets: Vec<_> = (0..12).map(|hash| consistent_hash(hash, 100)).collect();
+        assert_eq!(buckets, [0, 55, 62, 8, 45, 59, 86, 97, 82, 59, 73, 37]);
+    }
+}

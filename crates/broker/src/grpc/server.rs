@@ -1,0 +1,173 @@
+//! Accepts gRPC connections, spreads them over the event loops, and ends them in good order.
+
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use hyper::server::conn::http2;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use rocketmq_auth::AuditKind;
+use rocketmq_env::{sleep, takes_a_file};
+use rocketmq_remoting::{Admission, EventLoops, Http2Stream};
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+
+use super::context::{Connection, Grpc};
+use super::{membership, service};
+use crate::listener::Listener;
+use crate::tasks::Tasks;
+
+const MAX_CONNECTIONS: usize = 65_536;
+/// Calls in flight on one connection. Clients queue further ones.
+const MAX_STREAMS: u32 = 4_096;
+const MAX_HEADER_BYTES: u32 = 16 * 1024;
+/// Flow control windows: large enough for a message of the default maximum size to need few round trips.
+const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
+const CONNECTION_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
+/// A connection without a request for this long, or at most twice as long, is closed. SDKs send a heartbeat every 10 s.
+const MAX_IDLE: Duration = Duration::from_secs(120);
+/// How long the responses of a connection that is closing may take.
+const CLOSE_GRACE: Duration = Duration::from_secs(1);
+
+/// The gRPC port. Dropping it closes the connections.
+pub(crate) struct GrpcServer {
+    pub(crate) address: SocketAddr,
+    grpc: Arc<Grpc>,
+    /// Each connection has a receiver.
+    connections: watch::Sender<()>,
+}
+
+impl GrpcServer {
+    /// Accepts connections until `tasks` is stopped.
+    pub(crate) fn start(
+        listener: Listener,
+        grpc: Arc<Grpc>,
+        admission: Arc<Admission>,
+        loops: &Arc<EventLoops>,
+        tasks: &Tasks,
+    ) -> Self {
+        let server = Self { address: listener.address, grpc: Arc::clone(&grpc), connections: watch::Sender::new(()) };
+        tasks.spawn("gRPC clients", membership::supervise(Arc::clone(&grpc)));
+        tasks.spawn("gRPC listener", accept(listener, grpc, admission, Arc::clone(loops), server.connections.clone()));
+        server
+    }
+
+    /// Lets the calls in flight finish, closes the connections, and returns how many they were.
+    pub(crate) async fn shutdown(&self) -> usize {
+        let open = self.connections.receiver_count();
+        self.grpc.closing.send_replace(true);
+        self.connections.closed().await;
+        open
+    }
+}
+
+impl Drop for GrpcServer {
+    fn drop(&mut self) {
+        self.grpc.closing.send_replace(true);
+    }
+}
+
+async fn accept(
+    listener: Listener,
+    grpc: Arc<Grpc>,
+    admission: Arc<Admission>,
+    loops: Arc<EventLoops>,
+    connections: watch::Sender<()>,
+) {
+    loop {
+        let (socket, peer) = listener.accept(&grpc.real_time).await;
+        let is_full = connections.receiver_count() >= MAX_CONNECTIONS;
+        let cause = is_full.then(|| format!("{MAX_CONNECTIONS} are open, which is the limit"));
+        if let Some(cause) = cause.or_else(|| takes_a_file(&socket)) {
+            grpc.audit.record(AuditKind::Refusal, || format!("refused the gRPC connection from {peer}: {cause}"));
+            continue;
+        }
+        // It has to be registered with the loop that it will live on. An error means that the peer has gone.
+        let Ok(socket) = socket.into_std() else { continue };
+        let (grpc, admission, counted) = (Arc::clone(&grpc), Arc::clone(&admission), connections.subscribe());
+        loops.next().spawn(async move {
+            if let Ok(socket) = TcpStream::from_std(socket) {
+                run_connection(socket, peer, grpc, &admission).await;
+            }
+            drop(counted);
+        });
+    }
+}
+
+async fn run_connection(socket: TcpStream, peer: SocketAddr, grpc: Arc<Grpc>, admission: &Arc<Admission>) {
+    let connection = Arc::new(Connection {
+        peer,
+        is_closed: Arc::default(),
+        is_authenticated: Arc::default(),
+        is_active: AtomicBool::new(false),
+        partial_bytes: Default::default(),
+        batch: Default::default(),
+    });
+    grpc.core.stats.broker.connects.add(1, 1, 0);
+    let mut is_idle = false;
+    let ending = watch::Sender::new(false);
+    let serve = |stream| serve_http2(stream, &grpc, &connection, ending.subscribe());
+    let served = Http2Stream::admit(socket, admission, &grpc.core.clock, &connection.is_authenticated, serve);
+    let cut_off = async {
+        let mut closing = grpc.closing.subscribe();
+        is_idle = tokio::select! {
+            () = idle(&grpc, &connection) => true,
+            _ = closing.wait_for(|closing| *closing) => false,
+        };
+        ending.send_replace(true);
+        sleep(&grpc.real_time, CLOSE_GRACE).await;
+    };
+    let error = tokio::select! {
+        biased;
+        served = served => served.and_then(Result::err),
+        () = cut_off => None,
+    };
+    tracing::debug!(%peer, ?error, is_idle, "gRPC connection closed");
+    connection.is_closed.store(true, Ordering::Release);
+    grpc.core.stats.broker.disconnected(is_idle, error.is_some());
+}
+
+async fn idle(grpc: &Grpc, connection: &Connection) {
+    loop {
+        sleep(&grpc.real_time, MAX_IDLE).await;
+        if !connection.is_active.swap(false, Ordering::Relaxed) {
+            return;
+        }
+    }
+}
+
+async fn serve_http2(
+    stream: Http2Stream,
+    grpc: &Arc<Grpc>,
+    connection: &Arc<Connection>,
+    mut ending: watch::Receiver<bool>,
+) -> hyper::Result<()> {
+    let (grpc, connection) = (Arc::clone(grpc), Arc::clone(connection));
+    let service = service_fn(move |request| {
+        connection.is_active.store(true, Ordering::Relaxed);
+        service::serve(&grpc, &connection, request).map(Ok::<_, Infallible>)
+    });
+    let mut http2 = pin!(
+        http2::Builder::new(TokioExecutor::new())
+            .max_concurrent_streams(MAX_STREAMS)
+            // A client that shuts down cancels all its calls at once.
+            .max_pending_accept_reset_streams(MAX_STREAMS as usize)
+            .max_header_list_size(MAX_HEADER_BYTES)
+            .initial_stream_window_size(STREAM_WINDOW_BYTES)
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+            .auto_date_header(false)
+            .serve_connection(TokioIo::new(stream), service)
+    );
+    tokio::select! {
+        biased;
+        served = &mut http2 => return served,
+        _ = ending.wait_for(|ending| *ending) => {}
+    }
+    http2.as_mut().graceful_shutdown();
+    http2.await
+}

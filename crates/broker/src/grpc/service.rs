@@ -1,0 +1,180 @@
+//! The method table, and the gate that every call passes: identity, client id, shutdown, role. Handlers check permissions, because
+//! the resources are in the request's message.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use hyper::body::Incoming;
+use hyper::{HeaderMap, Request};
+use rocketmq_codec::language_code;
+
+use super::client::ClientKey;
+use super::context::{Call, Connection, Grpc};
+use super::framing::{MAX_REQUEST_BYTES, Response, decode, read_message, unary};
+use super::proto::{Code, Status, StatusResponse};
+use super::status::{Outcome, ensure};
+use super::{ack, membership, receive, route, send, telemetry, transaction};
+use crate::identity::Identity;
+
+const SERVICE: &str = "/apache.rocketmq.v2.MessagingService/";
+const MAX_CLIENT_ID_BYTES: usize = 512;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Class {
+    /// Moves messages. Needs a master that is not shutting down.
+    Data,
+    /// Served by any broker until the connection closes.
+    Control,
+}
+
+type Handler = fn(Call, Incoming) -> BoxFuture<'static, Outcome<Response>>;
+
+/// A handler for a function from a request message to a response message.
+macro_rules! unary {
+    ($function:path) => {
+        |call, body| async move { Ok(unary($function(&call, read(&call, body).await?).await?)) }.boxed()
+    };
+}
+
+const METHODS: &[(&str, Class, Handler)] = &[
+    ("SendMessage", Class::Data, |call, body| async move { Ok(unary(send::send(&call, body).await?)) }.boxed()),
+    ("AckMessage", Class::Data, unary!(ack::ack)),
+    ("ReceiveMessage", Class::Data, |call, body| {
+        async move { receive::receive(&call, read(&call, body).await?).await }.boxed()
+    }),
+    ("ChangeInvisibleDuration", Class::Data, unary!(ack::change_invisible_duration)),
+    ("ForwardMessageToDeadLetterQueue", Class::Data, unary!(ack::forward_to_dead_letter_queue)),
+    ("EndTransaction", Class::Data, unary!(transaction::end)),
+    ("RecallMessage", Class::Data, unary!(send::recall)),
+    ("QueryRoute", Class::Control, unary!(route::query_route)),
+    ("QueryAssignment", Class::Control, unary!(route::query_assignment)),
+    ("Heartbeat", Class::Control, unary!(membership::heartbeat)),
+    ("NotifyClientTermination", Class::Control, unary!(membership::terminate)),
+    ("Telemetry", Class::Control, |call, body| async move { telemetry::open(call, body) }.boxed()),
+    ("SyncLiteSubscription", Class::Control, |_, _| async { Err(Status::no_lite_topics()) }.boxed()),
+];
+
+async fn read<M: prost::Message + Default>(call: &Call, body: Incoming) -> Outcome<M> {
+    decode(read_message(body, MAX_REQUEST_BYTES, &call.connection.partial_bytes).await?)
+}
+
+/// The headers are checked at once, so that no message of an unauthenticated client is read.
+pub(super) fn serve(
+    grpc: &Arc<Grpc>,
+    connection: &Arc<Connection>,
+    request: Request<Incoming>,
+) -> impl Future<Output = Response> + use<> {
+    let (head, body) = request.into_parts();
+    let name = head.uri.path().strip_prefix(SERVICE);
+    let handled = METHODS.iter().find(|(method, ..)| Some(*method) == name).map(|&(method, class, handler)| {
+        (method, admit(grpc, connection, method, class, &head.headers).map(|call| handler(call, body)))
+    });
+    let peer = connection.peer;
+    async move {
+        // Apache's proxy does the same for PullMessage and the three methods about offsets.
+        let Some((method, handled)) = handled else {
+            return tonic::Status::unimplemented("this broker does not have this method").into_http();
+        };
+        async { handled?.await }.await.unwrap_or_else(|status| {
+            tracing::debug!(method, %peer, code = status.code, "call refused");
+            unary(StatusResponse { status: Some(status) })
+        })
+    }
+}
+
+fn admit(
+    grpc: &Arc<Grpc>,
+    connection: &Arc<Connection>,
+    method: &'static str,
+    class: Class,
+    headers: &HeaderMap,
+) -> Outcome<Call> {
+    let header = |name: &str| headers.get(name).and_then(|value| str::from_utf8(value.as_bytes()).ok());
+    let (core, config) = (&grpc.core, grpc.access.config());
+    let identity = if config.authentication_enabled {
+        let (access_key, signature) = credentials(header("authorization").unwrap_or_default());
+        let signed = header("x-mq-date-time").unwrap_or_default().as_bytes();
+        let users = grpc.access.users();
+        let user = users.authenticate(access_key, |key| key.verify_hex(signed, signature));
+        let user = user.map_err(|denied| grpc.deny(method, connection.peer, &denied))?;
+        connection.is_authenticated.store(true, Ordering::Relaxed);
+        let (access, user) = (Arc::clone(&grpc.access), Some(Arc::clone(user)));
+        Some(Identity { access, user, needs_permission: config.authorization_enabled })
+    } else {
+        None
+    };
+    let id = header("x-mq-client-id").unwrap_or_default();
+    let is_valid = (1..=MAX_CLIENT_ID_BYTES).contains(&id.len());
+    ensure!(is_valid, ClientIdRequired, "the metadata x-mq-client-id must have 1 to {MAX_CLIENT_ID_BYTES} bytes");
+    if class == Class::Data {
+        ensure!(!core.stopping.load(Ordering::Acquire), InternalServerError, "the broker is shutting down");
+        if !core.meta.is_master() {
+            return Err(Status::new(Code::HaNotAvailable, core.writer.replicas.not_master().remark));
+        }
+    }
+    let user = identity.as_ref().and_then(|identity| identity.user.as_ref()).map_or("", |user| user.name());
+    Ok(Call {
+        grpc: Arc::clone(grpc),
+        connection: Arc::clone(connection),
+        method,
+        client: ClientKey { user: user.into(), id: id.into() },
+        language: language_code::from_name(header("x-mq-language").unwrap_or_default()),
+        version: header("x-mq-client-version").and_then(parse_version),
+        timeout: header("grpc-timeout").and_then(parse_timeout),
+        identity,
+    })
+}
+
+/// The access key and the signature in `MQv2-HMAC-SHA1 Credential=KEY, SignedHeaders=x-mq-date-time, Signature=HEX`.
+fn credentials(authorization: &str) -> (Option<&str>, &str) {
+    let (_, fields) = authorization.split_once(' ').unwrap_or_default();
+    let field = |name| fields.split(',').find_map(|field| field.trim().strip_prefix(name));
+    // Go appends a region and a service name; Python sends an empty key when it has none.
+    let access_key = field("Credential=").and_then(|key: &str| key.split('/').next()).filter(|key| !key.is_empty());
+    (access_key, field("Signature=").unwrap_or_default())
+}
+
+fn parse_version(text: &str) -> Option<(u32, u32)> {
+    let mut numbers = text.split('.').map(|number| number.parse().ok());
+    Some((numbers.next()??, numbers.next()??))
+}
+
+fn parse_timeout(text: &str) -> Option<Duration> {
+    let (count, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+    let unit = match unit {
+        "H" => Duration::from_secs(3_600),
+        "M" => Duration::from_secs(60),
+        "S" => Duration::from_secs(1),
+        "m" => Duration::from_millis(1),
+        "u" => Duration::from_micros(1),
+        "n" => Duration::from_nanos(1),
+        _ => return None,
+    };
+    unit.checked_mul(count.parse().ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_credentials_of_every_sdk_are_read() {
+        let of = |key| format!("MQv2-HMAC-SHA1 Credential={key}, SignedHeaders=x-mq-date-time, Signature=AB");
+        assert_eq!(credentials(&of("ann")), (Some("ann"), "AB"));
+        assert_eq!(credentials(&of("ann//Rocketmq")), (Some("ann"), "AB"));
+        assert_eq!(credentials(&of("")), (None, "AB"));
+        assert_eq!(credentials(""), (None, ""));
+    }
+
+    #[test]
+    fn timeouts_have_units_and_may_be_decades() {
+        assert_eq!(parse_timeout("2999500u"), Some(Duration::from_micros(2_999_500)));
+        assert_eq!(parse_timeout("525600H"), Some(Duration::from_secs(525_600 * 3_600)));
+        for malformed in ["", "S", "5", "-1S", "5\u{e9}"] {
+            assert_eq!(parse_timeout(malformed), None, "{malformed}");
+        }
+    }
+}

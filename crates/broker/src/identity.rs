@@ -1,0 +1,35 @@
+//! Who sent a request whose effect lasts, such as a held pull or a heartbeat. Its rights are checked again when users change.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use rocketmq_auth::{AccessControl, Actions, Denied, Resource, User};
+use rocketmq_broker_core::ops::access::authorize;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Identity {
+    pub(crate) access: Arc<AccessControl>,
+    /// `None` for an unsigned request on the whitelist.
+    pub(crate) user: Option<Arc<User>>,
+    pub(crate) needs_permission: bool,
+}
+
+impl Identity {
+    /// Checks its credentials and its permission against the current users and policies.
+    pub(crate) fn authorize(&self, resource: Resource<'_>, actions: Actions, address: IpAddr) -> Result<(), Denied> {
+        let users = self.access.users();
+        let current = self.user.as_deref().map(|user| users.reauthenticate(user)).transpose()?;
+        if self.needs_permission {
+            authorize(current.ok_or(Denied::Unsigned)?, resource, actions, address)?;
+        }
+        Ok(())
+    }
+
+    /// Whether it may still be a member of a group, even if its password has changed.
+    pub(crate) fn may_stay_in(&self, group: &str, address: IpAddr) -> bool {
+        let Some(user) = &self.user else { return true };
+        self.access.users().get(user.name()).filter(|user| user.is_enabled()).is_some_and(|user| {
+            !self.needs_permission || authorize(user, Resource::group(group), Actions::SUB, address).is_ok()
+        })
+    }
+}

@@ -1,0 +1,62 @@
+//! Serves the metrics to Prometheus over HTTP.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use hyper::header::{CONTENT_TYPE, HeaderValue};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
+use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::metrics::prometheus::metrics_page;
+use rocketmq_env::sleep;
+use tokio::sync::Semaphore;
+use tokio::task::{JoinError, spawn_blocking};
+
+use crate::listener::Listener;
+
+const PATH: &str = "/metrics";
+/// How long a client may take to send its request and read the response.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Further connections are closed at once.
+const MAX_CONNECTIONS: usize = 8;
+const MAX_REQUEST_BYTES: usize = 16 * 1024;
+
+/// Runs until it is dropped.
+pub(crate) async fn serve_metrics(listener: Listener, core: Arc<Core>) {
+    let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    loop {
+        let (socket, _) = listener.accept(&core.clock).await;
+        let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else { continue };
+        let (timeout, core) = (sleep(&core.clock, TIMEOUT), Arc::clone(&core));
+        let connection = http1::Builder::new()
+            .keep_alive(false)
+            .half_close(true)
+            .title_case_headers(true)
+            .max_buf_size(MAX_REQUEST_BYTES)
+            .serve_connection(TokioIo::new(socket), service_fn(move |request| respond(Arc::clone(&core), request)));
+        tokio::spawn(async move {
+            tokio::select! {
+                // An error means that the client has gone, or does not speak HTTP.
+                _ = connection => {}
+                () = timeout => {}
+            }
+            drop(slot);
+        });
+    }
+}
+
+async fn respond(core: Arc<Core>, request: Request<Incoming>) -> Result<Response<String>, JoinError> {
+    let (status, body) = if request.method() == Method::GET && request.uri().path() == PATH {
+        // With many topics it takes too long for an event loop.
+        (StatusCode::OK, spawn_blocking(move || metrics_page(&core)).await?)
+    } else {
+        (StatusCode::NOT_FOUND, format!("There is GET {PATH} here.\n"))
+    };
+    let mut response = Response::new(body);
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8"));
+    Ok(response)
+}
