@@ -1,0 +1,137 @@
+/** Apache's gRPC SDKs on their default settings, each in a process that a driver in ../sdks controls. */
+import { execFile } from 'node:child_process'
+import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { ownClassPath, QUICK_JVM_FLAGS } from './java-peer.js'
+import { LineProcess } from './line-process.js'
+import { TemporaryDirectory } from './owned.js'
+import { repositoryRoot } from './repository.js'
+import { until } from './until.js'
+
+const PYTHON_SDK = 'rocketmq-python-client==5.1.2'
+const drivers = join(repositoryRoot, '__test__', 'interop', 'sdks')
+
+export const SDK_LANGUAGES = ['Java', 'Python', 'Node.js'] as const
+export type SdkLanguage = (typeof SDK_LANGUAGES)[number]
+
+/** The class path of the SDK for Java and the programs that use it; Maven fetches it on first use. */
+export const javaSdkClassPath = (): Promise<string> => ownClassPath(join(drivers, 'java-sdk'))
+
+/** The PYTHONPATH of the SDK for Python; pip installs it on first use. */
+export async function pythonSdkPath(): Promise<string> {
+  const directory = join(repositoryRoot, '.cache', PYTHON_SDK.replace('==', '-'))
+  if (existsSync(directory)) return directory
+  const partial = `${directory}.partial-${process.pid}`
+  mkdirSync(partial, { recursive: true })
+  console.error(`Installing ${PYTHON_SDK} with pip, once, into ${directory}`)
+  try {
+    await promisify(execFile)('python3', ['-m', 'pip', 'install', '--quiet', '--target', partial, PYTHON_SDK])
+    if (!existsSync(directory)) renameSync(partial, directory)
+  } finally {
+    rmSync(partial, { recursive: true, force: true })
+  }
+  return directory
+}
+
+export interface SdkMessage {
+  body: string
+  tag?: string
+  keys?: string[]
+  properties?: Record<string, string>
+  messageGroup?: string
+  deliverAtMs?: number
+  priority?: number
+  /** The producer commits one that is left `open` when the broker checks it. */
+  transaction?: 'commit' | 'rollback' | 'open'
+}
+
+export interface Received extends Required<Pick<SdkMessage, 'body' | 'tag' | 'keys' | 'properties'>> {
+  id: string
+  attempt: number
+}
+
+export interface SdkOptions {
+  endpoints: string
+  topic: string
+  accessKey?: string
+  secretKey?: string
+}
+
+interface ConsumerOptions extends SdkOptions {
+  group: string
+  filter?: string
+}
+
+/** One SDK. Its clients end with it. */
+export class Sdk implements AsyncDisposable {
+  readonly #home = new TemporaryDirectory()
+  readonly #pushed = new Map<string, Received[]>()
+  #process!: LineProcess
+  #clients = 0
+
+  static async start(language: SdkLanguage): Promise<Sdk> {
+    const sdk = new Sdk()
+    // Each SDK writes logs into the home directory.
+    const env: NodeJS.ProcessEnv = { ...process.env, HOME: sdk.#home.path }
+    let command = [process.execPath, join(__dirname, '..', 'sdks', 'driver.js')]
+    if (language === 'Java') {
+      command = [
+        'java',
+        ...QUICK_JVM_FLAGS,
+        `-Duser.home=${sdk.#home.path}`,
+        '-cp',
+        await javaSdkClassPath(),
+        'SdkDriver'
+      ]
+    } else if (language === 'Python') {
+      env['PYTHONPATH'] = await pythonSdkPath()
+      command = ['python3', join(drivers, 'driver.py')]
+    }
+    const onEvent = (event: object) => {
+      const { name, message } = event as { name: string; message: Received }
+      sdk.#pushed.get(name)!.push(message)
+    }
+    sdk.#process = new LineProcess(`the SDK for ${language}`, command[0]!, command.slice(1), { env, onEvent })
+    return sdk
+  }
+
+  async producer(options: SdkOptions) {
+    const { ask } = await this.#client('producer', options)
+    return {
+      send: (message: SdkMessage) => ask<{ id: string; recallHandle: string }>('send', message),
+      recall: (handle: string) => ask('recall', { handle })
+    }
+  }
+
+  async simpleConsumer(options: ConsumerOptions) {
+    const { ask } = await this.#client('simple', options)
+    /** Receives once. A message that is not acknowledged becomes visible again after a second. */
+    const receive = (ack = true) => ask<Received[]>('receive', { ack })
+    async function take(count: number, ack = true): Promise<Received[]> {
+      const taken: Received[] = []
+      await until(`${count} messages are received`, async () => taken.push(...(await receive(ack))) >= count)
+      return taken
+    }
+    return { receive, take, close: () => ask('close') }
+  }
+
+  /** Its listener fails for the body `fail`. */
+  async pushConsumer(options: ConsumerOptions): Promise<Received[]> {
+    return (await this.#client('push', options)).pushed
+  }
+
+  async #client(kind: string, options: SdkOptions) {
+    const [name, pushed] = [String(++this.#clients), new Array<Received>()]
+    this.#pushed.set(name, pushed)
+    const ask = <T>(op: string, request: object = {}) =>
+      this.#process.ask<T>(op, { name, topic: options.topic, ...request })
+    await ask(kind, { filter: '*', ...options })
+    return { ask, pushed }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#process[Symbol.asyncDispose]()
+    this.#home[Symbol.dispose]()
+  }
+}
