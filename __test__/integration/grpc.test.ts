@@ -16,6 +16,8 @@ const portsOf = (route: Decoded): number[] => [
       .map((address: Decoded) => address.port)
   )
 ]
+const codes = ({ status: overall, entries }: Decoded) =>
+  [overall, ...entries.map((entry: Decoded) => entry.status)].map(({ code }) => code)
 const portOf = (address: string | undefined) => Number(address!.split(':')[1])
 
 describe('the gRPC port', () => {
@@ -111,8 +113,6 @@ describe('the gRPC port', () => {
 
   it('gives each message of a request, and each ack, a result of its own', async () => {
     const sent = await client.send(message('Several', 'a'), message('Several', ''), message('Several', 'b'))
-    const codes = ({ status: overall, entries }: Decoded) =>
-      [overall, ...entries.map((entry: Decoded) => entry.status)].map(({ code }) => code)
     assert.deepEqual(codes(sent), ['MULTIPLE_RESULTS', 'OK', 'MESSAGE_BODY_EMPTY', 'OK'])
     const [first, second] = (await client.receive('Several', 'several')).messages
     const acked = await client.ack('Several', 'several', handleOf(first), 'garbled')

@@ -126,12 +126,14 @@ for (const language of SDK_LANGUAGES) {
       })
 
       it('is refused with a wrong password, and for a topic without permission', async () => {
-        // Python reports it at the first send; only Java passes the cause on.
-        const send = async (options: object) =>
-          (await sdk.producer({ ...on('WarmUp'), ...options })).send({ body: 'x' })
-        const refusal = (cause: RegExp) => (language === 'Java' ? cause : /failed to fetch topic/i)
-        await assert.rejects(send({ secretKey: 'wrong' }), refusal(/wrong signature/))
-        await assert.rejects(send({ topic: 'Payroll' }), refusal(/no permission to access Topic:Payroll/))
+        for (const [options, cause] of [
+          [{ secretKey: 'wrong' }, /wrong signature/],
+          [{ topic: 'Payroll' }, /no permission to access Topic:Payroll/]
+        ] as const) {
+          // Python reports it at the first send; only Java passes the cause on.
+          const sent = sdk.producer({ ...on('WarmUp'), ...options }).then(producer => producer.send({ body: 'x' }))
+          await assert.rejects(sent, language === 'Java' ? cause : /failed to fetch topic/i)
+        }
       })
     })
   })

@@ -18,7 +18,7 @@ const items = (kind: string) =>
 const plain = (name: string) => name.replace(/^r#|_/g, '').toLowerCase()
 
 /** Commands that this broker never sends. */
-const OMITTED = ['reconnect_endpoints_command', 'notify_unsubscribe_lite_command']
+const OMITTED = new Set(['reconnect_endpoints_command', 'notify_unsubscribe_lite_command'])
 
 /** Each field of a struct, or variant of a oneof, as `name: attribute type`. */
 function declared(body: string): string[] {
@@ -54,7 +54,7 @@ describe("the broker's gRPC messages", () => {
     assert.ok(structs.size > 40)
     for (const [name, body] of structs) {
       const type: Type = root.lookupType(`apache.rocketmq.v2.${name === 'Ua' ? 'UA' : name}`)
-      const fields = type.fieldsArray.filter(field => !OMITTED.includes(field.name))
+      const fields = type.fieldsArray.filter(field => !OMITTED.has(field.name))
       assert.deepEqual(declared(body), fields.map(expected), name)
     }
   })

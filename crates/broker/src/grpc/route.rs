@@ -231,6 +231,13 @@ pub(super) async fn query_assignment(call: &Call, request: QueryAssignmentReques
     let mut brokers = find_brokers(call, topic, own_endpoints(grpc, access_point, leads_here).await).await?;
     brokers.retain(|(data, _)| data.perm & perm::READ != 0 && data.read_queue_nums > 0);
     ensure!(!brokers.is_empty(), Forbidden, "topic {topic} has no readable queue");
+    // The SDK for Node.js, which calls itself HTTP, keeps receiving from a failed master unless the broker's name changes.
+    if call.language == language_code::HTTP && grpc.core.meta.config().replication.controller_mode {
+        for (_, Broker { name, endpoints, .. }) in &mut brokers {
+            let addresses = endpoints.iter().flat_map(|endpoints| &endpoints.addresses);
+            name.extend(addresses.map(|address| format!("@{}:{}", address.host, address.port)));
+        }
+    }
     let is_fifo = call.grpc.core.meta.groups.get(group).is_some_and(|group| group.consume_message_orderly);
     let ids = |data: &QueueData| if is_fifo { 0..data.read_queue_nums } else { -1..0 };
     let queues = list_queues(call, &request.topic, &brokers, ids).into_iter();
