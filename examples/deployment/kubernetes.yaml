@@ -23,6 +23,7 @@ spec:
     - { name: namesrv, port: 9876 }
     - { name: broker, port: 10911 }
     - { name: replication, port: 10912 }
+    - { name: grpc, port: 8081 }
     - { name: metrics, port: 5557 }
 ---
 apiVersion: policy/v1
@@ -68,6 +69,7 @@ spec:
             - --advertise=$(POD_NAME).mq
             - --data=/data
             - --config=/etc/rocketmq/broker.conf
+            - --grpc-port=8081
             - --metrics-port=5557
             - --log-format=json
           env:

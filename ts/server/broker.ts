@@ -11,12 +11,12 @@ import { holdProcess } from './hold-process.js'
 import { BROKER_OPTIONS, type BrokerOptions, type ConfigValue } from './options.js'
 import { serverError } from './server-error.js'
 
-/** What a broker did until it stopped. */
+/** Statistics of a broker's run, returned by `shutdown()`. */
 export type ShutdownSummary = NativeShutdownSummary
 
-/** How a broker is protected. */
+/** The effective security settings of a broker. */
 export interface ServerSecurity {
-  /** Which connections it accepts. */
+  /** Whether TLS is disabled, optional or required. */
   readonly tlsMode: 'disabled' | 'permissive' | 'enforcing'
   /** Whether requests must be signed by a known user. */
   readonly requiresCredentials: boolean
@@ -33,9 +33,11 @@ export class Broker {
   }
 
   /**
-   * Opens the store, recovers it, and starts to serve; resolves once the broker listens and its name servers have been told.
-   * @throws ConfigError for an option that is unknown or wrong, and for a name server with a password or PEM in a setting
-   * @throws ServerError when a setting is wrong, the directory is in use or unwritable, or the port is taken
+   * Opens and recovers the store. Resolves once the broker is listening and has tried to register with its name
+   * servers.
+   * @throws ConfigError if an option is unknown or invalid, or the settings contain PEM data or a name server URL with
+   *   a password
+   * @throws ServerError if a setting is invalid, the directory is locked or not writable, or the port is in use
    */
   static start(options: BrokerOptions = {}): Promise<Broker> {
     return Broker.startWith(options, undefined)
@@ -68,7 +70,7 @@ export class Broker {
     }
   }
 
-  /** `host:port` of the broker. For port 0 it has the port that was free. */
+  /** `host:port` of the broker, with the actual port if 0 was requested. */
   get address(): string {
     return this.#native.address
   }
@@ -78,24 +80,22 @@ export class Broker {
     return this.#native.grpcAddress ?? undefined
   }
 
-  /** `host:port` of the metrics for Prometheus, under `/metrics`; `undefined` if they are not served. */
+  /** `host:port` of the Prometheus endpoint `/metrics`, or `undefined` if it is disabled. */
   get metricsAddress(): string | undefined {
     return this.#native.metricsAddress ?? undefined
   }
 
-  /** How it is protected, after all options and files were read. */
+  /** The effective security settings. */
   get security(): ServerSecurity {
     return { tlsMode: this.#native.tlsMode, requiresCredentials: this.#native.requiresCredentials }
   }
 
-  /** A line for each setting that is unknown or has no effect, and for what is left unprotected. */
+  /** Warnings about unknown or ineffective settings, and about missing protection. */
   get warnings(): readonly string[] {
     return this.#native.warnings
   }
 
-  /**
-   * Answers the pulls that it holds, leaves the name servers, flushes and closes the store. Further calls do nothing.
-   */
+  /** Completes pending pulls, unregisters from the name servers, and flushes and closes the store. Idempotent. */
   shutdown(): Promise<ShutdownSummary> {
     this.#stopped ??= this.#native
       .shutdown()
@@ -106,7 +106,7 @@ export class Broker {
     return this.#stopped
   }
 
-  /** `shutdown()`. */
+  /** The same as {@link shutdown}, for `await using`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.shutdown()
   }

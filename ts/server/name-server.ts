@@ -19,9 +19,9 @@ export class NameServer {
   }
 
   /**
-   * Starts a name server; resolves once it listens.
-   * @throws ConfigError for an option that is unknown or wrong
-   * @throws ServerError when the address cannot be listened on, or the directory, a setting or a certificate cannot be used
+   * Starts a name server. Resolves once it is listening.
+   * @throws ConfigError if an option is unknown or invalid
+   * @throws ServerError if the address cannot be bound, or the directory, a setting or a certificate is unusable
    */
   static start(options: NameServerOptions = {}): Promise<NameServer> {
     return NameServer.startWith(options, false)
@@ -56,25 +56,23 @@ export class NameServer {
     return this.#native
   }
 
-  /** A line for each setting that has no effect, and for what is left unprotected. */
+  /** Warnings about ineffective settings and missing protection. */
   get warnings(): readonly string[] {
     return this.#native.warnings
   }
 
-  /** `host:port` of the name server. For port 0 it has the port that was free. */
+  /** `host:port` of the name server, with the actual port if 0 was requested. */
   get address(): string {
     return this.#native.address
   }
 
-  /**
-   * Sends the answers that are ready and closes all connections. Resolves with their number. Further calls do nothing.
-   */
+  /** Sends pending responses and closes all connections. Resolves with the number of connections closed. Idempotent. */
   shutdown(): Promise<number> {
     this.#stopped ??= this.#native.shutdown().finally(() => clearInterval(this.#running))
     return this.#stopped
   }
 
-  /** `shutdown()`. */
+  /** The same as {@link shutdown}, for `await using`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.shutdown()
   }

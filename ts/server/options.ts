@@ -14,12 +14,12 @@ const MAX_PORT = 65_535
 export type ConfigValue = string | number | boolean
 
 /**
- * How far recovery is: `done` of `total` consume queues, or bytes of the commit log, of which there may be fewer; `etaMs` is how
- * long the phase may still take, unknown when it begins.
+ * Recovery progress: `done` of `total` consume queues or commit log bytes. The byte total is an upper bound. `etaMs`
+ * estimates the remaining time of the phase, and is unknown at its start.
  */
 export type RecoveryProgress = NativeRecoveryProgress
 
-/** The time that a server goes by. @default that of the system */
+/** The server's clock. @default the system clock */
 const clock = custom<VirtualClock | undefined, VirtualClock>(undefined, (key, given) => {
   if (given instanceof VirtualClock) return given
   throw new ConfigError(`option ${key} must be a VirtualClock, not ${quoted(given)}`)
@@ -36,13 +36,11 @@ function directory(key: string, given: string): string {
 
 /** Options of a broker alone. */
 export const BROKER_OPTIONS = {
-  /**
-   * The time that the broker goes by, for tests: delays, time-outs, expiry and retention follow it.
-   * @default the system's
-   */
+  /** A virtual clock for tests. It drives delays, timeouts, expiry and retention. @default the system clock */
   clock,
   /**
-   * Settings by their names in a broker.conf, such as `{ flushDiskType: 'SYNC_FLUSH' }`. They win over all others.
+   * Settings by their broker.conf names, such as `{ flushDiskType: 'SYNC_FLUSH' }`. They take precedence over all other
+   * options.
    * @default {}
    */
   config: custom<Readonly<Record<string, ConfigValue | undefined>>>({}, (key, given) => {
@@ -51,12 +49,12 @@ export const BROKER_OPTIONS = {
     }
     for (const [name, value] of Object.entries(given)) {
       if (value !== undefined && !['string', 'number', 'boolean'].includes(typeof value)) {
-        throw new ConfigError(`option ${key} must have texts, numbers and booleans, not ${typeof value} for ${name}`)
+        throw new ConfigError(`option ${key} must have strings, numbers and booleans, not ${typeof value} for ${name}`)
       }
     }
     return given
   }),
-  /** The text of a broker.conf. @default none */
+  /** The contents of a broker.conf. @default none */
   configText: custom('', (key, given) => {
     if (typeof given !== 'string') throw new ConfigError(`option ${key} must be a string, not ${quoted(given)}`)
     checkConf(given, `option ${key}`)
@@ -66,72 +64,66 @@ export const BROKER_OPTIONS = {
   grpcPort: optionalInt(0, MAX_PORT),
   /** TLS mode, certificate and client certificates. @default TLS is optional, with a self-signed certificate */
   tls,
-  /** Requires credentials and a permission for every request. @default none: everyone may do everything */
+  /** Requires credentials and a permission for every request. @default none: access is unrestricted */
   auth,
   /**
-   * The `{ accessKey, secretKey }` that the broker registers with. A name server that `startServer()` starts requires
-   * credentials then.
+   * The `{ accessKey, secretKey }` for registering with name servers. With `startServer()`, its own name server then
+   * requires credentials.
    * @default none
    */
   nameServerCredentials: credentials,
-  /** The broker calls it with a line for each failure or change that no caller waits for. @default none */
+  /** Receives a log line for each background failure or change. @default none */
   onEvent: optionalFunction<(line: string) => void>(),
-  /**
-   * The broker calls it while its store recovers from an unclean stop: when a phase begins, then at most every 200 ms.
-   * @default none
-   */
+  /** Reports the progress of crash recovery: at the start of each phase, then at most every 200 ms. @default none */
   onRecovery: optionalFunction<(progress: RecoveryProgress) => void>()
 }
 
-/** How a broker is made. @interface */
+/** The options of `Broker.start()`. @interface */
 export type BrokerOptions = OptionsInput<typeof BROKER_OPTIONS>
 
 /** Options of a name server alone. */
 export const NAME_SERVER_OPTIONS = {
-  /** The time that the name server goes by, for tests. @default the system's */
+  /** A virtual clock for tests. @default the system clock */
   clock,
   /**
-   * The directory for what administrators have it keep: settings, names and values (`mqadmin updateKvConfig`). Routes
-   * come from the brokers.
-   * @default none: that is lost when it ends
+   * The directory for its settings and KV data (`mqadmin updateKvConfig`). Routes are not stored: brokers register
+   * them.
+   * @default none: they are kept in memory
    */
   dataDir: custom<string | undefined, string>(undefined, directory),
   /** The IP address to listen on. @default '127.0.0.1' */
   host: custom('127.0.0.1', ipAddress),
-  /** The port to listen on; 0 takes any free one. @default 9876 */
+  /** The port to listen on; 0 picks a free port. @default 9876 */
   port: int(9_876, 0, MAX_PORT),
   /**
    * All name servers, as `host` or `host:port`, in the same order on each. They run a controller that elects masters. Needs `dataDir`.
    * @default none: no controller
    */
   peers,
-  /** This name server's host in `peers`. @default the one that is an address of this machine */
+  /** This name server's host in `peers`. @default the entry that resolves to this machine */
   advertise: custom<string | undefined, string>(undefined, hostName),
   /** TLS mode, certificate and client certificates. @default TLS is optional, with a self-signed certificate */
   tls,
-  /** The `{ accessKey, secretKey }` that every request but a lookup must be signed with. @default none */
+  /** The `{ accessKey, secretKey }` required for all requests except lookups. @default none */
   credentials,
-  /** Security settings in the form of a broker.conf. The other options win over them. @default none */
+  /** Security settings in broker.conf syntax. The other options take precedence. @default none */
   configText: custom('', (key, given) => {
     if (typeof given !== 'string') throw new ConfigError(`option ${key} must be a string`)
     return given
   }),
-  /**
-   * The name server calls it with a line for refused connections and requests, and for administrative changes.
-   * @default none
-   */
+  /** Receives a log line for rejected connections and requests, and for administrative changes. @default none */
   onEvent: optionalFunction<(line: string) => void>()
 }
 
-/** How a name server is made. @interface */
+/** The options of `NameServer.start()`. @interface */
 export type NameServerOptions = OptionsInput<typeof NAME_SERVER_OPTIONS>
 
-/** Options of a server, which is a name server and a broker. Those of the broker win over `configText`. */
+/** Options of a combined name server and broker. They take precedence over `configText`. */
 export const SERVER_OPTIONS = {
   ...BROKER_OPTIONS,
   /**
-   * With `'virtual'` the server's time stands still until `server.clock.advance('2h')`. Delays, retries, time-outs,
-   * expiry and retention follow it. Several servers can share a `VirtualClock`.
+   * With `'virtual'`, the server's time advances only through `server.clock.advance('2h')`. It drives delays, retries,
+   * timeouts, expiry and retention. Several servers can share a `VirtualClock`.
    * @default 'system'
    */
   clock: custom<VirtualClock | undefined, VirtualClock | 'virtual' | 'system'>(undefined, (key, given) => {
@@ -142,22 +134,22 @@ export const SERVER_OPTIONS = {
   }),
   /** The IP address that broker and name server listen on. @default '127.0.0.1' */
   host: custom<string | undefined, string>(undefined, ipAddress),
-  /** The port of the broker; 0 takes any free one. @default 0 */
+  /** The broker's port; 0 picks a free port. @default 0 */
   port: optionalInt(0, MAX_PORT),
-  /** The port of the name server; 0 takes any free one. @default 0 */
+  /** The name server's port; 0 picks a free port. @default 0 */
   nameServerPort: int(0, 0, MAX_PORT),
   /**
-   * The directory of the data. A server that starts on it again has its messages, offsets and topics.
-   * @default a temporary directory that `shutdown()` or the end of the process removes
+   * The data directory. Messages, offsets and topics in it survive a restart.
+   * @default a temporary directory, removed on `shutdown()` or process exit
    */
   dataDir: custom<string | undefined, string>(undefined, directory),
   /**
-   * The port to serve metrics on, for Prometheus, under `/metrics`; 0 takes any free one. The setting
-   * `metricsPromExporterHost` opens it to others than this machine.
-   * @default none: there are none
+   * The port of the Prometheus endpoint `/metrics`; 0 picks a free port. It listens on loopback unless the setting
+   * `metricsPromExporterHost` is given.
+   * @default none: disabled
    */
   metricsPort: optionalInt(0, MAX_PORT),
-  /** The host name or IP address that clients connect to, where it is another one than `host`. @default `host` */
+  /** The host name or IP address that clients connect to, if it differs from `host`. @default `host` */
   advertise: custom<string | undefined, string>(undefined, hostName),
   /**
    * The nodes of a cluster with automatic failover, as `host` or `host:port` of their name servers: at least three, in the same order
@@ -165,10 +157,7 @@ export const SERVER_OPTIONS = {
    * @default none: a single node
    */
   peers,
-  /**
-   * Existing name servers, as `host:port`, for the broker to register with. The server starts none of its own then.
-   * @default none: it starts one
-   */
+  /** External name servers to register with, as `host:port`, instead of starting one. @default none: starts its own */
   nameServers: custom<readonly string[]>([], (key, given) => {
     if (!Array.isArray(given) || !given.every(each => typeof each === 'string')) {
       throw new ConfigError(`option ${key} must be a list of host:port, not ${quoted(given)}`)
@@ -177,7 +166,7 @@ export const SERVER_OPTIONS = {
   })
 }
 
-/** How a server (name server and broker) is made. @interface */
+/** The options of `startServer()`. @interface */
 export type ServerOptions = OptionsInput<typeof SERVER_OPTIONS>
 
 /**

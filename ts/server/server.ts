@@ -27,13 +27,13 @@ export class Server {
   readonly brokerAddress: string
   /** `host:port` of the gRPC port, the `endpoints` of Apache's 5.x SDKs; `undefined` without `grpcPort`. */
   readonly grpcAddress: string | undefined
-  /** `host:port` of the metrics for Prometheus, under `/metrics`; `undefined` if they are not served. */
+  /** `host:port` of the Prometheus endpoint `/metrics`, or `undefined` if it is disabled. */
   readonly metricsAddress: string | undefined
-  /** The directory of the data. */
+  /** The data directory. */
   readonly dataDir: string
-  /** How the broker is protected, after all options and files were read. */
+  /** The broker's effective security settings. */
   readonly security: ServerSecurity
-  /** A line for each setting that is unknown or has no effect, and for what is left unprotected. */
+  /** Warnings about unknown or ineffective settings, and about missing protection. */
   readonly warnings: readonly string[]
   readonly #broker: Broker
   readonly #nameServer: NameServer | undefined
@@ -102,10 +102,10 @@ export class Server {
     }
   }
 
-  /** The clock that tests move. @throws ClientStateError if the server was started without `clock: 'virtual'` */
+  /** The virtual clock. @throws ClientStateError if the server was started without `clock: 'virtual'` */
   get clock(): VirtualClock {
     if (this.#clock !== undefined) return this.#clock
-    throw new ClientStateError("the server goes by the system's time: start it with clock: 'virtual' to move it")
+    throw new ClientStateError("the server uses the system clock: start it with clock: 'virtual' to advance it")
   }
 
   /** Whether the server started a name server itself. */
@@ -114,7 +114,7 @@ export class Server {
   }
 
   /**
-   * Stops the broker, then the name server, and removes a temporary directory. Further calls do nothing.
+   * Stops the broker, then the name server, and removes the data directory if it is temporary. Idempotent.
    *
    * @throws ServerError if the store could not be flushed
    */
@@ -123,7 +123,7 @@ export class Server {
     return this.#stopped
   }
 
-  /** `shutdown()`. */
+  /** The same as {@link shutdown}, for `await using`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.shutdown()
   }
@@ -172,10 +172,10 @@ function reachable(address: string): string {
 }
 
 /**
- * Starts a name server and a broker in this process; resolves once clients can use them. By default they listen on free
- * ports of the loopback address and keep their data in a temporary directory.
- * @throws ConfigError for an option that is unknown or wrong
- * @throws ServerError when a port is taken, the directory is in use or unwritable, or a setting is wrong
+ * Starts a name server and a broker in this process, and resolves once clients can connect. By default they listen on
+ * free loopback ports and use a temporary data directory.
+ * @throws ConfigError if an option is unknown or invalid
+ * @throws ServerError if a port is in use, the directory is locked or not writable, or a setting is invalid
  */
 export function startServer(options: ServerOptions = {}): Promise<Server> {
   return Server.start(options)

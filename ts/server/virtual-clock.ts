@@ -5,7 +5,7 @@ const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, 
 const DURATION = /^(?:\d+(?:\.\d+)?(?:ms|[smhd])\s*)+$/
 
 /**
- * A clock that stands still until it is moved, for servers in tests: `startServer({ clock: 'virtual' })`. Clients go by the real time.
+ * A manually advanced clock for servers in tests: `startServer({ clock: 'virtual' })`. Clients still use real time.
  *
  * ```ts
  * await using server = await startServer({ clock: 'virtual' })
@@ -17,7 +17,7 @@ export class VirtualClock {
   /** @internal */
   readonly native: NativeClock
 
-  /** @param start its first time @default the present */
+  /** @param start the initial time; by default, now */
   constructor(start: Date | number = Date.now()) {
     const startMs = Number(start)
     if (!Number.isSafeInteger(startMs) || startMs < 0) {
@@ -28,17 +28,17 @@ export class VirtualClock {
     this.native = new NativeClock(startMs)
   }
 
-  /** The time that the clock shows. */
+  /** The current virtual time. */
   get now(): Date {
     return new Date(this.native.nowMs)
   }
 
   /**
-   * Moves time forward. The server begins at once with everything that falls due, and ends a moment later. So wait for the result, such as a
-   * message.
+   * Advances the clock. Work that becomes due starts immediately but finishes asynchronously, so wait for its result,
+   * such as a message.
    *
    * @param duration `'2h'`, `'1m 30s'`, `'250ms'`, or milliseconds
-   * @throws InvalidArgumentError if the duration is malformed
+   * @throws InvalidArgumentError if the duration is invalid
    */
   advance(duration: string | number): void {
     const ms = typeof duration === 'number' ? duration : parse(duration)

@@ -25,20 +25,20 @@ use crate::event::EventSink;
 pub struct BrokerConfig {
     /// `brokerClusterName`: the name of the cluster. Default: `DefaultCluster`.
     pub broker_cluster_name: String,
-    /// `brokerName`: the name of the broker. Default: the host's name.
+    /// `brokerName`: the name of the broker, shared by a master and its slaves. Default: the host name.
     pub broker_name: String,
     /// `brokerId`: 0 for a master, a higher number for each of its slaves. Default: `0`.
     pub broker_id: i64,
-    /// `bindAddress`: the IP address to listen on; `0.0.0.0` opens the broker to the network, as it is by default at
-    /// Apache's. Default: `127.0.0.1`.
+    /// `bindAddress`: the IP address to listen on. `0.0.0.0`, Apache's default, exposes the broker to the network.
+    /// Default: `127.0.0.1`.
     pub bind_address: IpAddr,
-    /// `listenPort`: the port to listen on; 0 takes any free one. Default: `10911`.
+    /// `listenPort`: the port to listen on; 0 picks a free port. Default: `10911`.
     pub listen_port: u16,
     /// `brokerIP1`: the host that clients connect to. Default: the bound address, or for `0.0.0.0` the address of the
     /// interface with the default route.
     pub broker_ip1: Option<String>,
-    /// `advertisedPort`: the port that clients are told to connect to, behind port forwarding. Apache has no such setting.
-    /// Default: the port listened on.
+    /// `advertisedPort`: the port advertised to clients, for use behind port forwarding. Not an Apache setting.
+    /// Default: the listening port.
     pub advertised_port: Option<u16>,
     /// `grpcPort`: the port for gRPC clients, which Apache's 5.x SDKs are; 0 takes any free one. Apache's proxy uses 8081.
     /// Default: none, so gRPC is off.
@@ -50,26 +50,26 @@ pub struct BrokerConfig {
     pub max_delay_time_mills: i64,
     /// `namesrvAddr`: the name servers to register with, as `host:port`, separated by `;` or `,`. Default: none.
     pub namesrv_addrs: Vec<String>,
-    /// `brokerPermission`: what clients may do: 4 read, 2 write, 6 both. Default: `6`.
+    /// `brokerPermission`: client permissions: 4 read, 2 write, 6 both. Default: `6`.
     pub broker_permission: i32,
-    /// `defaultTopicQueueNums`: queues of the topic `TBW102`, the most that a topic gets when a send creates it.
-    /// Default: `8`.
+    /// `defaultTopicQueueNums`: the queue count of the template topic `TBW102`, and so the maximum for automatically
+    /// created topics. Default: `8`.
     pub default_topic_queue_nums: i32,
-    /// `autoCreateTopicEnable`: a send to an unknown topic creates it. Default: `true`.
+    /// `autoCreateTopicEnable`: creates an unknown topic on its first send. Default: `true`.
     pub auto_create_topic_enable: bool,
-    /// `autoCreateSubscriptionGroup`: a consumer of an unknown group creates it. Default: `true`.
+    /// `autoCreateSubscriptionGroup`: creates an unknown group for its first consumer. Default: `true`.
     pub auto_create_subscription_group: bool,
-    /// `clusterTopicEnable`: clients may read and write the topic with the name of the cluster. Default: `true`.
+    /// `clusterTopicEnable`: clients may read and write the topic named after the cluster. Default: `true`.
     pub cluster_topic_enable: bool,
-    /// `brokerTopicEnable`: clients may read and write the topic with the name of the broker. Default: `true`.
+    /// `brokerTopicEnable`: clients may read and write the topic named after the broker. Default: `true`.
     pub broker_topic_enable: bool,
-    /// `traceTopicEnable`: the broker has a topic for message traces. Default: `false`.
+    /// `traceTopicEnable`: creates the message trace topic. Default: `false`.
     pub trace_topic_enable: bool,
-    /// `msgTraceTopicName`: the name of that topic. Default: `RMQ_SYS_TRACE_TOPIC`.
+    /// `msgTraceTopicName`: the name of the message trace topic. Default: `RMQ_SYS_TRACE_TOPIC`.
     pub msg_trace_topic_name: String,
-    /// `traceOn`: producers with `enableTrace` send traces of messages that this broker stored. Default: `true`.
+    /// `traceOn`: clients with `enableTrace` trace the messages of this broker. Default: `true`.
     pub trace_on: bool,
-    /// `regionId`: the region that producers hear of. Default: `DefaultRegion`.
+    /// `regionId`: the region reported to clients. Default: `DefaultRegion`.
     pub region_id: String,
     /// `reviveQueueNum`: queues of the topic that holds the checkpoints of POP. Default: `8`.
     pub revive_queue_num: i32,
@@ -93,80 +93,79 @@ pub struct BrokerConfig {
     /// `useSeparateRetryQueue`: a POP retry topic has a queue for each queue of its topic, so that redeliveries keep
     /// their priority. Default: `false`.
     pub use_separate_retry_queue: bool,
-    /// `timerWheelEnable`: the broker takes messages with a delay in seconds or milliseconds, or with a time of
-    /// delivery. Default: `true`.
+    /// `timerWheelEnable`: accepts timer messages, which have a delay in seconds or milliseconds, or a delivery time.
+    /// Default: `true`.
     pub timer_wheel_enable: bool,
-    /// `timerPrecisionMs`: how exact those times are, in milliseconds: 100, 200, 500 or 1000. Default: `1000`.
+    /// `timerPrecisionMs`: the precision of timers, in milliseconds: 100, 200, 500 or 1000. Default: `1000`.
     pub timer_precision_ms: i64,
-    /// `timerMaxDelaySec`: the longest such delay, in seconds. Default: `259200`.
+    /// `timerMaxDelaySec`: the maximum delay of a timer, in seconds. Default: `259200`.
     pub timer_max_delay_sec: i64,
-    /// `timerRollWindowSlot`: a message that waits longer than so many times `timerPrecisionMs` is stored again, so
-    /// that it outlives the files of the commit log. Default: `172800`.
+    /// `timerRollWindowSlot`: a timer that waits longer than this multiple of `timerPrecisionMs` is rewritten, so that
+    /// it outlives retention. Default: `172800`.
     pub timer_roll_window_slot: i64,
-    /// `timerCongestNumEachSlot`: how many such messages may be due within `timerPrecisionMs`. The broker refuses more.
-    /// Default: `2147483647`.
+    /// `timerCongestNumEachSlot`: the maximum number of timers due within one `timerPrecisionMs`. Further ones are
+    /// rejected. Default: `2147483647`.
     pub timer_congest_num_each_slot: i32,
-    /// `mappedFileSizeTimerLog`: length of a file of the timer log, in bytes. Default: `104857600`.
+    /// `mappedFileSizeTimerLog`: the size of a timer log file, in bytes. Default: `104857600`.
     pub mapped_file_size_timer_log: u64,
-    /// `appendTopicForTimerDeleteKey`: a message that takes another one back names its topic too. Default: `false`.
+    /// `appendTopicForTimerDeleteKey`: includes the topic in the key by which a timer message is recalled. Default:
+    /// `false`.
     pub append_topic_for_timer_delete_key: bool,
-    /// `recallMessageEnable`: producers may take delayed messages back. Default: `false`.
+    /// `recallMessageEnable`: allows producers to recall timer messages. Default: `false`.
     pub recall_message_enable: bool,
-    /// `startAcceptSendRequestTimeStamp`: the broker refuses sends before this time, in milliseconds since 1970.
-    /// Default: `0`.
+    /// `startAcceptSendRequestTimeStamp`: sends are rejected before this time, in milliseconds since 1970. Default:
+    /// `0`.
     pub start_accept_send_request_timestamp: i64,
-    /// `longPollingEnable`: a pull that finds nothing waits at the broker for new messages. Default: `true`.
+    /// `longPollingEnable`: a pull on an empty queue waits for new messages. Default: `true`.
     pub long_polling_enable: bool,
-    /// `shortPollingTimeMills`: how long such a pull waits when long polling is off, in milliseconds. Default: `1000`.
+    /// `shortPollingTimeMills`: how long a pull on an empty queue waits without long polling, in milliseconds. Default:
+    /// `1000`.
     pub short_polling_time_mills: i64,
-    /// `litePullMessageEnable`: the broker answers Apache's `LitePullConsumer`. Default: `true`.
+    /// `litePullMessageEnable`: serves Apache's `LitePullConsumer`. Default: `true`.
     pub lite_pull_message_enable: bool,
-    /// `useServerSideResetOffset`: the broker itself resets offsets, also of groups that are not connected. Otherwise
-    /// the members of the group do. Default: `true`.
+    /// `useServerSideResetOffset`: the broker resets offsets itself, even for disconnected groups. Otherwise the
+    /// group's members do. Default: `true`.
     pub use_server_side_reset_offset: bool,
-    /// `enablePropertyFilter`: consumers may pick messages by SQL92 expressions. Default: `false`.
+    /// `enablePropertyFilter`: allows SQL92 filters. Default: `false`.
     pub enable_property_filter: bool,
-    /// `storeReplyMessageEnable`: the broker also stores the replies to requests. Default: `true`.
+    /// `storeReplyMessageEnable`: stores replies in addition to forwarding them to the requester. Default: `true`.
     pub store_reply_message_enable: bool,
-    /// `notifyConsumerIdsChangedEnable`: the broker tells the members of a group when one comes or goes. Default:
-    /// `true`.
+    /// `notifyConsumerIdsChangedEnable`: notifies a group's members when one joins or leaves. Default: `true`.
     pub notify_consumer_ids_changed_enable: bool,
-    /// `channelExpiredTimeout`: the broker disconnects a client that has said nothing for so long, in milliseconds.
-    /// Default: `120000`.
+    /// `channelExpiredTimeout`: an idle client is disconnected after this time, in milliseconds. Default: `120000`.
     pub channel_expired_timeout: i64,
-    /// `flushConsumerOffsetInterval`: time between two writes of the consumer offsets, in milliseconds. Default:
+    /// `flushConsumerOffsetInterval`: the interval at which consumer offsets are saved, in milliseconds. Default:
     /// `5000`.
     pub flush_consumer_offset_interval: u64,
-    /// `consumerOffsetUpdateVersionStep`: after so many new offsets their table has a new version. Default: `500`.
+    /// `consumerOffsetUpdateVersionStep`: the number of offset updates per version of the offset table. Default: `500`.
     pub consumer_offset_update_version_step: u64,
-    /// `registerNameServerPeriod`: time between two registrations with the name servers, in milliseconds, from 10000 to
-    /// 60000. Default: `30000`.
+    /// `registerNameServerPeriod`: the interval of name server registrations, in milliseconds, from 10000 to 60000.
+    /// Default: `30000`.
     pub register_name_server_period: u64,
-    /// `registerBrokerTimeoutMills`: time that a registration may take, in milliseconds. Default: `24000`.
+    /// `registerBrokerTimeoutMills`: the timeout of a registration, in milliseconds. Default: `24000`.
     pub register_broker_timeout_mills: u64,
-    /// `syncFlushTimeout`: time that a send waits for the disk with `SYNC_FLUSH`, in milliseconds. Default: `5000`.
+    /// `syncFlushTimeout`: how long a send waits for the disk with `SYNC_FLUSH`, in milliseconds. Default: `5000`.
     pub sync_flush_timeout: u64,
-    /// `rejectTransactionMessage`: the broker refuses messages of transactions. Default: `false`.
+    /// `rejectTransactionMessage`: rejects transactional messages. Default: `false`.
     pub reject_transaction_message: bool,
-    /// `transactionTimeOut`: the broker asks for the outcome of a transaction when it is older than this, in
-    /// milliseconds. Default: `6000`.
+    /// `transactionTimeOut`: the age at which an open transaction is first checked, in milliseconds. Default: `6000`.
     pub transaction_time_out: i64,
-    /// `transactionCheckInterval`: time between two rounds of such questions, in milliseconds. Default: `30000`.
+    /// `transactionCheckInterval`: the interval of transaction checks, in milliseconds. Default: `30000`.
     pub transaction_check_interval: u64,
-    /// `transactionCheckMax`: after so many questions the broker gives a transaction up. Default: `15`.
+    /// `transactionCheckMax`: the number of checks after which an open transaction is dropped. Default: `15`.
     pub transaction_check_max: i32,
-    /// `validateSystemTopicWhenUpdateTopic`: the broker refuses to change or delete system topics. Default: `true`.
+    /// `validateSystemTopicWhenUpdateTopic`: rejects changing or deleting system topics. Default: `true`.
     pub validate_system_topic_when_update_topic: bool,
-    /// `clearRetryTopicWhenDeleteTopic`: the POP retry topics of a deleted topic go with it. Default: `true`.
+    /// `clearRetryTopicWhenDeleteTopic`: deleting a topic also deletes its POP retry topics. Default: `true`.
     pub clear_retry_topic_when_delete_topic: bool,
-    /// `defaultQueryMaxNum`: how many messages a query by unique key returns at most. Default: `32`.
+    /// `defaultQueryMaxNum`: the maximum number of messages returned by a query by unique id. Default: `32`.
     pub default_query_max_num: usize,
-    /// `metricsExporterType`: with `PROM` the broker serves its metrics to Prometheus, under `/metrics`; with `DISABLE` it
-    /// serves none. Default: `DISABLE`.
+    /// `metricsExporterType`: `PROM` serves Prometheus metrics at `/metrics`; `DISABLE` serves none. Default:
+    /// `DISABLE`.
     pub metrics_exporter_type: MetricsExporterType,
     /// `metricsPromExporterHost`: the IP address to serve metrics on. Default: `127.0.0.1`.
     pub metrics_prom_exporter_host: IpAddr,
-    /// `metricsPromExporterPort`: the port to serve metrics on; 0 takes any free one. Default: `5557`.
+    /// `metricsPromExporterPort`: the port to serve metrics on; 0 picks a free port. Default: `5557`.
     pub metrics_prom_exporter_port: u16,
     /// Pulls held at the same time by all clients; further ones are answered SYSTEM_BUSY. Default 65,536.
     pub max_held_pulls: usize,

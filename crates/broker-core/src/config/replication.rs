@@ -38,33 +38,35 @@ pub(crate) enum AckRule {
 /// How a broker replicates. By default it does not.
 #[derive(Debug, Clone)]
 pub struct ReplicationConfig {
-    /// `brokerRole`: `ASYNC_MASTER`, `SYNC_MASTER`, whose sends wait for a slave, or `SLAVE`. Naming it opens the
+    /// `brokerRole`: `ASYNC_MASTER`, `SYNC_MASTER` (sends wait for a slave) or `SLAVE`. Setting it opens the
     /// replication port. Default: `ASYNC_MASTER`.
     pub broker_role: Option<BrokerRole>,
-    /// `haListenPort`: the replication port; naming it opens it. Default: one above `listenPort`, which 0 also means.
+    /// `haListenPort`: the replication port. Setting it opens the port; 0 means the default. Default: `listenPort` + 1.
     pub listen_port: Option<u16>,
-    /// `haAdvertisedPort`: the replication port that slaves are told, behind port forwarding. Apache has no such
-    /// setting. Default: the port listened on.
+    /// `haAdvertisedPort`: the replication port advertised to slaves, for use behind port forwarding. Not an Apache
+    /// setting. Default: the listening port.
     pub advertised_port: Option<u16>,
     /// `brokerIP2`: the host that slaves connect to. Default: the same as `brokerIP1`.
     pub advertised_host: Option<String>,
-    /// `haMasterAddress`: the master's replication port, as `host:port`; not in controller mode. Default: what the master says.
+    /// `haMasterAddress`: the master's replication address, as `host:port`. Not used in controller mode. Default: the
+    /// address that the master advertises.
     pub master_address: Vec<String>,
-    /// `haAllowedAddresses`: IP addresses or CIDR blocks, separated by `,`, that may copy the log without TLS and
-    /// credentials. If set, other slaves must authenticate. Apache has no such setting. Default: none.
+    /// `haAllowedAddresses`: IP addresses or CIDR blocks, separated by `,`, that may replicate without TLS and
+    /// credentials. If set, other slaves must authenticate. Not an Apache setting. Default: none.
     pub allowed_addresses: Vec<IpNet>,
-    /// `inSyncReplicas`: how many replicas, the master included, have a message before it is acknowledged.
+    /// `inSyncReplicas`: how many replicas, including the master, must have a message before it is acknowledged.
     /// Default: 2 for `SYNC_MASTER`.
     pub in_sync_replicas: Option<usize>,
-    /// `slaveTimeout`: time that a send waits for slaves, in milliseconds. Default: `3000`.
+    /// `slaveTimeout`: how long a send waits for slaves, in milliseconds. Default: `3000`.
     pub slave_timeout: Duration,
-    /// `slaveReadEnable`: a slave serves pulls, which Apache's does not by default. Default: `true`.
+    /// `slaveReadEnable`: a slave serves pulls. Apache's default is `false`. Default: `true`.
     pub slave_read_enable: bool,
-    /// `haTransferBatchSize`: the most bytes in one replication frame, up to 2 MiB. Default: `524288`.
+    /// `haTransferBatchSize`: the maximum bytes in one replication frame, up to 2 MiB. Default: `524288`.
     pub transfer_batch_bytes: usize,
-    /// `haSendHeartbeatInterval`: time between heartbeats on a replication link, in milliseconds. Default: `5000`.
+    /// `haSendHeartbeatInterval`: the heartbeat interval of a replication connection, in milliseconds. Default: `5000`.
     pub link_heartbeat_interval: Duration,
-    /// `haHousekeepingInterval`: a replication link ends after so many milliseconds of silence. Default: `20000`.
+    /// `haHousekeepingInterval`: an idle replication connection is closed after this time, in milliseconds. Default:
+    /// `20000`.
     pub link_timeout: Duration,
     /// `enableControllerMode`: a controller assigns the role, instead of `brokerRole` and `brokerId`. Default: `false`.
     pub controller_mode: bool,
@@ -73,20 +75,23 @@ pub struct ReplicationConfig {
     /// `allAckInSyncStateSet`: in controller mode a send waits for the whole in-sync set. Default: true, unless
     /// `inSyncReplicas` is set.
     pub all_ack: Option<bool>,
-    /// `minInSyncReplicas`: in controller mode sends are refused while the in-sync set is smaller. Default: `1`.
+    /// `minInSyncReplicas`: in controller mode, sends are rejected while the in-sync set is smaller than this. Default:
+    /// `1`.
     pub min_in_sync_replicas: usize,
-    /// `haMaxTimeSlaveNotCatchup`: a slave that is so many milliseconds behind leaves the in-sync set. Default: `15000`.
+    /// `haMaxTimeSlaveNotCatchup`: a slave that lags by this time leaves the in-sync set, in milliseconds. Default:
+    /// `15000`.
     pub max_lag: Duration,
-    /// `checkSyncStateSetPeriod`: time between two checks for such slaves, in milliseconds. Default: `5000`.
+    /// `checkSyncStateSetPeriod`: the interval of checks for lagging slaves, in milliseconds. Default: `5000`.
     pub lag_check_interval: Duration,
-    /// `syncBrokerMetadataPeriod`: time between two requests for the current master, in milliseconds. Default: `5000`.
+    /// `syncBrokerMetadataPeriod`: the interval at which the controller is polled for the current master, in
+    /// milliseconds. Default: `5000`.
     pub role_poll_interval: Duration,
-    /// `brokerHeartbeatInterval`: time between two heartbeats to the controllers, in milliseconds. Default: `1000`.
+    /// `brokerHeartbeatInterval`: the interval of heartbeats to the controllers, in milliseconds. Default: `1000`.
     pub heartbeat_interval: Duration,
-    /// `controllerHeartBeatTimeoutMills`: the controller takes the broker for dead after so many milliseconds without a
-    /// heartbeat. Default: `10000`.
+    /// `controllerHeartBeatTimeoutMills`: the controller considers the broker dead after this time without a heartbeat,
+    /// in milliseconds. Default: `10000`.
     pub heartbeat_timeout: Duration,
-    /// `brokerElectionPriority`: of replicas with equal logs, the one with the lowest number is elected. Default: `2147483647`.
+    /// `brokerElectionPriority`: among replicas with equal logs, the lowest value is elected. Default: `2147483647`.
     pub election_priority: i32,
     /// `asyncLearner`: in controller mode this slave never joins the in-sync set. Default: `false`.
     pub is_learner: bool,
