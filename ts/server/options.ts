@@ -60,7 +60,7 @@ export const BROKER_OPTIONS = {
     checkConf(given, `option ${key}`)
     return given
   }),
-  /** The port for gRPC clients, which Apache's 5.x SDKs are; 0 takes any free one. @default none: gRPC is off */
+  /** The gRPC port, for Apache's 5.x SDKs; 0 picks a free port. @default none: gRPC is off */
   grpcPort: optionalInt(0, MAX_PORT),
   /** TLS mode, certificate and client certificates. @default TLS is optional, with a self-signed certificate */
   tls,

@@ -40,7 +40,7 @@ pub struct BrokerConfig {
     /// `advertisedPort`: the port advertised to clients, for use behind port forwarding. Not an Apache setting.
     /// Default: the listening port.
     pub advertised_port: Option<u16>,
-    /// `grpcPort`: the port for gRPC clients, which Apache's 5.x SDKs are; 0 takes any free one. Apache's proxy uses 8081.
+    /// `grpcPort`: the gRPC port, for Apache's 5.x SDKs; 0 picks a free port. Apache's proxy uses 8081.
     /// Default: none, so gRPC is off.
     pub grpc_port: Option<u16>,
     /// `grpcAdvertisedPort`: the gRPC port to which other brokers send clients, behind port forwarding. Default: the port
