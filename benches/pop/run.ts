@@ -10,7 +10,7 @@ const HELP = `Drains a backlog with handlers that do nothing: POP with our clien
 It needs redis-server on the PATH. A first round warms up and does not count.
 
 npm run bench:pop -- [options]
-  --jobs N      in the backlog; BullMQ gets a quarter  (200000)
+  --jobs N      in the backlog; BullMQ gets a quarter  (100000)
   --workers N   concurrent handlers                    (64)
   --bytes N     of a body                              (128)
   --rounds N    that count                             (3)
@@ -31,7 +31,7 @@ function readOptions() {
     throw new Error(`--${name} must be a positive integer, not ${values[name]}`)
   }
   return {
-    jobs: count('jobs', 200_000),
+    jobs: count('jobs', 100_000),
     workers: count('workers', 64),
     bodyBytes: count('bytes', 128),
     rounds: count('rounds', 3)
