@@ -10,6 +10,7 @@ import {
   SendStatus,
   SessionCredentials,
   type SessionCredentialsInit,
+  SimpleConsumer,
   TransactionProducer
 } from '../../ts/index.js'
 import { RemotingClient } from '../../ts/remoting/remoting-client.js'
@@ -96,6 +97,39 @@ describe("our client on Apache's broker with ACL 2.0", () => {
     assert.equal(error.responseCode, 16)
     return error.cause
   }
+
+  it("POP needs Sub on the topic and the group, and on its retry topic's name to change a redelivered message", async () => {
+    await using admin = new Admin({ namesrvAddr: nameServer.address, credentials: ADMIN, mqClientApiTimeout: 30_000 })
+    await admin.start()
+    const credentials = { accessKey: 'worker', secretKey: 'the-secret-of-worker' }
+    const allow = (...resources: string[]) =>
+      admin.access.allow(
+        'User:worker',
+        resources.map(resource => ({ resource, actions: ['Sub'], decision: 'Allow' }))
+      )
+    await admin.topics.create('Jobs')
+    await admin.access.createUser('worker', { password: credentials.secretKey })
+    await allow('Topic:Jobs', 'Group:workers')
+    await using sender = producer(ADMIN)
+    await sender.start()
+    await until('the topic has a route', () => sender.send({ topic: 'Jobs', body: 'a' }))
+    await using consumer = new SimpleConsumer({
+      namesrvAddr: nameServer.address,
+      consumerGroup: 'workers',
+      credentials,
+      retry: { attempts: 3 },
+      invisibleTimeMs: 600_000,
+      mqClientApiTimeout: 30_000
+    })
+    consumer.subscribe('Jobs')
+    await consumer.start()
+    await consumer.nack((await consumer.receive({ waitMs: 60_000 }))[0]!, { delayMs: 0 })
+    const [retry] = await consumer.receive({ waitMs: 60_000 })
+    await assert.rejects(consumer.changeInvisibleTime(retry!, 60_000), /Group:workers_Jobs/)
+    await allow('Group:workers_Jobs')
+    await until('the permission applies', () => consumer.changeInvisibleTime(retry!, 60_000).then(() => true))
+    assert.equal(await consumer.ack(retry!), true)
+  })
 
   it('an admin client makes a user, allows it a topic, and takes that back', async () => {
     await using admin = new Admin({ namesrvAddr: nameServer.address, credentials: ADMIN })
