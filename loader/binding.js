@@ -1,12 +1,21 @@
 'use strict'
 
-/** Loads the addon through the loader that napi-rs generates, and says what to do where that finds none. */
+/** Loads the addon through the loader that napi-rs generates, and explains how to fix a failure. */
 
 const BUILD =
-  'To build one, with Rust: `npm run build` in a clone, elsewhere ' +
-  '`npm install git+https://github.com/rocketmq-native/rocketmq-native.git`'
+  'To build it with Rust, run `npm run build` in a clone, or ' +
+  '`npm install git+https://github.com/rocketmq-native/rocketmq-native.git` in your project'
 
-/** The loader tells only that it found nothing: what it met in each place hangs behind that, the last place first. */
+const BUNDLED =
+  'rocketmq-native was bundled without its native addon. Mark the package as external, and deploy it in node_modules. ' +
+  'esbuild: --external:rocketmq-native; ' +
+  "webpack: externals: { 'rocketmq-native': 'commonjs rocketmq-native' }; " +
+  "Next.js: serverExternalPackages: ['rocketmq-native']"
+
+/** Bundlers replace `module` with an object of their own, which has no file name. */
+const isBundled = typeof module.filename !== 'string'
+
+/** The generated loader chains the error of each location as `cause`, the last location first. */
 function reasonsOf(error) {
   const reasons = []
   for (let { cause } = error; cause; cause = cause.cause) reasons.unshift(cause.message)
@@ -14,13 +23,13 @@ function reasonsOf(error) {
 }
 
 function explanation(reasons) {
+  if (isBundled) return BUNDLED
   const broken = reasons.find(reason => !reason.startsWith('Cannot find module'))
-  if (broken !== undefined) return `the addon of rocketmq-native does not load: ${broken.split('\n')[0]}. ${BUILD}`
+  if (broken !== undefined) return `the addon of rocketmq-native failed to load: ${broken.split('\n')[0]}. ${BUILD}`
   const { optionalDependencies = {} } = require('../package.json')
   const addon = Object.keys(optionalDependencies).find(name => reasons.some(reason => reason.includes(`'${name}'`)))
-  if (addon === undefined)
-    return `there is no addon of rocketmq-native for ${process.platform}-${process.arch}. ${BUILD}`
-  const why = 'npm leaves it out with --omit=optional, and with a lock file made on another system'
+  if (addon === undefined) return `rocketmq-native has no addon for ${process.platform}-${process.arch}. ${BUILD}`
+  const why = 'npm skips it with --omit=optional, or with a lock file from another platform'
   return `the package ${addon} is not installed (${why}). Run: npm install ${addon}@${optionalDependencies[addon]}`
 }
 
@@ -29,3 +38,5 @@ try {
 } catch (cause) {
   throw new Error(explanation(reasonsOf(cause)), { cause })
 }
+// A bundler that treats the addon as an asset returns its path instead of loading it.
+if (isBundled && typeof module.exports.crc32 !== 'function') throw new Error(BUNDLED)
