@@ -91,9 +91,11 @@ describe('the console', () => {
       try {
         assert.match((await ask(`${readOnly.url}/`)).text, /name="token" content=""/)
         const headers = { origin: readOnly.url, 'x-console-token': '' }
-        const { status, text } = await ask(`${readOnly.url}${replay}`, headers, 'POST')
-        assert.equal(status, 403)
-        assert.match(text, /read-only: start it with --console-write/)
+        for (const path of [replay, '/api/messages/publish?topic=T', '/api/offsets/reset?group=G&topic=T&to=end']) {
+          const { status, text } = await ask(`${readOnly.url}${path}`, headers, 'POST')
+          assert.equal(status, 403)
+          assert.match(text, /read-only: start it with --console-write/)
+        }
       } finally {
         await readOnly.close()
       }

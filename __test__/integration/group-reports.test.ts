@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { after, before, describe, it } from 'node:test'
-import { stateOf } from '../../ts/console/lag-watch.js'
+import { stateOf } from '../../ts/console/monitor.js'
 import {
   Admin,
   LitePullConsumer,

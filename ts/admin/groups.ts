@@ -9,6 +9,7 @@ import { GROUP_DEFAULTS, checkedGroup, givenGroupSettings, groupConfig, isGroupO
 import type { GroupLag, QueueTimeSpan } from './lag.js'
 import { readConsumedTopics, readLag, readTimeSpans } from './lag.js'
 import { readPages } from './pages.js'
+import { REPLAY_LOG_PREFIX } from './replay-log.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice } from './requests.js'
 import { isChosen, orIfUnsupported } from './requests.js'
 import type { TopicAdmin } from './topics.js'
@@ -117,14 +118,15 @@ export class GroupAdmin {
     )
     this.#seen.delete(group)
     if (options.brokers !== undefined) return
-    for (const topic of [retryTopicOf(group), deadLetterTopicOf(group)]) {
+    for (const topic of [retryTopicOf(group), deadLetterTopicOf(group), REPLAY_LOG_PREFIX + group]) {
       try {
         await this.#topics.delete(topic, {
           signal: options.signal,
           ...(options.cluster && { cluster: options.cluster })
         })
       } catch (error) {
-        if (!(error instanceof RouteError)) throw error
+        // The topic does not exist, or cannot because its name would be too long.
+        if (!(error instanceof RouteError || error instanceof InvalidArgumentError)) throw error
       }
     }
   }

@@ -5,7 +5,7 @@ import { compareMessageQueues } from '../message/message-queue.js'
 import { RequestCode } from '../remoting/request-code.js'
 import { ResponseBody } from './response-body.js'
 import { readMembers } from './group-members.js'
-import { readQueue } from './read-queue.js'
+import { readMessage } from './read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
 import { orIfUnsupported } from './requests.js'
 
@@ -200,11 +200,8 @@ async function readAge(
   { queue, brokerOffset, lag }: QueueLag,
   options: AdminCallOptions
 ): Promise<number | undefined> {
-  const oldest = brokerOffset.sub(lag)
-  for await (const { storeTimestamp } of readQueue(requests, queue, oldest, oldest.add(1), options)) {
-    return Math.max(0, Date.now() - storeTimestamp)
-  }
-  return undefined
+  const oldest = await readMessage(requests, queue, brokerOffset.sub(lag), options)
+  return oldest && Math.max(0, Date.now() - oldest.storeTimestamp)
 }
 
 async function readStats(

@@ -1,6 +1,4 @@
-import Long from 'long'
 import { checkedSignal } from '../abort-listeners.js'
-import { abortable } from '../client/abortable.js'
 import type { CMResult, ConsumeMessageDirectlyResult } from '../client/consumer-info.js'
 import { CM_RESULTS } from '../client/consumer-info.js'
 import { checkQueue, toTimestamp } from '../client/queue-queries.js'
@@ -8,19 +6,24 @@ import { findMessage, findMessagesByKey } from '../client/stored-messages.js'
 import { checkSendTopic, checkTopic } from '../client/validators.js'
 import { InvalidArgumentError, quoted, toError } from '../errors.js'
 import { MessageExt } from '../message/message-ext.js'
-import { MessageQueue } from '../message/message-queue.js'
+import type { MessageQueue } from '../message/message-queue.js'
+import type { MessageInit } from '../message/message.js'
+import { Message } from '../message/message.js'
 import type { LongLike } from '../message/record.js'
 import { toLong } from '../message/record.js'
-import { deadLetterTopicOf } from '../message/topics.js'
 import { RequestCode } from '../remoting/request-code.js'
 import { subscribeQueues } from '../route/topic-route-data.js'
 import { ResponseBody } from './response-body.js'
 import type { ClientAdmin } from './clients.js'
+import { DeadLetterQueue, deadLetterQueuesOf } from './dead-letter-queue.js'
+import type { FailureReason } from './failure-reasons.js'
+import { countReasons } from './failure-reasons.js'
 import type { GroupAdmin } from './groups.js'
 import type { OffsetAdmin } from './offsets.js'
-import { TOOLS_GROUP, queueOf, readQueue } from './read-queue.js'
-import { GroupRedelivery, requireOrigin, sendCopy } from './redelivery.js'
-import { lockForReplay } from './replay-lock.js'
+import { queueOf, readQueue } from './read-queue.js'
+import { GroupRedelivery, republish, sendCopy, sendMessage } from './redelivery.js'
+import type { ReplayOptions, ReplaySelection } from './replay.js'
+import { replayDeadLetters } from './replay.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
 import type { TopicAdmin } from './topics.js'
 import type { MessageTrack } from './track.js'
@@ -34,16 +37,15 @@ export interface ReadOptions extends AdminCallOptions {
   readonly end?: Date | number
 }
 
-/** Where a dead letter goes. */
-export interface ReplayOptions extends AdminCallOptions {
-  /**
-   * Redelivers only to the group that failed, through its retry topic. A running orderly group gets the message after the first
-   * delay level, with its attempts still counted.
-   * @default false
-   */
-  readonly onlyGroup?: boolean
+/** Which dead letters of a group are read. */
+export interface DeadLetterOptions extends AdminCallOptions {
+  /** Includes those that were replayed. @default false */
+  readonly all?: boolean
+  /** Reads only this many of the newest in each dead-letter queue; a group has one queue per broker. @default no limit */
+  readonly last?: number
 }
 
+const REASONS_SAMPLE = 10_000
 const CONSUME_DIRECTLY_MS = 15_000
 
 /** Stored messages; `admin.messages`. */
@@ -160,9 +162,27 @@ export class MessageAdmin {
   }
 
   /**
-   * Sends a copy of a message: body, tags, keys and properties of the program. All groups of the topic get it.
+   * Publishes one message, for tools that have no producer. It is sent without delay, hooks or tracing.
    *
-   * @param options another `topic`. @default that of the message
+   * @returns its `msgId`
+   * @throws InvalidArgumentError if the message is invalid
+   */
+  async publish(
+    message: Pick<MessageInit, 'topic' | 'body' | 'tags' | 'keys' | 'orderingKey' | 'properties'>,
+    options: AdminCallOptions = {}
+  ): Promise<string> {
+    const created = new Message(message)
+    checkSendTopic(created.topic)
+    if (created.body.length === 0) throw new InvalidArgumentError('the message body is empty')
+    if (created.delayed) throw new InvalidArgumentError('publish() does not support delays: use a Producer')
+    return (await sendMessage(this.#requests, created, options)).msgId
+  }
+
+  /**
+   * Sends a copy of a message with its body, tags, keys and user properties. Every group that subscribes to the topic gets it.
+   * The copy has the first message's id in the property `__ORIGINAL_MSG_ID`.
+   *
+   * @param options `topic` sends it to another topic
    * @returns the `msgId` of the copy
    */
   async resend(message: MessageExt, options: AdminCallOptions & { readonly topic?: string } = {}): Promise<string> {
@@ -171,32 +191,37 @@ export class MessageAdmin {
     return (await sendCopy(this.#requests, checkMessage(message), topic, '', options)).msgId
   }
 
-  /**
-   * What a group has given up, the oldest first.
-   *
-   * @param options with `all` also those that {@link replay} has sent back
-   */
-  async *deadLetters(
-    group: string,
-    options: AdminCallOptions & { readonly all?: boolean } = {}
-  ): AsyncGenerator<MessageExt, void, void> {
-    for (const queue of await this.#deadLetterQueues(group, options)) {
-      const [from, to] = await this.#deadLetterRange(queue, options)
-      yield* readQueue(this.#requests, queue, from, to, options)
+  /** The dead letters of a group that were not replayed, oldest first on each broker. `failure` says why each one failed. */
+  async *deadLetters(group: string, options: DeadLetterOptions = {}): AsyncGenerator<MessageExt, void, void> {
+    for (const queue of await deadLetterQueuesOf(this.#requests, group, options)) {
+      const stored = await DeadLetterQueue.load(this.#requests, queue, { ...options, offsetsOnly: options.all })
+      yield* stored.read(options)
     }
   }
 
-  /** How many there are. @param options as those of {@link deadLetters} */
+  /** The number of dead letters that were not replayed. @param options `all` includes the replayed ones */
   async countDeadLetters(group: string, options: AdminCallOptions & { readonly all?: boolean } = {}): Promise<number> {
-    const queues = await this.#deadLetterQueues(group, options)
-    const ranges = await Promise.all(queues.map(queue => this.#deadLetterRange(queue, options)))
-    return ranges.reduce((sum, [from, to]) => sum + to.sub(from).toNumber(), 0)
+    const queues = await deadLetterQueuesOf(this.#requests, group, options)
+    const stored = await Promise.all(
+      queues.map(queue => DeadLetterQueue.load(this.#requests, queue, { ...options, offsetsOnly: options.all }))
+    )
+    return stored.reduce((sum, { pending }) => sum + pending, 0)
   }
 
-  /** Sends one dead letter of a group back to the topic that it came from. @returns the `msgId` of the copy */
+  /** Counts the dead letters of a group by failure reason, the most frequent first. @param options `last` defaults to 10,000 */
+  deadLetterReasons(group: string, options: DeadLetterOptions = {}): Promise<FailureReason[]> {
+    return countReasons(this.deadLetters(group, { ...options, last: options.last ?? REASONS_SAMPLE }))
+  }
+
+  /**
+   * Replays one dead letter without recording it, so a later {@link replay} sends it again. To record it, pass it to `replay()`
+   * in `letters`.
+   *
+   * @returns the `msgId` of the copy
+   */
   async replayOne(message: MessageExt, group: string, options: ReplayOptions = {}): Promise<string> {
-    const topic = requireOrigin(checkMessage(message))
-    if (options.onlyGroup !== true) return (await sendCopy(this.#requests, message, topic, '', options)).msgId
+    checkMessage(message)
+    if (options.onlyGroup !== true) return (await republish(this.#requests, message, options)).msgId
     const redelivery = await GroupRedelivery.open(this.#requests, this.#clients, group, options)
     const { msgId, diverted } = await redelivery.send(message, options)
     if (diverted !== undefined) await redelivery.send(diverted, options)
@@ -204,46 +229,19 @@ export class MessageAdmin {
   }
 
   /**
-   * Sends the dead letters of a group back to the topics that they came from, the oldest first. They stay among the dead letters, and brokers
-   * keep how far this has come: the next call goes on there. A `signal` stops it between two letters.
+   * Replays the dead letters of a group to their original topics, oldest first. Each copy has a new `msgId`, and the original one
+   * in the property `__ORIGINAL_MSG_ID`. The letters stay stored, and brokers record which were replayed, so the next call skips
+   * them. A `signal` stops the replay between two letters.
    *
-   * @param options with `all` those too that were sent back before; `onSent` is told of each
+   * A replay that skips letters, by `filter` or `letters`, records its progress in the topic `%REPLAY%<group>`, which it creates.
+   *
    * @returns how many were sent
    * @throws InvalidArgumentError while another replay works on the group, and with `onlyGroup` when the connected members do not
    *   read their retry topic (pull consumers, broadcasting groups)
    */
-  async replay(
-    group: string,
-    options: ReplayOptions & { readonly all?: boolean; readonly onSent?: (message: MessageExt) => void } = {}
-  ): Promise<number> {
-    const { brokerApi } = this.#requests.instance
-    const queues = await this.#deadLetterQueues(group, options)
-    const redelivery =
-      options.onlyGroup === true && queues.length > 0
-        ? await GroupRedelivery.open(this.#requests, this.#clients, group, options)
-        : undefined
-    const passes: { queue: MessageQueue; end?: Long }[] = queues.map(queue => ({ queue }))
-    let sent = 0
-    for (const { queue, end } of passes) {
-      const address = await this.#requests.masterAddress(queue, options)
-      await using lock = await lockForReplay(this.#requests, address, queue)
-      const [from, to] = await this.#deadLetterRange(queue, end === undefined ? options : { ...options, all: false })
-      for await (const message of readQueue(this.#requests, queue, from, end ?? to, options)) {
-        await abortable('sending dead letters back', lock.hold(), options.signal)
-        // No signal from here on: a copy in flight arrives anyway, and unless that is recorded the next call sends it again.
-        const diverted = (await redelivery?.send(message, {}))?.diverted
-        if (redelivery === undefined) await this.replayOne(message, group)
-        const next = message.queueOffset.add(1)
-        await brokerApi.updateConsumerOffset(address, TOOLS_GROUP, queue, next, this.#requests.limits({}))
-        if (diverted === undefined) {
-          options.onSent?.(message)
-          sent++
-        } else {
-          passes.push({ queue: queueOf(diverted), end: diverted.queueOffset.add(1) })
-        }
-      }
-    }
-    return sent
+  async replay(group: string, options: ReplayOptions & ReplaySelection = {}): Promise<number> {
+    options.letters?.forEach(checkMessage)
+    return replayDeadLetters(this.#requests, this.#clients, group, options)
   }
 
   /**
@@ -261,32 +259,6 @@ export class MessageAdmin {
 
   async #queues(topic: string, options: AdminCallOptions): Promise<MessageQueue[]> {
     return subscribeQueues(topic, await this.#topics.route(topic, options))
-  }
-
-  /** None while the group has given up nothing: there is no such topic then. */
-  async #deadLetterQueues(group: string, options: AdminCallOptions): Promise<MessageQueue[]> {
-    const topic = deadLetterTopicOf(group)
-    checkTopic(topic)
-    const route = await this.#requests.instance.nameServerApi.getTopicRoute(topic, this.#requests.limits(options))
-    return (route?.queueDatas ?? []).flatMap(({ brokerName, readQueueNums }) =>
-      Array.from({ length: readQueueNums }, (_, id) => new MessageQueue(topic, brokerName, id))
-    )
-  }
-
-  async #deadLetterRange(
-    queue: MessageQueue,
-    options: AdminCallOptions & { readonly all?: boolean }
-  ): Promise<[from: Long, to: Long]> {
-    const { instance } = this.#requests
-    const address = await this.#requests.masterAddress(queue, options)
-    const limits = this.#requests.limits(options)
-    const [min, max, replayed = Long.ZERO] = await Promise.all([
-      instance.brokerApi.minOffset(address, queue, limits),
-      instance.brokerApi.maxOffset(address, queue, limits),
-      options.all === true ? undefined : instance.brokerApi.queryConsumerOffset(address, TOOLS_GROUP, queue, limits)
-    ])
-    // An offset beyond the end is left over from a dead-letter topic that was deleted.
-    return [replayed.gt(min) && replayed.lte(max) ? replayed : min, max]
   }
 }
 

@@ -25,6 +25,12 @@ export interface QueuePosition {
   readonly offset: Long
 }
 
+/** How a reset would move a group in one queue. */
+export interface OffsetMove extends QueuePosition {
+  /** The offset of the next message that the group would get without the reset. */
+  readonly from: Long
+}
+
 /** Where a member of a group is in a queue. */
 export interface MemberPosition extends QueuePosition {
   readonly clientId: string
@@ -107,6 +113,32 @@ export class OffsetAdmin {
     await this.#checkReachesAll(group, members, brokers, options)
     const positions = await Promise.all(brokers.map(broker => this.#reset(broker, group, topic, timestamp, options)))
     return positions.flat().sort((a, b) => compareMessageQueues(a.queue, b.queue))
+  }
+
+  /**
+   * Where {@link reset} would move a group, without changing anything.
+   *
+   * @throws RouteError if the topic does not exist or a master is down
+   */
+  async previewReset(
+    group: string,
+    topic: string,
+    to: Date | number | 'begin' | 'end',
+    options: AdminCallOptions = {}
+  ): Promise<OffsetMove[]> {
+    const [lag, { queues }] = await Promise.all([
+      this.#groups.lag(group, { ...options, topic }),
+      this.#topics.stats(topic, options)
+    ])
+    // Not the committed offset, which may point at messages that have expired.
+    const current = new Map(lag.queues.map(each => [each.queue.key, each.brokerOffset.sub(each.lag)]))
+    return Promise.all(
+      queues.map(async ({ queue, minOffset, maxOffset }) => ({
+        queue,
+        from: current.get(queue.key) ?? minOffset,
+        offset: to === 'begin' ? minOffset : to === 'end' ? maxOffset : await this.search(queue, to, options)
+      }))
+    )
   }
 
   /**

@@ -66,6 +66,17 @@ export async function* readQueue(
   }
 }
 
+/** The message at an offset; undefined if it is not stored. */
+export async function readMessage(
+  requests: AdminRequests,
+  queue: MessageQueue,
+  offset: Long,
+  options: AdminCallOptions
+): Promise<MessageExt | undefined> {
+  for await (const message of readQueue(requests, queue, offset, offset.add(1), options)) return message
+  return undefined
+}
+
 /** The queue in which a message is stored. */
 export function queueOf({ topic, brokerName, queueId }: MessageExt): MessageQueue {
   return new MessageQueue(topic, brokerName, queueId)

@@ -12,11 +12,12 @@ import {
 import type { MessageExt } from '../message/message-ext.js'
 import { createUniqueId } from '../message/message-id.js'
 import { Message } from '../message/message.js'
-import { MessageConst, RESERVED_PROPERTIES, encodeProperty } from '../message/properties.js'
+import { MessageConst, encodeProperty } from '../message/properties.js'
 import { COMPRESSION_FLAGS } from '../message/sys-flag.js'
 import { deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
 import type { ClientAdmin } from './clients.js'
 import { readMembers } from './group-members.js'
+import { ORIGINAL_MSG_ID, originOf, userProperties } from './message-content.js'
 import { queueOf } from './read-queue.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
 
@@ -25,47 +26,53 @@ const MAX_RECONSUME_TIMES = 16
 /** The shortest delay, and no limit that the dead letter has reached already. */
 const SEND_BACK = { delayLevel: 1, maxReconsumeTimes: 2 ** 31 - 1 }
 
-/** The topic that a dead letter came from. */
-export function originOf(message: MessageExt): string | undefined {
-  return message.getProperty(MessageConst.RETRY_TOPIC) ?? message.getProperty('DLQ_ORIGIN_TOPIC')
-}
-
-/** As {@link originOf}. @throws InvalidArgumentError when the message does not name it */
-export function requireOrigin(message: MessageExt): string {
+/** @throws InvalidArgumentError if the message does not name its original topic */
+function requireOrigin(message: MessageExt): string {
   const topic = originOf(message)
   if (topic !== undefined) return topic
-  throw new InvalidArgumentError(`message ${message.msgId} does not name its topic; resend() takes one`)
+  throw new InvalidArgumentError(`message ${message.msgId} does not name its original topic: use resend() with a topic`)
 }
 
-/**
- * Sends body, tags, keys and user properties of a message as a new one, and returns the ids of the copy.
- *
- * @param systemProperties encoded properties that programs may not set
- */
-export async function sendCopy(
+interface SentIds {
+  readonly msgId: string
+  readonly offsetMsgId: string
+}
+
+/** Sends a new message. @param extra flags and encoded properties that applications cannot set */
+export async function sendMessage(
+  requests: AdminRequests,
+  message: Message,
+  { signal }: AdminCallOptions,
+  extra = { sysFlag: 0, properties: '' }
+): Promise<SentIds> {
+  const { topic, flag, body, orderingKey } = message
+  const msgId = createUniqueId(Date.now())
+  const properties = message.encodeProperties(msgId) + extra.properties
+  const fields = { sysFlag: extra.sysFlag, flag, bornTimestampMs: Date.now(), properties, body, reconsumeTimes: 0 }
+  if (checkedSignal(signal)?.aborted === true) throw new AbortedError('sending the message', signal!)
+  const sent = requests.instance.innerProducer.send(topic, fields, MAX_RECONSUME_TIMES, orderingKey)
+  return { msgId, offsetMsgId: await abortable('sending the message', sent, signal) }
+}
+
+/** Sends the body, tags, keys and user properties of a message as a new one. It keeps the first `msgId` in a property. */
+export function sendCopy(
   requests: AdminRequests,
   message: MessageExt,
   topic: string,
   systemProperties: string,
-  { signal }: AdminCallOptions
-): Promise<{ msgId: string; offsetMsgId: string }> {
-  const { body, tags, keys, flag, properties } = message
-  const own = [...properties].filter(([name]) => !RESERVED_PROPERTIES.has(name) && name !== MessageConst.SHARDING_KEY)
-  const orderingKey = message.getProperty(MessageConst.SHARDING_KEY)
-  const copy = new Message({ topic, body, tags, keys, flag, orderingKey, properties: Object.fromEntries(own) })
-  const msgId = createUniqueId(Date.now())
-  const fields = {
-    // Keeps the compression type, and the flag of a body that could not be decompressed.
-    sysFlag: message.sysFlag & COMPRESSION_FLAGS,
-    flag,
-    bornTimestampMs: Date.now(),
-    properties: copy.encodeProperties(msgId) + systemProperties,
-    body: copy.body,
-    reconsumeTimes: 0
-  }
-  if (checkedSignal(signal)?.aborted === true) throw new AbortedError('sending the copy', signal!)
-  const sent = requests.instance.innerProducer.send(topic, fields, MAX_RECONSUME_TIMES, orderingKey)
-  return { msgId, offsetMsgId: await abortable('sending the copy', sent, signal) }
+  options: AdminCallOptions
+): Promise<SentIds> {
+  const { body, tags, keys, flag, orderingKey, msgId } = message
+  const properties = { [ORIGINAL_MSG_ID]: msgId, ...userProperties(message.properties) }
+  const copy = new Message({ topic, body, tags, keys, flag, orderingKey, properties })
+  // Keeps the compression type, and the flag of a body that could not be decompressed.
+  const sysFlag = message.sysFlag & COMPRESSION_FLAGS
+  return sendMessage(requests, copy, options, { sysFlag, properties: systemProperties })
+}
+
+/** Sends a copy of a dead letter to its original topic. */
+export function republish(requests: AdminRequests, letter: MessageExt, options: AdminCallOptions): Promise<SentIds> {
+  return sendCopy(requests, letter, requireOrigin(letter), '', options)
 }
 
 /**

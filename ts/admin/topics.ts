@@ -12,6 +12,7 @@ import type { NameServerAdmin } from './name-servers.js'
 import { readPages } from './pages.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice } from './requests.js'
 import { hasResponseCode, isChosen, orIfUnsupported } from './requests.js'
+import { REPLAY_LOG_PREFIX } from './replay-log.js'
 import { putStaticTopic } from './static-topic.js'
 import type { TopicConfig, TopicSettings, WantedConfig } from './topic-settings.js'
 import { checkTopicSettings, givenTopicSettings, topicConfig } from './topic-settings.js'
@@ -46,7 +47,7 @@ export interface QueueEntry {
 }
 
 const ORDER_TOPIC_CONFIG = 'ORDER_TOPIC_CONFIG'
-const SYSTEM_PREFIXES = [RETRY_PREFIX, DEAD_LETTER_PREFIX, '%SYS%', '%LMQ%', 'rmq_sys_']
+const SYSTEM_PREFIXES = [RETRY_PREFIX, DEAD_LETTER_PREFIX, REPLAY_LOG_PREFIX, '%SYS%', '%LMQ%', 'rmq_sys_']
 
 /** The topics of a cluster; `admin.topics`. */
 export class TopicAdmin {

@@ -1,10 +1,12 @@
 import { messagesIn } from '../client/stored-messages.js'
+import type { MessageFailure } from '../message/failure.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { SCHEDULE_TOPIC, deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
+import { DeadLetterQueue } from './dead-letter-queue.js'
 import type { GroupMembers } from './group-members.js'
 import type { GroupAdmin } from './groups.js'
-import { TOOLS_GROUP, queueOf } from './read-queue.js'
+import { queueOf } from './read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
 import { hasResponseCode } from './requests.js'
 
@@ -36,6 +38,8 @@ export interface MessageTrack {
   readonly exceptionDesc?: string
   /** What qualifies the state, for people: how often it failed, whether it was replayed. */
   readonly detail?: string
+  /** Why the last attempt failed, if the consumer recorded it. */
+  readonly failure?: MessageFailure
 }
 
 type State = Omit<MessageTrack, 'group'>
@@ -57,10 +61,15 @@ export async function trackMessage(
   const brokers = await requests.mastersOfGroup(group, options)
   const copiesIn = (topic: string): Promise<MessageExt[]> =>
     findCopies(requests, brokers, topic, message.msgId, options)
-  const isCommitted = async (by: string, stored: MessageExt): Promise<boolean> => {
+  const isCommitted = async (stored: MessageExt): Promise<boolean> => {
     const queue = queueOf(stored)
     const address = await requests.masterAddress(queue, options)
-    const offset = await requests.instance.brokerApi.queryConsumerOffset(address, by, queue, requests.limits(options))
+    const offset = await requests.instance.brokerApi.queryConsumerOffset(
+      address,
+      group,
+      queue,
+      requests.limits(options)
+    )
     return offset?.gt(stored.queueOffset) === true
   }
   const [members, [letter], [retry], scheduled] = await Promise.all([
@@ -70,23 +79,27 @@ export async function trackMessage(
     copiesIn(SCHEDULE_TOPIC)
   ])
   if (letter !== undefined) {
-    return { trackType: 'DEAD_LETTER', ...((await isCommitted(TOOLS_GROUP, letter)) && { detail: 'replayed since' }) }
+    const isPending = (await DeadLetterQueue.load(requests, queueOf(letter), options)).isPending(
+      letter.queueOffsetNumber
+    )
+    const { failure } = letter
+    return { trackType: 'DEAD_LETTER', ...(!isPending && { detail: 'replayed since' }), ...(failure && { failure }) }
   }
   const delayed = scheduled.find(copy => copy.getProperty('REAL_TOPIC') === retryTopicOf(group))
   if (delayed !== undefined && delayed.reconsumeTimes > (retry?.reconsumeTimes ?? 0))
     return afterFailures('RETRYING', delayed)
-  if (retry !== undefined) return afterFailures((await isCommitted(group, retry)) ? 'CONSUMED' : 'RETRYING', retry)
+  if (retry !== undefined) return afterFailures((await isCommitted(retry)) ? 'CONSUMED' : 'RETRYING', retry)
 
   if (members === undefined) return { trackType: 'NOT_ONLINE' }
   if (members.consumeType === 'CONSUME_ACTIVELY') return { trackType: 'PULL' }
   if (members.consumeType !== 'CONSUME_PASSIVELY') return { trackType: 'UNKNOWN' }
   if (members.messageModel === 'BROADCASTING') return { trackType: 'CONSUME_BROADCASTING' }
-  if (!(await isCommitted(group, message))) return { trackType: 'NOT_CONSUME_YET' }
+  if (!(await isCommitted(message))) return { trackType: 'NOT_CONSUME_YET' }
   return committedState(members, message, (await copiesIn(message.topic)).length > 0)
 }
 
-function afterFailures(trackType: TrackType, { reconsumeTimes }: MessageExt): State {
-  return { trackType, detail: `attempt ${reconsumeTimes + 1}` }
+function afterFailures(trackType: TrackType, { reconsumeTimes, failure }: MessageExt): State {
+  return { trackType, detail: `attempt ${reconsumeTimes + 1}`, ...(failure && { failure }) }
 }
 
 function committedState({ subscriptions }: GroupMembers, { topic, tags = '' }: MessageExt, isIndexed: boolean): State {

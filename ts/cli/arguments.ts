@@ -35,7 +35,33 @@ export function addresses(text: string): readonly string[] {
   }
 }
 
-const SPANS_MS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const
+/** Text that is not blank. An unset shell variable must not turn a filter into "everything". */
+export function nonBlank(text: string): string {
+  if (text.trim() === '') throw new InvalidArgumentError('It must not be blank.')
+  return text
+}
+
+/** Collects a repeatable `name=value` option. */
+export function pairs(text: string, earlier: Readonly<Record<string, string>> = {}): Record<string, string> {
+  const at = text.indexOf('=')
+  if (at < 1) throw new InvalidArgumentError('It must be name=value.')
+  return { ...earlier, [text.slice(0, at)]: text.slice(at + 1) }
+}
+
+const SPANS_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const
+
+function spanMs(text: string): number | undefined {
+  const [, count, unit] = /^(\d{1,9})(ms|[smhd])$/.exec(text) ?? []
+  return count === undefined ? undefined : Number(count) * SPANS_MS[unit as keyof typeof SPANS_MS]
+}
+
+/** A duration such as `30s`, in milliseconds. */
+export function duration(text: string): number {
+  const ms = spanMs(text)
+  if (ms === undefined)
+    throw new InvalidArgumentError('It must be a whole number with a unit: 500ms, 30s, 10m, 2h or 1d.')
+  return ms
+}
 
 /**
  * A time in milliseconds since 1970, given as `now`, as `10m` ago (s, m, h, d), as `10:30` of the last 24 hours, as a date in the form of ISO
@@ -43,8 +69,8 @@ const SPANS_MS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const
  */
 export function time(text: string, nowMs = Date.now()): number {
   if (text === 'now') return nowMs
-  const [, count, unit] = /^(\d{1,9})([smhd])$/.exec(text) ?? []
-  if (count !== undefined) return nowMs - Number(count) * SPANS_MS[unit as keyof typeof SPANS_MS]
+  const agoMs = spanMs(text)
+  if (agoMs !== undefined) return nowMs - agoMs
   // Fewer digits are seconds, as `date +%s` prints them. As milliseconds they would move a group to 1970.
   if (/^\d{12,16}$/.test(text)) return Number(text)
   const clock = /^(\d{1,2}):(\d{2})(?::(\d{2}))?$/

@@ -4,6 +4,7 @@ import { whole } from './arguments.js'
 import type { ConnectionFlags } from './connection.js'
 import { clientCommand, connectionOf } from './connection.js'
 import { counted } from '../format.js'
+import { jsonOf } from './message-json.js'
 import { exitOnOutputError, print, printError, stopSignal, untilStopped, warn } from './terminal.js'
 
 interface Options extends ConnectionFlags {
@@ -71,28 +72,4 @@ function textLine(message: MessageExt): string {
 
 function jsonLine(message: MessageExt): string {
   return JSON.stringify(jsonOf(message))
-}
-
-/** All there is of a message, as JSON. */
-export function jsonOf(message: MessageExt): object {
-  const { topic, brokerName, queueId, queueOffset, msgId, reconsumeTimes, bornHost, body } = message
-  return {
-    topic,
-    brokerName,
-    queueId,
-    queueOffset: queueOffset.toString(),
-    msgId,
-    reconsumeTimes,
-    bornHost,
-    bornTimestamp: message.bornTimestamp,
-    storeTimestamp: message.storeTimestamp,
-    properties: Object.fromEntries(message.properties),
-    ...bodyOf(body)
-  }
-}
-
-/** As text where it is UTF-8, else in base64. */
-function bodyOf(body: Buffer): { body: string } | { bodyBase64: string } {
-  const text = body.toString()
-  return Buffer.from(text).equals(body) ? { body: text } : { bodyBase64: body.toString('base64') }
 }

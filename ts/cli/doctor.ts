@@ -3,8 +3,7 @@ import type { AdminCommandOptions } from './admin/command.js'
 import { adminCommand, withAdmin } from './admin/command.js'
 import { whole } from './arguments.js'
 import type { Finding } from '../doctor/finding.js'
-import { examineReplication } from '../doctor/replication.js'
-import { fault } from '../doctor/finding.js'
+import { unexamined } from '../doctor/finding.js'
 import { counted } from '../format.js'
 import { inFlagTerms, print, printError } from './terminal.js'
 
@@ -30,16 +29,14 @@ export function doctorCommand(): Command {
     .action(run)
 }
 
-/** People call the doctor when servers fail, so a failure must not end the report. */
-function unexamined(what: string): (error: Error) => Finding[] {
-  return error => [fault(`${what} cannot be examined: ${error.message}`, 'fix that, and run doctor again')]
-}
-
 async function run(options: Options): Promise<void> {
   const { topic, group, seconds, json } = options
   await withAdmin(options, async admin => {
-    const [{ examineBrokers, examineNameServers }, { examineTopic }, { examineGroup, examineGroupAtProxy }] =
-      await Promise.all([import('../doctor/servers.js'), import('../doctor/topic.js'), import('../doctor/group.js')])
+    const [{ examineCluster }, { examineTopic }, { examineGroup, examineGroupAtProxy }] = await Promise.all([
+      import('../doctor/cluster.js'),
+      import('../doctor/topic.js'),
+      import('../doctor/group.js')
+    ])
     const all: Finding[] = []
     const report = (findings: readonly Finding[]): void => {
       all.push(...findings)
@@ -49,14 +46,11 @@ async function run(options: Options): Promise<void> {
         if (advice !== undefined) print(`        -> ${advice}`)
       }
     }
-    const { findings, brokers, isProxy } = await examineNameServers(admin)
-    report(findings)
-    report(await examineBrokers(admin, brokers))
-    report(await examineReplication(admin, brokers))
-    if ((brokers.length > 0 || isProxy) && topic !== undefined) {
+    const { hasBrokers, isProxy } = await examineCluster(admin, report)
+    if ((hasBrokers || isProxy) && topic !== undefined) {
       report(await examineTopic(admin, topic).catch(unexamined(`topic ${topic}`)))
     }
-    if (brokers.length > 0 && group !== undefined) {
+    if (hasBrokers && group !== undefined) {
       if (process.stderr.isTTY) printError(`        watching group ${group} for ${seconds} s`)
       report(await examineGroup(admin, group, topic, seconds * 1_000).catch(unexamined(`group ${group}`)))
     } else if (isProxy && group !== undefined) {

@@ -21,7 +21,7 @@ export async function* linesOf(input: AsyncIterable<Buffer>, maxBytes: number): 
       start = at + 1
     }
     line = Buffer.concat([line, bytes.subarray(start)])
-    if (line.length > maxBytes) throw new Error(`a line of standard input has more than ${maxBytes} bytes`)
+    if (line.length > maxBytes) throw new Error(`an input line has more than ${maxBytes} bytes`)
   }
   if (line.length > 0) yield line
 }

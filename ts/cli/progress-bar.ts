@@ -1,4 +1,3 @@
-import type { Progress } from '../store/inspect.js'
 import { percentOf, progressLine } from './progress-line.js'
 import { size } from '../format.js'
 
@@ -14,7 +13,15 @@ export class ProgressBar {
     this.#format = format
   }
 
-  readonly update: Progress = (done, total) => {
+  /** @param total undefined if unknown, which shows only the count */
+  readonly update = (done: number, total: number | undefined): void => {
+    if (total === undefined) {
+      if (this.#shown) process.stderr.write(`\r${this.#format(done)}\u001b[K`)
+      this.#last = 0
+      return
+    }
+    // More may arrive than was counted at the start.
+    total = Math.max(total, done)
     const percent = percentOf(done, total)
     if (!this.#shown || percent === this.#last) return
     this.#last = percent
@@ -27,5 +34,9 @@ export class ProgressBar {
   end(): void {
     if (this.#shown && this.#last >= 0) process.stderr.write('\r\u001b[K')
     this.#last = -1
+  }
+
+  [Symbol.dispose](): void {
+    this.end()
   }
 }

@@ -1,7 +1,7 @@
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { isUtf8 } from 'node:buffer'
 import type { Producer } from '../producer/producer.js'
-import { encoding, whole } from './arguments.js'
+import { duration, encoding, pairs, whole } from './arguments.js'
 import type { ConnectionFlags } from './connection.js'
 import { clientCommand, connectionOf } from './connection.js'
 import { inUtf8 } from './encoding.js'
@@ -13,6 +13,11 @@ interface Options extends ConnectionFlags {
   readonly group: string
   readonly tags?: string
   readonly keys?: string
+  readonly orderingKey?: string
+  readonly property?: Readonly<Record<string, string>>
+  /** In milliseconds. */
+  readonly delay?: number
+  readonly delayLevel?: number
   readonly count: number
   readonly encoding?: string
 }
@@ -32,6 +37,14 @@ export function sendCommand(): Command {
     .option('-g, --group <group>', 'producer group', 'rocketmq-native-cli')
     .option('--tags <tag>', 'tag to be filtered by')
     .option('--keys <keys>', 'keys to be found by, separated by blanks')
+    .option('--ordering-key <key>', 'messages with the same key go to one queue, in order')
+    .option('-p, --property <name=value>', 'user property; can be repeated', pairs)
+    .option('--delay <duration>', 'deliver after this time: 30s, 10m, 2h or 1d', duration)
+    .addOption(
+      new Option('--delay-level <n>', 'deliver after this delay level, from 1; works on 4.x brokers')
+        .argParser(whole(1, 1_000))
+        .conflicts('delay')
+    )
     .option('--count <n>', 'send each message this many times', whole(1, 1_000_000_000), 1)
     .option(
       '--encoding <name>',
@@ -44,7 +57,13 @@ export function sendCommand(): Command {
 
 async function run(body: string | undefined, options: Options): Promise<void> {
   exitOnOutputError()
-  for (const text of [body, options.tags, options.keys]) {
+  for (const text of [
+    body,
+    options.tags,
+    options.keys,
+    options.orderingKey,
+    ...Object.entries(options.property ?? {}).flat()
+  ]) {
     // Node.js puts this in the place of what it cannot read.
     if (text?.includes('\ufffd')) throw new Error('an argument is not in UTF-8; standard input takes any bytes')
   }
@@ -60,20 +79,31 @@ async function run(body: string | undefined, options: Options): Promise<void> {
     await send(producer, body, options)
     return
   }
-  let isToldOf = false
+  let hasWarned = false
   for await (const line of linesOf(inUtf8(process.stdin, options.encoding), producer.options.maxMessageSize)) {
     if (line.length === 0) continue
-    if (!isToldOf && !isUtf8(line)) {
-      isToldOf = true
+    if (!hasWarned && !isUtf8(line)) {
+      hasWarned = true
       printError('a line is not in UTF-8 and sent as it is; --encoding latin1 or another makes it UTF-8')
     }
     await send(producer, line, options)
   }
 }
 
-async function send(producer: Producer, body: string | Buffer, { topic, tags, keys, count }: Options): Promise<void> {
+async function send(producer: Producer, body: string | Buffer, options: Options): Promise<void> {
+  const {
+    topic,
+    tags,
+    keys,
+    orderingKey,
+    property: properties,
+    delay: delayMs,
+    delayLevel: delayTimeLevel,
+    count
+  } = options
+  const message = { topic, body, tags, keys, orderingKey, properties, delayMs, delayTimeLevel }
   for (let i = 0; i < count; i++) {
-    const { sendStatus, msgId, messageQueue, queueOffset } = await producer.send({ topic, body, tags, keys })
+    const { sendStatus, msgId, messageQueue, queueOffset } = await producer.send(message)
     print(`${sendStatus} ${msgId} ${messageQueue.brokerName} ${messageQueue.queueId} ${queueOffset.toString()}`)
   }
 }

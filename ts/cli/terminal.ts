@@ -10,7 +10,7 @@ import { shortened } from '../errors.js'
 export const CONTROL_CHARACTERS = /[\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu
 
 /** A line with JSON's escapes for what is {@link CONTROL_CHARACTERS}: JSON stays the same value. */
-function escapeControls(line: string): string {
+export function escapeControls(line: string): string {
   return line.replaceAll(CONTROL_CHARACTERS, character => {
     const escaped = JSON.stringify(character).slice(1, -1)
     return escaped === character ? `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}` : escaped

@@ -1,43 +1,59 @@
 import type { Admin } from '../admin/admin.js'
 import type { AdminCallOptions } from '../admin/requests.js'
 import { listBrokers } from './brokers.js'
-import { listDeadLetters, replay } from './dead-letters.js'
+import { listDeadLetters, replay, showDeadLetters } from './dead-letters.js'
 import { listDelayed } from './delayed.js'
 import { listGroups, showGroup } from './groups.js'
-import type { LagWatch } from './lag-watch.js'
 import { listMessages, showMessage, trackMessage } from './messages.js'
+import type { Monitor } from './monitor.js'
+import { previewReset, reset } from './offsets.js'
+import { showOverview } from './overview.js'
+import { publish } from './publish.js'
 import type { Query } from './query.js'
+import { search } from './search.js'
+import { tail } from './tail.js'
 import { listTopics, showTopic } from './topics.js'
 
-/** Answers the page with JSON. */
+/** Handles a GET request, and returns its JSON response. */
 type Read = (query: Query, options: AdminCallOptions) => Promise<unknown>
 
-/** Changes something, and tells how far it is. */
-type Write = (query: Query, options: AdminCallOptions, tell: (progress: unknown) => void) => Promise<unknown>
+/** Handles a POST request. Each progress report, and then the result, is a line of the response. */
+type Write = (
+  query: Query,
+  options: AdminCallOptions,
+  report: (progress: unknown) => void,
+  body: Buffer
+) => Promise<unknown>
 
-/** What the page can ask for, by path. */
+/** The routes of the console, by path. */
 export interface Api {
   readonly reads: ReadonlyMap<string, Read>
   readonly writes: ReadonlyMap<string, Write>
 }
 
-/** The whole of it. */
-export function apiOf(admin: Admin, watch: LagWatch): Api {
+export function apiOf(admin: Admin, monitor: Monitor): Api {
   return {
     reads: new Map<string, Read>([
+      ['/api/overview', async () => showOverview(monitor)],
       ['/api/brokers', (_query, options) => listBrokers(admin, options)],
       ['/api/topics', (query, options) => listTopics(admin, query, options)],
       ['/api/topic', (query, options) => showTopic(admin, query, options)],
-      ['/api/groups', (query, options) => listGroups(admin, watch, query, options)],
-      ['/api/group', (query, options) => showGroup(admin, watch, query, options)],
+      ['/api/groups', (query, options) => listGroups(admin, monitor, query, options)],
+      ['/api/group', (query, options) => showGroup(admin, monitor, query, options)],
       ['/api/messages', (query, options) => listMessages(admin, query, options)],
+      ['/api/messages/tail', (query, options) => tail(admin, query, options)],
+      ['/api/messages/search', (query, options) => search(admin, query, options)],
       ['/api/message', (query, options) => showMessage(admin, query, options)],
       ['/api/message/groups', (query, options) => trackMessage(admin, query, options)],
       ['/api/dead-letters', (query, options) => listDeadLetters(admin, query, options)],
+      ['/api/dead-letters/group', (query, options) => showDeadLetters(admin, query, options)],
+      ['/api/offsets/preview', (query, options) => previewReset(admin, query, options)],
       ['/api/delayed', (query, options) => listDelayed(admin, query, options)]
     ]),
     writes: new Map<string, Write>([
-      ['/api/dead-letters/replay', (query, options, tell) => replay(admin, query, options, tell)]
+      ['/api/dead-letters/replay', (query, options, report) => replay(admin, query, options, report)],
+      ['/api/messages/publish', (query, options, _report, body) => publish(admin, query, body, options)],
+      ['/api/offsets/reset', (query, options) => reset(admin, query, options)]
     ])
   }
 }

@@ -11,11 +11,14 @@ import { InvalidArgumentError, NotSupportedError, RouteError, ServerError, toErr
 import type { Api } from './api.js'
 import { apiOf } from './api.js'
 import { COMMON_HEADERS, contentSecurityPolicy, refusal, writeRefusal } from './guards.js'
-import { LagWatch } from './lag-watch.js'
 import { Login } from './login.js'
+import { Monitor } from './monitor.js'
 import { Query } from './query.js'
 
-/** How a console is made. */
+/** A broker's default `maxMessageSize`. */
+const MAX_BODY_BYTES = 4 * 1024 * 1024
+
+/** Options of a console. */
 export interface ConsoleOptions {
   /** The IP address to listen on. */
   readonly host: string
@@ -33,7 +36,7 @@ export interface ConsoleOptions {
 export class Console {
   readonly #admin: Admin
   readonly #server: Server
-  readonly #watch: LagWatch
+  readonly #monitor: Monitor
   readonly #api: Api
   readonly #host: string
   readonly #scheme: 'http' | 'https'
@@ -44,8 +47,8 @@ export class Console {
 
   private constructor(admin: Admin, { host, write, login, https }: ConsoleOptions) {
     this.#admin = admin
-    this.#watch = new LagWatch(admin)
-    this.#api = apiOf(admin, this.#watch)
+    this.#monitor = new Monitor(admin)
+    this.#api = apiOf(admin, this.#monitor)
     this.#host = host
     this.#scheme = https === undefined ? 'http' : 'https'
     this.#login = login && new Login(login.username, login.password)
@@ -56,7 +59,7 @@ export class Console {
     const limits = { maxHeaderSize: 64 * 1024 }
     this.#server = https === undefined ? createServer(limits) : createHttpsServer({ ...limits, ...https })
     this.#server.on('request', (request, response) => {
-      this.#answer(request, response).catch((error: unknown) => fail(response, toError(error)))
+      this.#handle(request, response).catch((error: unknown) => fail(response, toError(error)))
     })
   }
 
@@ -88,11 +91,10 @@ export class Console {
   async close(): Promise<void> {
     this.#server.close()
     this.#server.closeAllConnections()
-    await this.#watch.stop()
-    await this.#admin.shutdown()
+    await Promise.all([this.#monitor.stop(), this.#admin.shutdown()])
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { headers, method = '', url = '' } = request
     // A browser sends a login only to the name that it was entered for, so a rebound DNS name gains nothing.
     const refused = refusal(headers, this.#login === undefined ? this.#host : undefined)
@@ -120,11 +122,12 @@ export class Console {
     if (write === undefined) return this.#sendPage(response)
     const writeRefused = writeRefusal(headers, this.#token)
     if (writeRefused !== undefined) return sendJson(response, 403, { error: writeRefused })
-    const tell = (progress: unknown): void => {
+    const report = (progress: unknown): void => {
       if (!response.headersSent) response.writeHead(200, { ...COMMON_HEADERS, 'content-type': 'application/x-ndjson' })
       response.write(`${JSON.stringify(progress)}\n`)
     }
-    tell(await write(query, { signal }, tell))
+    const body = await readBody(request)
+    report(await write(query, { signal }, report, body).finally(() => this.#monitor.refresh()))
     response.end()
   }
 
@@ -134,6 +137,17 @@ export class Console {
     response.writeHead(200, { ...headers, 'content-type': 'text/html; charset=utf-8' })
     response.end(this.#page.replaceAll('%NONCE%', nonce).replace('%TOKEN%', this.#token ?? ''))
   }
+}
+
+async function readBody(request: IncomingMessage): Promise<Buffer> {
+  const chunks: Buffer[] = []
+  let length = 0
+  // The excess is read and discarded, because a browser shows no response while it is still uploading.
+  for await (const chunk of request as AsyncIterable<Buffer>)
+    if ((length += chunk.length) <= MAX_BODY_BYTES) chunks.push(chunk)
+  if (length > MAX_BODY_BYTES)
+    throw new InvalidArgumentError(`the body has ${length} bytes; the limit is ${MAX_BODY_BYTES}`)
+  return Buffer.concat(chunks)
 }
 
 /** Fires when nobody waits for the answer any more. */
@@ -150,9 +164,9 @@ function sendJson(response: ServerResponse, status: number, value: unknown): voi
 
 /** Tells the page why something failed: in the last line, when the answer has begun. */
 function fail(response: ServerResponse, error: Error): void {
-  const answer = { error: error.message }
-  if (response.headersSent) response.end(`${JSON.stringify(answer)}\n`)
-  else sendJson(response, statusOf(error), answer)
+  const body = { error: error.message }
+  if (response.headersSent) response.end(`${JSON.stringify(body)}\n`)
+  else sendJson(response, statusOf(error), body)
 }
 
 function statusOf(error: Error): number {

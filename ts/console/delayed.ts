@@ -86,7 +86,7 @@ async function readLevels(
       const waitMs = parseInt(delay) * (UNIT_MS[delay.at(-1) ?? ''] ?? 0)
       const list: DelayedRow[] = []
       const messages = admin.messages.readRange(queue, next, next + Math.min(count, PAGE_ROWS), options)
-      for await (const message of messages) list.push(delayed(message, SCHEDULE_TOPIC, message.storeTimestamp + waitMs))
+      for await (const message of messages) list.push(delayed(message, message.storeTimestamp + waitMs))
       return list
     })
   )
@@ -108,13 +108,13 @@ async function readTimers(
     const recalled = message.getProperty('TIMER_DEL_UNIQKEY')
     const due = Number(message.getProperty('TIMER_OUT_MS'))
     if (recalled !== undefined) rows.delete(recalled.slice(recalled.lastIndexOf('+') + 1))
-    else if (due > Date.now()) rows.set(message.msgId, delayed(message, TIMER_TOPIC, due))
+    else if (due > Date.now()) rows.set(message.msgId, delayed(message, due))
   }
   const { brokerName } = queue
   const counts = (await admin.brokers.timers(brokerName, options)).filter(({ count }) => count > 0)
   return { rows: [...rows.values()], counts: counts.map(({ topic, count }) => ({ brokerName, what: topic, count })) }
 }
 
-function delayed(message: MessageExt, topic: string, due: number): DelayedRow {
-  return { ...rowOf(message, topic), due, target: message.getProperty('REAL_TOPIC') ?? '' }
+function delayed(message: MessageExt, due: number): DelayedRow {
+  return { ...rowOf(message), due, target: message.getProperty('REAL_TOPIC') ?? '' }
 }

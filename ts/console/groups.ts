@@ -1,73 +1,125 @@
 import type { Admin } from '../admin/admin.js'
+import type { QueueLag } from '../admin/lag.js'
 import type { AdminCallOptions } from '../admin/requests.js'
-import type { LagWatch } from './lag-watch.js'
-import { stateOf } from './lag-watch.js'
+import { deliveriesOf, readGroup } from '../doctor/group.js'
+import { ClientErrorCode, RouteError } from '../errors.js'
+import { RETRY_PREFIX, deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
+import { readBack, rowOf } from './messages.js'
+import type { Monitor } from './monitor.js'
+import { stateOf } from './monitor.js'
 import { PAGE_ROWS } from './page-rows.js'
 import { matching, orFailed, pageOf } from './pages.js'
 import type { Query } from './query.js'
-import type { GroupDetails, GroupPage, GroupRow } from './types.js'
+import type { GroupDetails, GroupMember, GroupPage, GroupRow, MessageRow } from './types.js'
 
 const GROWTH_MS = 5 * 60_000
+const RECENT_FAILURES = 10
+const SEVERITY = { ok: 0, warning: 1, fault: 2 }
 
-/** Groups by name, the furthest behind first. Their lag is that of the last look, so this asks brokers for names alone. */
+/** Groups with problems first, then by lag. The figures are the monitor's, so only the names are requested. */
 export async function listGroups(
   admin: Admin,
-  watch: LagWatch,
+  monitor: Monitor,
   query: Query,
   options: AdminCallOptions
 ): Promise<GroupPage> {
-  const { groups, error, history } = watch
-  const lag = (group: string): number => groups.get(group)?.lag ?? 0
+  const { groups, error, history } = monitor
+  const lag = (group: string): number => groups.get(group)?.state.lag ?? 0
+  const severity = (group: string): number => SEVERITY[groups.get(group)?.health.level ?? 'ok']
   const listed = await orFailed(admin.groups.list(options))
-  // Where a broker does not answer, those of the last look are better than none.
-  const known = 'error' in listed ? watch.names : listed
-  const names = matching(known, query).toSorted((a, b) => lag(b) - lag(a))
+  // While a broker does not respond, the last known names are better than none.
+  const known = 'error' in listed ? monitor.names : listed
+  const names = matching(known, query).toSorted((a, b) => severity(b) - severity(a) || lag(b) - lag(a))
   const page = await pageOf(names, query, (group): GroupRow => {
-    const [state, growth] = [groups.get(group), history.growth(group, GROWTH_MS)]
-    return { group, ...(state && { state }), ...(growth !== undefined && { growth }) }
+    const [sample, growth] = [groups.get(group), history.growth(group, GROWTH_MS)]
+    return {
+      group,
+      ...(sample && { state: sample.state, health: sample.health }),
+      ...(growth !== undefined && { growth })
+    }
   })
   const failure = 'error' in listed ? listed.error : error
   return { ...page, ...(failure !== undefined && { error: failure }) }
 }
 
-/** One group, asked now. */
+/** The current state of one group, with the monitor's findings for it. */
 export async function showGroup(
   admin: Admin,
-  watch: LagWatch,
+  monitor: Monitor,
   query: Query,
   options: AdminCallOptions
 ): Promise<GroupDetails> {
   const group = query.text('group')
-  const [lag, members, deadLetters] = await Promise.all([
-    admin.groups.lag(group, options),
-    admin.groups.members(group, options),
-    admin.messages.countDeadLetters(group, options)
+  const { progress, members, infos } = await readGroup(admin, group, undefined, options)
+  const { reported, deadLetters } = progress
+  const queues = reported.broadcasting ? [] : reported.queues.toSorted((a, b) => b.lag.compare(a.lag))
+  const [oldest, failures] = await Promise.all([
+    orFailed(oldestWaiting(admin, queues, options)),
+    orFailed(recentFailures(admin, group, options))
   ])
-  const queues = lag.broadcasting ? [] : lag.queues.toSorted((a, b) => b.lag.compare(a.lag))
-  const connections = members?.connections ?? []
+  const rows = infos.slice(0, PAGE_ROWS).map((member, at): GroupMember => {
+    const { clientAddr: address, language } = members!.connections[at]!
+    const { clientId, info } = member
+    if (info instanceof Error) return { clientId, address, language }
+    return { clientId, address, language, activity: { queues: info.queues.length, ...deliveriesOf(group, [member]) } }
+  })
+  const topics = [...queues.map(({ queue }) => queue), ...(members?.subscriptions ?? [])].map(({ topic }) => topic)
   return {
-    state: stateOf(lag),
-    curve: watch.history.curve(group),
+    state: stateOf(reported),
+    problems: monitor.groups.get(group)?.problems ?? [],
+    curve: monitor.history.curve(group),
+    topics: [...new Set(topics)].filter(topic => !topic.startsWith(RETRY_PREFIX)).sort(),
     queues: {
       total: queues.length,
-      rows: queues.slice(0, PAGE_ROWS).map(({ queue, consumerOffset, brokerOffset, lag: behind, lastTimestamp }) => ({
-        topic: queue.topic,
-        brokerName: queue.brokerName,
-        queueId: queue.queueId,
-        consumerOffset: consumerOffset.toNumber(),
-        brokerOffset: brokerOffset.toNumber(),
-        lag: behind.toNumber(),
-        lastTimestamp
-      }))
+      rows: queues
+        .slice(0, PAGE_ROWS)
+        .map(({ queue, consumerOffset, brokerOffset, lag, lastTimestamp, oldestAgeMs }) => ({
+          topic: queue.topic,
+          brokerName: queue.brokerName,
+          queueId: queue.queueId,
+          consumerOffset: consumerOffset.toNumber(),
+          brokerOffset: brokerOffset.toNumber(),
+          lag: lag.toNumber(),
+          lastTimestamp,
+          behindMs: lag.isZero() ? 0 : (oldestAgeMs ?? null)
+        }))
     },
-    members: {
-      total: connections.length,
-      rows: connections.slice(0, PAGE_ROWS).map(({ clientId, clientAddr, language }) => ({
-        clientId,
-        address: clientAddr,
-        language
-      }))
-    },
-    deadLetters
+    members: { total: infos.length, rows },
+    failedTps: deliveriesOf(group, infos).failedTps,
+    deadLetters: deadLetters instanceof Error ? null : deadLetters,
+    oldest,
+    failures
   }
+}
+
+/** The oldest message that the group has not consumed, as a list of one or none. */
+async function oldestWaiting(
+  admin: Admin,
+  queues: readonly QueueLag[],
+  options: AdminCallOptions
+): Promise<MessageRow[]> {
+  const [oldest] = queues.filter(({ lag }) => lag.gt(0)).sort((a, b) => (b.oldestAgeMs ?? 0) - (a.oldestAgeMs ?? 0))
+  if (oldest === undefined) return []
+  const offset = oldest.brokerOffset.sub(oldest.lag)
+  for await (const message of admin.messages.readRange(oldest.queue, offset, offset.add(1), options))
+    return [rowOf(message)]
+  return []
+}
+
+/** The last failed attempt of the messages that failed most recently, from the retry topic and the dead letters. */
+async function recentFailures(admin: Admin, group: string, options: AdminCallOptions): Promise<MessageRow[]> {
+  const pages = await Promise.all(
+    [deadLetterTopicOf(group), retryTopicOf(group)].map(topic =>
+      readBack(admin, topic, undefined, options).catch((error: unknown) => {
+        if (error instanceof RouteError && error.clientErrorCode === ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION)
+          return { rows: [] }
+        throw error
+      })
+    )
+  )
+  // A replayed copy passes through the retry topic without having failed.
+  const failed = pages.flatMap(({ rows }) => rows).filter(row => row.attempts > 0 || row.topic !== retryTopicOf(group))
+  const oldestFirst = failed.sort((a, b) => a.storeTimestamp - b.storeTimestamp)
+  const latest = [...new Map(oldestFirst.map(row => [row.msgId, row])).values()]
+  return latest.sort((a, b) => b.storeTimestamp - a.storeTimestamp).slice(0, RECENT_FAILURES)
 }

@@ -1,10 +1,12 @@
 import type { Admin } from '../admin/admin.js'
-import { originOf } from '../admin/redelivery.js'
+import { ORIGINAL_MSG_ID, originOf } from '../admin/message-content.js'
 import type { AdminCallOptions } from '../admin/requests.js'
-import { InvalidArgumentError, RouteError } from '../errors.js'
+import { RouteError } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { MessageQueue } from '../message/message-queue.js'
-import { subscribeQueues } from '../route/topic-route-data.js'
+import { MessageConst } from '../message/properties.js'
+import type { Cursor } from './cursor.js'
+import { endOf, positionsAt } from './cursor.js'
 import { PAGE_ROWS } from './page-rows.js'
 import type { Query } from './query.js'
 import { previewOf, readableBody } from './readable-body.js'
@@ -16,7 +18,7 @@ export async function listMessages(admin: Admin, query: Query, options: AdminCal
   const [id, key] = [query.optional('id'), query.optional('key')]
   if (id !== undefined) {
     const message = await admin.messages.find(topic, id, options)
-    return { rows: message === undefined ? [] : [rowOf(message, topic)] }
+    return { rows: message === undefined ? [] : [rowOf(message)] }
   }
   const before = query.optional('before') === undefined ? undefined : query.whole('before')
   if (key !== undefined) {
@@ -24,14 +26,10 @@ export async function listMessages(admin: Admin, query: Query, options: AdminCal
     const found = await admin.messages.findByKey(topic, key, { ...options, end, max: PAGE_ROWS })
     // The index of keys has times to the second.
     const earlier = found.filter(({ storeTimestamp }) => storeTimestamp < end)
-    return { rows: earlier.map(message => rowOf(message, topic)).sort((a, b) => b.storeTimestamp - a.storeTimestamp) }
+    return { rows: earlier.map(message => rowOf(message)).sort((a, b) => b.storeTimestamp - a.storeTimestamp) }
   }
-  const cursor = query.optional('cursor')
-  return readBack(admin, topic, cursor === undefined ? before : parseCursor(cursor), options)
+  return readBack(admin, topic, endOf(query), options)
 }
-
-/** Where each queue goes on, by {@link nameOf}. */
-type Cursor = ReadonlyMap<string, number>
 
 /** What was read of a queue. */
 interface Part {
@@ -49,26 +47,19 @@ interface Part {
  *
  * @param end a time, or where the page before ended. @default now
  */
-async function readBack(
+export async function readBack(
   admin: Admin,
   topic: string,
   end: Cursor | number | undefined,
   options: AdminCallOptions
 ): Promise<MessagePage> {
-  const queues = subscribeQueues(topic, await admin.topics.route(topic, options))
   const parts = await Promise.all(
-    queues.map(async (queue): Promise<Part> => {
-      const name = nameOf(queue)
-      const ends = await Promise.all([admin.offsets.min(queue, options), admin.offsets.max(queue, options)])
-      const [min, max] = [ends[0].toNumber(), ends[1].toNumber()]
-      const isTime = typeof end === 'number'
-      const wanted = isTime ? (await admin.offsets.search(queue, end, options)).toNumber() : (end?.get(name) ?? max)
-      const to = Math.max(min, Math.min(wanted, max))
+    (await positionsAt(admin, topic, end, options)).map(async ({ queue, name, min, offset: to }): Promise<Part> => {
       // One queue may have all of the newest.
       const from = Math.max(min, to - PAGE_ROWS)
       const rows: MessageRow[] = []
       if (from < to) {
-        for await (const message of admin.messages.readRange(queue, from, to, options)) rows.push(rowOf(message, topic))
+        for await (const message of admin.messages.readRange(queue, from, to, options)) rows.push(rowOf(message))
       }
       return { name, min, from, to, rows }
     })
@@ -93,23 +84,20 @@ function takeNewest(parts: readonly Part[]): MessageRow[] {
   return rows
 }
 
-function nameOf({ brokerName, queueId }: MessageQueue): string {
-  return `${brokerName}:${queueId}`
-}
-
 /** One message, with all there is of it. */
 export async function showMessage(admin: Admin, query: Query, options: AdminCallOptions): Promise<MessageDetails> {
   const message = await messageAt(admin, query, options)
   const { body, bodyLength, bornTimestamp, bornHost, storeHost, reconsumeTimes, properties } = message
   return {
-    ...rowOf(message, query.text('topic')),
+    ...rowOf(message),
     body: readableBody(body),
     bodyLength,
     bornTimestamp,
     bornHost,
     storeHost,
     reconsumeTimes,
-    properties: [...properties]
+    originalMsgId: message.getProperty(ORIGINAL_MSG_ID),
+    properties: [...properties].filter(([name]) => name !== MessageConst.FAILURE || message.failure === undefined)
   }
 }
 
@@ -126,11 +114,12 @@ export async function messageAt(admin: Admin, query: Query, options: AdminCallOp
   throw new RouteError(`${queue.toString()} has no message at offset ${offset} any more`)
 }
 
-/** @param topic that it was read from: a dead letter tells another one */
-export function rowOf(message: MessageExt, topic: string): MessageRow {
+/** A message as lists show it. */
+export function rowOf(message: MessageExt): MessageRow {
+  const { failure } = message
   const origin = originOf(message)
   return {
-    topic,
+    topic: message.storedTopic,
     brokerName: message.brokerName,
     queueId: message.queueId,
     queueOffset: message.queueOffsetNumber,
@@ -139,19 +128,8 @@ export function rowOf(message: MessageExt, topic: string): MessageRow {
     tags: message.tags ?? '',
     keys: message.keys ?? '',
     ...(origin !== undefined && { origin }),
+    attempts: message.reconsumeTimes,
+    ...(failure && { failure }),
     preview: previewOf(message.body)
   }
-}
-
-/** @throws InvalidArgumentError when this console has not made it */
-function parseCursor(text: string): Cursor {
-  try {
-    const entries = JSON.parse(text) as [string, number][]
-    if (entries.every(([key, offset]) => typeof key === 'string' && Number.isSafeInteger(offset))) {
-      return new Map(entries)
-    }
-  } catch {
-    // It is said below.
-  }
-  throw new InvalidArgumentError('cursor must be what the page before gave')
 }

@@ -27,6 +27,16 @@ export class Query {
     throw new InvalidArgumentError(`${name} must be a whole number, not ${quoted(text)}`)
   }
 
+  /** The `name=value` pairs of a repeated parameter. @throws InvalidArgumentError for any other form */
+  pairs(name: string): Map<string, string> {
+    const entries = this.#parameters.getAll(name).map(text => {
+      const at = text.indexOf('=')
+      if (at < 1) throw new InvalidArgumentError(`a ${name} must be name=value, not ${quoted(text)}`)
+      return [text.slice(0, at).trim(), text.slice(at + 1).trim()] as const
+    })
+    return new Map(entries)
+  }
+
   flag(name: string): boolean {
     return this.optional(name) === 'true'
   }

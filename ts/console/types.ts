@@ -3,6 +3,9 @@
  *
  * @packageDocumentation
  */
+import type { FailureReason } from '../admin/failure-reasons.js'
+import type { Finding } from '../doctor/finding.js'
+import type { MessageFailure } from '../message/failure.js'
 
 /** A part of a long list. */
 export interface Page<Row> {
@@ -14,6 +17,28 @@ export interface Page<Row> {
 /** A row whose broker did not answer. */
 export interface Failed {
   readonly error: string
+}
+
+/** A finding of `doctor`, with the group or topic that it is about. */
+export interface Problem extends Finding {
+  readonly group?: string
+  readonly topic?: string
+}
+
+/** The result of the last round of checks. A total is null if some groups could not be read. */
+export interface Overview {
+  /** Null until the first round has ended. */
+  readonly checkedAt: number | null
+  /** The first page of them, faults first. */
+  readonly problems: readonly Problem[]
+  readonly faults: number
+  readonly warnings: number
+  /** The checks of servers that passed. */
+  readonly passed: readonly string[]
+  readonly groups: number
+  readonly members: number | null
+  readonly lag: number | null
+  readonly deadLetters: number | null
 }
 
 /** One process of a broker, master or slave. */
@@ -84,6 +109,8 @@ export interface TopicQueue {
 export interface GroupState {
   /** Messages that wait; null for a broadcasting group, whose offsets brokers do not have. */
   readonly lag: number | null
+  /** The part of the lag that members have fetched; null if it is unknown. */
+  readonly inflight: number | null
   /** Messages handed out in a second, over the last minute. */
   readonly consumeTps: number
   /** Age of the oldest waiting message; 0 when nothing waits, null when it is unknown. */
@@ -92,11 +119,22 @@ export interface GroupState {
   readonly expired: number
 }
 
+/** What the checks of a group found. */
+export interface GroupHealth {
+  readonly level: Finding['level']
+  readonly members: number
+  /** Failed deliveries per second, over the last minute. */
+  readonly failedTps: number
+  /** Not replayed; null if they cannot be counted. */
+  readonly deadLetters: number | null
+}
+
 /** A group in a list. */
 export interface GroupRow {
   readonly group: string
   /** Undefined while it is unknown. */
   readonly state?: GroupState
+  readonly health?: GroupHealth
   /** How the lag grew in the last five minutes; undefined when that is not known. */
   readonly growth?: number
 }
@@ -116,12 +154,20 @@ export interface LagCurve {
 /** A group with its queues and members. */
 export interface GroupDetails {
   readonly state: GroupState
+  readonly problems: readonly Problem[]
   readonly curve: LagCurve
+  /** The topics that it consumes, without retry topics. */
+  readonly topics: readonly string[]
   /** The furthest behind first. */
   readonly queues: Page<GroupQueue>
   readonly members: Page<GroupMember>
-  /** Dead letters that were not sent back. */
-  readonly deadLetters: number
+  readonly failedTps: number
+  /** Not replayed; null if they cannot be counted. */
+  readonly deadLetters: number | null
+  /** The oldest message that it has not consumed, if there is one. */
+  readonly oldest: readonly MessageRow[] | Failed
+  /** Retries and dead letters, newest first. */
+  readonly failures: readonly MessageRow[] | Failed
 }
 
 /** How far a group is in a queue. */
@@ -133,6 +179,7 @@ export interface GroupQueue {
   readonly brokerOffset: number
   readonly lag: number
   readonly lastTimestamp: number
+  readonly behindMs: GroupState['behindMs']
 }
 
 /** A client in a group. */
@@ -140,10 +187,29 @@ export interface GroupMember {
   readonly clientId: string
   readonly address: string
   readonly language: string
+  /** Absent if the member does not report it. Rates are per second, over the last minute. */
+  readonly activity?: {
+    readonly queues: number
+    readonly okTps: number
+    readonly failedTps: number
+    readonly failedLastHour: number
+  }
+}
+
+/** What an offset reset does. */
+export interface ResetPlan {
+  readonly queues: readonly {
+    readonly brokerName: string
+    readonly queueId: number
+    readonly from: number
+    readonly to: number
+  }[]
+  readonly skipped: number
+  readonly redelivered: number
 }
 
 /** Where a message is. */
-export interface MessagePlace {
+export interface MessagePosition {
   readonly topic: string
   readonly brokerName: string
   readonly queueId: number
@@ -151,13 +217,16 @@ export interface MessagePlace {
 }
 
 /** A message in a list. */
-export interface MessageRow extends MessagePlace {
+export interface MessageRow extends MessagePosition {
   readonly msgId: string
   readonly storeTimestamp: number
   readonly tags: string
   readonly keys: string
   /** The topic that a dead letter came from. */
   readonly origin?: string
+  /** Failed delivery attempts so far. */
+  readonly attempts: number
+  readonly failure?: MessageFailure
   /** The beginning of the body, in one line. */
   readonly preview: string
 }
@@ -167,6 +236,30 @@ export interface MessagePage {
   readonly rows: readonly MessageRow[]
   /** Given back as `cursor` it leads to older ones; undefined when there are none. */
   readonly older?: string
+}
+
+/** One poll of the live tail. */
+export interface TailStep {
+  /** Newest first. */
+  readonly rows: readonly MessageRow[]
+  /** Messages that arrived but were not read. */
+  readonly skipped: number
+  readonly cursor: string
+}
+
+/** One step of a search in bodies. */
+export interface SearchStep {
+  /** The matches; `preview` is the text around the match. */
+  readonly rows: readonly MessageRow[]
+  readonly scanned: number
+  /** Older messages that are not scanned yet. */
+  readonly remaining: number
+  readonly cursor: string
+}
+
+/** A message that the page published. */
+export interface Published {
+  readonly msgId: string
 }
 
 /** A body as people can read it. */
@@ -185,6 +278,8 @@ export interface MessageDetails extends MessageRow {
   readonly bornHost: string
   readonly storeHost: string
   readonly reconsumeTimes: number
+  /** For a replayed or resent message, the id of the first one. */
+  readonly originalMsgId: string | undefined
   readonly properties: readonly (readonly [name: string, value: string])[]
 }
 
@@ -194,12 +289,25 @@ export interface TrackRow {
   readonly trackType: string
   readonly exceptionDesc?: string
   readonly detail?: string
+  readonly failure?: MessageFailure
 }
 
 /** A group with dead letters. */
 export interface DeadLetterRow {
   readonly group: string
   readonly count: { readonly waiting: number; readonly all: number } | Failed
+  /** The most frequent reason among the newest pending letters. */
+  readonly topReason: string | undefined
+}
+
+/** The dead letters of one group. */
+export interface DeadLetterDetails {
+  readonly count: { readonly waiting: number; readonly all: number }
+  /** How many of the pending letters `reasons` and `letters` cover. */
+  readonly sampled: number
+  readonly reasons: Page<FailureReason>
+  /** Newest first. */
+  readonly letters: Page<MessageRow>
 }
 
 /** How far the sending back of dead letters is. */

@@ -18,3 +18,8 @@ export function warning(what: string, advice: string): Finding {
 export function fault(what: string, advice: string): Finding {
   return { level: 'fault', what, advice }
 }
+
+/** Turns the failure of a check into a finding, so that the other checks still run. */
+export function unexamined(what: string): (error: Error) => Finding[] {
+  return error => [fault(`${what} cannot be examined: ${error.message}`, 'fix this error first')]
+}

@@ -3,23 +3,44 @@ import type { Admin } from '../admin/admin.js'
 import type { ConsumerInfo } from '../admin/clients.js'
 import { isUnknownGroup } from '../admin/lag-figures.js'
 import type { GroupMembers, GroupSubscription } from '../admin/group-members.js'
+import type { AdminCallOptions } from '../admin/requests.js'
+import type { ConsumeStatus } from '../client/consumer-info.js'
 import { BrokerError, NotSupportedError, toError } from '../errors.js'
 import { subscribeQueues } from '../route/topic-route-data.js'
 import { addressOf } from '../admin/broker-address.js'
-import { counted, grouped } from '../format.js'
+import { counted } from '../format.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
+import type { Deliveries, Progress } from './progress.js'
 import { backlogFindings, failureFindings, lossFindings, readProgress } from './progress.js'
 import { routeOf } from './topic.js'
-import { RETRY_PREFIX } from '../message/topics.js'
+import { RETRY_PREFIX, retryTopicOf } from '../message/topics.js'
 
-/** A member, and what it tells of itself. */
-interface Member {
+/** A connected member and its running info. */
+export interface Member {
   readonly clientId: string
   readonly info: ConsumerInfo | Error
 }
 
-/** Whether a group consumes all that it should. @param watchMs how long its lag is looked at */
+/** The state of a group at one moment. */
+export interface GroupSnapshot {
+  readonly progress: Progress
+  /** Undefined if no member is connected. */
+  readonly members: GroupMembers | undefined
+  readonly infos: readonly Member[]
+}
+
+/** What {@link judgeGroup} needs besides a snapshot. */
+export interface GroupContext {
+  /** Limits the checks to one topic. */
+  readonly topic?: string | undefined
+  /** An earlier sample. Without one, stuck queues and growing lag are not detected. */
+  readonly before: Progress | undefined
+  /** The brokers on which the group has `consumeEnable=false`. */
+  readonly disabledAt: readonly string[]
+}
+
+/** Checks that a group consumes everything it should. @param watchMs the time between the two samples of its lag */
 export async function examineGroup(
   admin: Admin,
   group: string,
@@ -33,44 +54,78 @@ export async function examineGroup(
     return [
       fault(
         error.message,
-        'see that its consumers run, have this name, use these name servers, and subscribe to a topic that exists'
+        'check that its consumers are running, use this group name and these name servers, and subscribe to an existing topic'
       )
     ]
   }
   const before = await readProgress(admin, group, topic)
-  const settings = await disabledAt(admin, group)
+  const brokers = await admin.brokers.list()
+  const configs = await Promise.all(brokers.map(broker => admin.groups.config(group, addressOf(broker))))
+  const disabledAt = brokers.filter((_, at) => configs[at]?.consumeEnable === false).map(({ brokerName }) => brokerName)
   await pause(watchMs)
-  const [after, members] = await Promise.all([readProgress(admin, group, topic), admin.groups.members(group)])
-  if (members === undefined) {
-    const waiting = after.lag > 0 ? `, and ${grouped(after.lag)} messages wait` : ''
-    return [
-      ...settings,
-      fault(`group ${group} has no member that is connected${waiting}`, 'start its consumers'),
-      ...lossFindings(group, before, after)
-    ]
-  }
+  return judgeGroup(admin, group, await readGroup(admin, group, topic), { topic, before, disabledAt })
+}
+
+/** Reads the progress of a group, and the running info of each member. */
+export async function readGroup(
+  admin: Admin,
+  group: string,
+  topic: string | undefined,
+  options: AdminCallOptions = {}
+): Promise<GroupSnapshot> {
+  const [progress, members] = await Promise.all([
+    readProgress(admin, group, topic, options),
+    admin.groups.members(group, options)
+  ])
   const infos = await Promise.all(
-    members.connections.map(async ({ clientId }) => ({
+    (members?.connections ?? []).map(async ({ clientId }) => ({
       clientId,
-      info: await admin.clients.consumer(group, clientId).catch(toError)
+      info: await admin.clients.consumer(group, clientId, options).catch(toError)
     }))
   )
+  return { progress, members, infos }
+}
+
+/** The findings for a snapshot; one `ok` if nothing is wrong. */
+export async function judgeGroup(
+  admin: Admin,
+  group: string,
+  { progress, members, infos }: GroupSnapshot,
+  { topic, before, disabledAt }: GroupContext
+): Promise<Finding[]> {
+  const settings = disabledFindings(group, disabledAt)
+  const waiting = `${counted(progress.lag, 'message')} waiting`
+  if (members === undefined) {
+    return [
+      ...settings,
+      fault(
+        `group ${group} has no connected members${progress.lag > 0 ? `, and ${waiting}` : ''}`,
+        'start its consumers'
+      ),
+      ...lossFindings(group, before, progress)
+    ]
+  }
   const broadcasts = members.messageModel === 'BROADCASTING'
   const findings = [
     ...settings,
     ...subscriptionsOf(group, infos),
     ...(await unreadQueues(admin, group, members, infos, topic)),
     ...infos.flatMap(member => refusedPulls(group, member)),
-    ...failureFindings(
-      group,
-      infos.flatMap(({ info }) => (info instanceof Error ? [] : [info])),
-      topic
-    ),
-    ...(broadcasts ? [] : [...lossFindings(group, before, after), ...backlogFindings(group, before, after, watchMs)])
+    ...failureFindings(group, deliveriesOf(group, infos, topic), progress),
+    ...(broadcasts ? [] : [...lossFindings(group, before, progress), ...backlogFindings(group, before, progress)])
   ]
   if (findings.length > 0) return findings
-  const progress = broadcasts ? 'each keeps its own offsets' : `${grouped(after.lag)} messages wait`
-  return [ok(`group ${group} has ${counted(members.connections.length, 'member')}, and ${progress}`)]
+  const state = broadcasts ? 'each keeps its own offsets' : waiting
+  return [ok(`group ${group} has ${counted(members.connections.length, 'member')}, and ${state}`)]
+}
+
+/** Adds up the delivery counters of members, for one topic and its retries or for all topics. */
+export function deliveriesOf(group: string, members: readonly Member[], only?: string): Deliveries {
+  const counts = members
+    .flatMap(({ info }) => (info instanceof Error ? [] : Object.entries(info.status)))
+    .filter(([topic]) => only === undefined || topic === only || topic === retryTopicOf(group))
+  const sum = (name: keyof ConsumeStatus): number => counts.reduce((all, [, status]) => all + status[name], 0)
+  return { okTps: sum('consumeOKTPS'), failedTps: sum('consumeFailedTPS'), failedLastHour: sum('consumeFailedMsgs') }
 }
 
 /** Of a group, a proxy knows only the members. */
@@ -92,12 +147,7 @@ function refusedPulls(group: string, { clientId, info }: Member): Finding[] {
   ]
 }
 
-async function disabledAt(admin: Admin, group: string): Promise<Finding[]> {
-  const brokers = await admin.brokers.list()
-  const configs = await Promise.all(brokers.map(broker => admin.groups.config(group, addressOf(broker))))
-  const where = brokers
-    .filter((_broker, at) => configs[at]?.consumeEnable === false)
-    .map(({ brokerName }) => brokerName)
+function disabledFindings(group: string, where: readonly string[]): Finding[] {
   if (where.length === 0) return []
   return [
     fault(
@@ -109,15 +159,15 @@ async function disabledAt(admin: Admin, group: string): Promise<Finding[]> {
 
 /** Brokers keep one subscription for a group, that of the last heartbeat: members that want others lose messages. */
 function subscriptionsOf(group: string, members: readonly Member[]): Finding[] {
-  const byWish = new Map<string, string[]>()
+  const bySubscription = new Map<string, string[]>()
   for (const { clientId, info } of members) {
     if (info instanceof Error) continue
-    const wishes = info.subscriptions.filter(({ topic }) => !topic.startsWith(RETRY_PREFIX))
-    const wish = wishes.map(wishOf).join(', ')
-    byWish.set(wish, [...(byWish.get(wish) ?? []), clientId])
+    const subscriptions = info.subscriptions.filter(({ topic }) => !topic.startsWith(RETRY_PREFIX))
+    const text = subscriptions.map(describeSubscription).join(', ')
+    bySubscription.set(text, [...(bySubscription.get(text) ?? []), clientId])
   }
-  if (byWish.size < 2) return []
-  const who = [...byWish].map(([wish, clientIds]) => `${clientIds.join(', ')}: ${wish || 'nothing'}`)
+  if (bySubscription.size < 2) return []
+  const who = [...bySubscription].map(([text, clientIds]) => `${clientIds.join(', ')}: ${text || 'nothing'}`)
   return [
     fault(
       `members of group ${group} subscribe differently, so that messages are lost (${who.join('; ')})`,
@@ -127,7 +177,7 @@ function subscriptionsOf(group: string, members: readonly Member[]): Finding[] {
 }
 
 /** The order of tags and the blanks between them mean nothing. */
-function wishOf({ topic, subString, tagsSet }: GroupSubscription): string {
+function describeSubscription({ topic, subString, tagsSet }: GroupSubscription): string {
   return `${topic} ${tagsSet.toSorted().join(' || ') || subString}`
 }
 

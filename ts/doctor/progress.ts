@@ -1,9 +1,11 @@
 import type { Admin } from '../admin/admin.js'
-import type { ConsumerInfo } from '../admin/clients.js'
+import { failureText } from '../admin/failure-reasons.js'
 import { expiredOf } from '../admin/lag-figures.js'
-import type { QueueLag } from '../admin/lag.js'
+import type { GroupLag, QueueLag } from '../admin/lag.js'
+import type { AdminCallOptions } from '../admin/requests.js'
 import { counted, grouped, span } from '../format.js'
 import { toError } from '../errors.js'
+import type { MessageFailure } from '../message/failure.js'
 import { retryTopicOf } from '../message/topics.js'
 import type { Finding } from './finding.js'
 import { fault, warning } from './finding.js'
@@ -12,49 +14,107 @@ import { fault, warning } from './finding.js'
 const STUCK_MS = 60_000
 /** Lag counts as steady when it grows by less than this share of the new messages. */
 const STEADY_SHARE = 0.1
+/** Members count failures for this long. */
+const RECENT_MS = 3_600_000
+const MAX_ERROR_LENGTH = 200
 
-/** Where a group stands at one moment. */
+/** The progress of a group at one moment. */
 export interface Progress {
-  /** Those of the retry topic included. */
+  /** When it was read, by `performance.now()`. */
+  readonly atMs: number
+  /** Of all topics, as the brokers report it. */
+  readonly reported: GroupLag
+  /** The queues of the examined topics, and of the retry topic. */
   readonly queues: readonly QueueLag[]
   readonly lag: number
   /** Not replayed yet. */
   readonly deadLetters: number | Error
+  /** The newest reason that a pending dead letter or a recent retry carries. */
+  readonly lastFailure: MessageFailure | undefined
+}
+
+/** Delivery counters of the members: rates per second over the last minute, and failures in the last hour. */
+export interface Deliveries {
+  readonly okTps: number
+  readonly failedTps: number
+  readonly failedLastHour: number
 }
 
 /** The progress of a group in one topic, or in all. */
-export async function readProgress(admin: Admin, group: string, topic: string | undefined): Promise<Progress> {
-  const [all, deadLetters] = await Promise.all([
-    admin.groups.lag(group),
-    admin.messages.countDeadLetters(group).catch(toError)
+export async function readProgress(
+  admin: Admin,
+  group: string,
+  topic: string | undefined,
+  options: AdminCallOptions = {}
+): Promise<Progress> {
+  const [reported, deadLetters] = await Promise.all([
+    admin.groups.lag(group, options),
+    admin.messages.countDeadLetters(group, options).catch(toError)
   ])
-  const retries = all.queues.filter(({ queue }) => queue.topic === retryTopicOf(group) && queue.topic !== topic)
-  const queues = topic === undefined ? all.queues : [...(await admin.groups.lag(group, { topic })).queues, ...retries]
-  return { queues, lag: queues.reduce((sum, { lag }) => sum + lag.toNumber(), 0), deadLetters }
+  const retries = reported.queues.filter(({ queue }) => queue.topic === retryTopicOf(group))
+  const queues =
+    topic === undefined
+      ? reported.queues
+      : [
+          ...(await admin.groups.lag(group, { ...options, topic })).queues,
+          ...retries.filter(({ queue }) => queue.topic !== topic)
+        ]
+  // The reason only adds to a finding, and needs permission to read the messages.
+  const lastFailure = await readLastFailure(admin, group, deadLetters !== 0, retries, options).catch(() => undefined)
+  const lag = queues.reduce((sum, each) => sum + each.lag.toNumber(), 0)
+  return { atMs: performance.now(), reported, queues, lag, deadLetters, lastFailure }
+}
+
+async function readLastFailure(
+  admin: Admin,
+  group: string,
+  hasDeadLetters: boolean,
+  retries: readonly QueueLag[],
+  options: AdminCallOptions
+): Promise<MessageFailure | undefined> {
+  const newest = hasDeadLetters ? await admin.messages.deadLetterReasons(group, { ...options, last: 1 }) : []
+  const failures = newest.flatMap(({ latest }) => latest ?? [])
+  for (const { queue, brokerOffset } of retries.filter(each => each.brokerOffset.gt(0))) {
+    for await (const { failure } of admin.messages.readRange(queue, brokerOffset.sub(1), brokerOffset, options)) {
+      if (failure !== undefined && Date.now() - failure.timestamp < RECENT_MS) failures.push(failure)
+    }
+  }
+  return failures.sort((a, b) => a.timestamp - b.timestamp).at(-1)
+}
+
+function lastError({ lastFailure }: Progress): string {
+  if (lastFailure === undefined) return ''
+  const text = failureText(lastFailure)
+  return `; last error: ${text.length > MAX_ERROR_LENGTH ? `${text.slice(0, MAX_ERROR_LENGTH)}…` : text}`
 }
 
 /** Listener failures, as the members count them. Offsets pass failed messages, so the lag does not show them. */
-export function failureFindings(group: string, members: readonly ConsumerInfo[], only: string | undefined): Finding[] {
-  const counts = members
-    .flatMap(({ status }) => Object.entries(status))
-    .filter(([topic]) => only === undefined || topic === only || topic === retryTopicOf(group))
-  const sum = (name: 'consumeOKTPS' | 'consumeFailedTPS' | 'consumeFailedMsgs'): number =>
-    counts.reduce((all, [, status]) => all + status[name], 0)
-  const [failing, succeeding, lastHour] = [sum('consumeFailedTPS'), sum('consumeOKTPS'), sum('consumeFailedMsgs')]
-  const advice = 'the log of the consumers has the errors; failed messages are retried, then become dead letters'
-  if (failing > 0 && succeeding === 0)
-    return [fault(`every delivery to group ${group} failed in the last minute`, advice)]
-  if (failing > 0) {
-    const percent = Math.ceil((100 * failing) / (failing + succeeding))
-    return [warning(`${percent} % of the deliveries to group ${group} failed in the last minute`, advice)]
+export function failureFindings(
+  group: string,
+  { okTps, failedTps, failedLastHour }: Deliveries,
+  progress: Progress
+): Finding[] {
+  const advice = "see the consumers' logs for the errors; failed messages are retried, then become dead letters"
+  const cause = lastError(progress)
+  if (failedTps > 0 && okTps === 0)
+    return [fault(`every delivery to group ${group} failed in the last minute${cause}`, advice)]
+  if (failedTps > 0) {
+    const percent = Math.ceil((100 * failedTps) / (failedTps + okTps))
+    return [warning(`${percent} % of the deliveries to group ${group} failed in the last minute${cause}`, advice)]
   }
-  return lastHour > 0
-    ? [warning(`the listener of group ${group} failed ${counted(lastHour, 'time')} in the last hour`, advice)]
+  return failedLastHour > 0
+    ? [
+        warning(
+          `the listener of group ${group} failed ${counted(failedLastHour, 'time')} in the last hour${cause}`,
+          advice
+        )
+      ]
     : []
 }
 
 /** Messages that the group will not get by itself: dead letters, expired and skipped messages. */
-export function lossFindings(group: string, before: Progress, { queues, deadLetters }: Progress): Finding[] {
+export function lossFindings(group: string, before: Progress | undefined, after: Progress): Finding[] {
+  const { queues, deadLetters } = after
   const findings: Finding[] = []
   if (deadLetters instanceof Error) {
     findings.push(
@@ -64,11 +124,11 @@ export function lossFindings(group: string, before: Progress, { queues, deadLett
       )
     )
   } else if (deadLetters > 0) {
-    const added = before.deadLetters instanceof Error ? 0 : deadLetters - before.deadLetters
+    const added = typeof before?.deadLetters === 'number' ? deadLetters - before.deadLetters : 0
     findings.push(
       warning(
-        `group ${group} has ${counted(deadLetters, 'dead letter')}${added > 0 ? `, ${grouped(added)} of them new` : ''}`,
-        `rocketmq-native dlq -g ${group} lists them; once the cause is fixed, dlq replay -g ${group} --only-group redelivers them`
+        `group ${group} has ${counted(deadLetters, 'dead letter')}${added > 0 ? `, ${grouped(added)} of them new` : ''}${lastError(after)}`,
+        `rocketmq-native dlq -g ${group} lists them by reason; after the fix, dlq replay -g ${group} --only-group redelivers them`
       )
     )
   }
@@ -94,8 +154,9 @@ export function lossFindings(group: string, before: Progress, { queues, deadLett
 }
 
 /** Queues that stand at an old message, or lag that grows. */
-export function backlogFindings(group: string, before: Progress, after: Progress, watchMs: number): Finding[] {
-  const waiting = `${grouped(after.lag)} messages wait for group ${group}`
+export function backlogFindings(group: string, before: Progress | undefined, after: Progress): Finding[] {
+  if (before === undefined) return []
+  const waiting = `group ${group} has ${counted(after.lag, 'message')} waiting`
   const offsets = new Map(before.queues.map(({ queue, consumerOffset }) => [queue.key, consumerOffset]))
   const standing = after.queues.filter(
     ({ queue, lag, consumerOffset }) => lag.gt(0) && offsets.get(queue.key)?.eq(consumerOffset) === true
@@ -105,8 +166,8 @@ export function backlogFindings(group: string, before: Progress, after: Progress
     const age = stuck.some(each => each.oldestAgeMs === undefined) ? 'of unknown age' : `older than ${span(STUCK_MS)}`
     return [
       warning(
-        `${waiting}, and it stands at a message ${age} in ${namesOf(stuck)}`,
-        'see whether the listener hangs or keeps failing: an offset stays at the oldest unfinished message'
+        `${waiting}, and is stuck at a message ${age} in ${namesOf(stuck)}`,
+        'check whether the listener hangs or keeps failing: an offset stays at the oldest unfinished message'
       )
     ]
   }
@@ -115,7 +176,7 @@ export function backlogFindings(group: string, before: Progress, after: Progress
   if (grown <= (storedIn(after) - storedIn(before)) * STEADY_SHARE) return []
   return [
     warning(
-      `${waiting}, ${grouped(grown)} more than ${span(watchMs)} ago`,
+      `${waiting}, ${grouped(grown)} more than ${span(after.atMs - before.atMs)} ago`,
       'add members while there are more queues than members, raise the concurrency, or make the listener faster'
     )
   ]

@@ -1,6 +1,7 @@
-import { type Command, InvalidArgumentError } from 'commander'
+import type { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
 import { printableSetting } from '../../admin/properties.js'
+import { pairs } from '../arguments.js'
 import { tableOr } from '../table.js'
 import type { AdminCommandOptions } from './command.js'
 import { adminCommand, done, show, withAdmin } from './command.js'
@@ -25,15 +26,9 @@ export function configCommand(): Command {
     .argument('[parts...]', 'only settings whose names contain one of these')
     .option('-b, --broker <broker>', 'name or address, where there are several')
     .option('--name-servers', 'those of the name servers')
-    .option('--set <name=value>', 'change a setting; may be given again', setting)
+    .option('--set <name=value>', 'change a setting; may be given again', pairs)
     .addHelpText('after', NOTES)
     .action(run)
-}
-
-function setting(text: string, before: Settings = {}): Settings {
-  const at = text.indexOf('=')
-  if (at < 1) throw new InvalidArgumentError('It must be name=value.')
-  return { ...before, [text.slice(0, at)]: text.slice(at + 1) }
 }
 
 async function run(parts: readonly string[], options: Options): Promise<void> {

@@ -1,47 +1,88 @@
 import { Command } from 'commander'
+import type { Admin } from '../../admin/admin.js'
+import type { FailureReason } from '../../admin/failure-reasons.js'
+import { countReasons, failureText, reasonOf } from '../../admin/failure-reasons.js'
+import { originOf } from '../../admin/message-content.js'
 import { toError } from '../../errors.js'
-import { whole } from '../arguments.js'
+import { counted, grouped } from '../../format.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
+import { nonBlank, whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
 import { ProgressBar } from '../progress-bar.js'
 import { table } from '../table.js'
-import { counted, grouped } from '../../format.js'
-import { stopSignal } from '../terminal.js'
+import { print, printError, stopSignal, terminalWidth } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
-import { addDefaultCommand, adminCommand, checkKnown, show, watchOption, withAdmin } from './command.js'
+import {
+  addDefaultCommand,
+  adminCommand,
+  checkKnown,
+  clock,
+  confirm,
+  show,
+  watchOption,
+  withAdmin,
+  yesOption
+} from './command.js'
 import { list as listMessages } from './messages.js'
-import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
 
 interface Options extends AdminCommandOptions {
   readonly group?: string
   readonly all?: true
   readonly max: number
+  readonly reason?: string
+  readonly id?: readonly string[]
   readonly onlyGroup?: true
 }
 
+/** A row of the list of groups. */
+interface GroupSummary {
+  readonly group: string
+  readonly letters: number
+  readonly waiting: number
+  /** Empty if the user may count the letters but not read them. */
+  readonly reasons: readonly FailureReason[]
+}
+
+/** The list of groups reads this many of the newest letters per broker to find the top reason. */
+const SUMMARY_SAMPLE = 1_000
+const SHOWN_REASONS = 20
+const REASON_HELP = 'only letters whose failure reason contains this text, in any case'
+
 const NOTES = `
-The letters go to the topics that they came from, where all groups get them, or
-with --only-group to this group alone. Brokers keep how far that has come: the
-next call goes on there. The letters themselves stay until their files are old.`
+Dead letters are republished to their original topics, where every subscribed
+group gets them; a terminal asks first. --only-group redelivers them only to
+the group that failed. Brokers record which letters were replayed, so the next
+run skips them. Each copy has the original id in the property __ORIGINAL_MSG_ID.
+
+Examples:
+  rocketmq-native dlq replay -g billing --only-group
+  rocketmq-native dlq replay -g billing --only-group --reason ECONNREFUSED
+  rocketmq-native dlq replay -g billing --only-group --id <msgId>`
 
 /** `rocketmq-native dlq` */
 export function deadLettersCommand(): Command {
   const dlq = new Command('dlq')
-    .summary('list dead letters and send them back')
-    .description('Works on dead letters: messages that a group has given up.')
+    .summary('list and replay dead letters')
+    .description('Lists and replays dead letters: messages that failed every delivery attempt.')
   addDefaultCommand(
     dlq,
-    adminCommand('ls', 'list groups with dead letters, or those of one group')
-      .option('-g, --group <group>', 'the dead letters of this group')
-      .option('--all', 'also those that were sent back')
-      .option('--max <n>', 'at most so many', whole(1, 1_000_000), 100)
+    adminCommand('ls', "list groups with dead letters, or one group's letters by reason")
+      .option('-g, --group <group>', 'list the dead letters of this group')
+      .option('--reason <text>', REASON_HELP, nonBlank)
+      .option('--all', 'include letters that were replayed')
+      .option('--max <n>', 'maximum number of letters to list', whole(1, 1_000_000), 100)
       .addOption(watchOption().conflicts('group'))
       .action(list)
   )
   dlq.addCommand(
-    adminCommand('replay', 'send dead letters of a group back to their topics')
+    adminCommand('replay', 'replay one, some or all dead letters of a group')
       .requiredOption('-g, --group <group>', 'consumer group')
-      .option('--all', 'also those that were sent back before')
-      .option('--only-group', 'to this group alone')
+      .option('--reason <text>', REASON_HELP, nonBlank)
+      .option('--id <id...>', 'only the letters with these message ids')
+      .option('--all', 'include letters that were replayed before')
+      .option('--only-group', 'redeliver only to this group')
+      .addOption(yesOption())
       .addHelpText('after', NOTES)
       .action(replay)
   )
@@ -49,66 +90,171 @@ export function deadLettersCommand(): Command {
   return dlq
 }
 
+function filterOf({ reason, id }: Options): (letter: MessageExt) => boolean {
+  const text = reason?.toLowerCase()
+  const ids = id && new Set(id.map(each => each.toUpperCase()))
+  return letter => {
+    if (ids !== undefined && !idsOf(letter).some(each => ids.has(each))) return false
+    if (text === undefined) return true
+    const { failure } = letter
+    return [reasonOf(failure), failure ? failureText(failure) : ''].some(each => each.toLowerCase().includes(text))
+  }
+}
+
+function idsOf({ msgId, offsetMsgId }: MessageExt): string[] {
+  return [msgId.toUpperCase(), offsetMsgId]
+}
+
+/** The letters that the options select, with a progress bar for the scan. */
+async function* selectedLetters(admin: Admin, group: string, options: Options): AsyncGenerator<MessageExt, void, void> {
+  const { all = false } = options
+  const total = await admin.messages.countDeadLetters(group, { all })
+  if (total === 0) await checkKnown(admin, group)
+  const isSelected = filterOf(options)
+  using bar = new ProgressBar(grouped)
+  let scanned = 0
+  for await (const letter of admin.messages.deadLetters(group, { all })) {
+    bar.update(++scanned, total)
+    if (isSelected(letter)) yield letter
+  }
+}
+
 async function list(options: Options): Promise<void> {
-  const { group, all = false, max } = options
-  await withAdmin(options, async admin => {
-    if (group !== undefined) {
-      const { originOf } = await import('../../admin/redelivery.js')
-      const found = []
-      for await (const message of admin.messages.deadLetters(group, { all })) {
-        if (found.push(message.withTopic(originOf(message) ?? message.topic)) === max) break
-      }
-      if (found.length === 0) await checkKnown(admin, group)
-      return listMessages(options, found)
-    }
-    const load = async (): Promise<{ group: string; letters: number; waiting: number }[]> => {
-      const topics = await admin.topics.list({ all: true })
-      const groups = topics
-        .filter(topic => topic.startsWith(DEAD_LETTER_PREFIX))
-        .map(topic => topic.slice(DEAD_LETTER_PREFIX.length))
-      const counts = await Promise.all(
-        groups.map(async name => ({
-          group: name,
-          letters: await admin.messages.countDeadLetters(name, { all: true }),
-          waiting: await admin.messages.countDeadLetters(name)
-        }))
-      )
-      return counts.filter(({ letters, waiting }) => (all ? letters : waiting) > 0)
-    }
-    await show(options, load, (counts, width) =>
-      counts.length === 0
-        ? [all ? 'no dead letters' : 'no dead letters but those that were sent back (--all)']
-        : table(
-            ['GROUP', 'DEAD LETTERS', 'NOT SENT BACK'],
-            counts.map(each => [each.group, grouped(each.letters), grouped(each.waiting)]),
-            width
-          )
+  const { group, reason } = options
+  if (group === undefined && reason !== undefined) throw new Error('--reason needs --group')
+  await withAdmin(options, admin =>
+    group === undefined ? listGroups(admin, options) : listLetters(admin, group, options)
+  )
+}
+
+async function listGroups(admin: Admin, options: Options): Promise<void> {
+  const { all = false } = options
+  const load = async (report: (line: string) => void): Promise<GroupSummary[]> => {
+    const topics = (await admin.topics.list({ all: true })).filter(topic => topic.startsWith(DEAD_LETTER_PREFIX))
+    const summaries = await Promise.all(
+      topics.map(async topic => {
+        const group = topic.slice(DEAD_LETTER_PREFIX.length)
+        const [letters, waiting, reasons] = await Promise.all([
+          admin.messages.countDeadLetters(group, { all: true }),
+          admin.messages.countDeadLetters(group),
+          admin.messages.deadLetterReasons(group, { all, last: SUMMARY_SAMPLE }).catch((error: Error) => {
+            report(`cannot read the dead letters of group ${group}: ${error.message}`)
+            return []
+          })
+        ])
+        return { group, letters, waiting, reasons }
+      })
     )
+    return summaries.filter(({ letters, waiting }) => (all ? letters : waiting) > 0)
+  }
+  await show(options, load, (summaries, width) => {
+    if (summaries.length === 0) return [noLetters(options)]
+    const rows = summaries.map(({ group, letters, waiting, reasons: [top, ...others] }) => [
+      group,
+      grouped(letters),
+      grouped(waiting),
+      `${top?.reason ?? '-'}${others.length > 0 ? ` (+${grouped(others.length)} more)` : ''}`
+    ])
+    return table(['GROUP', 'STORED', 'PENDING', 'TOP REASON'], rows, width)
   })
 }
 
+async function listLetters(admin: Admin, group: string, options: Options): Promise<void> {
+  const { max, json } = options
+  const shown: MessageExt[] = []
+  async function* keepingFirst(): AsyncGenerator<MessageExt, void, void> {
+    for await (const letter of selectedLetters(admin, group, options)) {
+      if (shown.length < max) shown.push(letter.withTopic(originOf(letter) ?? letter.topic))
+      // JSON has no totals, so it needs no further letters.
+      else if (json) return
+      yield letter
+    }
+  }
+  const reasons = await countReasons(keepingFirst())
+  if (json) return listMessages(options, shown)
+  if (shown.length === 0) return print(noLetters(options))
+  const top = reasons.slice(0, SHOWN_REASONS)
+  const rows = top.map(({ count, latest, reason }) => [grouped(count), clock(latest?.timestamp ?? 0), reason])
+  for (const line of table(['LETTERS', 'LAST FAILED', 'REASON'], rows, terminalWidth())) print(line)
+  if (reasons.length > top.length) print(`and ${counted(reasons.length - top.length, 'more reason')}`)
+  for (const { reason } of reasons) {
+    const letters = shown.filter(({ failure }) => reasonOf(failure) === reason)
+    if (letters.length === 0) continue
+    print()
+    print(reason)
+    listMessages(options, letters)
+  }
+  const total = reasons.reduce((sum, { count }) => sum + count, 0)
+  if (total > shown.length)
+    printError(`listed ${grouped(shown.length)} of ${grouped(total)}; use --reason or --max for others`)
+}
+
+function noLetters({ all, reason }: Options): string {
+  if (reason !== undefined) return 'no dead letters with this reason'
+  return all ? 'no dead letters' : 'no pending dead letters; --all includes replayed ones'
+}
+
+/** Counts what a replay would send, and finds its topics. @throws Error if an id matches no letter */
+async function preview(admin: Admin, group: string, options: Options): Promise<{ total: number; topics: string[] }> {
+  const missing = new Set(options.id?.map(id => id.toUpperCase()))
+  const topics = new Set<string>()
+  let total = 0
+  for await (const letter of selectedLetters(admin, group, options)) {
+    total++
+    topics.add(originOf(letter) ?? letter.topic)
+    for (const id of idsOf(letter)) missing.delete(id)
+  }
+  if (missing.size === 0) return { total, topics: [...topics] }
+  const hint = options.all ? '' : '; --all includes replayed ones'
+  throw new Error(
+    `group ${group} has no matching dead letter ${[...missing].join(', ')}, so nothing was replayed${hint}`
+  )
+}
+
+async function confirmRepublish(admin: Admin, total: number, topics: string[], options: Options): Promise<void> {
+  // The list only informs the question, and needs a permission that the replay does not.
+  const groups = await Promise.all(topics.map(topic => admin.topics.groups(topic).catch(() => [])))
+  const others = [...new Set(groups.flat())].filter(group => group !== options.group)
+  const including = others.length > 0 ? `, including ${others.join(', ')}` : ''
+  printError(`Every group that subscribes to ${topics.join(', ')} will get these messages again${including}.`)
+  printError(`Use --only-group to redeliver them only to ${options.group}.`)
+  await confirm(`Republish ${counted(total, 'dead letter')}?`, options)
+}
+
 async function replay(options: Options): Promise<void> {
-  const { all = false, onlyGroup = false } = options
+  const { all = false, onlyGroup = false, reason, id, yes } = options
   const group = options.group!
+  const isSelective = reason !== undefined || id !== undefined
+  // Scripts are not asked.
+  const asks = !onlyGroup && !yes && process.stdin.isTTY
   await withAdmin(options, async admin => {
-    const total = await admin.messages.countDeadLetters(group, { all })
+    const { total, topics } =
+      isSelective || asks
+        ? await preview(admin, group, options)
+        : { total: await admin.messages.countDeadLetters(group, { all }), topics: [] }
     if (total === 0) await checkKnown(admin, group)
-    const bar = new ProgressBar(grouped)
-    // Ctrl-C must not end the process between a letter and the note that it was sent.
+    else if (asks) await confirmRepublish(admin, total, topics, options)
+    // Ctrl-C must not end the process between sending a letter and recording that.
     const signal = stopSignal()
     let sent = 0
     try {
-      await admin.messages.replay(group, { all, onlyGroup, signal, onSent: () => bar.update(++sent, total) })
+      using bar = new ProgressBar(grouped)
+      const onSent = (): void => bar.update(++sent, total)
+      await admin.messages.replay(group, {
+        all,
+        onlyGroup,
+        signal,
+        onSent,
+        ...(isSelective && { filter: filterOf(options) })
+      })
     } catch (error) {
       const why = signal.aborted ? 'stopped' : toError(error).message
-      throw new Error(`${why}; ${grouped(sent)} of ${counted(total, 'dead letter')} sent back`, { cause: error })
-    } finally {
-      bar.end()
+      throw new Error(`${why}; replayed ${grouped(sent)} of ${counted(total, 'dead letter')}`, { cause: error })
     }
     await show(
       options,
       async () => ({ group, sent }),
-      () => [`${counted(sent, 'dead letter')} of ${group} sent back`]
+      () => [`replayed ${counted(sent, 'dead letter')} of group ${group}`]
     )
   })
 }

@@ -1,22 +1,26 @@
 import { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
+import { failureText } from '../../admin/failure-reasons.js'
 import type { MessageTrack } from '../../admin/track.js'
 import { previewOf, readableBody } from '../../console/readable-body.js'
 import type { MessageExt } from '../../message/message-ext.js'
-import { time, whole } from '../arguments.js'
-import { jsonOf } from '../consume.js'
+import { MessageConst } from '../../message/properties.js'
+import { whole } from '../arguments.js'
+import { jsonOf } from '../message-json.js'
 import { addHelpCommand } from '../help.js'
 import { size } from '../../format.js'
 import { table } from '../table.js'
 import { print, printError, terminalWidth } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
 import { adminCommand, clock, show, toJson, withAdmin } from './command.js'
+import { exportCommand } from './export.js'
+import { importCommand } from './import.js'
+import type { TimeRange } from './time-range.js'
+import { offsetRanges, withTimeRange } from './time-range.js'
 
-interface Options extends AdminCommandOptions {
+interface Options extends AdminCommandOptions, TimeRange {
   readonly topic: string
   readonly key?: string
-  readonly begin?: number
-  readonly end?: number
   readonly max: number
   readonly to?: string
 }
@@ -30,10 +34,8 @@ export function messagesCommand(): Command {
     .summary('find, show and send again stored messages')
     .description('Works on stored messages.')
   messages.addCommand(
-    withTopic(adminCommand('find', 'list messages of a topic: the last ones, or by key or time'))
-      .option('-k, --key <key>', 'only those with this key')
-      .option('--begin <time>', 'stored at or after this time: 10m (ago), 10:30, 2026-12-31T10:30', text => time(text))
-      .option('--end <time>', 'stored before this time', text => time(text))
+    withTimeRange(withTopic(adminCommand('find', 'list messages of a topic: the newest, or by key or time')))
+      .option('-k, --key <key>', 'only messages with this key')
       .option('--max <n>', 'at most so many', whole(1, 1_000_000), 100)
       .action(find)
   )
@@ -48,6 +50,7 @@ export function messagesCommand(): Command {
       .option('--to <topic>', 'another topic')
       .action(resend)
   )
+  messages.addCommand(exportCommand()).addCommand(importCommand())
   addHelpCommand(messages)
   return messages
 }
@@ -58,7 +61,6 @@ function withTopic(command: Command): Command {
 
 async function find(options: Options): Promise<void> {
   const { topic, key, max, begin, end } = options
-  if (begin !== undefined && end !== undefined && begin >= end) throw new Error('--begin must be before --end')
   await withAdmin(options, async admin => {
     if (key !== undefined) {
       const range = { ...(begin !== undefined && { begin }), ...(end !== undefined && { end }) }
@@ -69,14 +71,8 @@ async function find(options: Options): Promise<void> {
       }
       return
     }
-    const { queues } = await admin.topics.stats(topic)
     const found = await Promise.all(
-      queues.map(async ({ queue, minOffset, maxOffset }) => {
-        const ends = await Promise.all([
-          begin === undefined ? minOffset : admin.offsets.search(queue, begin),
-          end === undefined ? maxOffset : admin.offsets.search(queue, end)
-        ])
-        const [from, to] = [ends[0].toNumber(), ends[1].toNumber()]
+      (await offsetRanges(admin, topic, options)).map(async ({ queue, from, to }) => {
         // One queue may have all that are wanted: the last ones, but from a time on the first ones.
         const range = begin === undefined ? [Math.max(from, to - max), to] : [from, Math.min(to, from + max)]
         const some: MessageExt[] = []
@@ -124,15 +120,16 @@ async function describe(id: string, options: Options): Promise<void> {
 }
 
 function messageLines(message: MessageExt): string[] {
-  const { brokerName, queueId, queueOffset, bornHost, bornTimestamp, storeTimestamp, reconsumeTimes } = message
+  const { brokerName, queueId, queueOffset, bornHost, bornTimestamp, storeTimestamp, reconsumeTimes, failure } = message
   const fields = {
     id: message.msgId,
     'offset id': message.offsetMsgId,
-    place: `${brokerName}:${queueId}@${queueOffset}`,
+    position: `${brokerName}:${queueId}@${queueOffset}`,
     sent: `${clock(bornTimestamp)} by ${bornHost}`,
     stored: clock(storeTimestamp),
     retries: String(reconsumeTimes),
-    ...Object.fromEntries([...message.properties].map(([name, value]) => [name, value]))
+    ...(failure && { failure: failureText(failure), failed: `${clock(failure.timestamp)} on ${failure.clientId}` }),
+    ...Object.fromEntries([...message.properties].filter(([name]) => name !== MessageConst.FAILURE || !failure))
   }
   const width = Math.max(...Object.keys(fields).map(name => name.length))
   return [
@@ -153,9 +150,9 @@ function trackLines(track: readonly MessageTrack[]): string[] {
   if (track.length === 0) return ['no group reads this topic']
   return table(
     ['GROUP', 'STATE'],
-    track.map(({ group, trackType, exceptionDesc, detail = exceptionDesc }) => [
+    track.map(({ group, trackType, exceptionDesc, detail = exceptionDesc, failure }) => [
       group,
-      detail === undefined ? trackType : `${trackType} (${detail})`
+      [trackType, detail && `(${detail})`, failure && failureText(failure)].filter(Boolean).join(' ')
     ])
   )
 }

@@ -1,13 +1,14 @@
 import { Command, InvalidArgumentError } from 'commander'
-import type Long from 'long'
+import Long from 'long'
 import type { Admin } from '../../admin/admin.js'
-import type { QueuePosition } from '../../admin/offsets.js'
+import type { OffsetMove } from '../../admin/offsets.js'
+import { resetEffect } from '../../admin/reset-effect.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { subscribeQueues } from '../../route/topic-route-data.js'
 import { time } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
 import { table } from '../table.js'
-import { grouped } from '../../format.js'
+import { counted, grouped } from '../../format.js'
 import type { AdminCommandOptions } from './command.js'
 import { adminCommand, changeCommand, confirm, done, show, withAdmin, yesOption } from './command.js'
 
@@ -81,10 +82,12 @@ async function reset(options: Options): Promise<void> {
     throw new Error('give either --to, or --queue and --offset')
   }
   await withAdmin(options, async admin => {
-    const [{ queues }, wanted] = await Promise.all([admin.groups.lag(group, { topic }), wantedPlaces(admin, options)])
-    const present = new Map(queues.map(each => [each.queue.key, each.consumerOffset]))
-    const moves = wanted.map(each => ({ ...each, from: present.get(each.queue.key) }))
-    await confirm(question(group, topic, moves), options)
+    const wanted =
+      to === undefined ? [await singleMove(admin, options)] : await admin.offsets.previewReset(group, topic, to)
+    const present = new Map(wanted.map(each => [each.queue.key, each.from]))
+    const { skipped, redelivered } = resetEffect(wanted)
+    const effect = `skips ${counted(skipped, 'message')} and redelivers ${grouped(redelivered)}`
+    await confirm(`Reset group ${group} in topic ${topic}? This ${effect}.`, options)
     if (to === undefined) {
       for (const each of wanted) await admin.offsets.set(group, each.queue, each.offset)
     }
@@ -107,35 +110,16 @@ async function reset(options: Options): Promise<void> {
   })
 }
 
-/** Where the group would go on. */
-async function wantedPlaces(admin: Admin, { topic, to, queue: only, offset: next }: Options): Promise<QueuePosition[]> {
-  const { queues } = await admin.topics.stats(topic)
-  if (only !== undefined) {
-    const { default: Long } = await import('long')
-    const mq = new MessageQueue(topic, only.brokerName, only.queueId)
-    const readable = subscribeQueues(topic, await admin.topics.route(topic))
-    if (![...readable, ...queues.map(each => each.queue)].some(({ key }) => key === mq.key)) {
-      throw new Error(`topic ${topic} has no queue ${mq.brokerName}:${mq.queueId}; topics show lists them`)
-    }
-    return [{ queue: mq, offset: Long.fromNumber(next!) }]
+/** The move that `--queue` and `--offset` describe. */
+async function singleMove(admin: Admin, { group, topic, queue: only, offset: next }: Options): Promise<OffsetMove> {
+  const mq = new MessageQueue(topic, only!.brokerName, only!.queueId)
+  const [moves, route] = await Promise.all([admin.offsets.previewReset(group, topic, 'end'), admin.topics.route(topic)])
+  const current = moves.find(each => each.queue.key === mq.key)
+  if (current === undefined && !subscribeQueues(topic, route).some(({ key }) => key === mq.key)) {
+    throw new Error(`topic ${topic} has no queue ${mq.brokerName}:${mq.queueId}; topics show lists its queues`)
   }
-  return Promise.all(
-    queues.map(async ({ queue: mq, minOffset, maxOffset }) => ({
-      queue: mq,
-      offset: to === 'begin' ? minOffset : to === 'end' ? maxOffset : await admin.offsets.search(mq, to!)
-    }))
-  )
-}
-
-function question(
-  group: string,
-  topic: string,
-  moves: readonly (QueuePosition & { readonly from: Long | undefined })[]
-): string {
-  const distances = moves.map(({ offset: next, from }) => (from === undefined ? 0 : next.sub(from).toNumber()))
-  const skipped = distances.reduce((sum, each) => sum + Math.max(0, each), 0)
-  const repeated = distances.reduce((sum, each) => sum + Math.max(0, -each), 0)
-  return `Move group ${group} in topic ${topic}: ${grouped(skipped)} messages are left out, ${grouped(repeated)} come again?`
+  const wanted = Long.fromNumber(next!)
+  return { queue: mq, from: current?.from ?? wanted, offset: wanted }
 }
 
 async function clone(from: string, to: string, options: Options): Promise<void> {

@@ -3,14 +3,14 @@ import type { BrokerRow, BrokerRuntime } from '../types.js'
 import { span } from '../../format.js'
 import { ago, count, percent, rate } from './format.js'
 import type { Column } from './parts.js'
-import { Failure, Table } from './parts.js'
-import { useAnswer } from './use-answer.js'
+import { Alert, Table } from './parts.js'
+import { useApi } from './use-api.js'
 
 /** Brokers delete old messages from here on (`diskMaxUsedSpaceRatio`). */
 const FULL = 0.75
 
-/** What a broker tells, or nothing where it did not answer. */
-function told(cell: (runtime: BrokerRuntime) => JSX.Element | string): (row: BrokerRow) => JSX.Element | string {
+/** What a broker tells, or nothing where it did not data. */
+function ifReported(cell: (runtime: BrokerRuntime) => JSX.Element | string): (row: BrokerRow) => JSX.Element | string {
   return ({ runtime }) => ('error' in runtime ? '–' : cell(runtime))
 }
 
@@ -33,23 +33,23 @@ const COLUMNS: readonly Column<BrokerRow>[] = [
     )
   },
   { title: 'Cluster', cell: ({ cluster }) => cluster, isMinor: true },
-  { title: 'In/s', kind: 'number', cell: told(({ putTps }) => rate(putTps)) },
-  { title: 'Out/s', kind: 'number', cell: told(({ getTps }) => rate(getTps)) },
-  { title: 'Today', kind: 'number', isMinor: true, cell: told(({ putToday }) => count(putToday)) },
-  { title: 'Disk', cell: told(runtime => <Disk runtime={runtime} />) },
-  { title: 'Oldest message', isMinor: true, cell: told(({ earliestTimestamp }) => ago(earliestTimestamp)) },
-  { title: 'Up', isMinor: true, cell: told(({ bootTimestamp }) => span(Date.now() - bootTimestamp)) },
-  { title: 'Version', isMinor: true, cell: told(({ version }) => version) }
+  { title: 'In/s', kind: 'number', cell: ifReported(({ putTps }) => rate(putTps)) },
+  { title: 'Out/s', kind: 'number', cell: ifReported(({ getTps }) => rate(getTps)) },
+  { title: 'Stored today', kind: 'number', isMinor: true, cell: ifReported(({ putToday }) => count(putToday)) },
+  { title: 'Disk', cell: ifReported(runtime => <Disk runtime={runtime} />) },
+  { title: 'Oldest message', isMinor: true, cell: ifReported(({ earliestTimestamp }) => ago(earliestTimestamp)) },
+  { title: 'Uptime', isMinor: true, cell: ifReported(({ bootTimestamp }) => span(Date.now() - bootTimestamp)) },
+  { title: 'Version', isMinor: true, cell: ifReported(({ version }) => version) }
 ]
 
 /** All brokers. */
 export function Brokers(): JSX.Element {
-  const { answer, error } = useAnswer<readonly BrokerRow[]>('/api/brokers', 5_000)
+  const { data, error } = useApi<readonly BrokerRow[]>('/api/brokers', 5_000)
   return (
     <>
       <h1>Brokers</h1>
-      <Failure error={error} />
-      <Table columns={COLUMNS} rows={answer} keyOf={({ address }) => address} empty="No broker is registered." />
+      <Alert error={error} />
+      <Table columns={COLUMNS} rows={data} keyOf={({ address }) => address} empty="No broker is registered." />
     </>
   )
 }

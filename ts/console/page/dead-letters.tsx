@@ -1,14 +1,15 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { DeadLetterRow, Page } from '../types.js'
-import { count } from './format.js'
-import { MessageList } from './messages.js'
+import type { FailureReason } from '../../admin/failure-reasons.js'
+import type { DeadLetterDetails, DeadLetterRow, Page } from '../types.js'
+import { ago, count } from './format.js'
+import { MessageTable, shortError } from './message-table.js'
 import type { Column } from './parts.js'
-import { Failure, Pages, Search, Table } from './parts.js'
-import { placeOf } from './place.js'
+import { Alert, Facts, Pages, Rest, Search, Table } from './parts.js'
+import { href } from './route.js'
 import { Replay } from './replay.js'
-import { address, isWritable } from './server.js'
-import { useAnswer } from './use-answer.js'
+import { address } from './server.js'
+import { useApi } from './use-api.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
 
 const COLUMNS: readonly Column<DeadLetterRow>[] = [
@@ -16,54 +17,126 @@ const COLUMNS: readonly Column<DeadLetterRow>[] = [
     title: 'Group',
     cell: ({ group, count: found }) => (
       <>
-        <a href={placeOf('dead-letters', { group })}>{group}</a>
+        <a href={href('dead-letters', { group })}>{group}</a>
         {'error' in found && <div class="failure">{found.error}</div>}
       </>
     )
   },
+  { title: 'Top reason', cell: ({ topReason = '–' }) => shortError(topReason) },
   {
-    title: 'Not sent back',
+    title: 'Pending',
     kind: 'number',
     cell: ({ count: found }) => ('error' in found ? '–' : count(found.waiting))
   },
-  { title: 'Stored', kind: 'number', cell: ({ count: found }) => ('error' in found ? '–' : count(found.all)) }
+  {
+    title: 'Stored',
+    kind: 'number',
+    isMinor: true,
+    cell: ({ count: found }) => ('error' in found ? '–' : count(found.all))
+  }
 ]
 
 /** What groups have given up: the groups that have, or the messages of one of them. */
 export function DeadLetters({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const group = query.get('group')
-  return group === null ? <GroupList query={query} /> : <DeadLettersOf group={group} cursor={query.get('cursor')} />
+  return group === null ? <GroupList query={query} /> : <DeadLettersOf key={group} group={group} query={query} />
 }
 
 function GroupList({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const search = query.get('search') ?? ''
   const from = Number(query.get('from') ?? 0)
-  const { answer, error } = useAnswer<Page<DeadLetterRow>>(address('/api/dead-letters', { search, from }), 10_000)
+  const { data, error } = useApi<Page<DeadLetterRow>>(address('/api/dead-letters', { search, from }), 10_000)
   return (
     <>
       <h1>Dead letters</h1>
       <div class="tools">
         <Search view="dead-letters" label="Search groups" query={query} />
       </div>
-      <Failure error={error} />
-      <Table columns={COLUMNS} rows={answer?.rows} keyOf={row => row.group} empty="No group has given up a message." />
-      <Pages view="dead-letters" values={{ search }} from={from} total={answer?.total} />
+      <Alert error={error} />
+      <Table
+        columns={COLUMNS}
+        rows={data?.rows}
+        keyOf={row => row.group}
+        empty={search === '' ? 'No group has dead letters.' : 'No group matches.'}
+      />
+      <Pages view="dead-letters" values={{ search }} from={from} total={data?.total} />
     </>
   )
 }
 
-function DeadLettersOf({ group, cursor }: { readonly group: string; readonly cursor: string | null }): JSX.Element {
+function DeadLettersOf({ group, query }: { readonly group: string; readonly query: URLSearchParams }): JSX.Element {
   const [replays, setReplays] = useState(0)
-  const query = new URLSearchParams({ topic: deadLetterTopicOf(group), ...(cursor !== null && { cursor }) })
+  const reason = query.get('reason') ?? undefined
+  const from = Number(query.get('from') ?? 0)
+  const { data, error } = useApi<DeadLetterDetails>(
+    address('/api/dead-letters/group', { group, reason, from }),
+    undefined,
+    replays
+  )
+  const columns: readonly Column<FailureReason>[] = [
+    {
+      title: 'Reason',
+      cell: row => (
+        <a href={href('dead-letters', { group, reason: row.reason })} aria-current={row.reason === reason}>
+          {shortError(row.reason)}
+        </a>
+      )
+    },
+    { title: 'Letters', kind: 'number', cell: row => count(row.count) },
+    { title: 'Last failed', isMinor: true, cell: ({ latest }) => ago(latest?.timestamp ?? 0) }
+  ]
   return (
     <>
-      <h1>Dead letters of {group}</h1>
-      {isWritable ? (
-        <Replay group={group} label="Send all back" onEnd={() => setReplays(replays + 1)} />
-      ) : (
-        <p class="quiet">A console that was started with --console-write can send them back.</p>
+      <h1>
+        Dead letters of <a href={href('group', { group })}>{group}</a>
+      </h1>
+      <Alert error={error} />
+      {data === undefined && error === undefined && <p class="quiet">Loading…</p>}
+      {data !== undefined && (
+        <>
+          <Facts
+            facts={[
+              ['Pending', count(data.count.waiting)],
+              ['Replayed', count(Math.max(0, data.count.all - data.count.waiting))],
+              [
+                'Stored',
+                data.count.all === 0 ? (
+                  '0'
+                ) : (
+                  <a key="stored" href={href('messages', { topic: deadLetterTopicOf(group) })}>
+                    {count(data.count.all)}
+                  </a>
+                )
+              ]
+            ]}
+          />
+          {data.sampled > 0 && (
+            <>
+              <h2>Reasons {data.sampled < data.count.waiting && <small>of the newest {count(data.sampled)}</small>}</h2>
+              <Table columns={columns} rows={data.reasons.rows} keyOf={row => row.reason} empty="" />
+              <Rest of={data.reasons} />
+            </>
+          )}
+          <h2>
+            {reason === undefined ? 'Pending letters' : shortError(reason)}{' '}
+            {reason !== undefined && (
+              <small>
+                <a href={href('dead-letters', { group })}>Show all reasons</a>
+              </small>
+            )}
+          </h2>
+          <Replay
+            key={reason}
+            group={group}
+            selection={{ reason }}
+            label={reason === undefined ? 'Replay all' : 'Replay all with this reason'}
+            isDisabled={data.letters.total === 0}
+            onEnd={() => setReplays(last => last + 1)}
+          />
+          <MessageTable rows={data.letters.rows} empty="No pending dead letters." />
+          <Pages view="dead-letters" values={{ group, reason }} from={from} total={data.letters.total} />
+        </>
       )}
-      <MessageList key={`${cursor} ${replays}`} view="dead-letters" query={query} />
     </>
   )
 }

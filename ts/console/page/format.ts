@@ -12,6 +12,8 @@ export function count(value: number | null): string {
 
 /** A rate: one place behind the point while it is small. */
 export function rate(value: number): string {
+  // A rare failure must not read as none.
+  if (value > 0 && value < 0.05) return '<0.1'
   return (value < 100 ? FRACTION : WHOLE).format(value)
 }
 

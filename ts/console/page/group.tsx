@@ -1,80 +1,129 @@
 import type { JSX } from 'preact'
-import type { GroupDetails, GroupMember, GroupQueue } from '../types.js'
-import { age, ago, count, rate } from './format.js'
+import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
+import type { Failed, GroupDetails, GroupMember, GroupQueue, MessageRow } from '../types.js'
+import { age, count, rate } from './format.js'
 import { LagCurve } from './lag-curve.js'
+import { MessageTable } from './message-table.js'
 import type { Column } from './parts.js'
-import { Facts, Failure, Table } from './parts.js'
-import { placeOf } from './place.js'
+import { Facts, Alert, Rest, Table } from './parts.js'
+import { Problems } from './problems.js'
+import { href } from './route.js'
 import { address } from './server.js'
-import { useAnswer } from './use-answer.js'
+import { useApi } from './use-api.js'
 
 const QUEUE_COLUMNS: readonly Column<GroupQueue>[] = [
-  { title: 'Topic', cell: ({ topic }) => <a href={placeOf('topic', { topic })}>{topic}</a> },
+  { title: 'Topic', cell: ({ topic }) => <a href={href('topic', { topic })}>{topic}</a> },
   { title: 'Queue', cell: ({ brokerName, queueId }) => `${brokerName}:${queueId}` },
   { title: 'Lag', kind: 'number', cell: ({ lag }) => count(lag) },
-  { title: 'Next of group', kind: 'number', isMinor: true, cell: ({ consumerOffset }) => count(consumerOffset) },
-  { title: 'Next of queue', kind: 'number', isMinor: true, cell: ({ brokerOffset }) => count(brokerOffset) },
-  { title: 'Last consumed', isMinor: true, cell: ({ lastTimestamp }) => ago(lastTimestamp) }
+  { title: 'Oldest waiting', kind: 'number', isMinor: true, cell: ({ behindMs }) => age(behindMs) },
+  { title: 'Committed offset', kind: 'number', isMinor: true, cell: ({ consumerOffset }) => count(consumerOffset) },
+  { title: 'End offset', kind: 'number', isMinor: true, cell: ({ brokerOffset }) => count(brokerOffset) }
 ]
 
 const MEMBER_COLUMNS: readonly Column<GroupMember>[] = [
   { title: 'Client', cell: ({ clientId }) => clientId },
-  { title: 'Address', cell: member => member.address },
-  { title: 'Language', isMinor: true, cell: ({ language }) => language }
+  { title: 'Address', isMinor: true, cell: member => member.address },
+  { title: 'Language', isMinor: true, cell: ({ language }) => language },
+  {
+    title: 'Queues',
+    kind: 'number',
+    isMinor: true,
+    cell: ({ activity }) => (activity?.queues ? count(activity.queues) : '–')
+  },
+  { title: 'OK/s', kind: 'number', cell: ({ activity }) => (activity ? rate(activity.okTps) : '–') },
+  { title: 'Failed/s', kind: 'number', cell: ({ activity }) => (activity ? rate(activity.failedTps) : '–') },
+  {
+    title: 'Failed in 1 h',
+    kind: 'number',
+    isMinor: true,
+    cell: ({ activity }) => (activity ? count(activity.failedLastHour) : '–')
+  }
 ]
+
+const OUTCOME_COLUMN: Column<MessageRow> = {
+  title: 'Outcome',
+  isMinor: true,
+  cell: ({ topic, attempts }) => (topic.startsWith(DEAD_LETTER_PREFIX) ? 'dead letter' : `retry ${attempts}`)
+}
+
+const TOPIC_COLUMN: Column<MessageRow> = { title: 'Topic', isMinor: true, cell: ({ topic }) => topic }
 
 /** One group: its lag over time, its queues and members. */
 export function Group({ group }: { readonly group: string }): JSX.Element {
-  const { answer, error } = useAnswer<GroupDetails>(address('/api/group', { group }), 5_000)
+  const { data, error } = useApi<GroupDetails>(address('/api/group', { group }), 5_000)
   return (
     <>
       <h1>{group}</h1>
-      <Failure error={error} />
-      {answer !== undefined && (
+      <Alert error={error} />
+      {data !== undefined && (
         <>
+          <Problems problems={data.problems} />
           <Facts
             facts={[
-              ['Lag', count(answer.state.lag)],
-              ['Behind', age(answer.state.behindMs)],
-              ...(answer.state.expired > 0 ? [['Expired unconsumed', count(answer.state.expired)] as const] : []),
-              ['Out/s', rate(answer.state.consumeTps)],
-              ['Members', count(answer.members.total)],
+              ['Lag', count(data.state.lag)],
+              ['In flight', count(data.state.inflight)],
+              ['Oldest waiting', age(data.state.behindMs)],
+              ...(data.state.expired > 0 ? [['Expired unconsumed', count(data.state.expired)] as const] : []),
+              ['Out/s', rate(data.state.consumeTps)],
+              ['Failed/s', rate(data.failedTps)],
+              ['Members', count(data.members.total)],
               [
                 'Dead letters',
-                <a key="dead" href={placeOf('dead-letters', { group })}>
-                  {count(answer.deadLetters)}
+                <a key="dead" href={href('dead-letters', { group })}>
+                  {count(data.deadLetters)}
                 </a>
               ]
             ]}
           />
-          <h2>Lag over time</h2>
-          <LagCurve curve={answer.curve} />
-          <h2>Queues</h2>
-          <Table
-            columns={QUEUE_COLUMNS}
-            rows={answer.queues.rows}
-            keyOf={({ topic, brokerName, queueId }) => `${topic}@${brokerName}:${queueId}`}
-            empty={
-              answer.state.lag === null
-                ? 'It broadcasts: each member keeps its own offsets.'
-                : 'It has consumed nothing yet.'
-            }
+          <p class="tools">
+            <a class="button" href={href('dead-letters', { group })}>
+              Dead letters by reason
+            </a>
+            <a class="button" href={href('reset', { group })}>
+              Reset offsets
+            </a>
+          </p>
+          <h2>Recent failures</h2>
+          <Messages rows={data.failures} extra={OUTCOME_COLUMN} empty="No retries or dead letters are stored." />
+          <h2>Oldest waiting message</h2>
+          <Messages
+            rows={data.oldest}
+            extra={TOPIC_COLUMN}
+            empty={data.state.lag === null ? 'Unknown for a broadcasting group.' : 'No messages are waiting.'}
           />
-          <Rest of={answer.queues} />
           <h2>Members</h2>
           <Table
             columns={MEMBER_COLUMNS}
-            rows={answer.members.rows}
+            rows={data.members.rows}
             keyOf={({ clientId }) => clientId}
-            empty="No member is connected."
+            empty="No members are connected."
           />
-          <Rest of={answer.members} />
+          <Rest of={data.members} />
+          <h2>Lag over time</h2>
+          <LagCurve curve={data.curve} />
+          <h2>Queues</h2>
+          <Table
+            columns={QUEUE_COLUMNS}
+            rows={data.queues.rows}
+            keyOf={({ topic, brokerName, queueId }) => `${topic}@${brokerName}:${queueId}`}
+            empty={
+              data.state.lag === null
+                ? 'This group broadcasts, so each member keeps its own offsets.'
+                : 'This group has not consumed anything yet.'
+            }
+          />
+          <Rest of={data.queues} />
         </>
       )}
     </>
   )
 }
 
-function Rest({ of: { rows, total } }: { readonly of: GroupDetails['queues' | 'members'] }): JSX.Element | null {
-  return total === rows.length ? null : <p class="quiet">and {count(total - rows.length)} more</p>
+function Messages(properties: {
+  readonly rows: readonly MessageRow[] | Failed
+  readonly empty: string
+  readonly extra: Column<MessageRow>
+}): JSX.Element {
+  const { rows, ...rest } = properties
+  return 'error' in rows ? <Alert error={rows.error} /> : <MessageTable rows={rows} {...rest} />
 }

@@ -2,15 +2,19 @@ import type { JSX } from 'preact'
 import type { GroupPage, GroupRow } from '../types.js'
 import { age, count, rate } from './format.js'
 import type { Column } from './parts.js'
-import { Failure, Pages, Search, Table } from './parts.js'
-import { placeOf } from './place.js'
+import { Alert, Pages, Search, Table } from './parts.js'
+import { Badge } from './problems.js'
+import { href } from './route.js'
 import { address } from './server.js'
-import { useAnswer } from './use-answer.js'
+import { useApi } from './use-api.js'
 
 const COLUMNS: readonly Column<GroupRow>[] = [
-  { title: 'Group', cell: ({ group }) => <a href={placeOf('group', { group })}>{group}</a> },
+  { title: 'Group', cell: ({ group }) => <a href={href('group', { group })}>{group}</a> },
+  { title: 'Status', cell: ({ health }) => <Status health={health} /> },
+  { title: 'Members', kind: 'number', isMinor: true, cell: ({ health }) => count(health?.members ?? null) },
   { title: 'Lag', kind: 'number', cell: ({ state }) => count(state?.lag ?? null) },
-  { title: 'Grew in 5 min', kind: 'number', cell: ({ growth }) => <Growth growth={growth} /> },
+  { title: '5 min change', kind: 'number', isMinor: true, cell: ({ growth }) => <Growth growth={growth} /> },
+  { title: 'Oldest waiting', kind: 'number', isMinor: true, cell: ({ state }) => age(state?.behindMs ?? null) },
   {
     title: 'Out/s',
     kind: 'number',
@@ -18,27 +22,56 @@ const COLUMNS: readonly Column<GroupRow>[] = [
     cell: ({ state }) => (state === undefined ? '–' : rate(state.consumeTps))
   },
   {
-    title: 'Behind',
+    title: 'Failed/s',
     kind: 'number',
     isMinor: true,
-    cell: ({ state }) => age(state?.behindMs ?? null)
+    cell: ({ health }) => (health === undefined ? '–' : rate(health.failedTps))
+  },
+  {
+    title: 'Dead letters',
+    kind: 'number',
+    isMinor: true,
+    cell: ({ group, health }) =>
+      health?.deadLetters ? (
+        <a href={href('dead-letters', { group })}>{count(health.deadLetters)}</a>
+      ) : (
+        count(health?.deadLetters ?? null)
+      )
   }
 ]
 
-/** Groups by name, the furthest behind first. */
+function Status({ health }: { readonly health: GroupRow['health'] }): JSX.Element {
+  if (health === undefined) return <span class="badge">Unknown</span>
+  return health.level === 'ok' && health.members === 0 ? (
+    <span class="badge">Idle</span>
+  ) : (
+    <Badge level={health.level} />
+  )
+}
+
+/** Groups with problems first, then by lag. */
 export function Groups({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const search = query.get('search') ?? ''
   const from = Number(query.get('from') ?? 0)
-  const { answer, error } = useAnswer<GroupPage>(address('/api/groups', { search, from }), 5_000)
+  const { data, error } = useApi<GroupPage>(address('/api/groups', { search, from }), 5_000)
   return (
     <>
       <h1>Consumer groups</h1>
       <div class="tools">
         <Search view="groups" label="Search groups" query={query} />
       </div>
-      <Failure error={error ?? answer?.error} />
-      <Table columns={COLUMNS} rows={answer?.rows} keyOf={({ group }) => group} empty="There is no such group." />
-      <Pages view="groups" values={{ search }} from={from} total={answer?.total} />
+      <Alert error={error ?? data?.error} />
+      <Table
+        columns={COLUMNS}
+        rows={data?.rows}
+        keyOf={({ group }) => group}
+        empty={
+          search === ''
+            ? 'No consumer groups yet. A group appears when its first consumer connects.'
+            : 'No group matches.'
+        }
+      />
+      <Pages view="groups" values={{ search }} from={from} total={data?.total} />
     </>
   )
 }

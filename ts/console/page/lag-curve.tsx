@@ -11,13 +11,13 @@ const STEPS = [60, 300, 600, 1_800]
 
 /** The lag of a group over time. */
 export function LagCurve({ curve }: { readonly curve: Curve }): JSX.Element {
-  const place = useRef<HTMLDivElement>(null)
+  const container = useRef<HTMLDivElement>(null)
   const plot = useRef<uPlot | undefined>(undefined)
   const data: uPlot.AlignedData = [curve.times.map(ms => ms / 1_000), [...curve.lags]]
   const hasCurve = curve.times.length > 1
 
   useEffect(() => {
-    const element = place.current
+    const element = container.current
     if (element === null || !hasCurve) return undefined
     const draw = (): void => {
       plot.current?.destroy()
@@ -37,7 +37,11 @@ export function LagCurve({ curve }: { readonly curve: Curve }): JSX.Element {
   }, [hasCurve])
   useEffect(() => plot.current?.setData(data), [curve])
 
-  return hasCurve ? <div class="curve" ref={place} /> : <p class="quiet">The curve begins when the console does.</p>
+  return hasCurve ? (
+    <div class="curve" ref={container} />
+  ) : (
+    <p class="quiet">The chart appears after two samples. Its history starts when the console starts.</p>
+  )
 }
 
 /** The colours of the page, which a canvas does not take by itself. */

@@ -7,13 +7,18 @@ import { Group } from './group.js'
 import { Groups } from './groups.js'
 import { Message } from './message.js'
 import { Messages } from './messages.js'
-import { placeOf, usePlace } from './place.js'
+import { Overview } from './overview.js'
+import { Publish } from './publish.js'
+import { Reset } from './reset.js'
+import { href, useRoute } from './route.js'
+import { Tail } from './tail.js'
 import { Topic, Topics } from './topics.js'
 
 type View = (query: URLSearchParams) => JSX.Element
 
 /** What can be shown, by its name in the address. Those with a title stand in the menu; `of` names the one that another belongs to. */
 const VIEWS: Readonly<Record<string, { readonly view: View; readonly title?: string; readonly of?: string }>> = {
+  overview: { title: 'Overview', view: () => <Overview /> },
   topics: { title: 'Topics', view: query => <Topics query={query} /> },
   groups: { title: 'Groups', view: query => <Groups query={query} /> },
   messages: { title: 'Messages', view: query => <Messages query={query} /> },
@@ -22,12 +27,15 @@ const VIEWS: Readonly<Record<string, { readonly view: View; readonly title?: str
   brokers: { title: 'Brokers', view: () => <Brokers /> },
   topic: { of: 'topics', view: query => <Topic key={query.toString()} topic={query.get('topic') ?? ''} /> },
   group: { of: 'groups', view: query => <Group key={query.toString()} group={query.get('group') ?? ''} /> },
+  reset: { of: 'groups', view: query => <Reset key={query.toString()} group={query.get('group') ?? ''} /> },
+  tail: { of: 'messages', view: query => <Tail key={query.toString()} topic={query.get('topic') ?? ''} /> },
+  publish: { of: 'messages', view: query => <Publish key={query.toString()} topic={query.get('topic') ?? ''} /> },
   message: { of: 'messages', view: query => <Message key={query.toString()} query={query} /> }
 }
 
 function App(): JSX.Element {
-  const place = usePlace()
-  const name = place.view in VIEWS ? place.view : 'topics'
+  const route = useRoute()
+  const name = Object.hasOwn(VIEWS, route.view) ? route.view : 'overview'
   const { view, of = name } = VIEWS[name]!
   return (
     <>
@@ -37,14 +45,14 @@ function App(): JSX.Element {
           {Object.entries(VIEWS).map(
             ([key, { title }]) =>
               title !== undefined && (
-                <a key={key} href={placeOf(key)} aria-current={key === of ? 'page' : undefined}>
+                <a key={key} href={href(key)} aria-current={key === of ? 'page' : undefined}>
                   {title}
                 </a>
               )
           )}
         </nav>
       </header>
-      <main>{view(place.query)}</main>
+      <main>{view(route.query)}</main>
     </>
   )
 }

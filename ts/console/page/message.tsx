@@ -1,33 +1,38 @@
 import type { JSX } from 'preact'
+import { failureText } from '../../admin/failure-reasons.js'
 import type { MessageDetails, TrackRow } from '../types.js'
 import { bytes, count, time } from './format.js'
 import type { Column } from './parts.js'
-import { Facts, Failure, Table } from './parts.js'
-import { placeOf } from './place.js'
+import { Facts, Alert, Table } from './parts.js'
+import { href } from './route.js'
 import { Replay } from './replay.js'
-import { address, isWritable } from './server.js'
-import { useAnswer } from './use-answer.js'
+import { address } from './server.js'
+import { useApi } from './use-api.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
 
-/** What brokers and members tell of a message (`tools/admin/api/TrackType.java`). */
-const FATES: Readonly<Record<string, string>> = {
-  CONSUMED: 'consumed, or it was there before the group',
-  CONSUMED_BUT_FILTERED: 'passed over: the group wants other tags',
+/** Descriptions of the delivery states (`tools/admin/api/TrackType.java`). */
+const STATES: Readonly<Record<string, string>> = {
+  CONSUMED: "consumed, or older than the group's starting offset",
+  CONSUMED_BUT_FILTERED: "skipped by the group's tag filter",
   NOT_CONSUME_YET: 'not consumed yet',
   RETRYING: 'failed, and will be retried',
   DEAD_LETTER: 'failed, and became a dead letter',
-  NOT_ONLINE: 'no member is connected',
-  CONSUME_BROADCASTING: 'each member has all messages, and only they know',
-  PULL: 'members pull by themselves, and only they know',
-  UNKNOWN: 'not known'
+  NOT_ONLINE: 'no members are connected',
+  CONSUME_BROADCASTING: 'unknown: the group broadcasts',
+  PULL: 'unknown: pull consumers manage their own offsets',
+  UNKNOWN: 'unknown'
 }
 
 const TRACK_COLUMNS: readonly Column<TrackRow>[] = [
-  { title: 'Group', cell: ({ group }) => <a href={placeOf('group', { group })}>{group}</a> },
+  { title: 'Group', cell: ({ group }) => <a href={href('group', { group })}>{group}</a> },
   {
-    title: 'What became of it',
-    cell: ({ trackType, exceptionDesc, detail = exceptionDesc }) =>
-      `${FATES[trackType] ?? trackType}${detail === undefined ? '' : ` (${detail})`}`
+    title: 'State',
+    cell: ({ trackType, exceptionDesc, detail = exceptionDesc, failure }) => (
+      <>
+        {`${STATES[trackType] ?? trackType}${detail === undefined ? '' : ` (${detail})`}`}
+        {failure !== undefined && <div class="failure">{failureText(failure)}</div>}
+      </>
+    )
   }
 ]
 
@@ -38,57 +43,65 @@ const PROPERTY_COLUMNS: readonly Column<readonly [string, string]>[] = [
 
 /** All of a message. */
 export function Message({ query }: { readonly query: URLSearchParams }): JSX.Element {
-  const place = Object.fromEntries(query)
-  const { answer, error } = useAnswer<MessageDetails>(address('/api/message', place))
+  const position = Object.fromEntries(query)
+  const { data, error } = useApi<MessageDetails>(address('/api/message', position))
   const topic = query.get('topic') ?? ''
   const isDead = topic.startsWith(DEAD_LETTER_PREFIX)
   return (
     <>
       <h1>Message</h1>
-      <Failure error={error} />
-      {answer !== undefined && (
+      <Alert error={error} />
+      {data !== undefined && (
         <>
+          {data.failure !== undefined && (
+            <section class="reason" aria-label="Failure reason">
+              <strong>{data.failure.name}</strong>
+              <div class="body">{data.failure.message}</div>
+              <div class="quiet">
+                Failed at {time(data.failure.timestamp)} on {data.failure.clientId}
+              </div>
+            </section>
+          )}
           <Facts
             facts={[
               [
                 'Topic',
-                <a key="topic" href={placeOf('topic', { topic })}>
+                <a key="topic" href={href('topic', { topic })}>
                   {topic}
                 </a>
               ],
-              ...(answer.origin === undefined ? [] : [['Came from', answer.origin] as const]),
-              ['Stored', time(answer.storeTimestamp)],
-              ['Sent', `${time(answer.bornTimestamp)} by ${answer.bornHost}`],
-              ['Place', `${answer.brokerName}, queue ${answer.queueId}, offset ${answer.queueOffset}`],
-              ['Id', answer.msgId],
-              ['Keys', answer.keys || '–'],
-              ['Tag', answer.tags || '–'],
-              ['Failures', count(answer.reconsumeTimes)]
+              ...(data.origin === undefined ? [] : [['Original topic', data.origin] as const]),
+              ['Stored', time(data.storeTimestamp)],
+              ['Sent', `${time(data.bornTimestamp)} by ${data.bornHost}`],
+              ['Position', `${data.brokerName}, queue ${data.queueId}, offset ${data.queueOffset}`],
+              ['Message id', data.msgId],
+              ...(data.originalMsgId === undefined ? [] : [['Original id', data.originalMsgId] as const]),
+              ['Keys', data.keys || '–'],
+              ['Tag', data.tags || '–'],
+              ['Failed attempts', count(data.reconsumeTimes)]
             ]}
           />
-          {isDead && isWritable && (
-            <Replay group={topic.slice(DEAD_LETTER_PREFIX.length)} place={place} label="Send it back" />
-          )}
+          {isDead && <Replay group={topic.slice(DEAD_LETTER_PREFIX.length)} selection={position} label="Replay" />}
           <h2>
-            Body <small>{`${answer.body.kind}, ${bytes(answer.bodyLength)}${answer.body.isCut ? ', cut' : ''}`}</small>
+            Body <small>{`${data.body.kind}, ${bytes(data.bodyLength)}${data.body.isCut ? ', truncated' : ''}`}</small>
           </h2>
-          <pre tabIndex={0}>{answer.body.text}</pre>
-          {!isDead && <Groups place={place} />}
+          <pre tabIndex={0}>{data.body.text}</pre>
+          {!isDead && <Groups position={position} />}
           <h2>Properties</h2>
-          <Table columns={PROPERTY_COLUMNS} rows={answer.properties} keyOf={([name]) => name} empty="It has none." />
+          <Table columns={PROPERTY_COLUMNS} rows={data.properties} keyOf={([name]) => name} empty="No properties." />
         </>
       )}
     </>
   )
 }
 
-function Groups({ place }: { readonly place: Readonly<Record<string, string>> }): JSX.Element {
-  const { answer, error } = useAnswer<readonly TrackRow[]>(address('/api/message/groups', place))
+function Groups({ position }: { readonly position: Readonly<Record<string, string>> }): JSX.Element {
+  const { data, error } = useApi<readonly TrackRow[]>(address('/api/message/groups', position))
   return (
     <>
       <h2>Groups</h2>
-      <Failure error={error} />
-      <Table columns={TRACK_COLUMNS} rows={answer} keyOf={({ group }) => group} empty="No group has read its topic." />
+      <Alert error={error} />
+      <Table columns={TRACK_COLUMNS} rows={data} keyOf={({ group }) => group} empty="No group consumes this topic." />
     </>
   )
 }

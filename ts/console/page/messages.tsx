@@ -1,23 +1,31 @@
 import type { JSX } from 'preact'
-import type { MessagePage, MessageRow } from '../types.js'
+import { useState } from 'preact/hooks'
+import type { MessagePage } from '../types.js'
 import { time } from './format.js'
-import type { Column } from './parts.js'
-import { Failure, Table } from './parts.js'
-import { placeOf } from './place.js'
-import { address } from './server.js'
-import { useAnswer } from './use-answer.js'
+import { MessageTable } from './message-table.js'
+import { Alert } from './parts.js'
+import { href } from './route.js'
+import { BodySearch } from './search.js'
+import { address, isWritable } from './server.js'
+import { useApi } from './use-api.js'
 
 /** What is looked for: a form gives it to the address, and the address to the server. */
-const FIELDS = ['topic', 'key', 'id'] as const
+const FIELDS = ['topic', 'key', 'id', 'text'] as const
 
 /** Messages of a topic: the newest, those before a time, by key or by id. */
 export function Messages({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const topic = query.get('topic') ?? ''
   const before = Number(query.get('before') ?? 0)
+  // Submitting the same search again does not change the route, but should show new messages.
+  const [submissions, setSubmissions] = useState(0)
+  const onSubmit = (event: SubmitEvent): void => {
+    submit(event)
+    setSubmissions(submissions + 1)
+  }
   return (
     <>
       <h1>Messages</h1>
-      <form class="tools" onSubmit={submit} key={query.toString()}>
+      <form class="tools" onSubmit={onSubmit} key={query.toString()}>
         <label>
           Topic <input name="topic" required value={topic} />
         </label>
@@ -28,11 +36,25 @@ export function Messages({ query }: { readonly query: URLSearchParams }): JSX.El
           Message id <input name="id" value={query.get('id') ?? ''} />
         </label>
         <label>
+          Body contains <input name="text" value={query.get('text') ?? ''} />
+        </label>
+        <label>
           Before <input name="before" type="datetime-local" step="1" value={before > 0 ? localTime(before) : ''} />
         </label>
-        <button type="submit">Show</button>
+        <button type="submit">Search</button>
       </form>
-      {topic !== '' && <MessageList key={query.toString()} view="messages" query={query} />}
+      {topic === '' ? (
+        <p class="quiet">
+          Enter a topic, or pick one under <a href={href('topics')}>Topics</a>.
+        </p>
+      ) : (
+        <>
+          <p class="tools">
+            <TopicActions topic={topic} />
+          </p>
+          <Results key={`${query} ${submissions}`} query={query} />
+        </>
+      )}
     </>
   )
 }
@@ -43,7 +65,7 @@ function submit(event: SubmitEvent): void {
   const form = new FormData(event.currentTarget as HTMLFormElement)
   const text = (name: string): string => String(form.get(name)).trim()
   const before = text('before')
-  location.hash = placeOf('messages', {
+  location.hash = href('messages', {
     ...Object.fromEntries(FIELDS.map(name => [name, text(name)])),
     before: before === '' ? '' : new Date(before).getTime()
   })
@@ -54,43 +76,41 @@ function localTime(ms: number): string {
   return time(ms).replace(' ', 'T')
 }
 
-/** The link to all of a message. */
-export function messageLink({ topic, brokerName, queueId, queueOffset, preview }: MessageRow): JSX.Element {
+/** A page of messages, with a link to older ones. */
+function MessageList({ query }: { readonly query: URLSearchParams }): JSX.Element {
+  const values = Object.fromEntries(query)
+  const { data, error } = useApi<MessagePage>(address('/api/messages', values))
   return (
-    <a class="body" href={placeOf('message', { topic, brokerName, queueId, queueOffset })}>
-      {preview === '' ? '(empty)' : preview}
-    </a>
+    <>
+      <Alert error={error} />
+      {(data !== undefined || error === undefined) && <MessageTable rows={data?.rows} empty="No messages found." />}
+      {data?.older !== undefined && (
+        <nav class="pages">
+          <a href={href('messages', { ...values, cursor: data.older })}>Older →</a>
+        </nav>
+      )}
+    </>
   )
 }
 
-const COLUMNS: readonly Column<MessageRow>[] = [
-  { title: 'Stored', cell: ({ storeTimestamp }) => <time>{time(storeTimestamp)}</time> },
-  { title: 'Body', cell: messageLink },
-  { title: 'Keys', isMinor: true, cell: ({ keys }) => keys },
-  { title: 'Tag', isMinor: true, cell: ({ tags }) => tags },
-  { title: 'From', isMinor: true, cell: ({ origin }) => origin ?? '' }
-]
+function Results({ query }: { readonly query: URLSearchParams }): JSX.Element {
+  if (!query.has('text')) return <MessageList query={query} />
+  if (query.has('key') || query.has('id'))
+    return <Alert error="Search by key, by message id or in bodies, one at a time." />
+  return <BodySearch values={Object.fromEntries(query)} />
+}
 
-/** A page of messages and the way to older ones. The query has `topic`, and what the server knows beside it. */
-export function MessageList({ view, query }: { readonly view: string; readonly query: URLSearchParams }): JSX.Element {
-  const values = Object.fromEntries(query)
-  const { answer, error } = useAnswer<MessagePage>(address('/api/messages', values))
-  const columns = COLUMNS.filter(({ title }) => title !== 'From' || answer?.rows.some(row => row.origin !== undefined))
+/** Links to the live tail of a topic, and to the form that publishes to it. */
+export function TopicActions({ topic }: { readonly topic: string }): JSX.Element {
   return (
     <>
-      <Failure error={error} />
-      {(answer !== undefined || error === undefined) && (
-        <Table
-          columns={columns}
-          rows={answer?.rows}
-          keyOf={({ brokerName, queueId, queueOffset }) => `${brokerName}:${queueId}:${queueOffset}`}
-          empty="No message was found."
-        />
-      )}
-      {answer?.older !== undefined && (
-        <nav class="pages">
-          <a href={placeOf(view, { ...values, cursor: answer.older })}>Older →</a>
-        </nav>
+      <a class="button" href={href('tail', { topic })}>
+        Live tail
+      </a>
+      {isWritable && (
+        <a class="button" href={href('publish', { topic })}>
+          Publish
+        </a>
       )}
     </>
   )

@@ -1,11 +1,12 @@
 import type { ComponentChildren, JSX } from 'preact'
 import { PAGE_ROWS } from '../page-rows.js'
 import { count } from './format.js'
-import { placeOf, replacePlace } from './place.js'
+import type { Page } from '../types.js'
+import { href, replaceRoute } from './route.js'
 import type { Values } from './server.js'
 
 /** What went wrong, above what is still shown. */
-export function Failure({ error }: { readonly error: string | undefined }): JSX.Element | null {
+export function Alert({ error }: { readonly error: string | undefined }): JSX.Element | null {
   return error === undefined ? null : (
     <p class="failure" role="alert">
       {error}
@@ -31,7 +32,7 @@ export function Table<Row>(properties: {
   readonly empty: string
 }): JSX.Element {
   const { columns, rows, keyOf, empty } = properties
-  if (rows === undefined) return <p class="quiet">…</p>
+  if (rows === undefined) return <p class="quiet">Loading…</p>
   if (rows.length === 0) return <p class="quiet">{empty}</p>
   const classOf = ({ kind, isMinor }: Column<Row>): string => `${kind ?? ''} ${isMinor ? 'minor' : ''}`.trim()
   return (
@@ -88,7 +89,7 @@ export function Search(properties: {
       aria-label={label}
       placeholder={label}
       value={query.get('search') ?? ''}
-      onInput={event => replacePlace(view, { ...others, search: event.currentTarget.value })}
+      onInput={event => replaceRoute(view, { ...others, search: event.currentTarget.value })}
     />
   )
 }
@@ -105,11 +106,25 @@ export function Pages(properties: {
   const to = Math.min(from + PAGE_ROWS, total)
   return (
     <nav class="pages" aria-label="Pages">
-      {from > 0 && <a href={placeOf(view, { ...values, from: Math.max(0, from - PAGE_ROWS) })}>← Previous</a>}
+      {from > 0 && <a href={href(view, { ...values, from: Math.max(0, from - PAGE_ROWS) })}>← Previous</a>}
       <span>
         {count(from + 1)}–{count(to)} of {count(total)}
       </span>
-      {to < total && <a href={placeOf(view, { ...values, from: to })}>Next →</a>}
+      {to < total && <a href={href(view, { ...values, from: to })}>Next →</a>}
     </nav>
+  )
+}
+
+/** The note under a list that is cut off. */
+export function Rest({ of: { rows, total } }: { readonly of: Page<unknown> }): JSX.Element | null {
+  return total === rows.length ? null : <p class="quiet">and {count(total - rows.length)} more</p>
+}
+
+/** Shown instead of a control that changes something. */
+export function ReadOnly({ action }: { readonly action: string }): JSX.Element {
+  return (
+    <p class="quiet">
+      This console is read-only. Start it with <code>--console-write</code> to {action}.
+    </p>
   )
 }

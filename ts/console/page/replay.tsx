@@ -2,54 +2,67 @@ import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { ReplayProgress } from '../types.js'
 import { count } from './format.js'
+import { Alert, ReadOnly } from './parts.js'
 import type { Values } from './server.js'
-import { address, order } from './server.js'
+import { address, isWritable, post } from './server.js'
 
-/** The button that sends dead letters back, and how far that is. Leaving the page stops it; the next time it goes on there. */
+const REPUBLISH_QUESTION =
+  'Republish to the original topic? Every group that subscribes to it will get the message again.'
+
+/** The button that replays dead letters, and its progress. Leaving the page stops the replay; the next one resumes it. */
 export function Replay(properties: {
   readonly group: string
-  /** The place of one message. @default all that were not sent back before */
-  readonly place?: Values
+  /** The position of one letter, or a `reason`. @default all pending letters */
+  readonly selection?: Values
   readonly label: string
+  readonly isDisabled?: boolean
   readonly onEnd?: () => void
 }): JSX.Element {
-  const { group, place = {}, label, onEnd } = properties
+  const { group, selection = {}, label, isDisabled = false, onEnd } = properties
   const [onlyGroup, setOnlyGroup] = useState(true)
-  const [state, setState] = useState('')
-  const [running, setRunning] = useState<AbortController | undefined>()
+  const [status, setStatus] = useState('')
+  const [error, setError] = useState<string>()
+  const [running, setRunning] = useState<AbortController>()
   useEffect(() => () => running?.abort(), [running])
+  if (!isWritable) return <ReadOnly action="replay dead letters" />
 
   const start = async (): Promise<void> => {
+    if (!onlyGroup && !confirm(REPUBLISH_QUESTION)) return
     const controller = new AbortController()
+    const { signal } = controller
+    const onProgress = ({ sent, total }: ReplayProgress): void =>
+      setStatus(`Replayed ${count(sent)} of ${count(total)}`)
     setRunning(controller)
-    const tell = ({ sent, total }: ReplayProgress): void => setState(`${count(sent)} of ${count(total)} sent back`)
-    setState('Sending …')
+    setStatus('')
+    setError(undefined)
     try {
-      const url = address('/api/dead-letters/replay', { ...place, group, onlyGroup })
-      await order<ReplayProgress>(url, controller.signal, tell)
-    } catch (error) {
-      setState(last => (controller.signal.aborted ? `Stopped: ${last}` : (error as Error).message))
+      await post(address('/api/dead-letters/replay', { ...selection, group, onlyGroup }), { signal, onProgress })
+    } catch (cause) {
+      setError(signal.aborted ? 'The replay was stopped.' : (cause as Error).message)
     }
     setRunning(undefined)
     onEnd?.()
   }
 
   return (
-    <p class="tools">
-      {running === undefined ? (
-        <button type="button" onClick={() => void start()}>
-          {label}
-        </button>
-      ) : (
-        <button type="button" onClick={() => running.abort()}>
-          Stop
-        </button>
-      )}
-      <label>
-        <input type="checkbox" checked={onlyGroup} onChange={event => setOnlyGroup(event.currentTarget.checked)} /> To
-        this group alone
-      </label>
-      <output>{state}</output>
-    </p>
+    <>
+      <p class="tools">
+        {running === undefined ? (
+          <button type="button" class="primary" disabled={isDisabled} onClick={() => void start()}>
+            {label}
+          </button>
+        ) : (
+          <button type="button" onClick={() => running.abort()}>
+            Stop
+          </button>
+        )}
+        <label>
+          <input type="checkbox" checked={onlyGroup} onChange={event => setOnlyGroup(event.currentTarget.checked)} />{' '}
+          Only to this group
+        </label>
+        <output>{status}</output>
+      </p>
+      <Alert error={error} />
+    </>
   )
 }

@@ -1,18 +1,19 @@
 import type { JSX } from 'preact'
 import type { Page, TopicDetails, TopicQueue, TopicRow } from '../types.js'
 import { ago, count, rate } from './format.js'
+import { TopicActions } from './messages.js'
 import type { Column } from './parts.js'
-import { Facts, Failure, Pages, Search, Table } from './parts.js'
-import { placeOf, replacePlace } from './place.js'
+import { Facts, Alert, Pages, Search, Table } from './parts.js'
+import { href, replaceRoute } from './route.js'
 import { address } from './server.js'
-import { useAnswer } from './use-answer.js'
+import { useApi } from './use-api.js'
 
 const COLUMNS: readonly Column<TopicRow>[] = [
   {
     title: 'Topic',
     cell: ({ topic, stats }) => (
       <>
-        <a href={placeOf('topic', { topic })}>{topic}</a>
+        <a href={href('topic', { topic })}>{topic}</a>
         {'error' in stats && <div class="failure">{stats.error}</div>}
       </>
     )
@@ -32,7 +33,7 @@ const COLUMNS: readonly Column<TopicRow>[] = [
 export function Topics({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const values = { search: query.get('search') ?? '', all: query.get('all') === 'true' }
   const from = Number(query.get('from') ?? 0)
-  const { answer, error } = useAnswer<Page<TopicRow>>(address('/api/topics', { ...values, from }), 5_000)
+  const { data, error } = useApi<Page<TopicRow>>(address('/api/topics', { ...values, from }), 5_000)
   return (
     <>
       <h1>Topics</h1>
@@ -42,14 +43,23 @@ export function Topics({ query }: { readonly query: URLSearchParams }): JSX.Elem
           <input
             type="checkbox"
             checked={values.all}
-            onChange={event => replacePlace('topics', { ...values, all: event.currentTarget.checked })}
+            onChange={event => replaceRoute('topics', { ...values, all: event.currentTarget.checked })}
           />{' '}
-          Those of the system too
+          Include system topics
         </label>
       </div>
-      <Failure error={error} />
-      <Table columns={COLUMNS} rows={answer?.rows} keyOf={({ topic }) => topic} empty="There is no such topic." />
-      <Pages view="topics" values={values} from={from} total={answer?.total} />
+      <Alert error={error} />
+      <Table
+        columns={COLUMNS}
+        rows={data?.rows}
+        keyOf={({ topic }) => topic}
+        empty={
+          values.search === ''
+            ? 'No topics yet. Create one with: rocketmq-native topics create Orders'
+            : 'No topic matches.'
+        }
+      />
+      <Pages view="topics" values={values} from={from} total={data?.total} />
     </>
   )
 }
@@ -64,40 +74,41 @@ const QUEUE_COLUMNS: readonly Column<TopicQueue>[] = [
 
 /** One topic with its queues and groups. */
 export function Topic({ topic }: { readonly topic: string }): JSX.Element {
-  const { answer, error } = useAnswer<TopicDetails>(address('/api/topic', { topic }), 5_000)
+  const { data, error } = useApi<TopicDetails>(address('/api/topic', { topic }), 5_000)
   return (
     <>
       <h1>{topic}</h1>
-      <Failure error={error} />
-      {answer !== undefined && (
+      <Alert error={error} />
+      {data !== undefined && (
         <>
           <Facts
             facts={[
-              ['Messages', count(answer.stats.messages)],
-              ['In/s', rate(answer.stats.putTps)],
-              ['Last message', ago(answer.stats.lastTimestamp)]
+              ['Messages', count(data.stats.messages)],
+              ['In/s', rate(data.stats.putTps)],
+              ['Last message', ago(data.stats.lastTimestamp)]
             ]}
           />
-          <p>
-            <a class="button" href={placeOf('messages', { topic })}>
-              Read messages
+          <p class="tools">
+            <a class="button" href={href('messages', { topic })}>
+              Browse messages
             </a>
+            <TopicActions topic={topic} />
           </p>
           <h2>Groups</h2>
-          {answer.groups.length === 0 && <p class="quiet">No group has read it.</p>}
+          {data.groups.length === 0 && <p class="quiet">No group consumes this topic.</p>}
           <ul class="names">
-            {answer.groups.map(group => (
+            {data.groups.map(group => (
               <li key={group}>
-                <a href={placeOf('group', { group })}>{group}</a>
+                <a href={href('group', { group })}>{group}</a>
               </li>
             ))}
           </ul>
           <h2>Queues</h2>
           <Table
             columns={QUEUE_COLUMNS}
-            rows={answer.queues}
+            rows={data.queues}
             keyOf={({ brokerName, queueId }) => `${brokerName}:${queueId}`}
-            empty="It has no queues."
+            empty="This topic has no queues."
           />
         </>
       )}

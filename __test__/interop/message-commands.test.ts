@@ -1,0 +1,20 @@
+/** The console on Apache's name server and broker. */
+import { after, before, describe } from 'node:test'
+import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
+import { describeConsole } from './helpers/console.js'
+
+describe('the console', () => {
+  let nameServer: ApacheNameServer
+  let broker: ApacheBroker
+
+  before(async () => {
+    nameServer = await ApacheNameServer.start()
+    broker = await ApacheBroker.start({ nameServerPort: nameServer.port })
+  })
+
+  after(async () => {
+    for (const each of [broker, nameServer]) await each?.[Symbol.asyncDispose]()
+  })
+
+  describeConsole("on Apache's name server and broker", () => nameServer.address)
+})

@@ -1,0 +1,39 @@
+import type { Command } from 'commander'
+import type { Admin } from '../../admin/admin.js'
+import type { MessageQueue } from '../../message/message-queue.js'
+import { time } from '../arguments.js'
+
+/** The flags that {@link withTimeRange} adds, in milliseconds since the epoch. */
+export interface TimeRange {
+  readonly begin?: number
+  readonly end?: number
+}
+
+/** Adds `--begin` and `--end`. */
+export function withTimeRange(command: Command): Command {
+  return command
+    .option('--begin <time>', 'stored at or after this time: 10m (ago), 10:30, 2026-12-31T10:30', text => time(text))
+    .option('--end <time>', 'stored before this time', text => time(text))
+    .hook('preAction', () => {
+      const { begin = -Infinity, end = Infinity } = command.opts<TimeRange>()
+      if (begin >= end) throw new Error('--begin must be before --end')
+    })
+}
+
+/** The offsets of the messages in a time range, for each queue of a topic. `to` is exclusive. */
+export async function offsetRanges(
+  admin: Admin,
+  topic: string,
+  { begin, end }: TimeRange
+): Promise<{ queue: MessageQueue; from: number; to: number }[]> {
+  const { queues } = await admin.topics.stats(topic)
+  return Promise.all(
+    queues.map(async ({ queue, minOffset, maxOffset }) => {
+      const [from, to] = await Promise.all([
+        begin === undefined ? minOffset : admin.offsets.search(queue, begin),
+        end === undefined ? maxOffset : admin.offsets.search(queue, end)
+      ])
+      return { queue, from: from.toNumber(), to: Math.max(from.toNumber(), to.toNumber()) }
+    })
+  )
+}

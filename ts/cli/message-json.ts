@@ -1,0 +1,114 @@
+/** Messages as JSON Lines: what `--json` and `messages export` print, and what `messages import` reads. */
+import { isUtf8 } from 'node:buffer'
+import { userProperties } from '../admin/message-content.js'
+import { quoted } from '../errors.js'
+import type { MessageExt } from '../message/message-ext.js'
+import type { MessageInit } from '../message/message.js'
+import { MessageConst } from '../message/properties.js'
+import { suggestion } from '../options.js'
+
+/** A message with its metadata. The body is text if it is UTF-8, and base64 otherwise. */
+export function jsonOf(message: MessageExt): object {
+  const { topic, brokerName, queueId, queueOffset, msgId, reconsumeTimes, bornHost, body, flag, failure } = message
+  return {
+    topic,
+    brokerName,
+    queueId,
+    queueOffset: queueOffset.toString(),
+    msgId,
+    reconsumeTimes,
+    bornHost,
+    bornTimestamp: message.bornTimestamp,
+    storeTimestamp: message.storeTimestamp,
+    flag,
+    ...(failure && { failure }),
+    properties: Object.fromEntries(message.properties),
+    ...(isUtf8(body) ? { body: body.toString() } : { bodyBase64: body.toString('base64') })
+  }
+}
+
+const CONTENT_FIELDS = ['body', 'bodyBase64', 'tags', 'keys', 'orderingKey', 'properties', 'flag']
+/** Fields that describe the stored message. A new message gets its own. */
+const METADATA_FIELDS = new Set([
+  'topic',
+  'brokerName',
+  'queueId',
+  'queueOffset',
+  'msgId',
+  'offsetMsgId',
+  'reconsumeTimes',
+  'bornHost',
+  'bornTimestamp',
+  'storeTimestamp',
+  'failure',
+  'track'
+])
+
+/** A parsed line. */
+export interface ImportedMessage {
+  readonly content: Omit<MessageInit<Buffer>, 'topic'>
+  /** The queue that it was exported from, if the line names one. */
+  readonly source: { readonly brokerName: string; readonly queueId: number } | undefined
+}
+
+/** Parses a line. `Message` validates the values of the content fields. @throws Error that says what is wrong */
+export function parseMessageLine(line: Buffer): ImportedMessage {
+  if (!isUtf8(line)) throw new Error('not UTF-8; name the encoding with --encoding')
+  const fields = parseObject(line.toString())
+  const unknown = Object.keys(fields).find(name => !CONTENT_FIELDS.includes(name) && !METADATA_FIELDS.has(name))
+  if (unknown !== undefined) throw new Error(`unknown field ${quoted(unknown)}${suggestion(unknown, CONTENT_FIELDS)}`)
+  const { properties: given = {}, brokerName, queueId } = fields
+  if (!isObject(given)) throw new Error('"properties" must be an object')
+  const properties = given as Record<string, string>
+  const {
+    tags = properties[MessageConst.TAGS],
+    keys = properties[MessageConst.KEYS],
+    orderingKey = properties[MessageConst.SHARDING_KEY],
+    flag
+  } = fields as Partial<MessageInit>
+  return {
+    content: {
+      body: bodyOf(fields),
+      tags,
+      keys,
+      orderingKey,
+      flag,
+      properties: userProperties(Object.entries(properties))
+    },
+    source: typeof brokerName === 'string' && typeof queueId === 'number' ? { brokerName, queueId } : undefined
+  }
+}
+
+/** Fields that are null count as absent, as many tools write them. */
+function parseObject(text: string): Record<string, unknown> {
+  const expected = 'each line must be one JSON object, such as {"body":"hello"}'
+  let value: unknown
+  try {
+    value = JSON.parse(text)
+  } catch {
+    // The parser's message quotes the line, which may be private.
+    throw new Error(`invalid JSON; ${expected}`)
+  }
+  if (!isObject(value)) throw new Error(expected)
+  return Object.fromEntries(Object.entries(value).filter(([, each]) => each !== null))
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+function bodyOf({ body, bodyBase64 }: Record<string, unknown>): Buffer {
+  if ((body === undefined) === (bodyBase64 === undefined))
+    throw new Error('a message needs either "body" or "bodyBase64"')
+  if (body !== undefined) {
+    // Serializing a parsed value again would round large integers.
+    if (typeof body !== 'string')
+      throw new Error(`"body" must be a string; jq -c '.body |= tojson' converts JSON values`)
+    if (/\p{Cs}/u.test(body)) throw new Error('"body" has an unpaired surrogate; use "bodyBase64" for binary data')
+    return Buffer.from(body)
+  }
+  // Buffer.from() skips invalid characters.
+  const bytes = Buffer.from(String(bodyBase64), 'base64')
+  if (bytes.toString('base64') !== bodyBase64) throw new Error('"bodyBase64" is not valid base64')
+  return bytes
+}

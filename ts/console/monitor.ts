@@ -1,0 +1,201 @@
+import { setTimeout as pause } from 'node:timers/promises'
+import type { Admin } from '../admin/admin.js'
+import { addressOf } from '../admin/broker-address.js'
+import type { GroupLag } from '../admin/lag.js'
+import { expiredOf, isUnknownGroup, oldestAgeOf } from '../admin/lag-figures.js'
+import { examineCluster } from '../doctor/cluster.js'
+import type { Finding } from '../doctor/finding.js'
+import { unexamined } from '../doctor/finding.js'
+import type { GroupContext, GroupSnapshot } from '../doctor/group.js'
+import { deliveriesOf, judgeGroup, readGroup } from '../doctor/group.js'
+import type { Progress } from '../doctor/progress.js'
+import { lossFindings } from '../doctor/progress.js'
+import { examineTopic } from '../doctor/topic.js'
+import { TimeoutError, toError } from '../errors.js'
+import { LagHistory } from './lag-history.js'
+import type { GroupHealth, GroupState, Problem } from './types.js'
+
+const PERIOD_MS = 10_000
+/** A slow round is followed by a pause of this many times its duration. */
+const PAUSE_FACTOR = 4
+/**
+ * Groups or topics that are examined concurrently. A broker can report all groups in one response, but for 1,000 groups that exceeds the
+ * request timeout, and blocks this process while it is parsed.
+ */
+const CONCURRENCY = 10
+/** Lag is compared with the sample this many rounds ago, so that periodic commits do not look like growth. */
+const TREND_SAMPLES = 3
+
+/** The last sample of a group. */
+export interface GroupSample {
+  readonly state: GroupState
+  readonly health: GroupHealth
+  readonly problems: readonly Problem[]
+  /** Its recent progress, oldest first. */
+  readonly trend: readonly Progress[]
+}
+
+/** Periodically runs the checks of `doctor` on the cluster and on every group, and records lag. */
+export class Monitor {
+  readonly history = new LagHistory()
+  /** A group that could not be read in the last round has no entry. */
+  readonly groups = new Map<string, GroupSample>()
+  /** The groups when they could last be listed. */
+  names: readonly string[] = []
+  /** The findings about servers and topics. */
+  cluster: readonly Problem[] = []
+  /** Why groups are missing from the last round. */
+  error: string | undefined
+  /** When the last round ended; undefined during the first one. */
+  checkedAt: number | undefined
+  readonly #admin: Admin
+  readonly #stop = new AbortController()
+  readonly #stopped: Promise<void>
+  #wake = new AbortController()
+
+  constructor(admin: Admin) {
+    this.#admin = admin
+    this.#stopped = this.#run(this.#stop.signal)
+  }
+
+  /** Starts the next round without the pause, because something was changed. */
+  refresh(): void {
+    this.#wake.abort()
+  }
+
+  /** Resolves when the round in progress has ended. Shutting down the admin client ends it early. */
+  stop(): Promise<void> {
+    this.#stop.abort()
+    this.#wake.abort()
+    return this.#stopped
+  }
+
+  async #run(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      this.#wake = new AbortController()
+      const start = performance.now()
+      await Promise.all([this.#checkCluster(), this.#checkGroups(signal)])
+      this.checkedAt = Date.now()
+      const took = performance.now() - start
+      const pauseMs = Math.max(PERIOD_MS - took, took * PAUSE_FACTOR)
+      await pause(pauseMs, undefined, { signal: this.#wake.signal }).catch(() => undefined)
+    }
+  }
+
+  async #checkCluster(): Promise<void> {
+    const findings: Problem[] = []
+    try {
+      const { hasBrokers } = await examineCluster(this.#admin, found => findings.push(...found))
+      if (hasBrokers) findings.push(...(await this.#checkTopics()))
+    } catch (error) {
+      findings.push(...unexamined('the cluster')(toError(error)))
+    }
+    this.cluster = findings
+  }
+
+  /** Checks the topics that groups consume. All topics of a large cluster would take too many requests. */
+  async #checkTopics(): Promise<Problem[]> {
+    const queues = [...this.groups.values()].flatMap(({ trend }) => trend.at(-1)!.queues)
+    const topics = [...new Set(queues.map(({ queue }) => queue.topic))].filter(topic => !topic.startsWith('%'))
+    const problems: Problem[] = []
+    await inBatches(topics, async topic => {
+      for (const finding of problemsOf(await examineTopic(this.#admin, topic))) problems.push({ ...finding, topic })
+    })
+    return problems
+  }
+
+  async #checkGroups(signal: AbortSignal): Promise<void> {
+    const lags = new Map<string, number>()
+    let failure: string | undefined
+    try {
+      this.names = await this.#admin.groups.list({ signal })
+      const disabled = await this.#disabledGroups(signal)
+      await inBatches(this.names, async group => {
+        try {
+          const sample = await this.#sample(group, disabled.get(group) ?? [], signal)
+          this.groups.set(group, sample)
+          lags.set(group, sample.state.lag ?? NaN)
+        } catch (error) {
+          // A broker that hangs would cost a timeout for every group.
+          if (error instanceof TimeoutError || signal.aborted) throw error
+          // A group may be deleted meanwhile.
+          if (!isUnknownGroup(error)) failure ??= toError(error).message
+        }
+      })
+    } catch (error) {
+      failure = toError(error).message
+    }
+    this.error = failure
+    for (const group of this.groups.keys()) if (!lags.has(group)) this.groups.delete(group)
+    this.history.add(Date.now(), lags)
+  }
+
+  /** For each group with `consumeEnable=false`, the brokers where it is set. */
+  async #disabledGroups(signal: AbortSignal): Promise<Map<string, string[]>> {
+    const disabled = new Map<string, string[]>()
+    for (const broker of await this.#admin.brokers.list({ signal })) {
+      for await (const { group, consumeEnable } of this.#admin.groups.configs(addressOf(broker), { signal })) {
+        if (!consumeEnable) disabled.set(group, [...(disabled.get(group) ?? []), broker.brokerName])
+      }
+    }
+    return disabled
+  }
+
+  async #sample(group: string, disabledAt: readonly string[], signal: AbortSignal): Promise<GroupSample> {
+    const snapshot = await readGroup(this.#admin, group, undefined, { signal })
+    const trend = this.groups.get(group)?.trend ?? []
+    const before = trend.length === TREND_SAMPLES ? trend[0] : undefined
+    const problems = await groupProblems(this.#admin, group, snapshot, { before, disabledAt })
+    return {
+      state: stateOf(snapshot.progress.reported),
+      health: healthOf(group, snapshot, problems),
+      problems,
+      trend: [...trend, snapshot.progress].slice(-TREND_SAMPLES)
+    }
+  }
+}
+
+async function inBatches(names: readonly string[], visit: (name: string) => Promise<void>): Promise<void> {
+  for (let at = 0; at < names.length; at += CONCURRENCY) await Promise.all(names.slice(at, at + CONCURRENCY).map(visit))
+}
+
+function problemsOf(findings: readonly Finding[]): Finding[] {
+  return findings.filter(({ level }) => level !== 'ok')
+}
+
+async function groupProblems(
+  admin: Admin,
+  group: string,
+  snapshot: GroupSnapshot,
+  context: GroupContext
+): Promise<Problem[]> {
+  const { members, progress } = snapshot
+  // Unlike a group that `doctor` is asked about, a stopped group with nothing to consume is not a problem.
+  const isIdle = members === undefined && progress.lag === 0
+  const findings = isIdle
+    ? lossFindings(group, context.before, progress)
+    : await judgeGroup(admin, group, snapshot, context)
+  return problemsOf(findings).map(finding => ({ ...finding, group }))
+}
+
+function healthOf(group: string, { progress, infos }: GroupSnapshot, problems: readonly Problem[]): GroupHealth {
+  const worst = problems.some(({ level }) => level === 'fault') ? 'fault' : 'warning'
+  return {
+    level: problems.length > 0 ? worst : 'ok',
+    members: infos.length,
+    failedTps: deliveriesOf(group, infos).failedTps,
+    deadLetters: progress.deadLetters instanceof Error ? null : progress.deadLetters
+  }
+}
+
+/** The lag figures that the page shows. */
+export function stateOf({ queues, lag, inflight, consumeTps, broadcasting }: GroupLag): GroupState {
+  if (broadcasting) return { lag: null, inflight: null, consumeTps, behindMs: null, expired: 0 }
+  return {
+    lag: lag.toNumber(),
+    inflight: queues.some(({ inflightUnknown }) => inflightUnknown) ? null : inflight.toNumber(),
+    consumeTps,
+    behindMs: oldestAgeOf(queues) ?? null,
+    expired: expiredOf(queues)
+  }
+}

@@ -1,0 +1,54 @@
+import type { JSX } from 'preact'
+import { failureText } from '../../admin/failure-reasons.js'
+import type { MessageRow } from '../types.js'
+import { time } from './format.js'
+import type { Column } from './parts.js'
+import { Table } from './parts.js'
+import { href } from './route.js'
+
+const ERROR_LENGTH = 160
+
+/** A body preview that links to the message. */
+export function messageLink({ topic, brokerName, queueId, queueOffset, preview }: MessageRow): JSX.Element {
+  return (
+    <a class="body" href={href('message', { topic, brokerName, queueId, queueOffset })}>
+      {preview === '' ? '(empty)' : preview}
+    </a>
+  )
+}
+
+/** Shortens an error for a table cell; the page of the message has all of it. */
+export function shortError(text: string): string {
+  return text.length > ERROR_LENGTH ? `${text.slice(0, ERROR_LENGTH)}…` : text
+}
+
+/** Columns that are hidden when no row has a value. */
+const OPTIONAL_COLUMNS: readonly (Column<MessageRow> & { cell: (row: MessageRow) => string })[] = [
+  { title: 'Error', cell: ({ failure }) => (failure === undefined ? '' : shortError(failureText(failure))) },
+  { title: 'Keys', isMinor: true, cell: ({ keys }) => keys },
+  { title: 'Tag', isMinor: true, cell: ({ tags }) => tags },
+  { title: 'Original topic', isMinor: true, cell: ({ origin }) => origin ?? '' }
+]
+
+/** A list of messages. */
+export function MessageTable(properties: {
+  readonly rows: readonly MessageRow[] | undefined
+  readonly empty: string
+  readonly extra?: Column<MessageRow>
+}): JSX.Element {
+  const { rows, empty, extra } = properties
+  const columns: Column<MessageRow>[] = [
+    { title: 'Stored', isMinor: true, cell: ({ storeTimestamp }) => <time>{time(storeTimestamp)}</time> },
+    { title: 'Body', cell: messageLink },
+    ...OPTIONAL_COLUMNS.filter(({ cell }) => rows?.some(row => cell(row) !== '')),
+    ...(extra === undefined ? [] : [extra])
+  ]
+  return (
+    <Table
+      columns={columns}
+      rows={rows}
+      keyOf={({ topic, brokerName, queueId, queueOffset }) => `${topic}@${brokerName}:${queueId}:${queueOffset}`}
+      empty={empty}
+    />
+  )
+}

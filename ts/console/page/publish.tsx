@@ -1,0 +1,64 @@
+import type { JSX } from 'preact'
+import type { Published } from '../types.js'
+import { Alert, ReadOnly } from './parts.js'
+import { href } from './route.js'
+import { address, isWritable, post } from './server.js'
+import { useAction } from './use-action.js'
+
+/** A form that publishes one message. */
+export function Publish({ topic }: { readonly topic: string }): JSX.Element {
+  const { result, error, isRunning = false, run } = useAction<Published>()
+  const submit = (event: SubmitEvent): void => {
+    event.preventDefault()
+    const { elements } = event.currentTarget as HTMLFormElement
+    const text = (name: string): string => (elements.namedItem(name) as HTMLInputElement).value
+    const property = text('properties')
+      .split('\n')
+      .filter(line => line.trim() !== '')
+    const values = { topic, tags: text('tags'), keys: text('keys'), orderingKey: text('orderingKey'), property }
+    run(post(address('/api/messages/publish', values), { body: text('body') }))
+  }
+  return (
+    <>
+      <h1>
+        Publish to <a href={href('topic', { topic })}>{topic}</a>
+      </h1>
+      {isWritable ? (
+        <form class="stack" onSubmit={submit}>
+          <label>
+            Body <textarea name="body" required rows={10} spellcheck={false} />
+          </label>
+          <div class="tools">
+            <label>
+              Tag <input name="tags" />
+            </label>
+            <label>
+              Keys, separated by spaces <input name="keys" />
+            </label>
+            <label>
+              Ordering key <input name="orderingKey" />
+            </label>
+          </div>
+          <label>
+            Properties, one name=value per line <textarea name="properties" rows={3} spellcheck={false} />
+          </label>
+          <p class="tools">
+            <button type="submit" class="primary" disabled={isRunning}>
+              Publish
+            </button>
+            <output>
+              {result !== undefined && (
+                <>
+                  Published as <a href={href('messages', { topic, id: result.msgId })}>{result.msgId}</a>
+                </>
+              )}
+            </output>
+          </p>
+          <Alert error={error} />
+        </form>
+      ) : (
+        <ReadOnly action="publish messages" />
+      )}
+    </>
+  )
+}

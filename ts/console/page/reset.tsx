@@ -1,0 +1,119 @@
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import { counted } from '../../format.js'
+import type { GroupDetails, ResetPlan } from '../types.js'
+import { count } from './format.js'
+import type { Column } from './parts.js'
+import { Alert, ReadOnly, Table } from './parts.js'
+import { href } from './route.js'
+import type { Values } from './server.js'
+import { address, isWritable, post } from './server.js'
+import { useAction } from './use-action.js'
+import { useApi } from './use-api.js'
+
+const COLUMNS: readonly Column<ResetPlan['queues'][number]>[] = [
+  { title: 'Queue', cell: ({ brokerName, queueId }) => `${brokerName}:${queueId}` },
+  { title: 'Old offset', kind: 'number', cell: ({ from }) => count(from) },
+  { title: 'New offset', kind: 'number', cell: ({ to }) => count(to) },
+  {
+    title: 'Effect',
+    cell: ({ from, to }) => (from === to ? '–' : `${to > from ? 'skip' : 'redeliver'} ${count(Math.abs(to - from))}`)
+  }
+]
+
+/** Resets the offsets of a group in a topic, after a preview. */
+export function Reset({ group }: { readonly group: string }): JSX.Element {
+  const { data, error } = useApi<GroupDetails>(address('/api/group', { group }))
+  const [target, setTarget] = useState('time')
+  // Any change to the form discards the preview, so that only what was shown can be applied.
+  const [previewed, setPreviewed] = useState<Values>()
+  const submit = (event: SubmitEvent): void => {
+    event.preventDefault()
+    const form = new FormData(event.currentTarget as HTMLFormElement)
+    const to = target === 'time' ? new Date(String(form.get('time'))).getTime() : target
+    setPreviewed({ group, topic: String(form.get('topic')), to, requestedAt: Date.now() })
+  }
+  return (
+    <>
+      <h1>
+        Reset offsets of <a href={href('group', { group })}>{group}</a>
+      </h1>
+      <Alert error={error} />
+      {data?.topics.length === 0 && <p class="quiet">This group has not consumed any topic.</p>}
+      {data !== undefined && data.topics.length > 0 && (
+        <form class="tools" onSubmit={submit} onInput={() => setPreviewed(undefined)}>
+          <label>
+            Topic
+            <select name="topic">
+              {data.topics.map(topic => (
+                <option key={topic}>{topic}</option>
+              ))}
+            </select>
+          </label>
+          <label>
+            Reset to
+            <select value={target} onInput={event => setTarget(event.currentTarget.value)}>
+              <option value="time">A point in time</option>
+              <option value="begin">The oldest message</option>
+              <option value="end">The end: skip the backlog</option>
+            </select>
+          </label>
+          {target === 'time' && (
+            <label>
+              Local time <input name="time" type="datetime-local" step="1" required />
+            </label>
+          )}
+          <button type="submit">Preview</button>
+        </form>
+      )}
+      {previewed !== undefined && (
+        <Preview key={JSON.stringify(previewed)} values={previewed} isBroadcasting={data?.state.lag === null} />
+      )}
+    </>
+  )
+}
+
+function Preview({
+  values,
+  isBroadcasting
+}: {
+  readonly values: Values
+  readonly isBroadcasting: boolean
+}): JSX.Element {
+  const preview = useApi<ResetPlan>(address('/api/offsets/preview', values))
+  const { result, error, isRunning = false, run } = useAction<ResetPlan>()
+  const plan = result ?? preview.data
+  if (plan === undefined) return <Alert error={preview.error} />
+  const effect = isBroadcasting
+    ? 'moves every connected member to these offsets'
+    : `skips ${counted(plan.skipped, 'message')} and redelivers ${count(plan.redelivered)}`
+  return (
+    <>
+      <p role="status">
+        <strong>{result === undefined ? `Preview: this reset ${effect}.` : `Done: the reset ${effect}.`}</strong>
+      </p>
+      <Table
+        // Members of a broadcasting group keep their own offsets, so the old ones are unknown.
+        columns={COLUMNS.filter(({ title }) => !isBroadcasting || title === 'Queue' || title === 'New offset')}
+        rows={plan.queues}
+        keyOf={({ brokerName, queueId }) => `${brokerName}:${queueId}`}
+        empty="The topic has no queues."
+      />
+      <Alert error={error} />
+      {!isWritable && <ReadOnly action="reset offsets" />}
+      {isWritable && result === undefined && (
+        <p class="tools spaced">
+          <button
+            type="button"
+            class="danger"
+            disabled={isRunning}
+            onClick={() => run(post(address('/api/offsets/reset', values)))}
+          >
+            Reset offsets
+          </button>
+          <span class="quiet">The numbers change if messages are sent or consumed after the preview.</span>
+        </p>
+      )}
+    </>
+  )
+}

@@ -1,0 +1,49 @@
+import type { Admin } from '../admin/admin.js'
+import type { AdminCallOptions } from '../admin/requests.js'
+import { endOf, positionsAt } from './cursor.js'
+import { rowOf } from './messages.js'
+import { PAGE_ROWS } from './page-rows.js'
+import type { Query } from './query.js'
+import type { MessageRow, SearchStep } from './types.js'
+
+/** The limits of one step. The page requests further steps, which is how it shows progress and stops. */
+const STEP_MESSAGES = 5_000
+const STEP_BYTES = 32 * 1024 * 1024
+const STEP_MS = 1_000
+/** Messages that are read from one queue before the next queue is chosen. */
+const SLICE = 32
+const CONTEXT_BEFORE = 40
+const EXCERPT_LENGTH = 160
+
+/** One step of a case-insensitive search in message bodies, from the newest message backwards. */
+export async function search(admin: Admin, query: Query, options: AdminCallOptions): Promise<SearchStep> {
+  const pattern = new RegExp(query.text('text').replaceAll(/[\\^$.*+?()[\]{}|/]/g, '\\$&'), 'iu')
+  const positions = await positionsAt(admin, query.text('topic'), endOf(query), options)
+  // `reached` is the store time of the oldest message that was read from the queue.
+  const queues = positions.map(position => ({ ...position, reached: Infinity }))
+  const deadlineMs = performance.now() + STEP_MS
+  const rows: MessageRow[] = []
+  let [scanned, bytes] = [0, 0]
+  do {
+    const [next] = queues.filter(({ offset, min }) => offset > min).sort((a, b) => b.reached - a.reached || 0)
+    if (next === undefined) break
+    const from = Math.max(next.min, next.offset - SLICE)
+    for await (const message of admin.messages.readRange(next.queue, from, next.offset, options)) {
+      next.reached = Math.min(next.reached, message.storeTimestamp)
+      bytes += message.bodyLength
+      const text = message.body.toString()
+      const at = text.search(pattern)
+      if (at >= 0) rows.push({ ...rowOf(message), preview: excerpt(text, at) })
+    }
+    scanned += next.offset - from
+    next.offset = from
+  } while (rows.length < PAGE_ROWS && scanned < STEP_MESSAGES && bytes < STEP_BYTES && performance.now() < deadlineMs)
+  const remaining = queues.reduce((sum, { offset, min }) => sum + offset - min, 0)
+  return { rows, scanned, remaining, cursor: JSON.stringify(queues.map(({ name, offset }) => [name, offset])) }
+}
+
+/** The text around a match, on one line. */
+function excerpt(text: string, at: number): string {
+  const from = Math.max(0, at - CONTEXT_BEFORE)
+  return `${from > 0 ? '…' : ''}${text.slice(from, from + EXCERPT_LENGTH).replaceAll(/[\s\p{Cc}]+/gu, ' ')}`
+}

@@ -1,0 +1,16 @@
+import type { Admin } from '../admin/admin.js'
+import type { Finding } from './finding.js'
+import { examineReplication } from './replication.js'
+import { examineBrokers, examineNameServers } from './servers.js'
+
+/** Checks name servers, brokers and replication, and reports the findings of each step as it completes. */
+export async function examineCluster(
+  admin: Admin,
+  report: (findings: readonly Finding[]) => void
+): Promise<{ hasBrokers: boolean; isProxy: boolean }> {
+  const { findings, brokers, isProxy } = await examineNameServers(admin)
+  report(findings)
+  report(await examineBrokers(admin, brokers))
+  report(await examineReplication(admin, brokers))
+  return { hasBrokers: brokers.length > 0, isProxy }
+}
