@@ -102,7 +102,7 @@ describe('the page of the console', { skip: executablePath === undefined && 'the
   it('follows a failing message from the overview to its reason, and replays it', async () => {
     await page.goto(served.url)
     await page.getByRole('link', { name: /has 3 dead letters; last error/ }).click()
-    await page.getByRole('cell', { name: consumer.consumer.clientId }).waitFor()
+    await page.getByRole('cell', { name: consumer.consumer.clientId! }).waitFor()
     await page.getByRole('link', { name: 'Dead letters by reason' }).click()
     await page.getByRole('row', { name: /^Error: the database is down 2 / }).waitFor()
     await page.getByRole('link', { name: /^TypeError/ }).click()

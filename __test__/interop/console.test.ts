@@ -1,7 +1,8 @@
-/** The console on Apache's name server and broker. */
+/** The console and the message commands on Apache's name server and broker. */
 import { after, before, describe } from 'node:test'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { describeConsole } from './helpers/console.js'
+import { describeMessageCommands } from './helpers/message-commands.js'
 
 describe('the console', () => {
   let nameServer: ApacheNameServer
@@ -17,4 +18,5 @@ describe('the console', () => {
   })
 
   describeConsole("on Apache's name server and broker", () => nameServer.address)
+  describeMessageCommands("message commands on Apache's broker", () => nameServer.address)
 })

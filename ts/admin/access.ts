@@ -7,15 +7,15 @@ import type { BrokerAdmin } from './brokers.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice, RequestParts } from './requests.js'
 import { hasResponseCode } from './requests.js'
 
-/** A user as brokers tell of one (`remoting/protocol/body/UserInfo.java`). */
+/** A broker user (`remoting/protocol/body/UserInfo.java`). */
 export interface User {
   readonly username: string
-  /** `Super` users may do everything. */
+  /** `Super` users have every permission. */
   readonly userType: 'Super' | 'Normal'
   readonly userStatus: 'enable' | 'disable'
 }
 
-/** What a user may be given; what is left out stays as it is. */
+/** The settings of a user. Omitted ones stay unchanged. */
 export interface UserSettings {
   readonly password?: string
   /** @default 'Normal' */
@@ -24,14 +24,14 @@ export interface UserSettings {
   readonly userStatus?: User['userStatus']
 }
 
-/** What somebody may do with something (`remoting/protocol/body/AclInfo.java`). */
+/** Allows or denies actions on a resource (`remoting/protocol/body/AclInfo.java`). */
 export interface Policy {
   /** Such as `Topic:Orders`, `Group:billing`, `Topic:Order*` or `*`. */
   readonly resource: string
   /** Such as `Pub`, `Sub`, `Create`, `Update`, `Delete`, `Get`, `List`, `All`. */
   readonly actions: readonly string[]
   readonly decision: 'Allow' | 'Deny'
-  /** Only from these addresses: `192.168.0.0/24`. @default from everywhere */
+  /** Source addresses or ranges, such as `192.168.0.0/24`. @default any address */
   readonly sourceIps?: readonly string[]
 }
 
@@ -55,7 +55,7 @@ export class AccessAdmin {
     this.#brokers = brokers
   }
 
-  /** Creates a user. @throws BrokerError when there is one of that name */
+  /** Creates a user. @throws BrokerError if the user already exists */
   async createUser(
     username: string,
     settings: UserSettings & { readonly password: string },
@@ -66,17 +66,17 @@ export class AccessAdmin {
     await this.#change(RequestCode.AUTH_CREATE_USER, { fields: { username }, body }, where)
   }
 
-  /** Changes what `settings` names of a user. */
+  /** Changes the given settings of a user. */
   async updateUser(username: string, settings: UserSettings, where: BrokerChoice = {}): Promise<void> {
     await this.#change(RequestCode.AUTH_UPDATE_USER, { fields: { username }, body: { ...settings, username } }, where)
   }
 
-  /** Deletes a user, and the policies for it. */
+  /** Deletes a user and its policies. */
   async deleteUser(username: string, where: BrokerChoice = {}): Promise<void> {
     await this.#change(RequestCode.AUTH_DELETE_USER, { fields: { username } }, where)
   }
 
-  /** All users. @param where with `filter` those whose names contain it */
+  /** Lists users. @param where `filter` keeps the names that contain it */
   async users(where: BrokerChoice & { readonly filter?: string } = {}): Promise<User[]> {
     const responses = await this.#list(RequestCode.AUTH_LIST_USER, { filter: where.filter }, where)
     return responses.map(user => ({
@@ -86,7 +86,7 @@ export class AccessAdmin {
     }))
   }
 
-  /** Gives a subject (`User:name`) policies. Those for resources that it has policies for take their place. */
+  /** Sets policies of a subject (`User:name`). They replace its existing policies for the same resources. */
   async allow(subject: string, policies: readonly Policy[], where: BrokerChoice = {}): Promise<void> {
     const entries = policies.map(policy => ({ sourceIps: [], ...policy }))
     const request = { fields: { subject }, body: { subject, policies: [{ policyType: 'Custom', entries }] } }
@@ -94,7 +94,7 @@ export class AccessAdmin {
     await this.#change(RequestCode.AUTH_CREATE_ACL, request, where)
   }
 
-  /** Takes policies of a subject away. @param where with `resource` only those for it. @default all */
+  /** Removes policies of a subject. @param where `resource` limits this to one resource; by default all are removed */
   async revoke(subject: string, where: BrokerChoice & { readonly resource?: string } = {}): Promise<void> {
     const { resource } = where
     // A request removes a resource from one type of policy, and accounts imported from ACL 1.0 also have `Default` ones.
@@ -110,7 +110,7 @@ export class AccessAdmin {
     }
   }
 
-  /** The policies of all subjects. @param where with `subject` or `resource` those alone whose names contain it */
+  /** Lists policies by subject. @param where `subject` and `resource` filter by substring */
   async rules(
     where: BrokerChoice & { readonly subject?: string; readonly resource?: string } = {}
   ): Promise<AccessRules[]> {
@@ -143,7 +143,7 @@ export class AccessAdmin {
     if (failures.length === 0) return
     const { error } = failures[0]!
     if (results.some(({ status }) => status === 'fulfilled')) {
-      error.message += `; the change is made on all brokers but ${failures.map(({ address }) => address).join(', ')}`
+      error.message += `; the change was applied on all brokers except ${failures.map(({ address }) => address).join(', ')}`
     }
     throw error
   }

@@ -20,7 +20,7 @@ import { AdminRequests } from './requests.js'
 import { TopicAdmin } from './topics.js'
 
 /**
- * Looks at clusters and changes them, Apache's and those of this package (`tools/admin/DefaultMQAdminExt.java`).
+ * Inspects and manages a cluster of this package's or Apache's servers (`tools/admin/DefaultMQAdminExt.java`).
  *
  * ```ts
  * await using admin = new Admin({ namesrvAddr: '127.0.0.1:9876' })
@@ -28,37 +28,36 @@ import { TopicAdmin } from './topics.js'
  * const { lag } = await admin.groups.lag('billing')
  * ```
  *
- * All calls reject with BrokerError when a broker refuses, with NotSupportedError when it does not know the request, with RouteError when a
- * topic, group or broker cannot be found, with ConnectionError, TimeoutError and AbortedError. Names are those that brokers know: what
- * belongs to a namespace begins with it.
+ * Any call can reject with BrokerError (the broker refused the request), NotSupportedError (it does not implement it), RouteError
+ * (unknown topic, group or broker), ConnectionError, TimeoutError or AbortedError. Names include their namespace prefix.
  */
 export class Admin {
-  /** Topics: which there are, their settings and queues. */
+  /** Topics, their settings and queues. */
   readonly topics: TopicAdmin
-  /** Consumer groups: which there are, their settings, members and lag. */
+  /** Consumer groups, their settings, members and lag. */
   readonly groups: GroupAdmin
-  /** How far groups have consumed, and how to change that. */
+  /** Reading and resetting consumer offsets. */
   readonly offsets: OffsetAdmin
-  /** Stored messages: finding, reading and sending them again. */
+  /** Stored messages: lookup, tracking, resending and dead letters. */
   readonly messages: MessageAdmin
-  /** Brokers: clusters, settings, numbers, files. */
+  /** Brokers: clusters, settings, statistics and file cleanup. */
   readonly brokers: BrokerAdmin
   /** Replicas: in-sync sets, lag, handing over the master role. */
   readonly replicas: ReplicaAdmin
   /** Name servers: settings and their key-value configuration. */
   readonly nameServers: NameServerAdmin
-  /** What connected producers and consumers are doing. */
+  /** The runtime state of connected producers and consumers. */
   readonly clients: ClientAdmin
-  /** Users and what they may do (ACL 2.0). */
+  /** Users and policies (ACL 2.0). */
   readonly access: AccessAdmin
   readonly #life: ClientLifecycle
   #instance: ClientInstance | undefined
 
   /**
-   * Checks the options; connects to nothing.
+   * Validates the options. It does not connect.
    *
-   * @param registry where client instances live; for tests
-   * @throws ConfigError for an option that is unknown or wrong
+   * @param registry the registry of client instances; for tests
+   * @throws ConfigError for an unknown or invalid option
    */
   constructor(options: AdminOptions = {}, registry: ClientRegistry = clientRegistry) {
     const config = { ...readOptions('Admin', ADMIN_OPTIONS, options), namespace: undefined }
@@ -92,20 +91,20 @@ export class Admin {
     this.access = new AccessAdmin(requests, this.brokers)
   }
 
-  /** Where it is in its life. */
+  /** The lifecycle state. */
   get state(): ServiceState {
     return this.#life.state
   }
 
-  /** What happens from now on, as it happens; see `PushConsumer#status()`. */
+  /** A stream of client events from now on; see `PushConsumer#status()`. */
   status(options: { signal?: AbortSignal } = {}): AsyncIterableIterator<ClientEvent> {
     return this.#life.status.stream(options.signal)
   }
 
   /**
-   * Finds the name servers, once only. It connects when the first call is made.
+   * Resolves the name server addresses. Connections open on the first request. A client can be started only once.
    *
-   * @throws ClientStateError when it was started before, ConfigError, RouteError when no name server can be found, AbortedError
+   * @throws ClientStateError if it was started before, ConfigError, RouteError if no name server can be found, AbortedError
    */
   start(options: { signal?: AbortSignal } = {}): Promise<void> {
     return this.#life.start(options.signal)

@@ -10,12 +10,12 @@ import { inspectBacklog, parseLag } from './lag.js'
 import { changeSettings, parseProperties } from './properties.js'
 import type { AdminCallOptions, AdminRequests, BrokerChoice } from './requests.js'
 
-/** A counter over a time (`remoting/protocol/body/BrokerStatsItem.java`). */
+/** A counter over one time window (`remoting/protocol/body/BrokerStatsItem.java`). */
 export interface StatsItem {
   readonly sum: Long
-  /** In a second. */
+  /** The rate per second. */
   readonly tps: number
-  /** For each time that was counted. */
+  /** The average value per recorded event. */
   readonly avgpt: number
 }
 
@@ -30,14 +30,14 @@ export interface BrokerStats {
 export interface SlaveStatus {
   readonly addr: string
   readonly slaveAckOffset: Long
-  /** Bytes that it has not got. */
+  /** The replication lag in bytes. */
   readonly diff: Long
   readonly inSync: boolean
   readonly transferredByteInSecond: Long
   readonly transferFromWhere: Long
 }
 
-/** How copies of a broker are (`remoting/protocol/body/HARuntimeInfo.java`). */
+/** The replication status of a broker (`remoting/protocol/body/HARuntimeInfo.java`). */
 export interface HaStatus {
   readonly master: boolean
   readonly masterCommitLogMaxOffset: Long
@@ -45,21 +45,21 @@ export interface HaStatus {
   readonly slaves: readonly SlaveStatus[]
 }
 
-/** The messages of a topic that wait for their time (`store/timer/TimerMetrics.java`). */
+/** The pending timer messages of a topic (`store/timer/TimerMetrics.java`). */
 export interface WaitingMessages {
   readonly topic: string
   readonly count: number
-  /** When that changed last, in milliseconds since 1970. */
+  /** When the count last changed, in milliseconds since the epoch. */
   readonly timeStamp: number
 }
 
-/** How far a group is, at one broker. */
+/** The lag of a group on one broker. */
 export interface GroupAtBroker {
   readonly group: string
   readonly lag: GroupLag
 }
 
-/** Brokers and their clusters; `admin.brokers`. A broker is given by its name, which means its master, or by its address. */
+/** Brokers and their clusters; `admin.brokers`. Pass a broker by address, or by name to mean its master. */
 export class BrokerAdmin {
   readonly #requests: AdminRequests
 
@@ -67,23 +67,23 @@ export class BrokerAdmin {
     this.#requests = requests
   }
 
-  /** All brokers that are registered, with their clusters and addresses, sorted by name. */
+  /** All registered brokers with their clusters and addresses, sorted by name. */
   list(options: AdminCallOptions = {}): Promise<BrokerData[]> {
     return this.#requests.allBrokers(options)
   }
 
-  /** What a broker tells of itself, numbers as texts: `brokerVersionDesc`, `bootTimestamp`, `putTps`, `commitLogDiskRatio` and more. */
+  /** A broker's runtime information, as strings: `brokerVersionDesc`, `bootTimestamp`, `putTps`, `commitLogDiskRatio` and more. */
   async runtime(broker: string, options: AdminCallOptions = {}): Promise<Readonly<Record<string, string>>> {
     const { body } = await this.#invoke(broker, RequestCode.GET_BROKER_RUNTIME_INFO, options)
     return ResponseBody.parse('the runtime information', body).textEntries('table')
   }
 
-  /** Its settings. */
+  /** The settings of a broker. */
   async config(broker: string, options: AdminCallOptions = {}): Promise<Readonly<Record<string, string>>> {
     return parseProperties((await this.#invoke(broker, RequestCode.GET_BROKER_CONFIG, options)).body.toString())
   }
 
-  /** Changes settings of a running broker, which stores them. @throws InvalidArgumentError for a name or value that it does not take */
+  /** Changes settings of a running broker, which persists them. @throws InvalidArgumentError for a name or value that it does not accept */
   async updateConfig(
     broker: string,
     changes: Readonly<Record<string, string>>,
@@ -99,9 +99,9 @@ export class BrokerAdmin {
   }
 
   /**
-   * A counter, such as `stats('broker-a', 'TOPIC_PUT_NUMS', 'Orders')`.
+   * Reads a counter, such as `stats('broker-a', 'TOPIC_PUT_NUMS', 'Orders')`.
    *
-   * @throws BrokerError when nothing was counted under that name and key
+   * @throws BrokerError if no counter has that name and key
    */
   async stats(broker: string, name: string, key: string, options: AdminCallOptions = {}): Promise<BrokerStats> {
     const fields = { statsName: name, statsKey: key }
@@ -114,10 +114,10 @@ export class BrokerAdmin {
   }
 
   /**
-   * How far each group is in each topic, at one broker. It is one response, which has room for some 80,000 queues; beyond that ask for each group
-   * with `admin.groups.lag()`.
+   * The lag of every group on one broker. It comes in one response, which holds about 80,000 queues; beyond that, call
+   * `admin.groups.lag()` for each group.
    *
-   * @param options with `orderly` only groups that consume in order
+   * @param options `orderly` keeps only ordered topics
    */
   async groupLags(
     broker: string,
@@ -136,7 +136,7 @@ export class BrokerAdmin {
     return lags
   }
 
-  /** How many messages wait for their time, by topic. @throws BrokerError when the broker has no timers (`timerWheelEnable=false`) */
+  /** The number of pending timer messages, by topic. @throws BrokerError if timers are disabled (`timerWheelEnable=false`) */
   async timers(broker: string, options: AdminCallOptions = {}): Promise<WaitingMessages[]> {
     const { body } = await this.#invoke(broker, RequestCode.GET_TIMER_METRICS, options)
     return ResponseBody.parse('the timer metrics', body)
@@ -145,10 +145,10 @@ export class BrokerAdmin {
       .sort((a, b) => compareText(a.topic, b.topic))
   }
 
-  /** How its slaves follow. */
+  /** The replication status of a broker's slaves. */
   async haStatus(broker: string, options: AdminCallOptions = {}): Promise<HaStatus> {
     const { body } = await this.#invoke(broker, RequestCode.GET_BROKER_HA_STATUS, options)
-    const response = ResponseBody.parse('the status of copies', body)
+    const response = ResponseBody.parse('the replication status', body)
     return {
       master: response.flag('master'),
       masterCommitLogMaxOffset: response.long('masterCommitLogMaxOffset'),
@@ -165,15 +165,15 @@ export class BrokerAdmin {
   }
 
   /**
-   * Has all name servers tell that nobody may write to a broker, or that everybody may again. It holds until the broker restarts.
+   * Removes or restores the write permission of a broker in the routes of all name servers. It lasts until the broker restarts.
    *
-   * @param broker its name
-   * @returns how many topics that changes
+   * @param broker the broker name
+   * @returns the number of affected topics
    */
   async setWritable(broker: string, writable: boolean, options: AdminCallOptions = {}): Promise<number> {
     const { brokerName, address } = await this.#requests.broker(broker, options)
     if (brokerName === address)
-      throw new InvalidArgumentError(`name servers want the name of the broker, not ${address}`)
+      throw new InvalidArgumentError(`name servers need the broker name, not the address ${address}`)
     const code = writable ? RequestCode.ADD_WRITE_PERM_OF_BROKER : RequestCode.WIPE_WRITE_PERM_OF_BROKER
     const responses = await this.#requests.invokeAllNameServers(code, { fields: { brokerName } }, options)
     return Math.max(
@@ -181,17 +181,17 @@ export class BrokerAdmin {
     )
   }
 
-  /** Deletes consume queues whose messages are gone, on the brokers that are chosen. */
+  /** Deletes consume queues whose messages have all expired, on the selected brokers. */
   async cleanExpiredConsumeQueues(where: BrokerChoice = {}): Promise<void> {
     await this.#invokeChosen(RequestCode.CLEAN_EXPIRED_CONSUMEQUEUE, where)
   }
 
-  /** Deletes consume queues of topics that are not there any more, on the brokers that are chosen. */
+  /** Deletes the consume queues of deleted topics, on the selected brokers. */
   async cleanUnusedTopics(where: BrokerChoice = {}): Promise<void> {
     await this.#invokeChosen(RequestCode.CLEAN_UNUSED_TOPIC, where)
   }
 
-  /** Deletes files of the commit log that are older than the broker keeps them, on the brokers that are chosen. */
+  /** Deletes commit log files that are past retention, on the selected brokers. */
   async deleteExpiredCommitLogs(where: BrokerChoice = {}): Promise<void> {
     await this.#invokeChosen(RequestCode.DELETE_EXPIRED_COMMITLOG, where)
   }

@@ -17,20 +17,20 @@ const STATUS_MEMBERS = [
   'consumeFailedMsgs'
 ] as const satisfies readonly (keyof ConsumeStatus)[]
 
-/** Go's client ends its answer with its stack, and escapes nothing in it. */
+/** Go's client appends its stack trace to the response without escaping it. */
 const GO_STACK = /(?<=, "jstack":")goroutine .*\n(?=" \}$)/s
 
-/** What a consumer tells of itself (`remoting/protocol/body/ConsumerRunningInfo.java`). */
+/** The runtime state that a consumer reports (`remoting/protocol/body/ConsumerRunningInfo.java`). */
 export interface ConsumerInfo {
-  /** Its options, and what it is: `PROP_CONSUME_TYPE`, `PROP_CLIENT_VERSION` and others. */
+  /** Its options and identity: `PROP_CONSUME_TYPE`, `PROP_CLIENT_VERSION` and others. */
   readonly properties: Readonly<Record<string, string>>
-  /** What it subscribes to. */
+  /** Its subscriptions. */
   readonly subscriptions: readonly GroupSubscription[]
-  /** What it holds of each of its queues; the names are Java's. */
+  /** The state of each queue that it pulls from, with Java's field names. */
   readonly queues: readonly { readonly queue: MessageQueue; readonly info: ProcessQueueInfo }[]
-  /** How it gets on, by topic: milliseconds, messages in a second. */
+  /** Statistics by topic: latencies in milliseconds, rates in messages per second. */
   readonly status: Readonly<Record<string, ConsumeStatus>>
-  /** What its threads do, if that was asked for; a client of Node.js has one thread to tell of. */
+  /** A thread dump, if `jstack` was requested. A Node.js client reports its one thread. */
   readonly jstack: string
 }
 
@@ -42,7 +42,7 @@ export interface ProducerInfo {
   readonly remoteIP: string
   readonly language: string
   readonly version: number
-  /** When the broker heard of it last, in milliseconds since 1970. */
+  /** Its last heartbeat, in milliseconds since the epoch. */
   readonly lastUpdateTimestamp: number
 }
 
@@ -55,10 +55,10 @@ export class ClientAdmin {
   }
 
   /**
-   * What a member of a group is doing, asked from itself.
+   * Requests the runtime state of a group member, through the broker.
    *
-   * @param clientId one of those of `admin.groups.members()`
-   * @param options with `jstack` also what its threads do
+   * @param clientId an id from `admin.groups.members()`
+   * @param options `jstack` includes a thread dump
    */
   async consumer(
     group: string,
@@ -69,7 +69,7 @@ export class ClientAdmin {
     const brokers = await this.#requests.brokersOfGroup(group, options)
     const [body] = await this.#invokeConnected(brokers, RequestCode.GET_CONSUMER_RUNNING_INFO, { fields }, options, 1)
     const escaped = body!.toString().replace(GO_STACK, stack => JSON.stringify(stack).slice(1, -1))
-    const response = ResponseBody.parse('what the consumer tells', Buffer.from(escaped))
+    const response = ResponseBody.parse("the consumer's running info", Buffer.from(escaped))
     const status = response
       .entries('statusTable')
       .map(([topic, each]) => [topic, each.numbers(STATUS_MEMBERS)] as const)
@@ -124,7 +124,7 @@ export class ClientAdmin {
       .sort((a, b) => compareText(a.group, b.group) || compareText(a.clientId, b.clientId))
   }
 
-  /** The answers of the brokers that a client is connected to. The others refuse, which counts only when all do. */
+  /** The responses of the brokers that a client is connected to. The others return errors, which are thrown only if all do. */
   async #invokeConnected(
     brokers: readonly BrokerAt[],
     code: number,

@@ -11,11 +11,11 @@ export interface ClientConnection {
   readonly clientAddr: string
   /** Such as `JAVA` or `NODE_JS`. */
   readonly language: string
-  /** Apache's number of the version of its protocol. */
+  /** The protocol version, in Apache's numbering. */
   readonly version: number
 }
 
-/** What a group wants of a topic. */
+/** A group's subscription to a topic. */
 export interface GroupSubscription {
   readonly topic: string
   /** `*`, `A || B`, or an SQL92 expression. */
@@ -25,7 +25,7 @@ export interface GroupSubscription {
   readonly tagsSet: readonly string[]
 }
 
-/** The members of a group that are connected (`remoting/protocol/body/ConsumerConnection.java`). */
+/** The connected members of a group (`remoting/protocol/body/ConsumerConnection.java`). */
 export interface GroupMembers {
   /** Sorted by id. */
   readonly connections: readonly ClientConnection[]
@@ -33,9 +33,9 @@ export interface GroupMembers {
   readonly consumeType: string
   /** `CLUSTERING` or `BROADCASTING`. */
   readonly messageModel: string
-  /** Where it begins in a queue that it has no offset for. */
+  /** Where the group starts in a queue without a committed offset. */
   readonly consumeFromWhere: string
-  /** As the last heartbeat of any member said. */
+  /** From the most recent heartbeat of any member. */
   readonly subscriptions: readonly GroupSubscription[]
 }
 
@@ -78,7 +78,7 @@ export async function readMembers(
   }
 }
 
-/** The clients in an answer about connections, as it lists them. */
+/** The clients in a connection list response. */
 export function connectionsOf(response: ResponseBody): ClientConnection[] {
   return response.objects('connectionSet').map(connection => ({
     clientId: connection.text('clientId'),

@@ -2,34 +2,34 @@ import { checkGroup } from '../client/validators.js'
 import { InvalidArgumentError, toError } from '../errors.js'
 import type { ResponseBody } from './response-body.js'
 
-/** What a consumer group may have set (`remoting/protocol/subscription/SubscriptionGroupConfig.java`). */
+/** The settings of a consumer group (`remoting/protocol/subscription/SubscriptionGroupConfig.java`). */
 export interface GroupSettings {
-  /** Whether its members get messages. @default true */
+  /** Whether the group may consume. @default true */
   readonly consumeEnable?: boolean
-  /** Whether a new group begins with the oldest messages, where its members wish that. @default true */
+  /** Stored for Apache's tools; `consumeFromWhere` of the consumer decides where a new group starts. @default true */
   readonly consumeFromMinEnable?: boolean
-  /** Whether members may have all messages each (`BROADCASTING`). @default true */
+  /** Whether members may use `BROADCASTING`. @default true */
   readonly consumeBroadcastEnable?: boolean
-  /** Whether its members consume in order; brokers then keep what comes again in order too. @default false */
+  /** Marks the group as ordered, for POP and gRPC consumers. Pull-based consumers choose by their listener. @default false */
   readonly consumeMessageOrderly?: boolean
-  /** Queues of its retry topic. @default 1 */
+  /** The number of queues of its retry topic. @default 1 */
   readonly retryQueueNums?: number
-  /** How often a message comes again before it is a dead letter. @default 16 */
+  /** Retries before a message becomes a dead letter, unless the consumer sets `maxReconsumeTimes`. @default 16 */
   readonly retryMaxTimes?: number
-  /** Id of the broker that it reads from: 0 is the master. @default 0 */
+  /** The id of the broker to pull from; 0 is the master. @default 0 */
   readonly brokerId?: number
-  /** Id of the broker that it reads from when it is far behind. @default 1 */
+  /** The id of the broker to pull from when the group is far behind. @default 1 */
   readonly whichBrokerWhenConsumeSlowly?: number
-  /** Whether members hear at once of others that come and go. @default true */
+  /** Whether brokers notify the members when one joins or leaves. @default true */
   readonly notifyConsumerIdsChangedEnable?: boolean
-  /** After how many minutes brokers think that a message is stuck. @default 15 */
+  /** The consume timeout in minutes. This package's broker only stores it. @default 15 */
   readonly consumeTimeoutMinute?: number
 }
 
 /** The settings of a group on one broker. */
 export type GroupConfig = Required<GroupSettings> & { readonly group: string }
 
-/** Groups that brokers have from the beginning (`common/MixAll.java#PREDEFINE_GROUP_SET`). */
+/** Built-in groups (`common/MixAll.java#PREDEFINE_GROUP_SET`). */
 const PREDEFINED: ReadonlySet<string> = new Set([
   'DEFAULT_CONSUMER',
   'DEFAULT_PRODUCER',
@@ -47,7 +47,7 @@ const PREDEFINED: ReadonlySet<string> = new Set([
   'CID_RMQ_SYS_TRANS'
 ])
 
-/** What a group has when nothing is said. */
+/** The default settings. */
 export const GROUP_DEFAULTS: Required<GroupSettings> = {
   consumeEnable: true,
   consumeFromMinEnable: true,
@@ -61,7 +61,7 @@ export const GROUP_DEFAULTS: Required<GroupSettings> = {
   consumeTimeoutMinute: 15
 }
 
-/** Settings as a broker tells of them. */
+/** Parses a group's settings from a response. */
 export function groupConfig(response: ResponseBody): GroupConfig {
   const settings = Object.entries(GROUP_DEFAULTS).map(([name, value]) => {
     const isThere = response.members[name] !== undefined
@@ -70,14 +70,14 @@ export function groupConfig(response: ResponseBody): GroupConfig {
   return { group: response.text('groupName'), ...(Object.fromEntries(settings) as Required<GroupSettings>) }
 }
 
-/** What is given of the settings, without members that are undefined. */
+/** Validates settings, and drops undefined ones. */
 export function givenGroupSettings(settings: GroupSettings): GroupSettings {
   const entries = Object.entries(settings).filter(([, value]) => value !== undefined)
   for (const [name, value] of entries) {
     const usual = (GROUP_DEFAULTS as Readonly<Record<string, unknown>>)[name]
     if (usual === undefined) {
       throw new InvalidArgumentError(
-        `a group has no setting ${name}; there are ${Object.keys(GROUP_DEFAULTS).join(', ')}`
+        `unknown group setting ${name}; valid settings are ${Object.keys(GROUP_DEFAULTS).join(', ')}`
       )
     }
     const fits = typeof usual === 'boolean' ? typeof value === 'boolean' : Number.isInteger(value)
@@ -90,10 +90,10 @@ export function givenGroupSettings(settings: GroupSettings): GroupSettings {
   return Object.fromEntries(entries)
 }
 
-/** @throws InvalidArgumentError for what is no name of a group */
+/** @throws InvalidArgumentError for an invalid group name */
 export function checkedGroup(group: string): string {
   try {
-    if (typeof group !== 'string') throw new InvalidArgumentError('the consumer group must be a text')
+    if (typeof group !== 'string') throw new InvalidArgumentError('the consumer group must be a string')
     checkGroup('consumer group', group, '')
   } catch (error) {
     throw new InvalidArgumentError(toError(error).message, { cause: error })
@@ -101,7 +101,7 @@ export function checkedGroup(group: string): string {
   return group
 }
 
-/** Whether it is none of those that brokers have for themselves. */
+/** False for built-in and system groups. */
 export function isGroupOfUser(group: string): boolean {
   return !PREDEFINED.has(group) && !group.startsWith('CID_RMQ_SYS_')
 }

@@ -21,7 +21,7 @@ const GROUP_PAGE = { from: 'groupSeq', most: 'maxGroupNum', total: 'totalGroupNu
 export class GroupAdmin {
   readonly #requests: AdminRequests
   readonly #topics: TopicAdmin
-  /** Groups that a broker was seen to have: looking for one means to read all. */
+  /** Caches which groups exist, because a lookup reads all groups of a broker. */
   readonly #seen = new Set<string>()
 
   constructor(requests: AdminRequests, topics: TopicAdmin) {
@@ -30,10 +30,10 @@ export class GroupAdmin {
   }
 
   /**
-   * The names of all groups that brokers have settings of, sorted; of all clusters, if none is chosen.
+   * The sorted names of all groups, by default in all clusters.
    *
-   * @param options with `all` those too that brokers have for themselves
-   * @throws RouteError when only slaves are up
+   * @param options `all` includes system groups
+   * @throws RouteError if only slaves are up
    */
   async list(options: BrokerChoice & { readonly all?: boolean } = {}): Promise<string[]> {
     const brokers = await this.#requests.chosenForListing(options)
@@ -46,7 +46,7 @@ export class GroupAdmin {
     return [...names].filter(group => options.all === true || isGroupOfUser(group)).sort(compareText)
   }
 
-  /** The settings of all groups of a broker, given by name or address, asked for in pages of 2,000. */
+  /** The settings of all groups on a broker, given by name or address. They are fetched in pages of 2,000. */
   async *configs(broker: string, options: AdminCallOptions = {}): AsyncGenerator<GroupConfig, void, void> {
     for await (const response of this.#configBodies(broker, options)) yield groupConfig(response)
   }
@@ -58,9 +58,9 @@ export class GroupAdmin {
   }
 
   /**
-   * Creates a group on each broker that is chosen.
+   * Creates a group on the selected brokers.
    *
-   * @throws InvalidArgumentError when name or settings are unfit, or a broker has the group already: nothing is changed then
+   * @throws InvalidArgumentError if the name or a setting is invalid, or the group exists on one of them; nothing is changed
    */
   async create(group: string, settings: GroupSettings = {}, where: BrokerChoice = {}): Promise<void> {
     const wanted = { ...GROUP_DEFAULTS, ...givenGroupSettings(settings), groupName: checkedGroup(group) }
@@ -68,17 +68,19 @@ export class GroupAdmin {
     const present = await Promise.all(brokers.map(({ address }) => this.#find(group, address, where)))
     const taken = brokers.find((_broker, at) => present[at] !== undefined)
     if (taken !== undefined) {
-      throw new InvalidArgumentError(`broker ${taken.brokerName} has a group ${group} already; update() changes it`)
+      throw new InvalidArgumentError(
+        `broker ${taken.brokerName} already has a group ${group}; use update() to change it`
+      )
     }
     this.#checkSupported(brokers, settings)
     await Promise.all(brokers.map(({ address }) => this.#put(address, wanted, where)))
   }
 
   /**
-   * Changes what `settings` names, and nothing else, on the brokers that are chosen.
+   * Changes only the given settings, on the selected brokers.
    *
    * @param where @default all brokers that have the group
-   * @throws RouteError when one that is chosen does not have the group, or none has it: nothing is changed then
+   * @throws RouteError if a selected broker, or every broker, lacks the group; nothing is changed
    */
   async update(group: string, settings: GroupSettings, where: BrokerChoice = {}): Promise<void> {
     const changes = givenGroupSettings(settings)
@@ -99,10 +101,10 @@ export class GroupAdmin {
   }
 
   /**
-   * Deletes the settings of a group. When a cluster is meant, not single brokers, its retry topic and its dead letters go too.
+   * Deletes a group. Unless `brokers` is given, its retry topic and dead letters are deleted too.
    *
-   * @param options with `offsets` it also forgets how far it has consumed
-   * @throws RouteError when none of the brokers has the group
+   * @param options `offsets` also deletes its committed offsets
+   * @throws RouteError if none of the brokers has the group
    */
   async delete(group: string, options: BrokerChoice & { readonly offsets?: boolean } = {}): Promise<void> {
     const brokers = await this.#requests.chosen(options)
@@ -131,18 +133,18 @@ export class GroupAdmin {
     }
   }
 
-  /** The members that are connected; undefined when there are none. */
+  /** The connected members; undefined if there are none. */
   async members(group: string, options: AdminCallOptions = {}): Promise<GroupMembers | undefined> {
     const brokers = await this.#requests.brokersOfGroup(checkedGroup(group), options)
     return readMembers(this.#requests, brokers, group, options)
   }
 
   /**
-   * How far a group has consumed, and how many messages wait for it. Groups whose members have all messages each keep no offsets at brokers.
+   * The offsets and lag of a group. Brokers keep no offsets for broadcasting groups.
    *
-   * @param options with `topic` only of this one, also when the group has consumed nothing of it, or is yet to start. With `cluster` or `brokers`
-   *   only at these
-   * @throws RouteError when nobody knows the topic, or without a topic the group, or when a master is down
+   * @param options `topic` limits it to one topic, even one that the group has not consumed yet; `cluster` and `brokers` limit it
+   *   to those brokers
+   * @throws RouteError if the topic does not exist, without `topic` if the group does not, and if a master is down
    */
   async lag(group: string, options: BrokerChoice & { readonly topic?: string } = {}): Promise<GroupLag> {
     const { topic } = options
@@ -154,12 +156,12 @@ export class GroupAdmin {
         : this.#requests.mastersOf(topic, options)
     const lag = await readLag(this.#requests, await brokers, group, options)
     if (lag.queues.length === 0 && !(await this.#isKnown(group, options))) {
-      throw new RouteError(`no broker knows a group ${group}`)
+      throw new RouteError(`group ${group} does not exist on any broker`)
     }
     return lag
   }
 
-  /** The topics that a group has consumed of, sorted. */
+  /** The sorted topics for which a group has committed offsets. */
   async topics(group: string, options: AdminCallOptions = {}): Promise<string[]> {
     const brokers = await this.#requests.mastersOfGroup(checkedGroup(group), options)
     const topics = await Promise.all(
@@ -168,7 +170,7 @@ export class GroupAdmin {
     return [...new Set(topics.flat())].sort(compareText)
   }
 
-  /** What a connected group wants of a topic; undefined when it does not subscribe to it. */
+  /** A connected group's subscription to a topic; undefined if it has none. */
   async subscription(
     group: string,
     topic: string,
@@ -195,7 +197,7 @@ export class GroupAdmin {
     })
   }
 
-  /** How old the messages of each queue are, and how long the group lets them wait. */
+  /** For each queue, the store times of its messages and the age of the group's backlog. */
   async timeSpans(group: string, topic: string, options: AdminCallOptions = {}): Promise<QueueTimeSpan[]> {
     checkedGroup(group)
     const brokers = await this.#requests.mastersOf(topic, options)
@@ -206,9 +208,9 @@ export class GroupAdmin {
   }
 
   /**
-   * Whether a group may read a topic, on each broker that is chosen; changes that first when `readable` is given.
+   * Gets a group's permission to read a topic on the selected brokers, after setting it if `readable` is given.
    *
-   * @returns true when it may everywhere
+   * @returns true if it may read on all of them
    */
   async readable(group: string, topic: string, readable?: boolean, where: BrokerChoice = {}): Promise<boolean> {
     const fields = { group: checkedGroup(group), topic, readable }
@@ -227,9 +229,9 @@ export class GroupAdmin {
   }
 
   /**
-   * Has the members of a group get a topic by PULL or by POP, on each broker that is chosen.
+   * Sets whether a group consumes a topic by PULL or by POP, on the selected brokers.
    *
-   * @param where with POP, its `popShareQueueNum` says how many other members read a queue too; 0 for all
+   * @param where for POP, `popShareQueueNum` is the number of other members that share each queue; 0 means all
    */
   async setConsumeMode(
     group: string,
@@ -274,7 +276,7 @@ export class GroupAdmin {
     }
   }
 
-  /** Looks through all: a broker that is asked for one (352) creates it (`subscription/SubscriptionGroupManager.java`). */
+  /** Scans all groups, because the request for a single group (352) creates it (`subscription/SubscriptionGroupManager.java`). */
   async #find(group: string, broker: string, options: AdminCallOptions): Promise<ResponseBody | undefined> {
     for await (const response of this.#configBodies(broker, options))
       if (response.text('groupName') === group) return response

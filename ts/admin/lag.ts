@@ -9,20 +9,20 @@ import { readMessage } from './read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
 import { orIfUnsupported } from './requests.js'
 
-/** How far a group is in a queue (`remoting/protocol/admin/OffsetWrapper.java`). */
+/** A group's lag in one queue (`remoting/protocol/admin/OffsetWrapper.java`). */
 export interface QueueLag {
   readonly queue: MessageQueue
-  /** The next message of the queue. */
+  /** The end of the queue: the offset of the next message to be stored. */
   readonly brokerOffset: Long
-  /** The next message of the group: all before it are consumed. */
+  /** The committed offset. All messages before it are consumed. */
   readonly consumerOffset: Long
-  /** The next message to be handed out. */
+  /** The offset of the next message to be delivered. */
   readonly pullOffset: Long
-  /** Messages that wait: not consumed, and still stored. */
+  /** Messages that are stored and not consumed. */
   readonly lag: Long
-  /** Those of them that members have got already. */
+  /** The part of `lag` that members have fetched. */
   readonly inflight: Long
-  /** When the last consumed message was stored, in milliseconds since 1970; 0 when that is not known. */
+  /** The store time of the last consumed message, in milliseconds since the epoch; 0 if unknown. */
   readonly lastTimestamp: number
   /** Age of the oldest waiting message, in milliseconds. Absent when nothing waits, or the broker does not report it. */
   readonly oldestAgeMs?: number
@@ -32,21 +32,21 @@ export interface QueueLag {
   readonly inflightUnknown?: true
 }
 
-/** How far a group is (`remoting/protocol/admin/ConsumeStats.java`). */
+/** A group's lag (`remoting/protocol/admin/ConsumeStats.java`). */
 export interface GroupLag {
-  /** Sorted; those of its retry topic too. */
+  /** Sorted, including the queues of its retry topic. */
   readonly queues: readonly QueueLag[]
   /** Messages that are not consumed, in all queues. */
   readonly lag: Long
-  /** Those of them that members have got already. */
+  /** The part of `lag` that members have fetched. */
   readonly inflight: Long
-  /** Messages handed out in a second, over the last minute. */
+  /** Messages delivered per second, over the last minute. */
   readonly consumeTps: number
   /** Set when the connected members broadcast. Each keeps its own offsets, so these figures do not show their progress. */
   readonly broadcasting?: true
 }
 
-/** How old the messages of a queue are (`remoting/protocol/body/QueueTimeSpan.java`); times in milliseconds since 1970. */
+/** The store times of a queue's messages (`remoting/protocol/body/QueueTimeSpan.java`), in milliseconds since the epoch. */
 export interface QueueTimeSpan {
   readonly queue: MessageQueue
   readonly minTimeStamp: number

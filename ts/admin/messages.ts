@@ -29,11 +29,11 @@ import type { TopicAdmin } from './topics.js'
 import type { MessageTrack } from './track.js'
 import { trackMessage } from './track.js'
 
-/** Which messages are read. */
+/** The time range to read. */
 export interface ReadOptions extends AdminCallOptions {
-  /** Stored at or after this time. @default the oldest */
+  /** Stored at or after this time. @default the oldest message */
   readonly begin?: Date | number
-  /** Stored before this time. @default all there are when the reading begins */
+  /** Stored before this time. @default the end of each queue when reading of it starts */
   readonly end?: Date | number
 }
 
@@ -70,13 +70,13 @@ export class MessageAdmin {
     this.#clients = clients
   }
 
-  /** A message by its `msgId` (for three days) or `offsetMsgId`; undefined when there is none. */
+  /** Finds a message by `msgId` or `offsetMsgId`; undefined if there is none. */
   find(topic: string, id: string, { signal }: AdminCallOptions = {}): Promise<MessageExt | undefined> {
     checkTopic(topic)
     return findMessage(this.#requests.instance, topic, id, checkedSignal(signal))
   }
 
-  /** Messages that have this key among their `keys`, the oldest first. @param options `max` messages of each broker. @default 32 */
+  /** Finds the messages that have this key among their `keys`, oldest first. @param options `max` per broker, by default 32 */
   findByKey(topic: string, key: string, options: ReadOptions & { readonly max?: number } = {}): Promise<MessageExt[]> {
     checkTopic(topic)
     const { max = 32, begin = 0, end = Number.MAX_SAFE_INTEGER, signal } = options
@@ -85,7 +85,7 @@ export class MessageAdmin {
   }
 
   /**
-   * The messages of a topic, one queue after the other, or those of one queue. No group's offsets change.
+   * Reads a topic queue by queue, or one queue. It changes no group's offsets.
    *
    * ```ts
    * for await (const message of admin.messages.read('Orders', { begin: Date.now() - 60_000 })) console.log(message.msgId)
@@ -108,7 +108,7 @@ export class MessageAdmin {
     }
   }
 
-  /** Messages of one queue, from an offset up to another, which is left out. No group's offsets change. */
+  /** Reads one queue from offset `from` up to, but not including, `to`. It changes no group's offsets. */
   readRange(
     queue: MessageQueue,
     from: LongLike,
@@ -118,7 +118,7 @@ export class MessageAdmin {
     return readQueue(this.#requests, checkQueue(queue), toLong('the offset', from), toLong('the offset', to), options)
   }
 
-  /** What became of a message in each group of its topic (`tools/admin/DefaultMQAdminExtImpl.java#messageTrackDetail`). */
+  /** The delivery state of a message in each group of its topic (`tools/admin/DefaultMQAdminExtImpl.java#messageTrackDetail`). */
   async track(message: MessageExt, options: AdminCallOptions = {}): Promise<MessageTrack[]> {
     const groups = await this.#topics.groups(message.topic, options)
     return Promise.all(
@@ -133,9 +133,9 @@ export class MessageAdmin {
   }
 
   /**
-   * Has a member of a group consume a message now, whether the group has consumed it or not. Offsets stay as they are.
+   * Delivers a message to one group member now, even if the group has consumed it. Offsets do not change.
    *
-   * @param clientId one of those of `admin.groups.members()`
+   * @param clientId an id from `admin.groups.members()`
    */
   async consumeDirectly(
     message: MessageExt,
@@ -149,13 +149,13 @@ export class MessageAdmin {
     const limits = { ...this.#requests.limits(options), timeoutMs: CONSUME_DIRECTLY_MS }
     const { brokerApi } = this.#requests.instance
     const { body } = await brokerApi.invoke(address, RequestCode.CONSUME_MESSAGE_DIRECTLY, extFields, limits)
-    const result = ResponseBody.parse('what the consumer made of the message', body)
-    const said = result.text('consumeResult')
+    const result = ResponseBody.parse('the consume result', body)
+    const name = result.text('consumeResult')
     return {
       order: result.flag('order'),
       autoCommit: result.flag('autoCommit'),
       // Go's client sends the number of the result.
-      consumeResult: CM_RESULTS[Number.parseInt(said)] ?? (said as CMResult),
+      consumeResult: CM_RESULTS[Number.parseInt(name)] ?? (name as CMResult),
       remark: result.text('remark'),
       spentTimeMills: result.number('spentTimeMills')
     }
@@ -245,9 +245,9 @@ export class MessageAdmin {
   }
 
   /**
-   * Has the broker ask again what became of a transaction, whose half message it had given up.
+   * Restarts the transaction checks for a half message that exceeded the broker's check limit.
    *
-   * @param id of the half message
+   * @param id the id of the half message
    */
   async resumeCheck(topic: string, id: string, options: AdminCallOptions = {}): Promise<void> {
     const message = await this.find(topic, id, options)
@@ -264,5 +264,5 @@ export class MessageAdmin {
 
 function checkMessage(given: MessageExt): MessageExt {
   if (given instanceof MessageExt) return given
-  throw new InvalidArgumentError(`a message that was found or received is wanted, not ${quoted(given)}`)
+  throw new InvalidArgumentError(`expected a stored message (MessageExt), not ${quoted(given)}`)
 }

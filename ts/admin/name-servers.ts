@@ -10,7 +10,7 @@ import { hasResponseCode } from './requests.js'
 /** The address is a proxy's: it serves routes, but knows no cluster. */
 export class ProxyAddressError extends NotSupportedError {}
 
-/** Name servers; `admin.nameServers`. What is changed is changed at each of them, as they do not tell each other. */
+/** Name servers; `admin.nameServers`. They do not replicate, so every change is sent to each of them. */
 export class NameServerAdmin {
   readonly #requests: AdminRequests
 
@@ -23,7 +23,7 @@ export class NameServerAdmin {
     return this.#requests.nameServers
   }
 
-  /** What each of them knows of brokers, by address; an error for one that does not response. */
+  /** The brokers registered with each name server, by its address; an error for one that does not respond. */
   async brokers(options: AdminCallOptions = {}): Promise<ReadonlyMap<string, readonly BrokerData[] | Error>> {
     const views = this.addresses.map(async address => {
       try {
@@ -41,7 +41,7 @@ export class NameServerAdmin {
     return new Map(responses.map(({ body }, at) => [this.addresses[at]!, parseProperties(body.toString())]))
   }
 
-  /** Changes settings of all of them. @throws InvalidArgumentError for a name or value that they do not take */
+  /** Changes settings on all of them. @throws InvalidArgumentError for a name or value that they do not accept */
   async updateConfig(changes: Readonly<Record<string, string>>, options: AdminCallOptions = {}): Promise<void> {
     await changeSettings(
       'the name server',

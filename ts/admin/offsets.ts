@@ -18,10 +18,10 @@ import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
 import { hasResponseCode } from './requests.js'
 import type { TopicAdmin } from './topics.js'
 
-/** Where a group goes on in a queue. */
+/** A group's position in a queue. */
 export interface QueuePosition {
   readonly queue: MessageQueue
-  /** The next message of the group. */
+  /** The offset of the next message that the group gets. */
   readonly offset: Long
 }
 
@@ -31,15 +31,15 @@ export interface OffsetMove extends QueuePosition {
   readonly from: Long
 }
 
-/** Where a member of a group is in a queue. */
+/** A member's position in a queue. */
 export interface MemberPosition extends QueuePosition {
   readonly clientId: string
 }
 
-/** What brokers take for "after the last message" in the place of a time. */
+/** The timestamp that brokers read as the end of the queue. */
 const END = -1
 
-/** How far groups have consumed; `admin.offsets`. */
+/** Queue and consumer offsets; `admin.offsets`. */
 export class OffsetAdmin {
   readonly #requests: AdminRequests
   readonly #topics: TopicAdmin
@@ -72,7 +72,7 @@ export class OffsetAdmin {
     return this.#requests.instance.brokerApi.searchOffset(address, queue, timestamp, this.#requests.limits(options))
   }
 
-  /** When the oldest message of a queue was stored, in milliseconds since 1970; −1 when there is none. */
+  /** The store time of a queue's oldest message, in milliseconds since the epoch; −1 if the queue is empty. */
   async earliestStoreTime(queue: MessageQueue, options: AdminCallOptions = {}): Promise<number> {
     const { topic, brokerName, queueId } = checkQueue(queue)
     const address = await this.#requests.masterAddress(queue, options)
@@ -87,13 +87,13 @@ export class OffsetAdmin {
   }
 
   /**
-   * Has a group go on from another place in all queues of a topic. Messages behind that place come again, and those before it are left out.
+   * Resets a group's offsets in all queues of a topic. Moving back redelivers messages, and moving forward skips them.
    * Apache's 5.x brokers pass it to running members in the response to their next pull, which can take 15 seconds.
    *
-   * @param to the first message stored at or after a time, `begin` for the oldest one, `end` for those alone that are yet to come
-   * @returns the next message of each queue
-   * @throws RouteError when nobody knows the topic or a master is down, BrokerError (26) when a broker does not know the group
-   * @throws NotSupportedError when the group broadcasts and a broker would reset only one member: nothing is changed then
+   * @param to a time for the first message stored at or after it, `begin` for the oldest message, or `end` for new messages only
+   * @returns the new offset in each queue
+   * @throws RouteError if the topic does not exist or a master is down, BrokerError (26) if a broker does not have the group
+   * @throws NotSupportedError if the group broadcasts and a broker would reset only one member; nothing is changed
    */
   async reset(
     group: string,
@@ -142,16 +142,16 @@ export class OffsetAdmin {
   }
 
   /**
-   * Has a group go on from an offset in one queue.
+   * Sets a group's offset in one queue.
    *
-   * @throws InvalidArgumentError when the queue does not reach there: nothing is changed then
-   * @throws NotSupportedError when members run and the broker lacks `useServerSideResetOffset`: nothing is changed then
+   * @throws InvalidArgumentError if the offset is outside the queue's range; nothing is changed
+   * @throws NotSupportedError if members are running and the broker lacks `useServerSideResetOffset`; nothing is changed
    */
   async set(group: string, queue: MessageQueue, offset: LongLike, options: AdminCallOptions = {}): Promise<void> {
     const wanted = toLong('the offset', offset)
     const [min, max] = await Promise.all([this.min(queue, options), this.max(queue, options)])
     if (wanted.lt(min) || wanted.gt(max)) {
-      throw new InvalidArgumentError(`${queue.toString()} goes from offset ${min} to ${max}, not to ${wanted}`)
+      throw new InvalidArgumentError(`${queue.toString()} has offsets ${min} to ${max}, so ${wanted} is out of range`)
     }
     const address = await this.#requests.masterAddress(queue, options)
     await this.#checkMovable(group, [{ brokerName: queue.brokerName, address }], options)
@@ -160,11 +160,11 @@ export class OffsetAdmin {
   }
 
   /**
-   * Gives a group the offsets that another has of a topic. Running members go on from there.
+   * Copies one group's offsets in a topic to another group. Running members continue from there.
    *
-   * @param options with `offline` also when the other group is connected and does not subscribe to the topic
-   * @throws RouteError when the other group has consumed nothing of it, NotSupportedError as {@link set}
-   * @throws InvalidArgumentError when it needs `offline`
+   * @param options `offline` copies even if the source group is connected and does not subscribe to the topic
+   * @throws RouteError if the source group has no offsets in the topic, NotSupportedError as {@link set}
+   * @throws InvalidArgumentError if `offline` is needed
    */
   async clone(
     from: string,
@@ -178,13 +178,13 @@ export class OffsetAdmin {
         (await readConsumedTopics(this.#requests, address, from, options)).includes(topic)
       )
     )
-    // Brokers call it a success to copy nothing.
-    if (!consumed.includes(true)) throw new RouteError(`group ${from} has consumed nothing of topic ${topic}`)
+    // Brokers report success even if there is nothing to copy.
+    if (!consumed.includes(true)) throw new RouteError(`group ${from} has no offsets in topic ${topic}`)
     await this.#checkMovable(to, brokers, options)
     const source = options.offline === true ? undefined : await this.#groups.members(from, options)
     if (source?.subscriptions.every(each => each.topic !== topic) === true) {
       throw new InvalidArgumentError(
-        `group ${from} does not subscribe to topic ${topic} now; the option offline copies anyway`
+        `group ${from} does not subscribe to topic ${topic} now; set the option offline to copy anyway`
       )
     }
     const fields = { srcGroup: from, destGroup: to, topic, offline: options.offline ?? false }
@@ -206,10 +206,10 @@ export class OffsetAdmin {
   }
 
   /**
-   * Where connected members are in the queues of a topic, as they say themselves.
+   * The offsets that connected members report for the queues of a topic.
    *
-   * @param options with `clientId` only this member
-   * @throws BrokerError when none is connected
+   * @param options `clientId` limits it to one member
+   * @throws BrokerError if no member is connected
    */
   async ofMembers(
     group: string,
@@ -266,7 +266,7 @@ export class OffsetAdmin {
     return (await this.#brokers.config(address, options))['useServerSideResetOffset'] === 'true'
   }
 
-  /** Has the next pull of a queue go on from an offset that is stored already. */
+  /** Makes the next pull of a queue continue from an offset that is already stored. */
   async #move(
     address: string,
     group: string,
@@ -278,7 +278,7 @@ export class OffsetAdmin {
     try {
       await this.#requests.invoke(address, RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, { fields }, options)
     } catch (error) {
-      // Nobody has to be told.
+      // There is no member to notify.
       if (hasResponseCode(error, ResponseCode.CONSUMER_NOT_ONLINE, ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST)) return
       // A broker that leaves resets to the members fails before it looks for them, when another queue has no offset.
       if (!hasResponseCode(error, ResponseCode.SYSTEM_ERROR) || (await this.#resetsItself(address, options)))
@@ -318,7 +318,7 @@ export class OffsetAdmin {
     return (await readMembers(this.#requests, [broker], group, options)) === undefined ? stored : request()
   }
 
-  /** For brokers that tell the members alone, when there are none (`tools/admin/DefaultMQAdminExtImpl.java#resetOffsetByTimestampOld`). */
+  /** For brokers that only notify the members, when none is connected (`tools/admin/DefaultMQAdminExtImpl.java#resetOffsetByTimestampOld`). */
   async #resetOffline(
     { brokerName, address }: BrokerAt,
     group: string,

@@ -1,21 +1,21 @@
 import { ResponseBody } from './response-body.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
 
-/** As many as Java asks for at once (`client/ClientConfig.java#maxPageSizeInGetMetadata`). */
+/** The page size of Java's client (`client/ClientConfig.java#maxPageSizeInGetMetadata`). */
 const PAGE = 2_000
 
-/** A table that brokers give out in pages. */
+/** A table that brokers return in pages. */
 export interface PagedTable {
   readonly code: number
-  /** The member of the answer that has the entries. */
+  /** The response field that holds the entries. */
   readonly table: string
-  /** The header fields: first entry, entries of a page, all there are. */
+  /** The header fields for the first entry, the page size and the total. */
   readonly names: { readonly from: string; readonly most: string; readonly total: string }
 }
 
 /**
- * The values of the table, page by page (`client/impl/MQClientAPIImpl.java#getAllTopicConfig`). When the table changes meanwhile, the broker
- * begins again; no name is told twice.
+ * Yields the values of a table, page by page (`client/impl/MQClientAPIImpl.java#getAllTopicConfig`). If the table changes
+ * meanwhile, the broker starts over; each name is still yielded once.
  */
 export async function* readPages(
   requests: AdminRequests,
@@ -38,7 +38,7 @@ export async function* readPages(
     const version = JSON.stringify(response.members['dataVersion'] ?? '')
     from = (version === dataVersion ? from : 0) + entries.length
     dataVersion = version
-    // Brokers before 5.4 give all at once and do not tell how many.
+    // Brokers before 5.4 return everything at once, without a total.
     if (entries.length === 0 || from >= Number(extFields[names.total] ?? 0)) return
   }
 }

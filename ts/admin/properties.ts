@@ -14,14 +14,14 @@ export function printableSetting(name: string, value: string): string {
   return value !== '' && /password|secret|credentials|^initAuthenticationUser$/i.test(name) ? '(hidden)' : value
 }
 
-/** Settings as servers take them. @throws InvalidArgumentError for what would become another setting, or none */
+/** Encodes settings for a request. @throws InvalidArgumentError for a name or value that the format cannot represent */
 function formatProperties(settings: Readonly<Record<string, string>>): string {
   const entries = Object.entries(settings)
-  if (entries.length === 0) throw new InvalidArgumentError('there is no setting to be changed')
+  if (entries.length === 0) throw new InvalidArgumentError('no settings were given')
   for (const [key, value] of entries) {
-    if (!/^[\w.]+$/.test(key)) throw new InvalidArgumentError(`${quoted(key)} is no name of a setting`)
+    if (!/^[\w.]+$/.test(key)) throw new InvalidArgumentError(`${quoted(key)} is not a valid setting name`)
     if (typeof value !== 'string' || /[\r\n]/.test(value)) {
-      throw new InvalidArgumentError(`the value of ${key} must be a text of one line, not ${quoted(value)}`)
+      throw new InvalidArgumentError(`the value of ${key} must be a single-line string, not ${quoted(value)}`)
     }
   }
   // Servers read it with java.util.Properties.
@@ -29,11 +29,11 @@ function formatProperties(settings: Readonly<Record<string, string>>): string {
 }
 
 /**
- * Changes settings, and sees that they are changed: Apache's servers pass over names that they do not know and values that they cannot read.
+ * Changes settings and verifies the change, because Apache's servers silently ignore unknown names and invalid values.
  *
- * @param read the settings there are
- * @param write sends changes as servers take them
- * @throws InvalidArgumentError for a name that the server does not have, before anything is changed, and for a value that it did not take
+ * @param read returns the current settings
+ * @param write sends the encoded changes
+ * @throws InvalidArgumentError for an unknown name, before anything is changed, and for a value that the server ignored
  */
 export async function changeSettings(
   who: string,

@@ -8,11 +8,11 @@ import type { AdminCallOptions, AdminRequests } from './requests.js'
 
 /** The group that Apache's tools read as; every broker has it (`common/MixAll.java#TOOLS_CONSUMER_GROUP`). */
 export const TOOLS_GROUP = 'TOOLS_CONSUMER'
-/** The subscription stands in the pull, as no heartbeat has told of it (`common/sysflag/PullSysFlag.java`). */
+/** The pull carries its subscription, because no heartbeat registered one (`common/sysflag/PullSysFlag.java`). */
 const SUBSCRIPTION_FLAG = 0x4
 const PULL_MESSAGES = 32
 
-/** Messages of one queue, from an offset up to another, which is left out. No group hears of it. */
+/** Reads one queue from `from` up to, but not including, `to`. It changes no group's offsets. */
 export async function* readQueue(
   requests: AdminRequests,
   queue: MessageQueue,
@@ -60,7 +60,7 @@ export async function* readQueue(
       if (message.queueOffset.gte(to)) return
       yield message
     }
-    // Where nothing follows, it stays as it is.
+    // The offset does not advance at the end of the queue.
     if (nextBeginOffset.lte(next)) return
     next = nextBeginOffset
   }

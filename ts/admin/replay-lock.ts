@@ -28,7 +28,7 @@ export async function lockForReplay(
     renewAt = Date.now() + RENEW_MS
     if ((await brokerApi.lockBatchMQ(address, locks, limits)).has(queue.key)) return
     throw new InvalidArgumentError(
-      `another replay is sending ${queue.topic} back; if that one was killed, try again in a minute`
+      `another replay of ${queue.topic} is running; if it was killed, try again in a minute`
     )
   }
   await hold()

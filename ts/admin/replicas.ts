@@ -97,8 +97,8 @@ export class ReplicaAdmin {
   }
 
   /**
-   * How many bytes of its master's commit log each slave lacks, by address. It needs no controller. A slave is left out if it or its
-   * master does not report its position.
+   * The replication lag of each slave in bytes, by address. It needs no controller. A slave is left out if it or its master does not
+   * report its position.
    */
   async lag(options: AdminCallOptions = {}): Promise<Map<string, number>> {
     const brokers = await this.#requests.allBrokers(options)

@@ -11,38 +11,38 @@ import type { MessageQueue } from '../message/message-queue.js'
 import { isBefore5 } from '../remoting/version.js'
 import { isLogical, realBroker } from '../route/logical-queues.js'
 
-/** What all calls of an admin client take. */
+/** Options of every admin call. */
 export interface AdminCallOptions {
-  /** Ends the wait; what a broker was told already holds. */
+  /** Aborts the wait. A request that was already sent still takes effect. */
   readonly signal?: AbortSignal | undefined
 }
 
-/** Which brokers a call is for. */
+/** Selects the brokers of a call. */
 export interface BrokerChoice extends AdminCallOptions {
-  /** All masters of this cluster. @default the cluster, where there is one only */
+  /** All masters of this cluster. @default the only cluster */
   readonly cluster?: string | undefined
-  /** These alone: names, or addresses (`host:port`). */
+  /** Only these brokers, by name or address (`host:port`). */
   readonly brokers?: readonly string[] | undefined
 }
 
-/** A broker that can be asked. */
+/** A broker to send requests to. */
 export interface BrokerAt {
-  /** Its name; its address where only that was given. */
+  /** Its name, or its address if only that was given. */
   readonly brokerName: string
   /** `host:port` */
   readonly address: string
 }
 
-/** A part of a request: header fields and body. */
+/** The header fields and body of a request. */
 export interface RequestParts {
   readonly fields?: Readonly<Record<string, ExtField>>
-  /** Sent as JSON; a text as it is. */
+  /** Sent as JSON, or unchanged if it is a string. */
   readonly body?: unknown
 }
 
 const ADDRESS = /^[^\s;,/@]+:\d{1,5}$/
 
-/** How the families of an admin client find brokers and ask them. */
+/** Finds brokers and sends requests for the parts of `Admin`. */
 export class AdminRequests {
   readonly #running: () => ClientInstance
   readonly #timeoutMs: number
@@ -55,7 +55,7 @@ export class AdminRequests {
     this.#timeoutMs = timeoutMs
   }
 
-  /** What the client has in common with others. @throws ClientStateError while it does not run */
+  /** The shared client instance. @throws ClientStateError unless the client is running */
   get instance(): ClientInstance {
     return this.#running()
   }
@@ -66,10 +66,10 @@ export class AdminRequests {
   }
 
   /**
-   * Asks a broker, or a certain name server.
+   * Sends a request to a broker or a specific name server.
    *
-   * @throws NotSupportedError when it does not know the request
-   * @throws BrokerError for every other answer that is no success; ConnectionError, TimeoutError, AbortedError
+   * @throws NotSupportedError if the server does not implement the request
+   * @throws BrokerError for any other error response; ConnectionError, TimeoutError, AbortedError
    */
   async invoke(
     address: string,
@@ -95,7 +95,7 @@ export class AdminRequests {
       throw new NotSupportedError(`broker ${old.brokerName} is older than 5.0 and has no ${feature}`)
   }
 
-  /** Asks the name servers for what each of them knows. @throws as {@link invoke}, and RouteError when none answers */
+  /** Sends a request to any one name server. @throws as {@link invoke}, and RouteError if none responds */
   async invokeNameServer(
     code: number,
     fields: Record<string, string>,
@@ -104,7 +104,7 @@ export class AdminRequests {
     return supported('the name server', this.instance.nameServerApi.invoke(code, fields, this.limits(options)))
   }
 
-  /** Tells every name server, as they do not tell each other. */
+  /** Sends a request to every name server, because they do not replicate. */
   async invokeAllNameServers(
     code: number,
     request: RequestParts,
@@ -124,9 +124,9 @@ export class AdminRequests {
   }
 
   /**
-   * Those that are chosen; of a cluster the masters.
+   * The selected brokers; for a cluster, its masters.
    *
-   * @throws RouteError for a cluster or broker that does not exist or lacks a master, InvalidArgumentError when it is not clear which cluster is meant
+   * @throws RouteError if a cluster or broker does not exist or has no master, InvalidArgumentError if the cluster is ambiguous
    */
   async chosen(choice: BrokerChoice): Promise<BrokerAt[]> {
     if (choice.brokers !== undefined) return Promise.all(choice.brokers.map(broker => this.broker(broker, choice)))
@@ -153,13 +153,13 @@ export class AdminRequests {
     }
     const found = brokers.filter(each => each.cluster === cluster)
     if (found.length > 0) return found
-    const known = clusters.length === 0 ? 'no broker is registered' : `there are ${clusters.join(', ')}`
+    const known = clusters.length === 0 ? 'no broker is registered' : `the clusters are ${clusters.join(', ')}`
     throw new RouteError(
       cluster === undefined ? known : `no master of a cluster ${quoted(cluster)} is registered; ${known}`
     )
   }
 
-  /** Those that are chosen, or the masters of all clusters. @throws as {@link chosen} */
+  /** The selected brokers, or the masters of all clusters. @throws as {@link chosen} */
   async chosenOrAll(choice: BrokerChoice): Promise<BrokerAt[]> {
     if (isChosen(choice)) return this.chosen(choice)
     return (await this.allBrokers(choice)).map(requireMaster)
@@ -190,7 +190,7 @@ export class AdminRequests {
     const found = brokers.find(each => each.brokerName === given)
     if (found !== undefined) return requireMaster(found)
     throw new RouteError(
-      `no master of a broker ${quoted(given)} is registered; there are ${brokers.map(each => each.brokerName).join(', ') || 'none'}`,
+      `no master of a broker ${quoted(given)} is registered; registered brokers: ${brokers.map(each => each.brokerName).join(', ') || 'none'}`,
       { clientErrorCode: ClientErrorCode.BROKER_NOT_EXIST_EXCEPTION }
     )
   }
@@ -199,7 +199,7 @@ export class AdminRequests {
   async route(topic: string, options: AdminCallOptions): Promise<TopicRouteData> {
     const route = await this.instance.nameServerApi.getTopicRoute(topic, this.limits(options))
     if (route !== undefined) return route
-    throw new RouteError(`name servers know no topic ${topic}`, {
+    throw new RouteError(`topic ${topic} does not exist: the name servers have no route for it`, {
       clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION
     })
   }
@@ -272,7 +272,7 @@ export function isChosen({ brokers, cluster }: BrokerChoice): boolean {
   return brokers !== undefined || cluster !== undefined
 }
 
-/** Whether a broker refuses with one of these codes of `ResponseCode`. */
+/** Whether an error is a broker's response with one of these codes. */
 export function hasResponseCode(error: unknown, ...codes: number[]): boolean {
   return error instanceof BrokerError && codes.includes(error.responseCode)
 }
@@ -285,7 +285,7 @@ async function supported(who: string, response: Promise<RemotingCommand>): Promi
     const { requestCode } = error as BrokerError
     const name = Object.entries(RequestCode).find(([, code]) => code === requestCode)?.[0]
     throw new NotSupportedError(
-      `${who} does not know the request ${requestCode} (${name}): it is too old for it, or it is a proxy, which forwards no administration`,
+      `${who} does not support request ${requestCode} (${name}): it is too old, or it is a proxy, which does not forward admin requests`,
       { cause: error }
     )
   }

@@ -5,8 +5,8 @@ import { parseFastJson } from '../route/fast-json.js'
 import { queueOfKey } from '../route/queue-table.js'
 
 /**
- * A JSON object of an response. Members that are missing are 0, false or empty, as they are in Java's classes; one of another kind than is
- * asked for is a ProtocolError.
+ * A JSON object in a response. Missing members read as 0, false or empty, as in Java's classes. A member of the wrong type throws a
+ * ProtocolError.
  */
 export class ResponseBody {
   readonly #what: string
@@ -15,7 +15,8 @@ export class ResponseBody {
   /** @param what for the error text */
   constructor(what: string, value: unknown) {
     this.#what = what
-    if (typeof value !== 'object' || Array.isArray(value)) throw new ProtocolError(`${what} is not readable: no object`)
+    if (typeof value !== 'object' || Array.isArray(value))
+      throw new ProtocolError(`${what} is malformed: expected an object`)
     this.#members = (value ?? {}) as Record<string, unknown>
   }
 
@@ -24,7 +25,7 @@ export class ResponseBody {
     return new ResponseBody(what, parseFastJson(body, what))
   }
 
-  /** The members as they came. */
+  /** The raw members. */
   get members(): Readonly<Record<string, unknown>> {
     return this.#members
   }
@@ -96,6 +97,6 @@ export class ResponseBody {
   }
 
   #refuse(name: string): never {
-    throw new ProtocolError(`${this.#what} is not readable: ${name} is ${JSON.stringify(this.#members[name])}`)
+    throw new ProtocolError(`${this.#what} is malformed: ${name} is ${JSON.stringify(this.#members[name])}`)
   }
 }

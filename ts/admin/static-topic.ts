@@ -7,12 +7,12 @@ import type { AdminCallOptions, AdminRequests, BrokerChoice } from './requests.j
 import { hasResponseCode } from './requests.js'
 import { DEFAULT_TOPIC } from '../message/topics.js'
 
-/** What a broker has of a static topic (`remoting/protocol/statictopic/TopicConfigAndQueueMapping.java`). */
-interface Place {
+/** One broker's part of a static topic (`remoting/protocol/statictopic/TopicConfigAndQueueMapping.java`). */
+interface BrokerMapping {
   readonly address: string
-  /** Queues of its own; those of the topic lie in them. */
+  /** The number of physical queues, which hold the logical ones. */
   physicalQueues: number
-  /** By number in the topic: where its messages are and were. */
+  /** The current and past locations of each logical queue, by its id. */
   readonly hostedQueues: Record<string, unknown>
   readonly epoch: number
 }
@@ -22,9 +22,9 @@ const MAX_QUEUES = 65_535
 const EPOCH_STEP = 1_000
 
 /**
- * Creates a static topic, or gives one more queues, which go to the brokers that have the fewest (`tools/command/topic/UpdateStaticTopicSubCommand.java`).
+ * Creates a static topic, or adds queues to one. New queues go to the brokers with the fewest (`tools/command/topic/UpdateStaticTopicSubCommand.java`).
  *
- * @param queues in all, on all brokers together
+ * @param queues the total across all brokers
  */
 export async function putStaticTopic(
   requests: AdminRequests,
@@ -42,23 +42,25 @@ export async function putStaticTopic(
   const clusters = new Set(
     brokers.filter(({ brokerAddrs }) => isChosen.has(brokerAddrs.get(MASTER_ID) ?? '')).map(({ cluster }) => cluster)
   )
-  // All brokers of the cluster know the topic, those without queues too.
-  const places = new Map<string, Place>()
+  // Every broker of the cluster gets the mapping, even those without queues.
+  const mappings = new Map<string, BrokerMapping>()
   for (const { brokerName, brokerAddrs, cluster } of brokers) {
     if (!clusters.has(cluster)) continue
     const address = brokerAddrs.get(MASTER_ID)
     if (address === undefined)
-      throw new RouteError(`broker ${brokerName} has no master; all have to hear of a static topic`)
-    places.set(brokerName, await placeAt(requests, topic, brokerName, address, where))
+      throw new RouteError(`broker ${brokerName} has no master, and a static topic must be configured on every broker`)
+    mappings.set(brokerName, await mappingAt(requests, topic, brokerName, address, where))
   }
-  const present = [...places.values()].reduce((count, each) => count + Object.keys(each.hostedQueues).length, 0)
+  const present = [...mappings.values()].reduce((count, each) => count + Object.keys(each.hostedQueues).length, 0)
   if (queues <= present) {
-    throw new InvalidArgumentError(`topic ${topic} has ${present} queues, and a static topic can only get more`)
+    throw new InvalidArgumentError(
+      `topic ${topic} has ${present} queues, and the queue count of a static topic can only increase`
+    )
   }
-  const targets = [...places].filter(([, { address }]) => isChosen.has(address))
+  const targets = [...mappings].filter(([, { address }]) => isChosen.has(address))
   for (let id = present; id < queues; id++) addQueue(id, targets)
-  const epoch = Math.max(Date.now(), ...[...places.values()].map(place => place.epoch + EPOCH_STEP))
-  for (const [bname, { address, physicalQueues, hostedQueues }] of places) {
+  const epoch = Math.max(Date.now(), ...[...mappings.values()].map(mapping => mapping.epoch + EPOCH_STEP))
+  for (const [bname, { address, physicalQueues, hostedQueues }] of mappings) {
     const fields = {
       topic,
       defaultTopic: DEFAULT_TOPIC,
@@ -75,16 +77,16 @@ export async function putStaticTopic(
   }
 }
 
-async function placeAt(
+async function mappingAt(
   requests: AdminRequests,
   topic: string,
   brokerName: string,
   address: string,
   options: AdminCallOptions
-): Promise<Place> {
+): Promise<BrokerMapping> {
   let config: ResponseBody
   try {
-    // With `lo` (logical) the answer has the mapping.
+    // With `lo` (logical) the response includes the mapping.
     const fields = { topic, lo: true }
     const { body } = await requests.invoke(address, RequestCode.GET_TOPIC_CONFIG, { fields }, options)
     config = ResponseBody.parse('the topic configuration', body)
@@ -93,7 +95,7 @@ async function placeAt(
     return { address, physicalQueues: 0, hostedQueues: {}, epoch: 0 }
   }
   if (!config.members['mappingDetail']) {
-    throw new InvalidArgumentError(`broker ${brokerName} has a topic ${topic} that is no static one`)
+    throw new InvalidArgumentError(`broker ${brokerName} has a topic ${topic} that is not static`)
   }
   const mapping = config.object('mappingDetail')
   return {
@@ -104,10 +106,10 @@ async function placeAt(
   }
 }
 
-function addQueue(id: number, targets: readonly [name: string, place: Place][]): void {
+function addQueue(id: number, targets: readonly [name: string, mapping: BrokerMapping][]): void {
   const count = ([, { hostedQueues }]: (typeof targets)[number]): number => Object.keys(hostedQueues).length
-  const [bname, place] = targets.reduce((least, each) => (count(each) < count(least) ? each : least))
-  const queueId = place.physicalQueues++
+  const [bname, mapping] = targets.reduce((least, each) => (count(each) < count(least) ? each : least))
+  const queueId = mapping.physicalQueues++
   const start = { gen: 0, queueId, bname, logicOffset: 0, startOffset: 0 }
-  place.hostedQueues[id] = [{ ...start, endOffset: -1, timeOfStart: -1, timeOfEnd: -1 }]
+  mapping.hostedQueues[id] = [{ ...start, endOffset: -1, timeOfStart: -1, timeOfEnd: -1 }]
 }

@@ -5,17 +5,17 @@ import type { ResponseBody } from './response-body.js'
 
 const MAX_QUEUES = 65_535
 
-/** What a topic may have set (`common/TopicConfig.java`). */
+/** The settings of a topic (`common/TopicConfig.java`). */
 export interface TopicSettings {
   /** Queues that consumers read, on each broker. @default 8 */
   readonly readQueueNums?: number
   /** Queues that producers write to, on each broker. @default 8 */
   readonly writeQueueNums?: number
-  /** Bits of `PermName`: 6 for reading and writing, 4 for reading alone, 2 for writing alone. @default 6 */
+  /** Bits of `PermName`: 6 is read and write, 4 is read-only, 2 is write-only. @default 6 */
   readonly perm?: number
-  /** Whether its messages have one order: producers then keep to the queues that name servers list for it. @default false */
+  /** Pins the queue list on the name servers, so that producers keep their mapping while a broker is down. @default false */
   readonly order?: boolean
-  /** Such as `{ 'message.type': 'FIFO' }`; undefined takes an attribute away. @default none */
+  /** Such as `{ 'message.type': 'FIFO' }`. An undefined value removes the attribute. @default none */
   readonly attributes?: Readonly<Record<string, string | undefined>>
 }
 
@@ -27,15 +27,15 @@ export interface TopicConfig {
   /** Bits of `PermName`. */
   readonly perm: number
   readonly order: boolean
-  /** Bits: 1 for a topic of a unit, 2 for one with subscriptions of units. */
+  /** Flags for unit deployments: 1 marks a unit topic, 2 a topic with unit subscriptions. */
   readonly topicSysFlag: number
   readonly attributes: Readonly<Record<string, string>>
 }
 
-/** The settings to be sent: of attributes only what changes. */
+/** The settings to send. Of the attributes, only the changes. */
 export type WantedConfig = Omit<TopicConfig, 'attributes'> & Pick<TopicSettings, 'attributes'>
 
-/** Settings as a broker tells of them. */
+/** Parses a topic's settings from a response. */
 export function topicConfig(response: ResponseBody): TopicConfig {
   return {
     topic: response.text('topicName'),
@@ -50,17 +50,17 @@ export function topicConfig(response: ResponseBody): TopicConfig {
 
 const SETTINGS: readonly string[] = ['readQueueNums', 'writeQueueNums', 'perm', 'order', 'attributes']
 
-/** What is given of the settings, without members that are undefined. */
+/** Validates the names of settings, and drops undefined ones. */
 export function givenTopicSettings(settings: TopicSettings): TopicSettings {
   const entries = Object.entries(settings).filter(([, value]) => value !== undefined)
   const unknown = entries.find(([name]) => !SETTINGS.includes(name))?.[0]
   if (unknown !== undefined) {
-    throw new InvalidArgumentError(`a topic has no setting ${unknown}; there are ${SETTINGS.join(', ')}`)
+    throw new InvalidArgumentError(`unknown topic setting ${unknown}; valid settings are ${SETTINGS.join(', ')}`)
   }
   return Object.fromEntries(entries)
 }
 
-/** @throws InvalidArgumentError for what no broker takes, or would read as another thing */
+/** @throws InvalidArgumentError for values that a broker would reject or misread */
 export function checkTopicSettings({
   topic,
   readQueueNums,
@@ -82,5 +82,5 @@ export function checkTopicSettings({
   const wrong = Object.entries(attributes)
     .flat()
     .find(text => text !== undefined && /[=,]/.test(text))
-  if (wrong !== undefined) throw new InvalidArgumentError(`an attribute must have no "=" and no ",": ${quoted(wrong)}`)
+  if (wrong !== undefined) throw new InvalidArgumentError(`an attribute must not contain "=" or ",": ${quoted(wrong)}`)
 }

@@ -18,22 +18,22 @@ import type { TopicConfig, TopicSettings, WantedConfig } from './topic-settings.
 import { checkTopicSettings, givenTopicSettings, topicConfig } from './topic-settings.js'
 import { DEAD_LETTER_PREFIX, DEFAULT_TOPIC, RETRY_PREFIX } from '../message/topics.js'
 
-/** How full a queue is (`remoting/protocol/admin/TopicOffset.java`). */
+/** The offset range of a queue (`remoting/protocol/admin/TopicOffset.java`). */
 export interface QueueStats {
   readonly queue: MessageQueue
-  /** The oldest message that is stored. */
+  /** The offset of the oldest stored message. */
   readonly minOffset: Long
-  /** The next message. */
+  /** The offset of the next message to be stored. */
   readonly maxOffset: Long
-  /** When the last message was stored, in milliseconds since 1970; 0 when there is none. */
+  /** The store time of the last message, in milliseconds since the epoch; 0 if there is none. */
   readonly lastUpdateTimestamp: number
 }
 
-/** What there is of a topic (`remoting/protocol/admin/TopicStatsTable.java`). */
+/** The queues and write rate of a topic (`remoting/protocol/admin/TopicStatsTable.java`). */
 export interface TopicStats {
-  /** Sorted by broker and number. */
+  /** Sorted by broker and queue id. */
   readonly queues: readonly QueueStats[]
-  /** Messages stored in a second, over the last minute. */
+  /** Messages stored per second, over the last minute. */
   readonly putTps: number
 }
 
@@ -60,10 +60,9 @@ export class TopicAdmin {
   }
 
   /**
-   * The names of all topics, sorted.
+   * The sorted names of all topics.
    *
-   * @param options with `all` those too that brokers make for themselves and for groups: retry topics, dead letters, system topics. With
-   *   `cluster` those alone that it has
+   * @param options `all` includes retry, dead-letter and system topics; `cluster` limits the list to one cluster
    */
   async list(
     options: AdminCallOptions & { readonly cluster?: string; readonly all?: boolean } = {}
@@ -75,20 +74,20 @@ export class TopicAdmin {
         : this.#requests.invokeNameServer(RequestCode.GET_TOPICS_BY_CLUSTER, { cluster }, options),
       all ? undefined : this.#requests.invokeNameServer(RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_NS, {}, options)
     ])
-    // Clusters and brokers are topics of their own names, and a cluster has one for replies.
+    // Each cluster and broker has a topic named after it, and each cluster has a reply topic.
     const places = system === undefined ? [] : ResponseBody.parse('the topic list', system.body).texts('topicList')
     const hidden = new Set(places.flatMap(name => [name, `${name}_REPLY_TOPIC`]))
     const names = new Set(ResponseBody.parse('the topic list', topics.body).texts('topicList'))
     return [...names].filter(name => all || (!hidden.has(name) && isOfUser(name))).sort(compareText)
   }
 
-  /** Where a topic is: its queues and brokers. @throws RouteError when no name server knows it */
+  /** The route of a topic: its queues and brokers. @throws RouteError if the topic does not exist */
   route(topic: string, options: AdminCallOptions = {}): Promise<TopicRouteData> {
     checkTopic(topic)
     return this.#requests.route(topic, options)
   }
 
-  /** How full its queues are. A static topic is told as the queues that its brokers have. @throws RouteError when nobody knows it */
+  /** The offset ranges of a topic's queues. For a static topic, these are the physical queues. @throws RouteError if it does not exist */
   async stats(topic: string, options: AdminCallOptions = {}): Promise<TopicStats> {
     checkTopic(topic)
     const brokers = await this.#requests.mastersOf(topic, options)
@@ -119,7 +118,7 @@ export class TopicAdmin {
     return this.#config(topic, address, options)
   }
 
-  /** The settings of all topics of a broker, asked for in pages of 2,000. */
+  /** The settings of all topics on a broker. They are fetched in pages of 2,000. */
   async *configs(broker: string, options: AdminCallOptions = {}): AsyncGenerator<TopicConfig, void, void> {
     const { address } = await this.#requests.broker(broker, options)
     const pages = { code: RequestCode.GET_ALL_TOPIC_CONFIG, table: 'topicConfigTable', names: TOPIC_PAGE }
@@ -127,9 +126,9 @@ export class TopicAdmin {
   }
 
   /**
-   * Creates a topic on each broker that is chosen.
+   * Creates a topic on the selected brokers.
    *
-   * @throws InvalidArgumentError when name or settings are unfit, or a broker has the topic already: nothing is changed then
+   * @throws InvalidArgumentError if the name or a setting is invalid, or the topic exists on one of them; nothing is changed
    */
   async create(topic: string, settings: TopicSettings = {}, where: BrokerChoice = {}): Promise<void> {
     const config = {
@@ -146,7 +145,9 @@ export class TopicAdmin {
     const having = await Promise.all(brokers.map(broker => this.#has(topic, broker, where)))
     const taken = brokers.find((_broker, at) => having[at])
     if (taken !== undefined) {
-      throw new InvalidArgumentError(`broker ${taken.brokerName} has a topic ${topic} already; update() changes it`)
+      throw new InvalidArgumentError(
+        `broker ${taken.brokerName} already has a topic ${topic}; use update() to change it`
+      )
     }
     await this.#put(
       brokers,
@@ -156,11 +157,11 @@ export class TopicAdmin {
   }
 
   /**
-   * Changes what `settings` names, and nothing else, on the brokers that are chosen.
+   * Changes only the given settings, on the selected brokers.
    *
    * @param where @default all brokers that have the topic
-   * @throws BrokerError (17) when one does not have it: nothing is changed then
-   * @throws InvalidArgumentError when one keeps queues that were to go: all else is changed then
+   * @throws BrokerError (17) if one of them lacks the topic; nothing is changed
+   * @throws InvalidArgumentError if a broker refuses to remove queues; the other settings are changed
    */
   async update(topic: string, settings: TopicSettings, where: BrokerChoice = {}): Promise<void> {
     checkTopic(topic)
@@ -180,21 +181,21 @@ export class TopicAdmin {
   }
 
   /**
-   * Creates a static topic, whose queues have one row of numbers over all brokers, or gives one more queues.
+   * Creates a static topic, whose queue ids are numbered across all brokers, or adds queues to one.
    *
-   * @param queues in all
-   * @param where the brokers that get them. @default the cluster, where there is one only
-   * @throws InvalidArgumentError when it has as many already, or is another kind of topic
+   * @param queues the total number of queues
+   * @param where the brokers that get the new queues. @default the only cluster
+   * @throws InvalidArgumentError if the topic already has that many queues, or is not static
    */
   async putStatic(topic: string, queues: number, where: BrokerChoice = {}): Promise<void> {
     await putStaticTopic(this.#requests, topic, queues, where)
   }
 
   /**
-   * Deletes a topic with all its messages: from the brokers of a cluster, then from the name servers.
+   * Deletes a topic and its messages from the brokers, then from the name servers.
    *
-   * @param options the `cluster`. @default all that have it
-   * @throws RouteError when nobody knows it, InvalidArgumentError for a system topic
+   * @param options `cluster` limits it to one cluster
+   * @throws RouteError if the topic does not exist, InvalidArgumentError for a system topic
    */
   async delete(topic: string, options: AdminCallOptions & { readonly cluster?: string } = {}): Promise<void> {
     checkTopic(topic)
@@ -216,12 +217,12 @@ export class TopicAdmin {
     try {
       await this.#requests.invokeAllNameServers(RequestCode.DELETE_KV_CONFIG, { fields: order }, options)
     } catch (error) {
-      // A name server without such a configuration has none of the topic.
+      // A name server without key-value configuration has no entry to delete.
       if (!(error instanceof NotSupportedError)) throw error
     }
   }
 
-  /** The groups that have consumed of a topic, or subscribe to it, sorted. */
+  /** The sorted groups that subscribe to a topic or have offsets in it. */
   async groups(topic: string, options: AdminCallOptions = {}): Promise<string[]> {
     checkTopic(topic)
     const groups = await Promise.all(
@@ -234,7 +235,7 @@ export class TopicAdmin {
     return [...new Set(groups.flat())].sort(compareText)
   }
 
-  /** Entries of a consume queue, from an offset on; none beyond its end. */
+  /** Reads raw consume queue entries: `count` (default 10) from offset `from` (default 0). */
   async queueEntries(
     queue: MessageQueue,
     options: AdminCallOptions & { readonly from?: Long | number; readonly count?: number } = {}
@@ -281,7 +282,7 @@ export class TopicAdmin {
     const present = await this.#config(topic, address, options)
     if (present.writeQueueNums === writeQueueNums && present.readQueueNums === readQueueNums) return
     throw new InvalidArgumentError(
-      `broker ${brokerName} keeps the ${Math.max(present.readQueueNums, present.writeQueueNums)} queues of topic ${topic}, as they may hold messages: lower the number of write queues first, and that of read queues once the messages in the others have expired`
+      `broker ${brokerName} keeps the ${Math.max(present.readQueueNums, present.writeQueueNums)} queues of topic ${topic}, as they may hold messages: reduce the write queues first, and the read queues after their messages have expired`
     )
   }
 

@@ -10,33 +10,33 @@ import { queueOf } from './read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
 import { hasResponseCode } from './requests.js'
 
-/** What became of a message in a group (`tools/admin/api/TrackType.java`). */
+/** The delivery state of a message in a group (`tools/admin/api/TrackType.java`). */
 export type TrackType =
-  /** Consumed, or before the place where the group began. */
+  /** Consumed, or older than the group's starting offset. */
   | 'CONSUMED'
-  /** Passed over, as the group wants other tags. */
+  /** Skipped by the group's tag filter. */
   | 'CONSUMED_BUT_FILTERED'
-  /** The group has not come to it. */
+  /** Not consumed yet. */
   | 'NOT_CONSUME_YET'
-  /** The group failed at it, and a retry is pending. */
+  /** It failed, and a retry is pending. */
   | 'RETRYING'
-  /** The group failed at it, and it became a dead letter. */
+  /** It failed, and became a dead letter. */
   | 'DEAD_LETTER'
   /** No member of the group is connected. */
   | 'NOT_ONLINE'
-  /** Every member has all messages, and only they know. */
+  /** The group broadcasts, so only its members know. */
   | 'CONSUME_BROADCASTING'
-  /** Members pull by themselves; brokers may not know how far they are. */
+  /** The members are pull consumers, whose progress brokers may not know. */
   | 'PULL'
   | 'UNKNOWN'
 
-/** A group of the topic of a message (`tools/admin/api/MessageTrack.java`). */
+/** The delivery state of a message in one group (`tools/admin/api/MessageTrack.java`). */
 export interface MessageTrack {
   readonly group: string
   readonly trackType: TrackType
-  /** Why it is not known. */
+  /** The error that made the state unknown. */
   readonly exceptionDesc?: string
-  /** What qualifies the state, for people: how often it failed, whether it was replayed. */
+  /** A human-readable detail, such as the attempt number or that it was replayed. */
   readonly detail?: string
   /** Why the last attempt failed, if the consumer recorded it. */
   readonly failure?: MessageFailure
@@ -48,8 +48,8 @@ type State = Omit<MessageTrack, 'group'>
 const MAX_COPIES = 64
 
 /**
- * What became of a message in one group. The group's offset also passes a message that failed, so its retries and dead letters are
- * looked up too: they keep its unique id.
+ * The delivery state of a message in one group. The group's offset also passes a message that failed, so its retries and dead
+ * letters are looked up too: they keep its unique id.
  */
 export async function trackMessage(
   requests: AdminRequests,

@@ -3,7 +3,7 @@ import { parseNameServerList } from '../client/name-server-source.js'
 
 /** Parsers of option values. */
 
-/** A whole number between two others. */
+/** An integer within an inclusive range. */
 export function whole(min: number, max: number): (text: string) => number {
   return text => {
     const value = Number(text)
@@ -64,8 +64,8 @@ export function duration(text: string): number {
 }
 
 /**
- * A time in milliseconds since 1970, given as `now`, as `10m` ago (s, m, h, d), as `10:30` of the last 24 hours, as a date in the form of ISO
- * 8601 or of mqadmin (`2026-12-31#10:30:00:000`), local unless it says otherwise, or as that number.
+ * Parses a time into milliseconds since the epoch: `now`, `10m` ago (s, m, h, d), `10:30` within the last 24 hours, an ISO 8601 or
+ * mqadmin date (`2026-12-31#10:30:00:000`; local unless it has a zone), or the number itself.
  */
 export function time(text: string, nowMs = Date.now()): number {
   if (text === 'now') return nowMs
@@ -79,12 +79,12 @@ export function time(text: string, nowMs = Date.now()): number {
     .map(part => Number(part ?? 0))
   const date = clock === undefined ? new Date(isoOf(text)) : new Date(nowMs)
   if (clock !== undefined) date.setHours(clock[0]!, clock[1], clock[2], 0)
-  // Of yesterday, when that is yet to come.
+  // A time later today means yesterday.
   if (clock !== undefined && date.getTime() > nowMs) date.setDate(date.getDate() - 1)
   const isRight = clock === undefined ? hasRealDay(text) : clock[0]! < 24 && clock[1]! < 60 && clock[2]! < 60
   if (isRight && !Number.isNaN(date.getTime())) return date.getTime()
   throw new InvalidArgumentError(
-    'It must be a time: now, 10m (ago), 10:30, 2026-12-31T10:30, or milliseconds since 1970.'
+    'It must be a time: now, 10m (ago), 10:30, 2026-12-31T10:30, or a Unix time in milliseconds.'
   )
 }
 
@@ -94,7 +94,7 @@ function hasRealDay(text: string): boolean {
   return new Date(Number(year), Number(month) - 1, Number(day)).getDate() === Number(day)
 }
 
-/** A date without a time is a day of this place, not of Greenwich. */
+/** `Date` reads a date without a time as UTC; users mean local time. */
 function isoOf(text: string): string {
   const iso = text.replace(/#(\d\d:\d\d:\d\d):(\d{3})$/, 'T$1.$2')
   return /^\d{4}-\d\d-\d\d$/.test(iso) ? `${iso}T00:00` : iso

@@ -23,26 +23,26 @@ const DEFAULT_PORT = 9877
 
 const NOTES = `
 Without --console-login, anyone who reaches the port can read all messages, and
-with --console-write replay dead letters.`
+with --console-write also replay, publish and reset offsets.`
 
 /** `rocketmq-native console` */
 export function consoleCommand(): Command {
   const command = clientCommand('console')
-    .summary('serve a page that shows a cluster')
-    .description('Serves a page that shows topics, groups, messages and brokers of a cluster.')
-  return addConsoleOptions(command, `port of the page, 0 for any free one (default: ${DEFAULT_PORT})`)
+    .summary('serve the web console')
+    .description('Serves the web console: problems, topics, groups, messages and brokers.')
+  return addConsoleOptions(command, `console port, 0 for any free one (default: ${DEFAULT_PORT})`)
     .addHelpText('after', NOTES)
     .action(run)
 }
 
-/** Gives a command the options of the console. */
+/** Adds the console options to a command. */
 export function addConsoleOptions(command: Command, portText: string): Command {
   return command
     .option('--console-port <port>', portText, port)
-    .option('--console-host <ip>', 'IP address to serve the page on (default: 127.0.0.1)', ipAddress)
-    .option('--console-write', 'let the page send dead letters back')
+    .option('--console-host <ip>', 'IP address of the console (default: 127.0.0.1)', ipAddress)
+    .option('--console-write', 'allow replay, publishing and offset resets')
     .option('--console-login <user>', 'require this user, and the password in ROCKETMQ_CONSOLE_PASSWORD')
-    .option('--console-cert <file>', 'serve the page over HTTPS with this certificate')
+    .option('--console-cert <file>', 'serve the console over HTTPS with this certificate')
     .option('--console-key <file>', 'its private key')
 }
 
@@ -83,7 +83,7 @@ function loginOf({ consoleLogin: username }: ConsoleCommandOptions): ConsoleOpti
 async function httpsOf({ consoleCert, consoleKey }: ConsoleCommandOptions): Promise<ConsoleOptions['https']> {
   if (consoleCert === undefined && consoleKey === undefined) return undefined
   if (consoleCert === undefined || consoleKey === undefined)
-    throw new Error('--console-cert and --console-key go together')
+    throw new Error('--console-cert and --console-key must be given together')
   // Errors name the files, so the key itself must not get that far.
   if (`${consoleCert}${consoleKey}`.includes('-----BEGIN'))
     throw new Error('--console-cert and --console-key take file names')

@@ -18,8 +18,8 @@ interface Options extends ConnectionFlags {
 
 const NOTES = `
 Prints one line for each message: time stored, broker:queue@offset, tags, body.
-The broker keeps the offsets of the group: the next run goes on where this one
-ended, and several at once share the messages.`
+The broker stores the group's offsets, so the next run resumes where this one
+stopped, and concurrent runs share the messages.`
 
 /** `rocketmq-native consume` */
 export function consumeCommand(): Command {
@@ -29,9 +29,9 @@ export function consumeCommand(): Command {
     .requiredOption('-t, --topic <topic>', 'topic to read')
     .option('-g, --group <group>', 'consumer group', 'rocketmq-native-cli')
     .option('--tags <expression>', 'only these tags: "A || B", or "*" for all', '*')
-    .option('--from-first', 'begin with the oldest message if the group is new')
+    .option('--from-first', 'start at the oldest message if the group is new')
     .option('--count <n>', 'stop after this many messages', whole(1, Number.MAX_SAFE_INTEGER))
-    .option('--json', 'print one JSON object a line, with all there is')
+    .option('--json', 'print each message with its metadata as a line of JSON')
     .addHelpText('after', NOTES)
     .action(run)
 }
@@ -54,7 +54,7 @@ async function run(options: Options): Promise<void> {
   consumer.registerMessageListener(([message]) => {
     print(format(message!))
     if (++printed !== options.count) return
-    // Here and not later, so that no further message is taken from the group and lost to it.
+    // Shuts down at once, so that no further message is committed without being printed.
     void consumer.shutdown()
     enough.abort()
   })

@@ -14,16 +14,16 @@ interface Options extends AdminCommandOptions {
 }
 
 const NOTES = `
-It asks the name servers that are given, and the brokers that these name. What it
-finds wrong ends with exit code 1.`
+Checks the given name servers and every broker that is registered with them.
+The exit code is 1 if it finds a fault.`
 
 const MARKS = { ok: 'ok     ', warning: 'warning', fault: 'FAULT  ' } as const
 
 /** `rocketmq-native doctor` */
 export function doctorCommand(): Command {
   return adminCommand('doctor', 'find out why messages are not sent or not consumed')
-    .option('-t, --topic <topic>', 'look at this topic too')
-    .option('-g, --group <group>', 'look at this consumer group too')
+    .option('-t, --topic <topic>', 'also check this topic')
+    .option('-g, --group <group>', 'also check this consumer group')
     .option('--seconds <n>', 'how long to watch whether lag grows', whole(1, 3_600), 10)
     .addHelpText('after', NOTES)
     .action(run)

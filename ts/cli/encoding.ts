@@ -1,6 +1,6 @@
 import { TextDecoder } from 'node:util'
 
-/** How texts begin that say in which encoding they are. */
+/** Byte-order marks, by encoding. */
 const MARKS: readonly [encoding: string, mark: Buffer][] = [
   ['utf-8', Buffer.from([0xef, 0xbb, 0xbf])],
   ['utf-16le', Buffer.from([0xff, 0xfe])],
@@ -10,12 +10,12 @@ const MARKS: readonly [encoding: string, mark: Buffer][] = [
 const LONGEST_MARK = 3
 const LOWEST_MARK = 0xef
 
-/** The encoding that a byte-order mark tells, as Windows writes it. */
+/** The encoding that a byte-order mark indicates. */
 export function markedEncoding(bytes: Buffer): string | undefined {
   return MARKS.find(([, mark]) => mark.equals(bytes.subarray(0, mark.length)))?.[0]
 }
 
-/** The input in UTF-8, where its encoding is given or told by a mark; all else comes as it is. */
+/** Converts input to UTF-8 if its encoding is given or marked. Other input passes unchanged. */
 export async function* inUtf8(input: AsyncIterable<Buffer>, given?: string): AsyncGenerator<Buffer, void, void> {
   let decoder: TextDecoder | undefined
   let isBegun = false
@@ -31,7 +31,7 @@ export async function* inUtf8(input: AsyncIterable<Buffer>, given?: string): Asy
   if (decoder !== undefined) yield decode(decoder)
 }
 
-/** The same bytes, the first of them in one piece. */
+/** Joins the first chunks, so that a byte-order mark is not split. */
 async function* withWholeMark(input: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, void> {
   let head: Buffer | undefined = Buffer.alloc(0)
   for await (const chunk of input) {
@@ -51,15 +51,15 @@ function decode(decoder: TextDecoder, bytes?: Buffer): Buffer {
   try {
     return Buffer.from(decoder.decode(bytes, { stream: bytes !== undefined }))
   } catch {
-    throw new Error(`standard input is not in ${decoder.encoding}: say by --encoding in which encoding it is`)
+    throw new Error(`the input is not valid ${decoder.encoding}: name its encoding with --encoding`)
   }
 }
 
-/** Where its lines end cannot be told without knowing that it is UTF-16. */
+/** UTF-16 would be split into lines at the wrong bytes. */
 function refuseUnmarked(bytes: Buffer): void {
   const text = bytes.toString('latin1', 0, 16)
   const order = /^(?:[^\0]\0){2}/.test(text) ? 'utf-16le' : /^(?:\0[^\0]){2}/.test(text) ? 'utf-16be' : undefined
   if (order !== undefined) {
-    throw new Error(`standard input looks like UTF-16 without a byte-order mark: say so by --encoding ${order}`)
+    throw new Error(`the input looks like UTF-16 without a byte-order mark: pass --encoding ${order}`)
   }
 }

@@ -1,11 +1,11 @@
 import { Command } from 'commander'
 
-/** `help [command...]` of a command that has others; Commander's own takes one name, and any name. */
+/** Adds `help [command...]`. Commander's own takes only one name, and accepts unknown ones. */
 export function addHelpCommand(parent: Command): void {
   const help = new Command('help')
     .summary('print the help of a command')
     .description('Prints the help of a command.')
-    .argument('[command...]', 'its name, and behind it that of a command it has')
+    .argument('[command...]', 'a command, optionally followed by a subcommand')
     .helpOption('-h, --help', 'print this help')
     .action((names: string[]) => {
       let command = parent

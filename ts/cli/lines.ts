@@ -2,9 +2,9 @@ const LF = 0x0a
 const CR = 0x0d
 
 /**
- * Lines without their ends, which are LF, CR LF or CR; the bytes that stand there.
+ * Splits input at LF, CRLF or CR, and yields the raw bytes of each line.
  *
- * @throws Error for a line that has more than `maxBytes`
+ * @throws Error if a line exceeds `maxBytes`
  */
 export async function* linesOf(input: AsyncIterable<Buffer>, maxBytes: number): AsyncGenerator<Buffer, void, void> {
   let line: Buffer = Buffer.alloc(0)

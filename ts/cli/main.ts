@@ -24,8 +24,8 @@ import { fail, exitOnOutputError } from './terminal.js'
 import { VERSION } from './version.js'
 
 /**
- * The command line. What a command needs beyond its options is loaded when it runs, so that a broker starts without the
- * client and `--help` without the addon.
+ * The command line. Commands load their dependencies when they run, so that a broker starts without the client and `--help`
+ * without the addon.
  *
  * @packageDocumentation
  */
@@ -38,10 +38,10 @@ const program = new Command('rocketmq-native')
     'after',
     `
 Examples:
-  rocketmq-native broker                       a name server and a broker, here
-  rocketmq-native send -t TopicTest hello      send one message to them
-  rocketmq-native consume -t TopicTest -g me   print what arrives
-  rocketmq-native demo                         a million messages, checked`
+  rocketmq-native broker                       start a name server and a broker
+  rocketmq-native send -t TopicTest hello      send one message
+  rocketmq-native consume -t TopicTest -g me   print messages as they arrive
+  rocketmq-native demo                         send and verify a million messages`
   )
 const servers = [brokerCommand(), namesrvCommand(), sendCommand(), consumeCommand(), demoCommand(), storeCommand()]
 const administration = [
@@ -63,7 +63,7 @@ for (const command of servers) program.addCommand(command)
 for (const command of administration) program.addCommand(command.helpGroup('Administration:'))
 for (const command of program.commands) command.helpOption('-h, --help', 'print this help')
 addHelpCommand(program)
-/** Help and version: `head` may have read enough of them. */
+/** Prints help or the version. A reader such as `head` may close the pipe early. */
 function writeOut(text: string): void {
   exitOnOutputError()
   process.stdout.write(text)
@@ -72,13 +72,13 @@ for (const command of [program, ...program.commands, ...program.commands.flatMap
   command.exitOverride().configureOutput({ writeOut, outputError: text => void text })
 }
 
-// Where errors cannot be told there is nobody to tell of that either.
+// A failure to write to stderr cannot be reported anywhere.
 process.stderr.on('error', () => undefined)
 program.parseAsync().catch((error: unknown) => {
   const isCommander = error instanceof CommanderError
-  // Help and version that were asked for end here too, and are printed already.
+  // `--help` and `--version` end here too, after printing.
   if (isCommander && error.exitCode === 0) return
-  // A call without a command printed the help; that is answer enough.
+  // A call without a command has printed the help.
   if (isCommander && error.code === 'commander.help') process.exit(1)
   fail(error)
 })

@@ -18,17 +18,17 @@ interface Options extends TlsFlags, LogFlags {
 const NOTES = `
 With ROCKETMQ_NAMESRV_ACCESS_KEY and ROCKETMQ_NAMESRV_SECRET_KEY set, only
 requests signed with them change routes. Give brokers the same variables.
-Ctrl-C, SIGTERM and a terminal that is closed (SIGHUP) let replies go out, then
-stop it. When its output cannot be written any more, it goes on.`
+Ctrl-C, SIGTERM and SIGHUP stop it after pending responses are sent. It keeps
+running if its output cannot be written.`
 
 /** `rocketmq-native namesrv` */
 export function namesrvCommand(): Command {
   const command = new Command('namesrv')
-    .summary('start a name server alone')
-    .description('Starts a name server alone, for brokers in other processes to register with.')
+    .summary('start a standalone name server')
+    .description('Starts a standalone name server, for brokers in other processes.')
     .option('--port <port>', 'port to listen on, 0 for any free one', port, 9876)
     .option('--host <ip>', 'IP address to listen on, 0.0.0.0 for all', '127.0.0.1')
-    .option('--data <dir>', 'directory for what mqadmin has it keep (default: none)')
+    .option('--data <dir>', 'directory for changed settings and key-value configuration (default: none)')
     .option(
       '--peers <list>',
       'run a controller: all name servers (host,...), in the same order on each; needs --data',

@@ -8,7 +8,7 @@ export class ProgressBar {
   readonly #format: (value: number) => string
   #last = -1
 
-  /** @param format turns what is done into words. @default bytes */
+  /** @param format formats an amount. @default bytes */
   constructor(format: (value: number) => string = size) {
     this.#format = format
   }
@@ -30,7 +30,7 @@ export class ProgressBar {
     process.stderr.write(`\r${progressLine({ done, total, format: this.#format, leftMs, columns })}\u001b[K`)
   }
 
-  /** Takes the bar away, until the next update. */
+  /** Clears the bar until the next update. */
   end(): void {
     if (this.#shown && this.#last >= 0) process.stderr.write('\r\u001b[K')
     this.#last = -1

@@ -1,19 +1,19 @@
 const BAR_COLUMNS = 30
 
-/** What a progress line tells, and where. */
+/** The content of a progress line. */
 export interface ProgressLine {
-  /** What is done. */
+  /** The name of the task. */
   readonly title?: string
   readonly done: number
   readonly total: number
-  /** Turns the two into words. */
+  /** Formats `done` and `total`. */
   readonly format: (value: number) => string
   readonly leftMs: number
   /** Columns of the terminal; undefined or 0 where that is not known. */
   readonly columns?: number | undefined
 }
 
-/** A bar, how much is done, and the time left; the bar gives way where they do not fit, since a line that wraps stays. */
+/** A bar, the amounts and the time left. The bar shrinks to fit, because a wrapped line cannot be overwritten. */
 export function progressLine({ title = '', done, total, format, leftMs, columns = 0 }: ProgressLine): string {
   const percent = percentOf(done, total)
   const head = title === '' ? '' : `${title} `

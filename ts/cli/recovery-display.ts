@@ -3,7 +3,7 @@ import type { RecoveryProgress } from '../server/options.js'
 import { percentOf, progressLine, secondsLeft } from './progress-line.js'
 import { grouped, size } from '../format.js'
 
-/** Most starts are over before anybody wonders. */
+/** Most recoveries finish sooner, and print nothing. */
 const SILENT_MS = 1_000
 const LINE_EVERY_MS = 3_000
 
@@ -43,7 +43,7 @@ export class RecoveryDisplay {
     this.#shownMs = now
   }
 
-  /** Takes the bar away. */
+  /** Clears the bar. */
   end(): void {
     if (this.#out.isTTY && this.#shownMs >= 0) this.#out.write('\r\u001b[K')
   }

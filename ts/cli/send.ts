@@ -23,20 +23,20 @@ interface Options extends ConnectionFlags {
 }
 
 const NOTES = `
-Without a body each line of standard input that is not empty is a message, its
-bytes as they are; what begins with a byte-order mark is sent as UTF-8. For each
-message one line is printed: status, message id, broker, queue id and queue offset.`
+Without a body, each non-empty line of standard input is sent as one message,
+byte for byte. Input with a byte-order mark is converted to UTF-8. It prints one
+line per message: status, message id, broker, queue id and queue offset.`
 
 /** `rocketmq-native send` */
 export function sendCommand(): Command {
   return clientCommand('send')
     .summary('send messages')
-    .description('Sends messages, one after the other, and prints what became of each.')
-    .argument('[body]', 'what to send; lines of standard input if left out')
-    .requiredOption('-t, --topic <topic>', 'topic to send to; brokers create it as a rule')
+    .description('Sends messages one at a time, and prints the result of each.')
+    .argument('[body]', 'message body (default: each line of standard input)')
+    .requiredOption('-t, --topic <topic>', 'topic to send to; by default brokers create it')
     .option('-g, --group <group>', 'producer group', 'rocketmq-native-cli')
-    .option('--tags <tag>', 'tag to be filtered by')
-    .option('--keys <keys>', 'keys to be found by, separated by blanks')
+    .option('--tags <tag>', 'tag, for consumers to filter by')
+    .option('--keys <keys>', 'lookup keys, separated by spaces')
     .option('--ordering-key <key>', 'messages with the same key go to one queue, in order')
     .option('-p, --property <name=value>', 'user property; can be repeated', pairs)
     .option('--delay <duration>', 'deliver after this time: 30s, 10m, 2h or 1d', duration)
@@ -48,7 +48,7 @@ export function sendCommand(): Command {
     .option('--count <n>', 'send each message this many times', whole(1, 1_000_000_000), 1)
     .option(
       '--encoding <name>',
-      'turn standard input from this encoding into UTF-8: latin1, gbk, utf-16le, ...',
+      'convert standard input from this encoding to UTF-8: latin1, gbk, utf-16le, ...',
       encoding
     )
     .addHelpText('after', NOTES)
@@ -64,8 +64,8 @@ async function run(body: string | undefined, options: Options): Promise<void> {
     options.orderingKey,
     ...Object.entries(options.property ?? {}).flat()
   ]) {
-    // Node.js puts this in the place of what it cannot read.
-    if (text?.includes('\ufffd')) throw new Error('an argument is not in UTF-8; standard input takes any bytes')
+    // Node.js replaces invalid UTF-8 in arguments with U+FFFD.
+    if (text?.includes('\ufffd')) throw new Error('an argument is not valid UTF-8; use standard input for other bytes')
   }
   const { Producer } = await import('../producer/producer.js')
   await using producer = new Producer({
@@ -84,7 +84,7 @@ async function run(body: string | undefined, options: Options): Promise<void> {
     if (line.length === 0) continue
     if (!hasWarned && !isUtf8(line)) {
       hasWarned = true
-      printError('a line is not in UTF-8 and sent as it is; --encoding latin1 or another makes it UTF-8')
+      printError('a line is not valid UTF-8 and was sent unchanged; use --encoding to convert it')
     }
     await send(producer, line, options)
   }

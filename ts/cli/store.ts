@@ -5,8 +5,8 @@ import { addHelpCommand } from './help.js'
 /** `rocketmq-native store`: one file a command in `store/`, loaded when it runs. */
 export function storeCommand(): Command {
   const store = new Command('store')
-    .summary('look into the files of a stopped broker')
-    .description('Works on the store directory of a stopped broker, ours or Apache\'s.\nOnly "rebuild" writes to it.')
+    .summary('inspect the files of a stopped broker')
+    .description('Inspects the store directory of a stopped broker, including Apache\'s.\nOnly "rebuild" writes to it.')
   const add = (name: string, summary: string): Command => {
     const command = new Command(name).summary(summary).description(summary)
     command.argument('<directory>', 'directory of the store').helpOption('-h, --help', 'print this help')
@@ -23,21 +23,21 @@ export function storeCommand(): Command {
     async (directory: string, options: { json?: boolean }) =>
       (await import('./store/verify.js')).verifyStore(directory, options)
   )
-  add('rebuild', 'Make consume queues and index anew from the commit log.').action(
+  add('rebuild', 'Rebuild the consume queues and the index from the commit log.').action(
     async (directory: string, options: { json?: boolean }) =>
       (await import('./store/rebuild.js')).rebuildStore(directory, options)
   )
   const cat = new Command('cat')
-    .summary('Print messages, one JSON object a line.')
-    .description('Prints messages, one JSON object a line: of a queue, of a topic, or of the whole log.')
+    .summary('Print messages, one JSON object per line.')
+    .description('Prints messages, one JSON object per line: of a queue, of a topic, or of the whole log.')
     .argument('<directory>', 'directory of the store')
     .helpOption('-h, --help', 'print this help')
     .option('-t, --topic <topic>', 'only messages of this topic')
     .option('-q, --queue <id>', 'only this queue of the topic', whole(0, 2 ** 31 - 1))
-    .option('--from <offset>', 'first offset: of the queue, else of the commit log', offset)
-    .option('--to <offset>', 'first offset not to print any more', offset)
-    .option('--key <key>', 'only messages with this key or unique key; with --topic by the index')
-    .option('--max <n>', 'at most so many', whole(1, Number.MAX_SAFE_INTEGER))
+    .option('--from <offset>', 'first offset: in the queue with --queue, else in the commit log', offset)
+    .option('--to <offset>', 'end offset, exclusive', offset)
+    .option('--key <key>', 'only messages with this key or msgId; uses the index with --topic')
+    .option('--max <n>', 'maximum number of messages', whole(1, Number.MAX_SAFE_INTEGER))
     .addOption(
       new Option('--body <form>', 'how bodies are printed')
         .choices(['text', 'json', 'hex', 'base64', 'none'])

@@ -2,20 +2,20 @@ import { CONTROL_CHARACTERS } from './terminal.js'
 
 /** Between two columns. */
 const GAP = 2
-/** What the last column keeps while others are whole. */
+/** The last column shrinks to this width before others are truncated. */
 const ENOUGH = 16
 /** No column is cut below this. */
 const MIN_COLUMN = 6
-/** What terminals draw over two columns: Chinese, Japanese and Korean letters, full-width forms, emoji. */
+/** Double-width characters: CJK, full-width forms and emoji. */
 const WIDE =
   /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6]|\p{Extended_Pictographic}/gu
 const NUMBER = /^(?:-|[-+]?\d[\d.,]*(?: ?(?:%|[KMGT]?i?B|ms|s|min|h|d))?)$/
 
 /**
- * Rows under a heading, columns as wide as their widest cell; columns of numbers, but for the first one, to the right.
+ * Formats a table. Numeric columns, except the first, are right-aligned.
  *
- * @param width columns of the terminal: where a line would be longer, texts are cut in their middle, those of the last column first
- * @param whole the heading of a column that is never cut, as people copy from it
+ * @param width the terminal width. Longer lines have their text cells truncated in the middle, the last column first
+ * @param whole the heading of a column that is never truncated, because users copy from it
  */
 export function table(
   heading: readonly string[],
@@ -44,7 +44,7 @@ export function table(
   )
 }
 
-/** A table, or a word where it would have no rows. */
+/** A table, or a message if there are no rows. */
 export function tableOr(
   empty: string,
   heading: readonly string[],
@@ -54,7 +54,7 @@ export function tableOr(
   return rows.length === 0 ? [empty] : table(heading, rows, width)
 }
 
-/** A number is never cut, as it would be another one. */
+/** Numbers are never truncated. */
 function fit(widths: number[], isWhole: readonly boolean[], width: number): void {
   let over = widths.reduce((sum, each) => sum + each + GAP, -GAP) - width
   const texts = widths.map((_, i) => i).filter(i => !isWhole[i])
@@ -80,7 +80,7 @@ function isAscii(text: string): boolean {
   return !/[^\x20-\x7e]/.test(text)
 }
 
-/** The ends of a text: names differ there. */
+/** Truncates in the middle, because names tend to differ at their ends. */
 export function shortenedTo(text: string, width: number): string {
   if (widthOf(text) <= width) return text
   const characters = [...text]
@@ -95,7 +95,7 @@ export function shortenedTo(text: string, width: number): string {
   return `${head}…${tail}`
 }
 
-/** A name from a store as wide as it is printed. */
+/** Escapes control characters before the width is measured. */
 function printable(text: string): string {
   return text.replaceAll(CONTROL_CHARACTERS, character => {
     const code = character.charCodeAt(0)

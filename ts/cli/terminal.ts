@@ -4,12 +4,12 @@ import { constants } from 'node:os'
 import { shortened } from '../errors.js'
 
 /**
- * What names, bodies and errors of others may hold and a terminal would obey: control characters of both sets, line ends first of
- * all, what turns the direction of writing, and halves of surrogate pairs.
+ * Characters in untrusted text that a terminal would interpret: C0 and C1 controls, line separators, bidi controls and lone
+ * surrogates.
  */
 export const CONTROL_CHARACTERS = /[\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu
 
-/** A line with JSON's escapes for what is {@link CONTROL_CHARACTERS}: JSON stays the same value. */
+/** Escapes {@link CONTROL_CHARACTERS} as JSON does, so a line of JSON keeps its value. */
 export function escapeControls(line: string): string {
   return line.replaceAll(CONTROL_CHARACTERS, character => {
     const escaped = JSON.stringify(character).slice(1, -1)
@@ -22,17 +22,17 @@ export function print(line = ''): void {
   process.stdout.write(`${escapeControls(line)}\n`)
 }
 
-/** Writes a line to standard error: what is no result. */
+/** Writes a line to standard error. */
 export function printError(line: string): void {
   process.stderr.write(`${escapeControls(line)}\n`)
 }
 
-/** The columns that a line may take. A pipe has no limit, nor has a terminal that tells a width of 0, as some containers do. */
+/** The width available for a line. It is unlimited for a pipe, and for a terminal that reports 0, as some containers do. */
 export function terminalWidth(): number {
   return process.stdout.columns || Infinity
 }
 
-/** Tells of a failure in the background of a client; its option `onError`. */
+/** The `onError` of a client: prints a background error as a warning. */
 export function warn(error: Error, doing: string): void {
   printError(`warning: ${doing}: ${inFlagTerms(error.message)}`)
 }
@@ -50,7 +50,7 @@ export function inFlagTerms(text: string): string {
   return text
     .replaceAll('the option namesrvAddr', 'the option --name-server')
     .replace(/(?<=^there are several clusters .*; )name one of them$/, 'name one with --cluster')
-    .replace(/(?<= has a (topic|group) \S+ already; )update\(\)/, '$1s update')
+    .replace(/(?<= already has a (topic|group) \S+; use )update\(\)/, '$1s update')
     .replaceAll('give the option credentials', 'set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY')
     .replaceAll('credentials.secretKey', 'ROCKETMQ_SECRET_KEY')
     .replaceAll('tls.passphrase', 'ROCKETMQ_TLS_PASSPHRASE')
@@ -71,8 +71,8 @@ function withoutValues(text: string): string {
 }
 
 /**
- * Ends the process when standard output cannot be written: quietly with its reader, which hides no failure
- * (`process.exitCode` stays), else with what is wrong.
+ * Exits when stdout cannot be written: quietly with the current `process.exitCode` if the reader closed the pipe, otherwise with
+ * the error.
  */
 export function exitOnOutputError(): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
@@ -88,22 +88,22 @@ export function outputSignal(): AbortSignal {
   return controller.signal
 }
 
-/** A server goes on when nobody reads what it says any more, or the disk is full that this goes to. */
+/** Keeps a server running when its stdout is closed or its disk is full. */
 export function goOnWithoutReader(): void {
   process.stdout.on('error', () => undefined)
 }
 
-/** A reader that leaves early, as `head` does, or a terminal that is closed, is no failure; all else is, a full disk for example. */
+/** Fails on an output error such as a full disk. A closed pipe or terminal is not an error. */
 export function failUnlessReaderLeft(error: NodeJS.ErrnoException): void {
   if (error.code !== 'EPIPE' && error.code !== 'EIO') fail(new Error(`cannot write the output: ${error.message}`))
 }
 
-/** One Ctrl-C arrives twice where npm stands between: from the terminal, and passed on by npm. */
+/** Under npm one Ctrl-C arrives twice: from the terminal, and forwarded by npm. */
 const SAME_KEY_PRESS_MS = 300
 
 /**
- * Fires at the first SIGINT, SIGTERM or SIGHUP. The next one ends the process at once, with the exit code of a shell; but not
- * SIGHUP, of which a terminal that is closed may send several.
+ * Aborts on the first SIGINT, SIGTERM or SIGHUP. A second SIGINT or SIGTERM exits at once, with a shell's exit code. A closing
+ * terminal may send SIGHUP several times, so that does not.
  */
 export function stopSignal(): AbortSignal {
   const controller = new AbortController()
@@ -121,7 +121,7 @@ export function stopSignal(): AbortSignal {
   return controller.signal
 }
 
-/** At its end Node.js restores the settings of its terminal, and aborts where that is gone, but for a stream that is closed. */
+/** On exit Node.js restores the terminal settings, and aborts if the terminal is gone, unless the streams are closed. */
 function closeStandardStreams(): void {
   for (const fd of [0, 1, 2]) {
     try {

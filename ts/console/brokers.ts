@@ -37,7 +37,7 @@ async function runtimeOf(admin: Admin, address: string, options: AdminCallOption
   }
 }
 
-/** The first of rates over ten seconds, a minute and ten minutes, separated by blanks. */
+/** The first of three space-separated rates: over ten seconds, a minute and ten minutes. */
 function rate(text = ''): number {
   return Number(text.split(' ')[0]) || 0
 }

@@ -24,7 +24,7 @@ export interface ConsoleOptions {
   readonly host: string
   /** 0 takes any free one. */
   readonly port: number
-  /** Whether the page may change something. */
+  /** Enables replay, publishing and offset resets. */
   readonly write: boolean
   /** Required of every request, by HTTP Basic authentication. @default none */
   readonly login?: { readonly username: string; readonly password: string } | undefined
@@ -32,7 +32,7 @@ export interface ConsoleOptions {
   readonly https?: { readonly cert: Buffer; readonly key: Buffer } | undefined
 }
 
-/** A page that shows a cluster, and the server that it comes from. */
+/** The HTTP server of the web console. */
 export class Console {
   readonly #admin: Admin
   readonly #server: Server
@@ -42,7 +42,7 @@ export class Console {
   readonly #scheme: 'http' | 'https'
   readonly #login: Login | undefined
   readonly #page: string
-  /** Only the page has it; undefined when nothing may be changed. */
+  /** The CSRF token, embedded in the page; undefined for a read-only console. */
   readonly #token: string | undefined
 
   private constructor(admin: Admin, { host, write, login, https }: ConsoleOptions) {
@@ -55,7 +55,7 @@ export class Console {
     this.#token = write ? randomBytes(32).toString('hex') : undefined
     const root = dirname(require.resolve('rocketmq-native/package.json'))
     this.#page = readFileSync(join(root, 'dist/console/page.html'), 'utf8')
-    // The place of a page of a topic with very many queues is long.
+    // The cursor of a topic with many queues makes a long URL.
     const limits = { maxHeaderSize: 64 * 1024 }
     this.#server = https === undefined ? createServer(limits) : createHttpsServer({ ...limits, ...https })
     this.#server.on('request', (request, response) => {
@@ -64,10 +64,10 @@ export class Console {
   }
 
   /**
-   * Starts it.
+   * Starts the console.
    *
-   * @param admin a client that is not started yet; it is the console's from then on
-   * @throws ServerError when the port cannot be had
+   * @param admin a client that is not started yet; the console owns it from then on
+   * @throws ServerError if it cannot listen on the port
    */
   static async start(admin: Admin, options: ConsoleOptions): Promise<Console> {
     await admin.start()
@@ -81,13 +81,13 @@ export class Console {
     }
   }
 
-  /** Where a browser finds the page. */
+  /** The URL of the page. */
   get url(): string {
     const { address, family, port } = this.#server.address() as AddressInfo
     return `${this.#scheme}://${family === 'IPv6' ? `[${address}]` : address}:${port}`
   }
 
-  /** Ends it, and what it is doing. */
+  /** Stops the server and aborts requests in flight. */
   async close(): Promise<void> {
     this.#server.close()
     this.#server.closeAllConnections()
@@ -116,7 +116,7 @@ export class Console {
     }
     if (method !== allowed) {
       response.setHeader('allow', allowed)
-      return sendJson(response, 405, { error: `${pathname} is for ${allowed} alone` })
+      return sendJson(response, 405, { error: `${pathname} accepts only ${allowed}` })
     }
     if (read !== undefined) return sendJson(response, 200, await read(query, { signal }))
     if (write === undefined) return this.#sendPage(response)
@@ -150,7 +150,7 @@ async function readBody(request: IncomingMessage): Promise<Buffer> {
   return Buffer.concat(chunks)
 }
 
-/** Fires when nobody waits for the answer any more. */
+/** Aborts when the response is closed. */
 function closeSignal(response: ServerResponse): AbortSignal {
   const controller = new AbortController()
   response.once('close', () => controller.abort())
@@ -162,7 +162,7 @@ function sendJson(response: ServerResponse, status: number, value: unknown): voi
   response.end(JSON.stringify(value))
 }
 
-/** Tells the page why something failed: in the last line, when the answer has begun. */
+/** Sends an error: as the last line if the response has already started. */
 function fail(response: ServerResponse, error: Error): void {
   const body = { error: error.message }
   if (response.headersSent) response.end(`${JSON.stringify(body)}\n`)

@@ -9,18 +9,18 @@ import type { Query } from './query.js'
 import type { DelayedPage, DelayedRow } from './types.js'
 import { SCHEDULE_TOPIC } from '../message/topics.js'
 
-/** Where messages with a time of their own wait (`store/timer/TimerMessageStore.java#TIMER_TOPIC`). */
+/** The topic that holds timer messages (`store/timer/TimerMessageStore.java#TIMER_TOPIC`). */
 const TIMER_TOPIC = 'rmq_sys_wheel_timer'
-/** Timer messages lie in the order of their sending, delivered ones between them: so many are looked at, the last ones. */
+/** Timer messages are stored in send order, delivered ones among them, so only this many of the newest are read. */
 const TIMER_MESSAGES = 500
-/** Brokers that do not tell their levels have these (`store/config/MessageStoreConfig.java#messageDelayLevel`). */
+/** The default delay levels (`store/config/MessageStoreConfig.java#messageDelayLevel`). */
 const USUAL_LEVELS = '1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h'
 const UNIT_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
-/** What was found, for the page. */
+/** The result of one broker. */
 type Found = Pick<DelayedPage, 'rows' | 'counts'>
 
-/** What waits for its time, as far as brokers tell: the next messages of each level, and of timers those sent last. */
+/** Pending delayed messages: the next ones of each delay level, and the most recently sent timers. */
 export async function listDelayed(admin: Admin, query: Query, options: AdminCallOptions): Promise<DelayedPage> {
   const [levels, timers] = await Promise.all([
     queuesOf(admin, SCHEDULE_TOPIC, options),
@@ -75,7 +75,7 @@ async function readLevels(
   const delays = (config['messageDelayLevel'] ?? USUAL_LEVELS).split(' ')
   const levels = queues.map(({ queue, minOffset, maxOffset }) => {
     const level = queue.queueId + 1
-    // Nothing is told of a level that has delivered nothing yet.
+    // A level that has delivered nothing has no entry.
     const delivered = parseInt(runtime[`scheduleMessageOffset_${level}`] ?? '0')
     const next = Math.max(minOffset.toNumber(), delivered)
     return { queue, level, delay: delays[queue.queueId] ?? '', next, waiting: maxOffset.toNumber() - next }
@@ -96,7 +96,7 @@ async function readLevels(
   }
 }
 
-/** The timers of one broker. What waits long is stored again now and then, and a recall is a message too. */
+/** The timers of one broker. A long timer is stored again periodically, and a recall is a message too. */
 async function readTimers(
   admin: Admin,
   { queue, minOffset, maxOffset }: QueueStats,

@@ -3,12 +3,12 @@ import type { IncomingHttpHeaders } from 'node:http'
 import { isIP } from 'node:net'
 
 /**
- * What keeps the pages of others away from a server that this machine's browser can reach.
+ * Protects the console against cross-site requests and DNS rebinding.
  *
  * @packageDocumentation
  */
 
-/** The header in which the page gives its token back. */
+/** The header that carries the CSRF token. */
 export const TOKEN_HEADER = 'x-console-token'
 
 /**
@@ -23,28 +23,28 @@ export function refusal(
   if (address !== undefined && !isServed(host, address)) {
     return `this console is not served as ${JSON.stringify(host)}: open it by its IP address, or as localhost`
   }
-  // A link from elsewhere may open the page, but no page from elsewhere may ask the brokers for anything.
+  // Another site may link to the page, but may not call the API.
   const isOwn = ['same-origin', 'none', undefined].includes(headers['sec-fetch-site'] as string | undefined)
   if (!isOwn && headers['sec-fetch-mode'] !== 'navigate') {
-    return 'this is for the page of the console alone'
+    return 'cross-site requests are not allowed'
   }
   return undefined
 }
 
-/** Why a change is refused; undefined when it is not. @param token of the page; undefined for a console that changes nothing */
+/** Why a write is refused; undefined if it is allowed. @param token the CSRF token; undefined for a read-only console */
 export function writeRefusal(headers: IncomingHttpHeaders, token: string | undefined): string | undefined {
   if (token === undefined) return 'this console is read-only: start it with --console-write'
   if (headers.origin !== `http://${headers.host}` && headers.origin !== `https://${headers.host}`)
-    return 'only the page of the console may change something'
+    return "changes are accepted only from the console's own origin"
   const given = Buffer.from(String(headers[TOKEN_HEADER]))
   const wanted = Buffer.from(token)
   const isGiven = given.length === wanted.length && timingSafeEqual(given, wanted)
-  return isGiven ? undefined : 'the console was started again since this page was loaded: load the page again'
+  return isGiven ? undefined : 'the console was restarted since this page was loaded: reload the page'
 }
 
 /**
- * Whether the name in the address bar is that of this server. Anybody's DNS can give a name of theirs the address of this machine, and their page
- * would then be of one origin with the console. Ports may differ: tunnels and containers have their own.
+ * Whether the Host header names this server. An attacker's DNS name can resolve to this machine, which would give their page the
+ * console's origin. The port may differ, because tunnels and containers map it.
  */
 function isServed(host: string, address: string): boolean {
   const name = /^(?:\[([^\]]+)\]|([^:]+))(?::\d+)?$/.exec(host)
@@ -55,7 +55,7 @@ function isServed(host: string, address: string): boolean {
   return given === 'localhost' && (isForAll || address === '::1' || address.startsWith('127.'))
 }
 
-/** For every answer. */
+/** Sent with every response. */
 export const COMMON_HEADERS = {
   'cache-control': 'no-store',
   'cross-origin-opener-policy': 'same-origin',
@@ -64,7 +64,7 @@ export const COMMON_HEADERS = {
   'x-content-type-options': 'nosniff'
 }
 
-/** For the page: its own script and style alone run, it asks this server alone, and no text can become HTML. @param nonce of its script and style */
+/** Allows only the page's own script and style, requests to this server, and no HTML from strings. @param nonce of the script and style */
 export function contentSecurityPolicy(nonce: string): string {
   return [
     `default-src 'none'`,

@@ -1,10 +1,10 @@
-/** Deeper members stand below each other, so that no body makes a text many times its length. */
+/** Limits indentation, so that deep nesting cannot multiply the size of a body. */
 const MAX_INDENTS = 40
 const TOKEN = /"(?:[^"\\]|\\.)*"|[[\]{},:]|[^\s[\]{},:"]+/g
 
 /**
- * JSON with a line for each member. Every value stays as it was written: `JSON.parse` would round long numbers, as ids have them. Undefined for
- * what is no object or list.
+ * Pretty-prints JSON without changing its values: `JSON.parse` would round long integers such as ids. Undefined unless it is an
+ * object or array.
  */
 export function indentJson(text: string): string | undefined {
   if (!/^\s*[[{]/.test(text) || !isJson(text)) return undefined

@@ -1,17 +1,17 @@
 import type { LagCurve } from './types.js'
 
-/** Two hours, with a look every ten seconds. */
+/** Two hours, at one sample every ten seconds. */
 const SAMPLES = 720
-/** Groups that have a curve: 29 MB when they are so many. */
+/** The limit of groups with a history, which takes 29 MB. */
 const MAX_GROUPS = 5_000
 
-/** The lags of all groups in the last {@link SAMPLES} looks. Each look has one place in all rings. */
+/** The lag of every group in the last {@link SAMPLES} samples. A sample has the same index in every ring buffer. */
 export class LagHistory {
   readonly #times = new Float64Array(SAMPLES)
   readonly #rings = new Map<string, Float64Array>()
   #looks = 0
 
-  /** Adds what a look has found. */
+  /** Adds a sample. */
   add(time: number, lags: ReadonlyMap<string, number>): void {
     const at = this.#looks++ % SAMPLES
     this.#times[at] = time
@@ -37,7 +37,7 @@ export class LagHistory {
     }
   }
 
-  /** How the lag of a group grew over the last so many milliseconds; undefined when it was not known then. */
+  /** The change of a group's lag over the last `overMs`; undefined if there is no sample that old. */
   growth(group: string, overMs: number): number | undefined {
     const ring = this.#rings.get(group)
     if (ring === undefined) return undefined

@@ -12,7 +12,7 @@ import type { Query } from './query.js'
 import { previewOf, readableBody } from './readable-body.js'
 import type { MessageDetails, MessagePage, MessageRow, TrackRow } from './types.js'
 
-/** Messages of a topic, the newest first: all, or those with a key, both also before a time; or the one with an id. */
+/** Lists a topic's messages, newest first, optionally by key or before a time; or finds one by id. */
 export async function listMessages(admin: Admin, query: Query, options: AdminCallOptions): Promise<MessagePage> {
   const topic = query.text('topic')
   const [id, key] = [query.optional('id'), query.optional('key')]
@@ -24,7 +24,7 @@ export async function listMessages(admin: Admin, query: Query, options: AdminCal
   if (key !== undefined) {
     const end = before ?? Number.MAX_SAFE_INTEGER
     const found = await admin.messages.findByKey(topic, key, { ...options, end, max: PAGE_ROWS })
-    // The index of keys has times to the second.
+    // The key index has a resolution of one second.
     const earlier = found.filter(({ storeTimestamp }) => storeTimestamp < end)
     return { rows: earlier.map(message => rowOf(message)).sort((a, b) => b.storeTimestamp - a.storeTimestamp) }
   }
@@ -43,9 +43,9 @@ interface Part {
 }
 
 /**
- * The newest messages of all queues together.
+ * A page of the newest messages across all queues.
  *
- * @param end a time, or where the page before ended. @default now
+ * @param end a time, or the cursor of the previous page. @default now
  */
 export async function readBack(
   admin: Admin,
@@ -70,7 +70,7 @@ export async function readBack(
   return { rows, ...(!isEnd && { older: JSON.stringify(older) }) }
 }
 
-/** Takes a page of rows out of the parts. Each queue keeps its order, though the clock of its broker went back. */
+/** Merges a page of rows from the parts. Each queue keeps its order even if its broker's clock went back. */
 function takeNewest(parts: readonly Part[]): MessageRow[] {
   const rows: MessageRow[] = []
   const time = (part: Part): number => part.rows.at(-1)?.storeTimestamp ?? -1
@@ -84,7 +84,7 @@ function takeNewest(parts: readonly Part[]): MessageRow[] {
   return rows
 }
 
-/** One message, with all there is of it. */
+/** The details of one message. */
 export async function showMessage(admin: Admin, query: Query, options: AdminCallOptions): Promise<MessageDetails> {
   const message = await messageAt(admin, query, options)
   const { body, bodyLength, bornTimestamp, bornHost, storeHost, reconsumeTimes, properties } = message
@@ -101,17 +101,17 @@ export async function showMessage(admin: Admin, query: Query, options: AdminCall
   }
 }
 
-/** What became of a message in each group of its topic. */
+/** The delivery state of a message in each group of its topic. */
 export async function trackMessage(admin: Admin, query: Query, options: AdminCallOptions): Promise<TrackRow[]> {
   return admin.messages.track(await messageAt(admin, query, options), options)
 }
 
-/** The message at a place. @throws RouteError when it is gone */
+/** The message at a position. @throws RouteError if it is no longer stored */
 export async function messageAt(admin: Admin, query: Query, options: AdminCallOptions): Promise<MessageExt> {
   const queue = new MessageQueue(query.text('topic'), query.text('brokerName'), query.whole('queueId'))
   const offset = query.whole('queueOffset')
   for await (const message of admin.messages.readRange(queue, offset, offset + 1, options)) return message
-  throw new RouteError(`${queue.toString()} has no message at offset ${offset} any more`)
+  throw new RouteError(`${queue.toString()} has no message at offset ${offset}; it may have expired`)
 }
 
 /** A message as lists show it. */

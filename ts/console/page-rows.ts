@@ -1,2 +1,2 @@
-/** Rows of a list that are shown, and asked for, at once. */
+/** The page size of lists. */
 export const PAGE_ROWS = 50

@@ -3,13 +3,13 @@ import { PAGE_ROWS } from './page-rows.js'
 import type { Query } from './query.js'
 import type { Failed, Page } from './types.js'
 
-/** The names that contain what is searched for, in any case. */
+/** The names that contain the search text, ignoring case. */
 export function matching(names: readonly string[], query: Query): string[] {
   const search = query.optional('search')?.toLowerCase() ?? ''
   return names.filter(name => name.toLowerCase().includes(search))
 }
 
-/** The rows of a list from `from` on. Brokers are asked for these alone. */
+/** One page of a list, starting at `from`. Only its rows are described, which limits the requests to brokers. */
 export async function pageOf<Item, Row>(
   items: readonly Item[],
   query: Query,
@@ -19,7 +19,7 @@ export async function pageOf<Item, Row>(
   return { total: items.length, rows: await Promise.all(items.slice(from, from + PAGE_ROWS).map(describe)) }
 }
 
-/** What is asked for, or why it cannot be told: one broker that is gone hides no other rows. */
+/** The result, or the error as a value, so that one failing broker does not hide other rows. */
 export async function orFailed<T>(asked: Promise<T>): Promise<T | Failed> {
   try {
     return await asked

@@ -1,6 +1,6 @@
 import { InvalidArgumentError, quoted } from '../errors.js'
 
-/** What stands behind the `?` of an address. */
+/** The query parameters of a request. */
 export class Query {
   readonly #parameters: URLSearchParams
 

@@ -1,14 +1,14 @@
 import { indentJson } from './indent-json.js'
 import type { ReadableBody } from './types.js'
 
-/** What a page shows well. */
+/** Longer bodies are truncated. */
 const SHOWN_BYTES = 64 * 1024
 const PREVIEW_CHARACTERS = 160
-/** What no text has: control characters other than tab and line ends. */
+/** Control characters other than tab and line ends mark a body as binary. */
 const CONTROL = /(?![\t\n\r])\p{Cc}/u
 const HEX_LINE_BYTES = 16
 
-/** UTF-8 as text, JSON with line ends, all else in hexadecimal. A body of more than 64 KiB is cut. */
+/** Shows UTF-8 as text, JSON pretty-printed, and anything else as a hex dump, up to 64 KiB. */
 export function readableBody(body: Buffer): ReadableBody {
   const isCut = body.length > SHOWN_BYTES
   const shown = body.subarray(0, SHOWN_BYTES)
@@ -27,7 +27,7 @@ export function previewOf(body: Buffer): string {
   return text.replaceAll(/\s+/g, ' ').trim().slice(0, PREVIEW_CHARACTERS)
 }
 
-/** Undefined when it is no text. @param isCut whether the last character may be half */
+/** Undefined for binary data. @param isCut whether the last character may be incomplete */
 function textOf(bytes: Buffer, isCut: boolean): string | undefined {
   try {
     const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes, { stream: isCut })
@@ -37,7 +37,7 @@ function textOf(bytes: Buffer, isCut: boolean): string | undefined {
   }
 }
 
-/** Lines of offset, bytes and what of them is ASCII. */
+/** Lines of offset, hex bytes and ASCII. */
 function hexDump(bytes: Buffer): string {
   const lines = Array.from({ length: Math.ceil(bytes.length / HEX_LINE_BYTES) }, (_, line) => {
     const part = bytes.subarray(line * HEX_LINE_BYTES, (line + 1) * HEX_LINE_BYTES)

@@ -5,7 +5,7 @@ import { matching, orFailed, pageOf } from './pages.js'
 import type { Query } from './query.js'
 import type { Page, TopicDetails, TopicRow, TopicStats } from './types.js'
 
-/** Topics by name; with `all` those too that servers have for themselves. */
+/** Topics by name; `all` includes system topics. */
 export async function listTopics(client: Admin, query: Query, options: AdminCallOptions): Promise<Page<TopicRow>> {
   const names = await client.topics.list({ ...options, all: query.flag('all') })
   return pageOf(matching(names, query), query, async topic => ({

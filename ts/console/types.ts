@@ -1,5 +1,5 @@
 /**
- * What the page of the console gets as JSON. Times are milliseconds since 1970, offsets and counts are numbers.
+ * The JSON responses of the console's API. Times are milliseconds since the epoch; offsets and counts are numbers.
  *
  * @packageDocumentation
  */
@@ -9,12 +9,12 @@ import type { MessageFailure } from '../message/failure.js'
 
 /** A part of a long list. */
 export interface Page<Row> {
-  /** Rows in the whole list, as far as it fits the search. */
+  /** The number of rows that match the search, on all pages. */
   readonly total: number
   readonly rows: readonly Row[]
 }
 
-/** A row whose broker did not answer. */
+/** Stands in for data that could not be read. */
 export interface Failed {
   readonly error: string
 }
@@ -53,11 +53,11 @@ export interface BrokerRow {
   readonly lagBytes?: number | undefined
 }
 
-/** What a broker tells of itself. */
+/** A broker's runtime figures. */
 export interface BrokerRuntime {
   readonly version: string
   readonly bootTimestamp: number
-  /** Messages in a second, over the last ten. */
+  /** Messages per second, over the last ten seconds. */
   readonly putTps: number
   readonly getTps: number
   readonly putToday: number
@@ -77,12 +77,12 @@ export interface TopicRow {
   readonly stats: TopicStats | Failed
 }
 
-/** How full a topic is. */
+/** The size and rate of a topic. */
 export interface TopicStats {
   readonly queues: number
   /** Messages that are stored. */
   readonly messages: number
-  /** Messages in a second, over the last minute. */
+  /** Messages per second, over the last minute. */
   readonly putTps: number
   /** When the last message was stored; 0 when there is none. */
   readonly lastTimestamp: number
@@ -105,13 +105,13 @@ export interface TopicQueue {
   readonly lastTimestamp: number
 }
 
-/** How far a group is. */
+/** The lag figures of a group. */
 export interface GroupState {
   /** Messages that wait; null for a broadcasting group, whose offsets brokers do not have. */
   readonly lag: number | null
   /** The part of the lag that members have fetched; null if it is unknown. */
   readonly inflight: number | null
-  /** Messages handed out in a second, over the last minute. */
+  /** Messages delivered per second, over the last minute. */
   readonly consumeTps: number
   /** Age of the oldest waiting message; 0 when nothing waits, null when it is unknown. */
   readonly behindMs: number | null
@@ -139,9 +139,9 @@ export interface GroupRow {
   readonly growth?: number
 }
 
-/** Groups, with what the last look at the brokers found. */
+/** Groups, with the figures of the monitor's last round. */
 export interface GroupPage extends Page<GroupRow> {
-  /** Why that is old. */
+  /** Why figures are missing. */
   readonly error?: string
 }
 
@@ -170,7 +170,7 @@ export interface GroupDetails {
   readonly failures: readonly MessageRow[] | Failed
 }
 
-/** How far a group is in a queue. */
+/** A group's lag in one queue. */
 export interface GroupQueue {
   readonly topic: string
   readonly brokerName: string
@@ -208,7 +208,7 @@ export interface ResetPlan {
   readonly redelivered: number
 }
 
-/** Where a message is. */
+/** The position of a stored message. */
 export interface MessagePosition {
   readonly topic: string
   readonly brokerName: string
@@ -234,7 +234,7 @@ export interface MessageRow extends MessagePosition {
 /** Messages, the newest first. */
 export interface MessagePage {
   readonly rows: readonly MessageRow[]
-  /** Given back as `cursor` it leads to older ones; undefined when there are none. */
+  /** The `cursor` of the next older page; undefined on the last one. */
   readonly older?: string
 }
 
@@ -262,15 +262,15 @@ export interface Published {
   readonly msgId: string
 }
 
-/** A body as people can read it. */
+/** A body formatted for display. */
 export interface ReadableBody {
   readonly kind: 'JSON' | 'text' | 'hex'
   readonly text: string
-  /** Whether the text ends before the body does. */
+  /** Whether it is truncated. */
   readonly isCut: boolean
 }
 
-/** All of a message. */
+/** The details of a message. */
 export interface MessageDetails extends MessageRow {
   readonly body: ReadableBody
   readonly bodyLength: number
@@ -283,7 +283,7 @@ export interface MessageDetails extends MessageRow {
   readonly properties: readonly (readonly [name: string, value: string])[]
 }
 
-/** What became of a message in a group. */
+/** The delivery state of a message in a group. */
 export interface TrackRow {
   readonly group: string
   readonly trackType: string
@@ -310,13 +310,13 @@ export interface DeadLetterDetails {
   readonly letters: Page<MessageRow>
 }
 
-/** How far the sending back of dead letters is. */
+/** The progress of a replay. */
 export interface ReplayProgress {
   readonly sent: number
   readonly total: number
 }
 
-/** A message that waits for its time. */
+/** A pending delayed message. */
 export interface DelayedRow extends MessageRow {
   /** When consumers get it. */
   readonly due: number
@@ -324,16 +324,16 @@ export interface DelayedRow extends MessageRow {
   readonly target: string
 }
 
-/** What brokers tell of delayed messages. */
+/** Pending delayed messages and their counts. */
 export interface DelayedPage {
-  /** Those that come next, as far as they were looked at, by their time. */
+  /** Those that were read, sorted by due time. */
   readonly rows: readonly DelayedRow[]
   readonly counts: readonly DelayedCount[]
-  /** Brokers that did not answer. */
+  /** The errors of brokers that could not be read. */
   readonly errors: readonly string[]
 }
 
-/** How many messages wait for the same at a broker. */
+/** The number of pending messages of one delay level or timer topic on a broker. */
 export interface DelayedCount {
   readonly brokerName: string
   /** The delay of their level, such as `10s`, or the topic that timers go to. */

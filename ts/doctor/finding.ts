@@ -1,6 +1,6 @@
-/** What the doctor has found. */
+/** The result of a check. */
 export interface Finding {
-  /** A `fault` keeps messages from being sent or consumed, a `warning` tells of what may. */
+  /** A `fault` prevents messages from being sent or consumed; a `warning` may do so. */
   readonly level: 'ok' | 'warning' | 'fault'
   readonly what: string
   /** What to do. */

@@ -128,11 +128,11 @@ export function deliveriesOf(group: string, members: readonly Member[], only?: s
   return { okTps: sum('consumeOKTPS'), failedTps: sum('consumeFailedTPS'), failedLastHour: sum('consumeFailedMsgs') }
 }
 
-/** Of a group, a proxy knows only the members. */
+/** Behind a proxy, only the members of a group can be checked. */
 export async function examineGroupAtProxy(admin: Admin, group: string): Promise<Finding[]> {
   const members = await admin.groups.members(group)
   if (members === undefined)
-    return [fault(`group ${group} has no member that is connected to the proxy`, 'start its consumers')]
+    return [fault(`group ${group} has no members connected to the proxy`, 'start its consumers')]
   return [ok(`group ${group} has ${counted(members.connections.length, 'member')}; its lag is unknown`)]
 }
 
@@ -151,13 +151,13 @@ function disabledFindings(group: string, where: readonly string[]): Finding[] {
   if (where.length === 0) return []
   return [
     fault(
-      `group ${group} gets no messages at ${where.join(', ')} (consumeEnable=false)`,
+      `group ${group} is disabled on ${where.join(', ')} (consumeEnable=false)`,
       `rocketmq-native groups update ${group} --enabled`
     )
   ]
 }
 
-/** Brokers keep one subscription for a group, that of the last heartbeat: members that want others lose messages. */
+/** Brokers keep one subscription per group, from the last heartbeat, so members that subscribe differently lose messages. */
 function subscriptionsOf(group: string, members: readonly Member[]): Finding[] {
   const bySubscription = new Map<string, string[]>()
   for (const { clientId, info } of members) {
@@ -170,13 +170,13 @@ function subscriptionsOf(group: string, members: readonly Member[]): Finding[] {
   const who = [...bySubscription].map(([text, clientIds]) => `${clientIds.join(', ')}: ${text || 'nothing'}`)
   return [
     fault(
-      `members of group ${group} subscribe differently, so that messages are lost (${who.join('; ')})`,
-      'give all members the same subscriptions, or each kind a group of its own'
+      `members of group ${group} subscribe differently, so messages are lost (${who.join('; ')})`,
+      'give all members the same subscriptions, or use a separate group for each'
     )
   ]
 }
 
-/** The order of tags and the blanks between them mean nothing. */
+/** The order of tags and the spaces between them do not matter. */
 function describeSubscription({ topic, subString, tagsSet }: GroupSubscription): string {
   return `${topic} ${tagsSet.toSorted().join(' || ') || subString}`
 }
@@ -189,10 +189,12 @@ async function unreadQueues(
   only: string | undefined
 ): Promise<Finding[]> {
   const silent = members.filter(({ info }) => info instanceof Error)
-  // Of these nobody knows what they read.
+  // Their assigned queues are unknown.
   if (silent.length > 0) {
     const who = silent.map(({ clientId, info }) => `${clientId}: ${(info as Error).message}`)
-    return [warning(`members of group ${group} do not tell what they do (${who.join('; ')})`, 'see whether they hang')]
+    return [
+      warning(`members of group ${group} do not report their state (${who.join('; ')})`, 'check whether they hang')
+    ]
   }
   if (messageModel === 'BROADCASTING') return []
   const read = new Set(members.flatMap(({ info }) => (info as ConsumerInfo).queues.map(({ queue }) => queue.key)))
@@ -203,7 +205,7 @@ async function unreadQueues(
     return [
       fault(
         `group ${group} does not subscribe to topic ${only}`,
-        `subscribe to it; it wants ${subscriptions
+        `subscribe to it; the group subscribes to ${subscriptions
           .map(({ topic }) => topic)
           .filter(topic => !topic.startsWith(RETRY_PREFIX))
           .join(', ')}`
@@ -237,7 +239,7 @@ async function unreadQueues(
       return [
         fault(
           `no member of group ${group} reads ${counted(unread.length, 'queue')} of topic ${topic} (${which})`,
-          'see that all members have the same allocation strategy and that no two have the same client id; after a change of members this may last a few seconds'
+          'check that all members use the same allocation strategy and have distinct client ids; this is normal for a few seconds during a rebalance'
         )
       ]
     })
@@ -249,7 +251,7 @@ async function isForbidden(admin: Admin, group: string, topic: string, brokers: 
   try {
     return !(await admin.groups.readable(group, topic, undefined, { brokers }))
   } catch (error) {
-    // Old brokers have no such permission, and one with ACL may keep it to itself.
+    // Old brokers lack this permission, and ACL may forbid reading it.
     if (error instanceof NotSupportedError || error instanceof BrokerError) return false
     throw error
   }

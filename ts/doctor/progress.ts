@@ -118,10 +118,7 @@ export function lossFindings(group: string, before: Progress | undefined, after:
   const findings: Finding[] = []
   if (deadLetters instanceof Error) {
     findings.push(
-      warning(
-        `the dead letters of group ${group} cannot be counted: ${deadLetters.message}`,
-        'fix that, and run doctor again'
-      )
+      warning(`the dead letters of group ${group} cannot be counted: ${deadLetters.message}`, 'fix this error first')
     )
   } else if (deadLetters > 0) {
     const added = typeof before?.deadLetters === 'number' ? deadLetters - before.deadLetters : 0
@@ -153,7 +150,7 @@ export function lossFindings(group: string, before: Progress | undefined, after:
   return findings
 }
 
-/** Queues that stand at an old message, or lag that grows. */
+/** Queues that are stuck at an old message, or growing lag. */
 export function backlogFindings(group: string, before: Progress | undefined, after: Progress): Finding[] {
   if (before === undefined) return []
   const waiting = `group ${group} has ${counted(after.lag, 'message')} waiting`

@@ -9,7 +9,7 @@ import { fault, ok, warning } from './finding.js'
 
 const LAG_WARNING_BYTES = 16 * 1024 * 1024
 const CHECK_LINK =
-  "see the slave's log, and that it reaches the master's replication port (by default the broker's port + 1)"
+  "check the slave's log, and that it can reach the master's replication port (by default the broker's port + 1)"
 
 /** Whether slaves keep up, and whether a failover would succeed. */
 export async function examineReplication(admin: Admin, brokers: readonly BrokerData[]): Promise<Finding[]> {

@@ -9,22 +9,22 @@ import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 import { isLoopback } from './loopback.js'
 
-/** Delays and timed messages go by the broker's clock; it is told to the second. */
+/** Delayed messages follow the broker's clock, which is known only to the second. */
 const CLOCK_SKEW_MS = 3_000
 const CHECK_CREDENTIALS = 'set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY to those of an administrator'
 const CHECK_TLS = 'if it uses TLS, check the --tls options'
 
-/** What a broker tells, and why one does not. */
+/** A broker's runtime information and settings, or the errors. */
 interface Examined {
   readonly brokerName: string
   readonly address: string
   readonly runtime: Readonly<Record<string, string>> | Error
   readonly config: Readonly<Record<string, string>> | Error
-  /** The clock here when the answer came. */
+  /** The local time when the response arrived. */
   readonly nowMs: number
 }
 
-/** Whether name servers answer, and know the same brokers. */
+/** Checks that the name servers respond and list the same brokers. */
 export async function examineNameServers(
   admin: Admin
 ): Promise<{ findings: Finding[]; brokers: readonly BrokerData[]; isProxy: boolean }> {
@@ -51,24 +51,28 @@ export async function examineNameServers(
     } else if (view instanceof Error) {
       findings.push(
         fault(
-          `name server ${address} does not answer: ${view.message}`,
-          `see that it runs, and that nothing blocks its port from here; ${CHECK_TLS}`
+          `name server ${address} does not respond: ${view.message}`,
+          `check that it is running and that its port is reachable from here; ${CHECK_TLS}`
         )
       )
     } else {
-      findings.push(ok(`name server ${address} answers and knows ${names(view) || 'no broker'}`))
+      findings.push(ok(`name server ${address} responds and lists ${names(view) || 'no brokers'}`))
       for (const broker of view) known.set(broker.brokerName, broker)
     }
   }
-  const answered = views.filter((each): each is [string, readonly BrokerData[]] => !(each[1] instanceof Error))
-  for (const [address, view] of answered) {
+  const responding = views.filter((each): each is [string, readonly BrokerData[]] => !(each[1] instanceof Error))
+  for (const [address, view] of responding) {
     const missing = [...known.keys()].filter(name => !view.some(({ brokerName }) => brokerName === name))
     if (missing.length === 0) continue
     const advice = `list all name servers in namesrvAddr of ${missing.join(', ')}`
-    findings.push(warning(`name server ${address} does not know ${missing.join(', ')}, which another knows`, advice))
+    findings.push(
+      warning(`name server ${address} does not list ${missing.join(', ')}, although another name server does`, advice)
+    )
   }
-  if (answered.length > 0 && known.size === 0) {
-    findings.push(fault('no broker is registered', 'start one, and see that its namesrvAddr names these name servers'))
+  if (responding.length > 0 && known.size === 0) {
+    findings.push(
+      fault('no broker is registered', 'start one, and check that its namesrvAddr lists these name servers')
+    )
   }
   return {
     findings,
@@ -81,14 +85,14 @@ function names(brokers: readonly BrokerData[]): string {
   return brokers.map(({ brokerName }) => brokerName).join(', ')
 }
 
-/** Whether the machines of brokers can be reached from here, and are well. */
+/** Checks that every broker is reachable from here and healthy. */
 export async function examineBrokers(admin: Admin, brokers: readonly BrokerData[]): Promise<Finding[]> {
   const machines = brokers.flatMap(({ brokerName, brokerAddrs }) =>
     [...brokerAddrs.values()].map(address => ({ brokerName, address }))
   )
   const findings = brokers
     .filter(({ brokerAddrs }) => !brokerAddrs.has(MASTER_ID))
-    .map(({ brokerName }) => fault(`broker ${brokerName} has no master, so nobody can write to it`, 'start its master'))
+    .map(({ brokerName }) => fault(`broker ${brokerName} has no master, so it accepts no writes`, 'start its master'))
   const examined = await Promise.all(machines.map(machine => examine(admin, machine)))
   return [...findings, ...examined.flatMap(judge)]
 }
@@ -108,14 +112,14 @@ function judge({ brokerName, address, runtime, config, nowMs }: Examined): Findi
   }
   if (runtime instanceof Error) {
     const advice = isLoopback(address)
-      ? 'it registered an address that only its own machine can reach: set brokerIP1 in broker.conf, or --advertise; if this is its machine, see that it runs'
-      : 'see that it runs and that nothing blocks its port from here; if clients need another address, set brokerIP1 in broker.conf, or --advertise'
+      ? 'it registered an address that only its own machine can reach: set brokerIP1 in broker.conf, or --advertise; if this is its machine, check that it is running'
+      : 'check that it is running and that its port is reachable from here; if clients need another address, set brokerIP1 in broker.conf, or --advertise'
     return [fault(`${who} cannot be reached from here: ${runtime.message}`, `${advice}; ${CHECK_TLS}`)]
   }
   const settings = config instanceof Error ? {} : config
   const { stalled, dropped } = brokerProblems(runtime)
   return [
-    ok(`${who} answers, version ${runtime['brokerVersionDesc']}`),
+    ok(`${who} responds, version ${runtime['brokerVersionDesc']}`),
     ...clockOf(who, runtime, nowMs),
     ...(config instanceof Error
       ? [warning(`the settings of ${who} are unknown: ${config.message}`, CHECK_CREDENTIALS)]
@@ -132,7 +136,7 @@ function judge({ brokerName, address, runtime, config, nowMs }: Examined): Findi
   ]
 }
 
-/** A broker does not tell its time, but when it started, and how long ago that is. */
+/** A broker does not report its time, only its start time and uptime. */
 function clockOf(who: string, { bootTimestamp, runtime }: Readonly<Record<string, string>>, nowMs: number): Finding[] {
   const [days, hours, minutes, seconds] = (runtime?.match(/\d+/g) ?? []).map(Number)
   if (bootTimestamp === undefined || seconds === undefined) return []
@@ -140,10 +144,10 @@ function clockOf(who: string, { bootTimestamp, runtime }: Readonly<Record<string
   const skewMs = theirsMs - nowMs
   if (Math.abs(skewMs) <= CLOCK_SKEW_MS) return []
   const what = `the clock of ${who} is ${span(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} that of this machine`
-  return [warning(what, 'synchronize both (NTP): messages for a certain time come by the clock of the broker')]
+  return [warning(what, "synchronize both with NTP: timer messages are delivered by the broker's clock")]
 }
 
-/** `store/DefaultMessageStore.java`: from these parts on it deletes expired files at any hour, then others too, then takes no messages. */
+/** The thresholds of `store/DefaultMessageStore.java`: delete expired files at any hour, delete unexpired ones too, refuse writes. */
 function diskOf(
   who: string,
   runtime: Readonly<Record<string, string>>,
@@ -158,13 +162,11 @@ function diskOf(
   ]
   const what = `the disk of ${who} is ${Math.round(used)} % full`
   const advice = 'free space, add a disk, or keep messages for a shorter time (fileReservedTime)'
-  if (used >= full) return [fault(`${what}: it takes no messages`, advice)]
+  if (used >= full) return [fault(`${what}: it refuses writes`, advice)]
   if (used >= forced)
-    return [
-      fault(`${what}: it deletes its oldest files, consumed or not; from ${full} % on it takes no messages`, advice)
-    ]
+    return [fault(`${what}: it deletes its oldest files, consumed or not; at ${full} % it refuses writes`, advice)]
   if (used >= early)
-    return [warning(`${what}: it deletes expired files at any hour, and from ${forced} % on others too`, advice)]
+    return [warning(`${what}: it deletes expired files at any hour, and at ${forced} % unexpired ones too`, advice)]
   return []
 }
 
@@ -175,13 +177,13 @@ function permissionOf(
 ): Finding[] {
   const perm = Number(brokerPermission)
   const missing = [
-    ...((perm & PermName.WRITE) === 0 ? ['written to'] : []),
-    ...((perm & PermName.READ) === 0 ? ['read'] : [])
+    ...((perm & PermName.WRITE) === 0 ? ['writable'] : []),
+    ...((perm & PermName.READ) === 0 ? ['readable'] : [])
   ]
   if (missing.length === 0) return []
   return [
     fault(
-      `${who} may not be ${missing.join(' or ')} (brokerPermission=${perm})`,
+      `${who} is not ${missing.join(' or ')} (brokerPermission=${perm})`,
       `rocketmq-native config --broker ${name} --set brokerPermission=6`
     )
   ]

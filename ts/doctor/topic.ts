@@ -18,10 +18,10 @@ export async function examineTopic(admin: Admin, topic: string): Promise<Finding
   const writable = publishQueues(topic, route)
   const readable = subscribeQueues(topic, route)
   if (writable.length === 0) {
-    findings.push(fault(`nobody can send to topic ${topic}`, whyNoQueue(topic, route, DEFAULT_TOPIC)))
+    findings.push(fault(`topic ${topic} has no writable queues`, whyNoQueue(topic, route, DEFAULT_TOPIC)))
   }
   if (readable.length === 0) {
-    findings.push(fault(`nobody can read topic ${topic}`, `rocketmq-native topics update ${topic} --perm rw`))
+    findings.push(fault(`topic ${topic} has no readable queues`, `rocketmq-native topics update ${topic} --perm rw`))
   }
   const halfOpen = route.queueDatas
     .filter(({ perm }) => (perm & PermName.WRITE) === 0)
@@ -29,8 +29,8 @@ export async function examineTopic(admin: Admin, topic: string): Promise<Finding
   if (writable.length > 0 && halfOpen.length > 0) {
     findings.push(
       warning(
-        `topic ${topic} takes no messages at ${halfOpen.join(', ')}`,
-        `rocketmq-native topics update ${topic} --perm rw, if that is not wanted`
+        `topic ${topic} is not writable on ${halfOpen.join(', ')}`,
+        `rocketmq-native topics update ${topic} --perm rw, unless this is intended`
       )
     )
   }
@@ -51,7 +51,7 @@ export async function examineTopic(admin: Admin, topic: string): Promise<Finding
   return [ok(`topic ${topic} has ${counted(writable.length, 'queue')} to write to and ${readable.length} to read`)]
 }
 
-/** Undefined for a topic that there is not. */
+/** Undefined if the topic does not exist. */
 export async function routeOf(admin: Admin, topic: string): Promise<TopicRouteData | undefined> {
   try {
     return await admin.topics.route(topic)
@@ -67,7 +67,7 @@ async function unknown(admin: Admin, topic: string): Promise<Finding> {
     orIfUnsupported(admin.topics.list(), async () => []),
     routeOf(admin, DEFAULT_TOPIC)
   ])
-  const what = `there is no topic ${topic}${topics.length === 0 ? '' : suggestion(topic, topics)}`
+  const what = `topic ${topic} does not exist${topics.length === 0 ? '' : suggestion(topic, topics)}`
   const create = `rocketmq-native topics create ${topic}`
   return template === undefined ? fault(what, create) : warning(what, `the first message creates it, or ${create}`)
 }

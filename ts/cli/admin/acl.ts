@@ -40,7 +40,7 @@ export function aclCommand(): Command {
     .description('Manages the policies of brokers with ACL 2.0, on masters and slaves.')
   addDefaultCommand(
     acl,
-    onBrokers(adminCommand('ls', 'list policies')).argument('[user]', 'only those of this user').action(list)
+    onBrokers(adminCommand('ls', 'list policies')).argument('[user]', 'only the policies of this user').action(list)
   )
   acl.addCommand(
     onBrokers(changeCommand('grant', 'set what a user may do with resources'))
@@ -55,7 +55,7 @@ export function aclCommand(): Command {
   acl.addCommand(
     onBrokers(changeCommand('revoke', 'remove policies of a user'))
       .argument('<user>')
-      .argument('[resource...]', 'as acl ls prints them; all if left out', addResource)
+      .argument('[resource...]', 'as acl ls prints them (default: all)', addResource)
       .addOption(yesOption())
       .action(revoke)
   )

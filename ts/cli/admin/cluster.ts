@@ -10,20 +10,22 @@ interface BrokerLine {
   readonly brokerId: number
   readonly address: string
   readonly version?: string
-  /** Messages a second, over the last 10 seconds. */
+  /** Messages per second, over the last 10 seconds. */
   readonly putTps?: number
   readonly getTps?: number
   readonly diskRatio?: number
   readonly bootTimestamp?: number
   /** Of a slave: how far it is behind its master. */
   readonly lagBytes?: number | undefined
-  /** Why it tells nothing. */
+  /** Why its figures are missing. */
   readonly error?: string
 }
 
 /** `rocketmq-native cluster` */
 export function clusterCommand(): Command {
-  return adminCommand('cluster', 'list brokers: versions, messages a second, disk').addOption(watchOption()).action(run)
+  return adminCommand('cluster', 'list brokers with version, message rates and disk usage')
+    .addOption(watchOption())
+    .action(run)
 }
 
 async function run(options: AdminCommandOptions): Promise<void> {

@@ -14,19 +14,19 @@ import type { ConnectionFlags } from '../connection.js'
 import { clientCommand, connectionOf } from '../connection.js'
 import { exitOnOutputError, print, printError, terminalWidth } from '../terminal.js'
 
-/** What all commands of administration have. */
+/** Options common to the administration commands. */
 export interface AdminCommandOptions extends ConnectionFlags {
   readonly json?: true
-  /** Seconds between two looks. */
+  /** The refresh interval in seconds. */
   readonly watch?: number
-  /** Whether nobody is asked. */
+  /** Skips the confirmation. */
   readonly yes?: true
 }
 
 const WATCH_SECONDS = 2
 const CLEAR_SCREEN = '\u001b[H\u001b[2J\u001b[3J'
 
-/** A command that changes a cluster, with the options to connect. */
+/** A command with the connection options, and without `--json`. */
 export function changeCommand(name: string, summary: string): Command {
   return clientCommand(name)
     .summary(summary)
@@ -48,11 +48,11 @@ export interface BrokerFlags {
 /** Adds the flags that choose a cluster or some brokers. */
 export function onBrokers(command: Command): Command {
   return command
-    .option('-c, --cluster <name>', 'the cluster, where there are several')
+    .option('-c, --cluster <name>', 'cluster name; needed if there are several')
     .option('-b, --broker <broker...>', 'only these brokers: names or addresses')
 }
 
-/** Adds the command that is meant when `parent` is given options alone. */
+/** Adds the subcommand that runs when `parent` is called without one. */
 export function addDefaultCommand(parent: Command, command: Command): void {
   parent.addCommand(command, { isDefault: true })
   parent.hook('preSubcommand', () => {
@@ -64,63 +64,63 @@ export function addDefaultCommand(parent: Command, command: Command): void {
   })
 }
 
-/** For what changes by itself. */
+/** `--watch`, for output that changes over time. */
 export function watchOption(): Option {
-  return new Option('--watch [seconds]', 'print it again and again')
+  return new Option('--watch [seconds]', 'refresh every few seconds')
     .preset(String(WATCH_SECONDS))
     .argParser(whole(1, 86_400))
 }
 
-/** For what destroys something. */
+/** `--yes`, for commands that ask for confirmation. */
 export function yesOption(): Option {
-  return new Option('-y, --yes', 'do not ask')
+  return new Option('-y, --yes', 'skip the confirmation')
 }
 
-/** Gives a client that runs to `work`. */
+/** Runs `work` with a started admin client. */
 export async function withAdmin<T>(flags: ConnectionFlags, work: (admin: Admin) => Promise<T>): Promise<T> {
   exitOnOutputError()
   const { Admin } = await import('../../admin/admin.js')
   await using admin = new Admin({
     namesrvAddr: flags.nameServer,
     ...connectionOf(flags),
-    // What fails is told by the call that fails.
+    // The failing call reports its own error.
     onError: () => undefined
   })
   await admin.start()
   return await work(admin)
 }
 
-/** Brokers answer for a misspelt group as for one that has done nothing. @throws RouteError when no broker knows it */
+/** Brokers treat a misspelt group like an idle one. @throws RouteError if the group does not exist */
 export async function checkKnown(admin: Admin, group: string): Promise<void> {
   await admin.groups.lag(group)
 }
 
-/** Tells of a broker whose part is missing in what is printed. */
+/** Reports that the output is incomplete, and why. */
 export type ReportGap = (line: string) => void
 
 /**
- * Prints what `ask` gives: as JSON, or as the lines that `format` makes of it; again and again with `--watch`, where a failure does not end it.
+ * Prints the result of `load` as JSON, or as the lines of `format`. With `--watch` it repeats, and survives errors.
  *
- * @param format gets the width of the terminal
+ * @param format receives the terminal width
  */
 export async function show<T>(
   { json, watch }: AdminCommandOptions,
   load: (report: ReportGap) => Promise<T>,
-  format: (answer: T, width: number) => string[]
+  format: (result: T, width: number) => string[]
 ): Promise<void> {
   const { stdout } = process
   let missing: string[] = []
-  const answer = async (): Promise<string[]> => {
+  const render = async (): Promise<string[]> => {
     missing = []
     const given = await load(line => missing.push(line))
     return json ? [toJson(given)] : format(given, terminalWidth())
   }
   if (watch === undefined) {
-    for (const line of await answer()) print(line)
+    for (const line of await render()) print(line)
     return missing.forEach(printError)
   }
   for (;;) {
-    const lines = await answer().catch((error: Error) => {
+    const lines = await render().catch((error: Error) => {
       // Standard output stays JSON.
       missing.push(error.message)
       return []
@@ -135,9 +135,9 @@ export async function show<T>(
 }
 
 /**
- * Asks the brokers of a cluster, or of all, and tells of those that do not answer: one that hangs hides nothing of the others.
+ * Calls `load` for each broker of a cluster, or of all clusters. Brokers that fail are reported, and do not hide the others.
  *
- * @throws Error for a cluster that there is not, and what the first one says when none answers
+ * @throws Error if the cluster does not exist, and the first error if every broker fails
  */
 export async function forEachBroker(
   admin: Admin,
@@ -149,17 +149,17 @@ export async function forEachBroker(
   const brokers = all.filter(each => cluster === undefined || each.cluster === cluster)
   if (brokers.length === 0 && cluster !== undefined) {
     const names = [...new Set(all.map(each => each.cluster))]
-    throw new Error(`there is no cluster ${cluster}; there are ${names.join(', ') || 'none'}`)
+    throw new Error(`cluster ${cluster} does not exist; registered clusters: ${names.join(', ') || 'none'}`)
   }
   const results = await Promise.allSettled(brokers.map(broker => load(broker, addressOf(broker))))
   const failures = results.flatMap((result, at) =>
     result.status === 'rejected' ? [{ name: brokers[at]!.brokerName, error: toError(result.reason) }] : []
   )
   if (failures.length > 0 && failures.length === brokers.length) throw failures[0]!.error
-  for (const { name, error } of failures) report(`without broker ${name}: ${error.message}`)
+  for (const { name, error } of failures) report(`broker ${name} is omitted: ${error.message}`)
   for (const [at, { brokerName, brokerAddrs }] of brokers.entries()) {
     if (brokerAddrs.has(MASTER_ID) || results[at]!.status === 'rejected') continue
-    report(`broker ${brokerName} has no master: its part is from a slave, and may be out of date`)
+    report(`broker ${brokerName} has no master: its data comes from a slave, and may be out of date`)
   }
 }
 
@@ -172,24 +172,24 @@ export function toJson(value: unknown): string {
 }
 
 /**
- * Asks before something is destroyed.
+ * Asks for confirmation.
  *
- * @throws Error when the answer is no, and when there is nobody to be asked
+ * @throws Error if the user declines, or there is no terminal
  */
 export async function confirm(question: string, { yes }: Pick<AdminCommandOptions, 'yes'>): Promise<void> {
   if (yes) return
-  if (!process.stdin.isTTY) throw new Error(`${question} Nobody can be asked here: give --yes`)
+  if (!process.stdin.isTTY) throw new Error(`${question} Not a terminal: confirm with --yes`)
   const terminal = createInterface({ input: process.stdin, output: process.stderr })
   const answer = await terminal.question(`${question} [y/N] `).finally(() => terminal.close())
   if (!/^y(?:es)?$/i.test(answer.trim())) throw new Error('nothing was changed')
 }
 
-/** Tells what was done, where that is not the result. */
+/** Prints a status line to stderr, so that stdout has only results. */
 export function done(text: string): void {
   printError(text)
 }
 
-/** A time of here, to the second; `-` for none. */
+/** Local time to the second; `-` for none. */
 export function clock(ms: number): string {
   return ms <= 0 ? '-' : localTime(ms)
 }

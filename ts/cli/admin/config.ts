@@ -17,16 +17,16 @@ interface Options extends AdminCommandOptions {
 const NOTES = `
 Examples:
   rocketmq-native config                            all settings of the broker
-  rocketmq-native config flushDisk reservedTime     those whose names contain one of these
+  rocketmq-native config flushDisk reservedTime     only names that contain one of these
   rocketmq-native config --set fileReservedTime=48  change one while the broker runs`
 
 /** `rocketmq-native config` */
 export function configCommand(): Command {
   return adminCommand('config', 'print or change settings of a running broker')
     .argument('[parts...]', 'only settings whose names contain one of these')
-    .option('-b, --broker <broker>', 'name or address, where there are several')
-    .option('--name-servers', 'those of the name servers')
-    .option('--set <name=value>', 'change a setting; may be given again', pairs)
+    .option('-b, --broker <broker>', 'broker name or address; needed if there are several')
+    .option('--name-servers', 'the settings of the name servers instead')
+    .option('--set <name=value>', 'change a setting; can be repeated', pairs)
     .addHelpText('after', NOTES)
     .action(run)
 }
@@ -37,7 +37,7 @@ async function run(parts: readonly string[], options: Options): Promise<void> {
     if (set !== undefined) {
       const whose = nameServers ? undefined : await theBroker(admin, options)
       await (whose === undefined ? admin.nameServers.updateConfig(set) : admin.brokers.updateConfig(whose, set))
-      return done(`${Object.keys(set).join(', ')} changed at ${whose ?? admin.nameServers.addresses.join(', ')}`)
+      return done(`${Object.keys(set).join(', ')} changed on ${whose ?? admin.nameServers.addresses.join(', ')}`)
     }
     const load = async (): Promise<Settings> => {
       if (!nameServers) return admin.brokers.config(await theBroker(admin, options))
@@ -59,10 +59,10 @@ function hasPart(name: string, parts: readonly string[]): boolean {
   return parts.length === 0 || parts.some(part => name.toLowerCase().includes(part.toLowerCase()))
 }
 
-/** The one that is given, or the one there is. */
+/** The broker that was named, or the only one. */
 async function theBroker(admin: Admin, { broker }: Options): Promise<string> {
   if (broker !== undefined) return broker
   const names = (await admin.brokers.list()).map(({ brokerName }) => brokerName)
   if (names.length === 1) return names[0]!
-  throw new Error(names.length === 0 ? 'no broker is registered' : `name one with --broker: ${names.join(', ')}`)
+  throw new Error(names.length === 0 ? 'no broker is registered' : `choose a broker with --broker: ${names.join(', ')}`)
 }

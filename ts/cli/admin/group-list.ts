@@ -4,7 +4,7 @@ import { isGroupOfUser } from '../../admin/group-settings.js'
 import { compareText } from '../../message/message-queue.js'
 import { forEachBroker, type ReportGap } from './command.js'
 
-/** Groups by name, with `all` also those that brokers have for themselves. One is enabled when it gets messages of all brokers. */
+/** Groups by name; `all` includes system groups. A group counts as enabled only if it is enabled on every broker. */
 export async function listGroups(
   admin: Admin,
   { cluster, all = false }: { readonly cluster?: string; readonly all?: boolean },

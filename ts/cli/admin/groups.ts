@@ -39,12 +39,12 @@ interface Options extends AdminCommandOptions {
 export function groupsCommand(): Command {
   const groups = new Command('groups')
     .summary('list, create, change and delete consumer groups')
-    .description('Works on consumer groups.')
+    .description('Manages consumer groups.')
   addDefaultCommand(
     groups,
     adminCommand('ls', 'list consumer groups')
-      .option('--all', 'also those that brokers have for themselves')
-      .option('-c, --cluster <name>', 'the cluster, where there are several')
+      .option('--all', 'include system groups')
+      .option('-c, --cluster <name>', 'cluster name; needed if there are several')
       .action(list)
   )
   groups.addCommand(
@@ -54,12 +54,12 @@ export function groupsCommand(): Command {
       .action(describe)
   )
   groups.addCommand(settings(changeCommand('create', 'create a group')).action(create))
-  groups.addCommand(settings(changeCommand('update', 'change the settings of a group that are given')).action(update))
+  groups.addCommand(settings(changeCommand('update', 'change the given settings of a group')).action(update))
   groups.addCommand(
     changeCommand('delete', 'delete a group, its offsets and its dead letters')
       .argument('<group>')
-      .option('-c, --cluster <name>', 'the cluster, where there are several')
-      .option('--keep-offsets', 'a group of that name goes on where this one was')
+      .option('-c, --cluster <name>', 'cluster name; needed if there are several')
+      .option('--keep-offsets', 'keep its offsets, so that a new group of this name resumes there')
       .addOption(yesOption())
       .action(remove)
   )
@@ -70,11 +70,15 @@ export function groupsCommand(): Command {
 function settings(command: Command): Command {
   return onBrokers(command)
     .argument('<group>')
-    .option('--retries <n>', 'how often a message comes again before it is a dead letter', whole(0, 1_000_000))
-    .option('--orderly', 'its members consume in order')
-    .option('--no-orderly', 'they do not')
-    .option('--enabled', 'its members get messages')
-    .option('--no-enabled', 'they get none')
+    .option(
+      '--retries <n>',
+      'retries before a message becomes a dead letter, unless the consumer sets maxReconsumeTimes',
+      whole(0, 1_000_000)
+    )
+    .option('--orderly', 'mark the group as ordered (POP and gRPC consumers)')
+    .option('--no-orderly', 'mark the group as unordered')
+    .option('--enabled', 'allow the group to consume')
+    .option('--no-enabled', 'stop deliveries to the group')
 }
 
 async function list(options: Options): Promise<void> {
@@ -117,12 +121,12 @@ async function describe(group: string, options: Options): Promise<void> {
       return { members: members ?? null, lag, configs: configs.sort((a, b) => compareText(a.brokerName, b.brokerName)) }
     }
     await show(options, load, ({ members, lag, configs }, width) => [
-      ...(members === null ? ['no member is connected'] : memberLines(members, width)),
+      ...(members === null ? ['no members are connected'] : memberLines(members, width)),
       '',
       ...lagLines(lag, width),
       '',
       ...tableOr(
-        'no broker has settings of it',
+        'no broker has settings for this group',
         ['BROKER', ...SETTING_COLUMNS],
         configs.map(config => [config.brokerName, ...settingCells(config)]),
         width
@@ -140,7 +144,7 @@ function memberLines({ connections, subscriptions, consumeType, messageModel }: 
     ),
     '',
     ...table(
-      ['TOPIC', 'WANTS'],
+      ['TOPIC', 'FILTER'],
       subscriptions.map(({ topic, subString }) => [topic, subString]),
       width
     ),
@@ -166,7 +170,7 @@ async function create(group: string, options: Options): Promise<void> {
 async function update(group: string, options: Options): Promise<void> {
   const changes = settingsOf(options)
   if (Object.values(changes).every(value => value === undefined))
-    throw new Error('no setting is given; --help lists them')
+    throw new Error('no settings were given; --help lists them')
   await withAdmin(options, admin => admin.groups.update(group, changes, whereOf(options)))
   done(`group ${group} was changed`)
 }

@@ -21,14 +21,14 @@ const BROADCASTS = 'it broadcasts, so each member keeps its own offsets'
 const UNCOUNTED = 'dead letters could not be counted; rocketmq-native dlq shows why'
 
 const NOTES = `
-LAG counts the messages that wait, FETCHED those of them that members have pulled.
-BEHIND is the age of the oldest one. Retries that are due are in the topic
-%RETRY%<group>. "?" means that the broker does not know.`
+LAG is the number of unconsumed messages, FETCHED the part of it that members
+have fetched, and BEHIND the age of the oldest one. Retries that are due count
+under the topic %RETRY%<group>. "?" means that the broker does not report it.`
 
 /** `rocketmq-native lag` */
 export function lagCommand(): Command {
-  return adminCommand('lag', 'print how far groups are behind')
-    .option('-g, --group <group>', 'each queue of this group')
+  return adminCommand('lag', 'print the lag of consumer groups')
+    .option('-g, --group <group>', 'show each queue of this group')
     .option('-t, --topic <topic>', 'only this topic')
     .addOption(watchOption())
     .addHelpText('after', NOTES)
@@ -39,8 +39,7 @@ async function run(options: Options): Promise<void> {
   const { group, topic } = options
   await withAdmin(options, async admin => {
     if (group !== undefined) return show(options, () => readGroup(admin, group, topic), lagLines)
-    const none =
-      topic === undefined ? 'no group has consumed anything' : `no group has consumed anything of topic ${topic}`
+    const none = topic === undefined ? 'no group has consumed anything' : `no group has consumed from topic ${topic}`
     await show(
       options,
       report => readOverview(admin, topic, report),
@@ -115,8 +114,8 @@ async function readOverview(admin: Admin, topic: string | undefined, report: Rep
 
   const [first] = failures.keys()
   if (first !== undefined && found.size === 0) throw new Error(first)
-  for (const [message, count] of failures) report(`without ${counted(count, 'group')}: ${message}`)
-  for (const group of broadcasting) report(`without group ${group}: ${BROADCASTS}`)
+  for (const [message, count] of failures) report(`omitted ${counted(count, 'group')}: ${message}`)
+  for (const group of broadcasting) report(`omitted group ${group}: ${BROADCASTS}`)
   missing.forEach(report)
   const rows: TopicLag[] = []
   await forEachGroup([...found.keys()], async group => {
@@ -193,9 +192,9 @@ export function lagLines(report: GroupReport, width: number): string[] {
   ])
   const expired = expiredOf(queues)
   return [
-    ...table(['TOPIC', 'BROKER', 'ID', 'AT', 'END', 'LAG', 'FETCHED', 'BEHIND'], rows, width),
+    ...table(['TOPIC', 'BROKER', 'ID', 'OFFSET', 'END', 'LAG', 'FETCHED', 'BEHIND'], rows, width),
     '',
-    `lag ${grouped(lag.toNumber())}, fetched ${fetched(queues)}, ${consumeTps.toFixed(1)} messages a second`,
+    `lag ${grouped(lag.toNumber())}, fetched ${fetched(queues)}, ${consumeTps.toFixed(1)} messages/s`,
     ...(retries > 0 ? [`${counted(retries, 'message')} in the retry topic of the group`] : []),
     ...(expired > 0 ? [expiredNote(expired)] : []),
     ...(deadLetters === 0 ? [] : [deadLetters === null ? UNCOUNTED : counted(deadLetters, 'dead letter')])

@@ -25,29 +25,29 @@ interface Options extends AdminCommandOptions, TimeRange {
   readonly to?: string
 }
 
-/** What a broker gives for a key by default. */
+/** The default limit of a broker's key lookup. */
 const KEY_MATCHES = 64
 
 /** `rocketmq-native messages` */
 export function messagesCommand(): Command {
   const messages = new Command('messages')
-    .summary('find, show and send again stored messages')
-    .description('Works on stored messages.')
+    .summary('find, show, resend, export and import messages')
+    .description('Finds, shows, resends, exports and imports stored messages.')
   messages.addCommand(
     withTimeRange(withTopic(adminCommand('find', 'list messages of a topic: the newest, or by key or time')))
       .option('-k, --key <key>', 'only messages with this key')
-      .option('--max <n>', 'at most so many', whole(1, 1_000_000), 100)
+      .option('--max <n>', 'maximum number of messages', whole(1, 1_000_000), 100)
       .action(find)
   )
   messages.addCommand(
-    withTopic(adminCommand('show', 'print all of a message, and what became of it in each group'))
+    withTopic(adminCommand('show', 'print a message and its delivery state in each group'))
       .argument('<id>', 'its msgId or offsetMsgId')
       .action(describe)
   )
   messages.addCommand(
     withTopic(adminCommand('resend', 'send a copy of a message'))
       .argument('<id>', 'its msgId or offsetMsgId')
-      .option('--to <topic>', 'another topic')
+      .option('--to <topic>', 'send it to this topic instead')
       .action(resend)
   )
   messages.addCommand(exportCommand()).addCommand(importCommand())
@@ -67,13 +67,13 @@ async function find(options: Options): Promise<void> {
       const found = await admin.messages.findByKey(topic, key, { ...range, max })
       list(options, found.slice(-max))
       if (found.length >= KEY_MATCHES && found.length < max) {
-        printError('there may be more: brokers limit the messages for a key (maxMsgsNumBatch); --end finds older ones')
+        printError('there may be more: brokers limit the results for a key (maxMsgsNumBatch); use --end for older ones')
       }
       return
     }
     const found = await Promise.all(
       (await offsetRanges(admin, topic, options)).map(async ({ queue, from, to }) => {
-        // One queue may have all that are wanted: the last ones, but from a time on the first ones.
+        // Any one queue may hold all results: the newest messages, or with --begin the oldest.
         const range = begin === undefined ? [Math.max(from, to - max), to] : [from, Math.min(to, from + max)]
         const some: MessageExt[] = []
         for await (const message of admin.messages.readRange(queue, range[0]!, range[1]!)) some.push(message)
@@ -143,11 +143,11 @@ function messageLines(message: MessageExt): string[] {
 function bodyLines(body: Buffer): string[] {
   const { text, isCut } = readableBody(body)
   const lines = text.split(/\r?\n/)
-  return isCut ? [...lines, `(the beginning of ${size(body.length)}; --json prints all)`] : lines
+  return isCut ? [...lines, `(truncated; --json prints all ${size(body.length)})`] : lines
 }
 
 function trackLines(track: readonly MessageTrack[]): string[] {
-  if (track.length === 0) return ['no group reads this topic']
+  if (track.length === 0) return ['no group consumes this topic']
   return table(
     ['GROUP', 'STATE'],
     track.map(({ group, trackType, exceptionDesc, detail = exceptionDesc, failure }) => [

@@ -21,8 +21,8 @@ interface Options extends AdminCommandOptions {
 }
 
 const NOTES = `
-Messages behind the new place come again, those before it are left out. Running
-members hear of it within 15 seconds.
+Moving back redelivers messages, and moving forward skips them. Running members
+apply the new offsets within 15 seconds.
 
 Examples:
   rocketmq-native offsets reset -g billing -t Orders --to 10:00
@@ -32,23 +32,23 @@ Examples:
 /** `rocketmq-native offsets` */
 export function offsetsCommand(): Command {
   const offsets = new Command('offsets')
-    .summary('change how far a group has consumed')
-    .description('Works on the offsets of consumer groups.')
+    .summary('reset or copy the offsets of a consumer group')
+    .description('Resets and copies the offsets of consumer groups.')
   offsets.addCommand(
-    adminCommand('reset', 'have a group go on from another place in a topic')
+    adminCommand('reset', "reset a group's offsets in a topic")
       .requiredOption('-g, --group <group>', 'consumer group')
       .requiredOption('-t, --topic <topic>', 'topic')
       .option('--to <time>', 'begin, end, or a time: now, 10m (ago), 10:30, 2026-12-31T10:30', place)
       .option('--queue <broker:id>', 'only this queue, with --offset', queue)
-      .option('--offset <n>', 'the next message', offset)
+      .option('--offset <n>', 'offset of the next message to deliver', offset)
       .addOption(yesOption())
       .addHelpText('after', NOTES)
       .action(reset)
   )
   offsets.addCommand(
-    changeCommand('clone', 'give a group the offsets that another has of a topic')
-      .argument('<from>', 'the group that has them')
-      .argument('<to>', 'the group that gets them')
+    changeCommand('clone', "copy a group's offsets in a topic to another group")
+      .argument('<from>', 'source group')
+      .argument('<to>', 'target group')
       .requiredOption('-t, --topic <topic>', 'topic')
       .addOption(yesOption())
       .action(clone)
@@ -124,8 +124,8 @@ async function singleMove(admin: Admin, { group, topic, queue: only, offset: nex
 
 async function clone(from: string, to: string, options: Options): Promise<void> {
   await withAdmin(options, async admin => {
-    await confirm(`Replace the offsets that group ${to} has of topic ${options.topic} by those of ${from}?`, options)
+    await confirm(`Replace the offsets of group ${to} in topic ${options.topic} with those of ${from}?`, options)
     await admin.offsets.clone(from, to, options.topic, { offline: true })
   })
-  done(`group ${to} goes on in topic ${options.topic} where ${from} is`)
+  done(`copied the offsets in topic ${options.topic} from group ${from} to ${to}`)
 }

@@ -38,12 +38,12 @@ interface Options extends AdminCommandOptions {
 
 /** `rocketmq-native topics` */
 export function topicsCommand(): Command {
-  const topics = new Command('topics').summary('list, create, change and delete topics').description('Works on topics.')
+  const topics = new Command('topics').summary('list, create, change and delete topics').description('Manages topics.')
   addDefaultCommand(
     topics,
     adminCommand('ls', 'list topics')
-      .option('--all', 'also those of brokers and groups: retry topics, dead letters, system topics')
-      .option('-c, --cluster <name>', 'only those of this cluster')
+      .option('--all', 'include retry, dead-letter and system topics')
+      .option('-c, --cluster <name>', 'only the topics of this cluster')
       .action(list)
   )
   topics.addCommand(
@@ -53,7 +53,7 @@ export function topicsCommand(): Command {
       .action(describe)
   )
   topics.addCommand(settings(changeCommand('create', 'create a topic')).action(create))
-  topics.addCommand(settings(changeCommand('update', 'change the settings of a topic that are given')).action(update))
+  topics.addCommand(settings(changeCommand('update', 'change the given settings of a topic')).action(update))
   topics.addCommand(
     changeCommand('delete', 'delete a topic with its messages')
       .argument('<topic>')
@@ -72,10 +72,10 @@ function settings(command: Command): Command {
     .option('-r, --read-queues <n>', 'queues that consumers read', whole(1, 65_535))
     .option('-w, --write-queues <n>', 'queues that producers write to', whole(1, 65_535))
     .option('-p, --perm <perm>', 'rw, r or w', permOf)
-    .option('--static', 'its --queues are numbered over all brokers; with update, more of them')
-    .option('--order', 'producers keep to the queues that name servers list')
-    .option('--type <type>', 'type of its messages: NORMAL, FIFO, DELAY or TRANSACTION')
-    .option('-c, --cluster <name>', 'the cluster, where there are several')
+    .option('--static', 'a static topic: --queues is the total across brokers, and can only increase')
+    .option('--order', 'pin the queue list on the name servers, for ordered messages')
+    .option('--type <type>', 'message type: NORMAL, FIFO, DELAY or TRANSACTION')
+    .option('-c, --cluster <name>', 'cluster name; needed if there are several')
     .option('-b, --broker <broker...>', 'only these brokers: names or addresses')
 }
 
@@ -172,7 +172,7 @@ async function describe(topic: string, options: Options): Promise<void> {
         width
       ),
       '',
-      `${putTps.toFixed(1)} messages a second; groups: ${groups.join(', ') || 'none'}`
+      `${putTps.toFixed(1)} messages/s; groups: ${groups.join(', ') || 'none'}`
     ])
   })
 }
@@ -199,7 +199,7 @@ async function putStatic(topic: string, options: Options): Promise<void> {
   if (queues === undefined) throw new Error('a static topic needs --queues')
   const { readQueues, writeQueues, perm, order, type } = options
   if ((readQueues ?? writeQueues ?? perm ?? order ?? type) !== undefined)
-    throw new Error('a static topic takes no setting but --queues')
+    throw new Error('a static topic accepts only --queues')
   await withAdmin(options, admin => admin.topics.putStatic(topic, queues, whereOf(options)))
   done(`topic ${topic} has ${queues} queues`)
 }
@@ -208,7 +208,7 @@ async function update(topic: string, options: Options): Promise<void> {
   if (options.static) return putStatic(topic, options)
   const changes = settingsOf(options)
   if (Object.values(changes).every(value => value === undefined))
-    throw new Error('no setting is given; --help lists them')
+    throw new Error('no settings were given; --help lists them')
   await withAdmin(options, admin => admin.topics.update(topic, changes, whereOf(options)))
   done(`topic ${topic} was changed`)
 }

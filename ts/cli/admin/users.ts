@@ -47,13 +47,13 @@ export function usersCommand(): Command {
 
 function withSettings(command: Command): Command {
   return onBrokers(command)
-    .argument('<user>', 'its name, which is its access key')
+    .argument('<user>', 'user name, which is also the access key')
     .option('--password-stdin', 'read its password from standard input')
     .addOption(new Option('--generate-password', 'set a random password, and print it').conflicts('passwordStdin'))
-    .option('--super', 'it may do everything')
-    .option('--no-super', 'it may do what its policies allow')
-    .option('--enabled', 'brokers accept its requests')
-    .option('--no-enabled', 'brokers refuse them')
+    .option('--super', 'grant every permission')
+    .option('--no-super', 'limit the user to its policies')
+    .option('--enabled', 'enable the user')
+    .option('--no-enabled', 'disable the user')
 }
 
 async function list(options: Options): Promise<void> {
@@ -78,7 +78,7 @@ async function create(username: string, options: Options): Promise<void> {
 
 async function update(username: string, options: Options): Promise<void> {
   const settings = await settingsOf(options)
-  if (Object.keys(settings).length === 0) throw new Error('no setting is given; --help lists them')
+  if (Object.keys(settings).length === 0) throw new Error('no settings were given; --help lists them')
   await withAdmin(options, admin => admin.access.updateUser(username, settings, whereOf(options)))
   done(`user ${username} was changed`)
 }
@@ -88,7 +88,7 @@ async function remove(username: string, options: Options): Promise<void> {
   await withAdmin(options, async admin => {
     // Brokers report success for a misspelt name, and the real user would keep its access.
     const users = await admin.access.users({ ...whereOf(options), filter: username })
-    if (!users.some(user => user.username === username)) throw new Error(`there is no user ${username}`)
+    if (!users.some(user => user.username === username)) throw new Error(`user ${username} does not exist`)
     await admin.access.deleteUser(username, whereOf(options))
   })
   done(`user ${username} was deleted`)

@@ -3,7 +3,7 @@ import { readIndex } from './body.js'
 
 /** Checks every message that arrives and remembers which did, one bit for each. */
 export class Arrivals {
-  /** Messages that arrived at least once and unharmed. */
+  /** Messages that arrived intact at least once. */
   distinct = 0
   /** Deliveries of a message that had arrived before. */
   duplicates = 0
@@ -16,14 +16,14 @@ export class Arrivals {
   readonly #bodyBytes: number
   readonly #seen: Uint32Array
 
-  /** @param messages how many there are to be, with the indexes from 0 */
+  /** @param messages the expected count; indexes start at 0 */
   constructor(messages: number, bodyBytes: number) {
     this.#messages = messages
     this.#bodyBytes = bodyBytes
     this.#seen = new Uint32Array(Math.ceil(messages / 32))
   }
 
-  /** Takes what a consumer was given; a message listener. */
+  /** The message listener. */
   readonly take = (messages: readonly MessageExt[]): void => {
     this.lastAt = performance.now()
     if (this.firstAt === 0) this.firstAt = this.lastAt

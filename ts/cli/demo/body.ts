@@ -1,8 +1,7 @@
 import { randomFillSync } from 'node:crypto'
 
 /**
- * Bodies that can be told from all others: the index of the message (u32, little endian), a checksum over index and the
- * rest (u32), the rest.
+ * Self-checking bodies: the message index (u32, little endian), a checksum of index and payload (u32), then the payload.
  *
  * @packageDocumentation
  */
@@ -13,9 +12,9 @@ const REST_AT = 8
 /** Index and checksum. */
 export const MIN_BODY_BYTES = REST_AT
 
-/** A body whose rest is made once, so that giving it another index costs next to nothing. */
+/** A body whose payload is generated once, so that changing its index is cheap. */
 export class ReusableBody {
-  /** What is sent. Not to be touched between {@link setIndex} and the end of the send. */
+  /** The bytes to send. They must not change between {@link setIndex} and the end of the send. */
   readonly bytes: Buffer
   readonly #restHash: number
 
@@ -26,7 +25,7 @@ export class ReusableBody {
     this.#restHash = hashOfRest(this.bytes)
   }
 
-  /** Makes it the body of this message. */
+  /** Writes the index and its checksum. */
   setIndex(index: number): void {
     this.bytes.writeUInt32LE(index, 0)
     this.bytes.writeUInt32LE(checksum(this.#restHash, index), CHECKSUM_AT)

@@ -15,7 +15,7 @@ export class Latencies {
     this.#total++
   }
 
-  /** The duration in milliseconds that `fraction` of all did not exceed; 0 when there are none. */
+  /** The percentile in milliseconds; 0 without samples. */
   percentileMs(fraction: number): number {
     const rank = Math.ceil(this.#total * fraction)
     let seen = 0

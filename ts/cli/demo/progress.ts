@@ -2,16 +2,16 @@ import type { MultiBar } from 'cli-progress'
 import { grouped } from '../../format.js'
 import { print } from '../terminal.js'
 
-/** What is shown, as far as it has got. */
+/** Reads the current value of each counter, by its label. */
 export type Counters = Readonly<Record<string, () => number>>
 
 const BAR_REFRESH_MS = 100
 const LINE_EVERY_MS = 1_000
 
 /**
- * Shows how far counters are on their way to `total`: bars on a terminal, a line a second elsewhere.
+ * Shows counters on their way to `total`: bars on a terminal, otherwise a line per second.
  *
- * @returns ends it
+ * @returns a function that stops the display
  */
 export function showProgress(total: number, counters: Counters): () => void {
   const lines = Object.entries(counters).map(([name, read]) => ({ name, read, meter: new Meter(total) }))

@@ -6,7 +6,7 @@ import type { SendLoad } from './send-load.js'
 
 const SHOWN_RANGES = 5
 
-/** Prints rates, latencies, memory and the verdict; returns whether every message arrived unharmed. */
+/** Prints rates, latencies, memory and the verdict; returns whether every message arrived intact. */
 export function report(load: SendLoad, arrivals: Arrivals): boolean {
   const { latencies } = load
   const receiveMs = arrivals.lastAt - arrivals.firstAt
@@ -15,9 +15,8 @@ export function report(load: SendLoad, arrivals: Arrivals): boolean {
   print(`received   ${rate(arrivals.distinct, receiveMs)}`)
   const percentiles = [0.5, 0.99, 0.999].map(p => `p${p * 100} ${millis(latencies.percentileMs(p))}`).join('   ')
   print(`a send     ${percentiles}   max ${millis(latencies.maxMs)}`)
-  if (load.repeated > 0)
-    print(`repeated   ${counted(load.repeated, 'send')}: the broker was busy or did not answer in time`)
-  print(`memory     ${grouped(resourceUsage().maxRSS / 1_024)} MiB resident at most, all in this process`)
+  if (load.repeated > 0) print(`retried    ${counted(load.repeated, 'send')}: the broker was busy or timed out`)
+  print(`memory     ${grouped(resourceUsage().maxRSS / 1_024)} MiB peak RSS of this process`)
   print()
   return verdict(load, arrivals)
 }
@@ -27,7 +26,7 @@ function verdict({ failed, firstError, acknowledged, options }: SendLoad, arriva
   const lost = acknowledged - arrivals.distinct
   const duplicates = counted(arrivals.duplicates, 'duplicate')
   if (arrivals.distinct === messages && arrivals.corrupt === 0 && failed === 0) {
-    print(`OK: ${counted(messages, 'message')} sent, each of them received, every checksum right, ${duplicates}`)
+    print(`OK: ${counted(messages, 'message')} sent, each of them received, every checksum valid, ${duplicates}`)
     return true
   }
   print(`FAILED: ${grouped(arrivals.distinct)} of ${counted(messages, 'message')} received, ${duplicates}`)

@@ -11,7 +11,7 @@ import { report } from './report.js'
 import { SendLoad } from './send-load.js'
 import { DEFAULT_TOPIC } from '../../message/topics.js'
 
-/** What the demo is asked to do. */
+/** Options of the demo. */
 export interface DemoOptions {
   readonly messages: number
   readonly bytes: number
@@ -25,18 +25,18 @@ export interface DemoOptions {
 const MIN_QUEUES = 8
 /** Time for the consumers to share the queues. */
 const SHARE_TIMEOUT_MS = 30_000
-/** What has not arrived when nothing arrived for this long is lost. */
+/** Missing messages count as lost after this long without an arrival. */
 const SILENCE_MS = 10_000
 const POLL_MS = 5
 
-/** Runs it and prints what came of it; resolves to whether every message arrived unharmed. */
+/** Runs the demo and prints its report; resolves to whether every message arrived intact. */
 export async function runDemo(options: DemoOptions, stop: AbortSignal): Promise<boolean> {
   await using server = options.nameServer === undefined ? await startServer() : undefined
   const namesrvAddr = options.nameServer ?? server!.nameServerAddress
   const where = server === undefined ? `at ${options.nameServer!.join(';')}` : `on a server in this process`
   const topic = `demo_${Date.now().toString(36)}_${process.pid}`
   const what = `${counted(options.messages, 'message')} of ${counted(options.bytes, 'byte')}`
-  print(`${what}, ${options.window} at once, ${counted(options.consumers, 'consumer')}, ${where}, topic ${topic}`)
+  print(`${what}, ${options.window} in flight, ${counted(options.consumers, 'consumer')}, ${where}, topic ${topic}`)
   // Bodies are random: compressed they would be larger, the largest ones too large for the broker.
   const compressMsgBodyOverHowmuch = options.bytes + 1
   const producerOptions = { namesrvAddr, producerGroup: topic, compressMsgBodyOverHowmuch, onError: warn }
@@ -95,7 +95,7 @@ async function transfer(load: SendLoad, arrivals: Arrivals, messages: number): P
   }
 }
 
-/** Sends that begin while queues still change hands would be delivered twice now and then. */
+/** Messages sent during a rebalance could be delivered twice. */
 async function untilShared(
   consumers: readonly PushConsumer[],
   topic: string,

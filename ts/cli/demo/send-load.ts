@@ -4,30 +4,30 @@ import type { Producer } from '../../producer/producer.js'
 import { ReusableBody } from './body.js'
 import { Latencies } from './latencies.js'
 
-/** A broker that is busy says so at once, and expects the message again a little later. */
+/** A busy broker rejects a send at once, and expects a retry shortly after. */
 const REPEAT_AFTER_MS = 20
-/** Then a send has failed. */
+/** After this many retries a send counts as failed. */
 const MAX_REPEATS = 250
 
-/** What is sent. */
+/** Options of the load. */
 export interface SendLoadOptions {
   readonly producer: Producer
   readonly topic: string
   readonly messages: number
   readonly bodyBytes: number
-  /** Sends under way at once. */
+  /** Sends in flight. */
   readonly window: number
-  /** Ends it early. */
+  /** Stops the load early. */
   readonly stop: AbortSignal
 }
 
-/** Sends messages with the indexes from 0 on, a fixed number of them under way at any time. */
+/** Sends messages with indexes from 0, keeping a fixed number in flight. */
 export class SendLoad {
   /** Sends that were acknowledged. */
   acknowledged = 0
-  /** Sends that were made again: the broker was busy, or did not answer in time. */
+  /** Sends that were retried because the broker was busy or timed out. */
   repeated = 0
-  /** Sends that failed. After the first one no further is begun. */
+  /** Sends that failed. No new send starts after the first failure. */
   failed = 0
   /** Why the first one failed. */
   firstError: RocketMQError | undefined
@@ -44,7 +44,7 @@ export class SendLoad {
     this.options = options
   }
 
-  /** Sends all; resolves when nothing is under way any more. */
+  /** Sends all messages; resolves when none is in flight. */
   async run(): Promise<void> {
     const startedAt = performance.now()
     const { window, messages } = this.options
@@ -79,7 +79,7 @@ export class SendLoad {
   }
 }
 
-/** One place in the window: message, body and callback are made once and used for one send after the other. */
+/** One slot of the window. Its message, body and callback are reused for every send. */
 class Slot {
   readonly #load: SendLoad
   readonly #body: ReusableBody

@@ -15,10 +15,10 @@ interface Options {
   readonly body: 'text' | 'json' | 'hex' | 'base64' | 'none'
 }
 
-/** Messages that are read by the index; for a key that more have it is faster to go through the log. */
+/** The limit of an index lookup. For more matches, scanning the log is faster. */
 const MOST_BY_KEY = 10_000
 
-/** So many messages are passed over before a progress bar tells that something is going on. */
+/** The progress bar appears after this many messages without a match. */
 const SILENT_MESSAGES = 10_000
 
 /** `rocketmq-native store cat` */
@@ -50,7 +50,7 @@ export async function cat(directory: string, options: Options): Promise<void> {
   bar.end()
 }
 
-/** The messages among which those that are asked for are. */
+/** The candidates, before filtering. */
 function messagesOf(store: MessageStore, { topic, queue, from, to, key }: Options): AsyncIterable<MessageExt> {
   const isRange = from !== undefined || to !== undefined
   if (topic !== undefined && key !== undefined && !isRange) return withKey(store, topic, key)
@@ -58,7 +58,7 @@ function messagesOf(store: MessageStore, { topic, queue, from, to, key }: Option
   return store.log({ from, to })
 }
 
-/** Those that the index has, and behind its end all there are. */
+/** The matches in the index, then every message that is not indexed yet. */
 async function* withKey(store: MessageStore, topic: string, key: string): AsyncGenerator<MessageExt> {
   const { messages, indexLastUpdatePhyOffset: end } = store.query({ topic, key, maxCount: MOST_BY_KEY })
   if (messages.length === MOST_BY_KEY) return yield* store.log()
@@ -76,7 +76,7 @@ function body(bytes: Buffer, form: Exclude<Options['body'], 'none'>): unknown {
   try {
     return JSON.parse(text)
   } catch {
-    // What is no JSON is shown as text.
+    // A body that is not JSON is printed as text.
     return text
   }
 }

@@ -12,11 +12,11 @@ export async function verifyStore(directory: string, options: { json?: boolean }
   if (options.json === true) return print(JSON.stringify(report))
   for (const { file, offset, what } of report.faults) print(`${file}, byte ${offset}: ${what}`)
   const hidden = report.faultCount - report.faults.length
-  if (hidden > 0) print(`and ${counted(hidden, 'further fault')}`)
+  if (hidden > 0) print(`and ${counted(hidden, 'more fault')}`)
   for (const line of summary(report)) print(line)
 }
 
-/** What was looked at, and how it is. */
+/** The summary lines of a report. */
 export function summary({
   records,
   logBytes,
@@ -36,11 +36,12 @@ export function summary({
     `faults   ${faultCount === 0 ? 'none' : grouped(faultCount)}`
   ]
   if (unindexed > 0)
-    lines.push(`${counted(unindexed, 'message')} not in the index by all keys: "store rebuild" adds them`)
-  if (strays.length > 0) lines.push(`${counted(strays.length, 'file')} of others, left alone: ${strays.join(', ')}`)
+    lines.push(`${counted(unindexed, 'message')} with keys missing from the index: "store rebuild" adds them`)
+  if (strays.length > 0)
+    lines.push(`${counted(strays.length, 'file')} not part of the store, left unchanged: ${strays.join(', ')}`)
   if (!wasClean) {
-    const faults = faultCount === 0 ? '' : '; the faults are not among them'
-    lines.push(`not stopped cleanly: the next start puts ${counted(unfinished, 'place')} right${faults}`)
+    const faults = faultCount === 0 ? '' : ', but does not repair the faults'
+    lines.push(`not stopped cleanly: the next start recovers ${counted(unfinished, 'incomplete write')}${faults}`)
   }
   return lines
 }

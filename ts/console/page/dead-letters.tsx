@@ -36,7 +36,7 @@ const COLUMNS: readonly Column<DeadLetterRow>[] = [
   }
 ]
 
-/** What groups have given up: the groups that have, or the messages of one of them. */
+/** The groups that have dead letters, or the dead letters of one group. */
 export function DeadLetters({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const group = query.get('group')
   return group === null ? <GroupList query={query} /> : <DeadLettersOf key={group} group={group} query={query} />

@@ -23,7 +23,7 @@ const COLUMNS: readonly Column<DelayedRow>[] = [
   { title: 'Keys', isMinor: true, cell: ({ keys }) => keys }
 ]
 
-/** What waits for its time. */
+/** Pending delayed messages. */
 export function Delayed({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const search = query.get('search') ?? ''
   const { data, error } = useApi<DelayedPage>(address('/api/delayed', { search }), 5_000)

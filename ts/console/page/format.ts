@@ -1,4 +1,4 @@
-/** Numbers and times as people read them. */
+/** Formats numbers and times for the page. */
 
 import { localTime, span } from '../../format.js'
 
@@ -10,7 +10,7 @@ export function count(value: number | null): string {
   return value === null ? 'unknown' : WHOLE.format(value)
 }
 
-/** A rate: one place behind the point while it is small. */
+/** A rate, with one decimal while it is below 100. */
 export function rate(value: number): string {
   // A rare failure must not read as none.
   if (value > 0 && value < 0.05) return '<0.1'
@@ -22,7 +22,7 @@ export function percent(ratio: number): string {
   return `${Math.round(ratio * 100)}\u00a0%`
 }
 
-/** The time here, to the second; `–` for none. */
+/** Local time to the second; `–` for none. */
 export function time(ms: number): string {
   return ms <= 0 ? '–' : localTime(ms)
 }

@@ -48,7 +48,7 @@ const OUTCOME_COLUMN: Column<MessageRow> = {
 
 const TOPIC_COLUMN: Column<MessageRow> = { title: 'Topic', isMinor: true, cell: ({ topic }) => topic }
 
-/** One group: its lag over time, its queues and members. */
+/** One group: its problems, failures, members, lag and queues. */
 export function Group({ group }: { readonly group: string }): JSX.Element {
   const { data, error } = useApi<GroupDetails>(address('/api/group', { group }), 5_000)
   return (

@@ -6,7 +6,7 @@ import { count, time } from './format.js'
 
 const HEIGHT = 220
 const SHORTEST_SECONDS = 600
-/** Seconds between two times below the curve. */
+/** Seconds between the ticks of the time axis. */
 const STEPS = [60, 300, 600, 1_800]
 
 /** The lag of a group over time. */
@@ -44,7 +44,7 @@ export function LagCurve({ curve }: { readonly curve: Curve }): JSX.Element {
   )
 }
 
-/** The colours of the page, which a canvas does not take by itself. */
+/** A canvas does not inherit CSS colours, so they are read from the page. */
 function optionsFor(element: HTMLElement): uPlot.Options {
   const color = (name: string): string => {
     element.style.color = `var(${name})`

@@ -16,7 +16,7 @@ import { Topic, Topics } from './topics.js'
 
 type View = (query: URLSearchParams) => JSX.Element
 
-/** What can be shown, by its name in the address. Those with a title stand in the menu; `of` names the one that another belongs to. */
+/** The views by route name. Those with a title are in the menu; `of` names the menu entry that a detail view belongs to. */
 const VIEWS: Readonly<Record<string, { readonly view: View; readonly title?: string; readonly of?: string }>> = {
   overview: { title: 'Overview', view: () => <Overview /> },
   topics: { title: 'Topics', view: query => <Topics query={query} /> },

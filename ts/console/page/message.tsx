@@ -41,7 +41,7 @@ const PROPERTY_COLUMNS: readonly Column<readonly [string, string]>[] = [
   { title: 'Value', cell: ([, value]) => value }
 ]
 
-/** All of a message. */
+/** The details of one message. */
 export function Message({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const position = Object.fromEntries(query)
   const { data, error } = useApi<MessageDetails>(address('/api/message', position))

@@ -9,10 +9,10 @@ import { BodySearch } from './search.js'
 import { address, isWritable } from './server.js'
 import { useApi } from './use-api.js'
 
-/** What is looked for: a form gives it to the address, and the address to the server. */
+/** The form fields that become query parameters. */
 const FIELDS = ['topic', 'key', 'id', 'text'] as const
 
-/** Messages of a topic: the newest, those before a time, by key or by id. */
+/** The messages of a topic: the newest, or by time, key, id or body text. */
 export function Messages({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const topic = query.get('topic') ?? ''
   const before = Number(query.get('before') ?? 0)
@@ -59,7 +59,7 @@ export function Messages({ query }: { readonly query: URLSearchParams }): JSX.El
   )
 }
 
-/** Goes to what the form names. */
+/** Navigates to the search that the form describes. */
 function submit(event: SubmitEvent): void {
   event.preventDefault()
   const form = new FormData(event.currentTarget as HTMLFormElement)
@@ -71,7 +71,7 @@ function submit(event: SubmitEvent): void {
   })
 }
 
-/** As the field for times wants it. */
+/** The value format of a `datetime-local` input. */
 function localTime(ms: number): string {
   return time(ms).replace(' ', 'T')
 }

@@ -5,7 +5,7 @@ import type { Page } from '../types.js'
 import { href, replaceRoute } from './route.js'
 import type { Values } from './server.js'
 
-/** What went wrong, above what is still shown. */
+/** An error, shown above the last data. */
 export function Alert({ error }: { readonly error: string | undefined }): JSX.Element | null {
   return error === undefined ? null : (
     <p class="failure" role="alert">
@@ -19,14 +19,14 @@ export interface Column<Row> {
   readonly title: string
   readonly cell: (row: Row) => ComponentChildren
   readonly kind?: 'number' | 'text'
-  /** Whether it is left out where there is little room. */
+  /** Hides the column on narrow screens. */
   readonly isMinor?: boolean
 }
 
-/** A table, or a word where it has no rows. */
+/** A table, or a message if there are no rows. */
 export function Table<Row>(properties: {
   readonly columns: readonly Column<Row>[]
-  /** Undefined while nobody has answered. */
+  /** Undefined while loading. */
   readonly rows: readonly Row[] | undefined
   readonly keyOf: (row: Row) => string
   readonly empty: string
@@ -94,7 +94,7 @@ export function Search(properties: {
   )
 }
 
-/** Which rows of a long list are shown, and the way to the others. */
+/** Pagination links. */
 export function Pages(properties: {
   readonly view: string
   readonly values: Values

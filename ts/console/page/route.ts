@@ -2,7 +2,7 @@ import { useEffect, useState } from 'preact/hooks'
 import type { Values } from './server.js'
 import { address } from './server.js'
 
-/** What is shown stands behind the `#` of the address, so that it can be kept and sent to others: `#/topics?search=order`. */
+/** The current view. It is kept in the URL's fragment, so that it can be bookmarked and shared: `#/topics?search=order`. */
 export interface Route {
   readonly view: string
   readonly query: URLSearchParams
@@ -13,7 +13,7 @@ export function href(view: string, values: Values = {}): string {
   return `#/${address(view, values)}`
 }
 
-/** Goes to a place without a step back, as each letter of a search would be one. */
+/** Navigates without a history entry, so that typing a search does not add one per character. */
 export function replaceRoute(view: string, values: Values): void {
   location.replace(href(view, values))
 }
@@ -23,7 +23,7 @@ function read(): Route {
   return { view, query: new URLSearchParams(query) }
 }
 
-/** Where the page is. */
+/** The current route. */
 export function useRoute(): Route {
   const [route, setRoute] = useState(read)
   useEffect(() => {

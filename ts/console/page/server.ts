@@ -1,12 +1,12 @@
-/** Questions to the server that this page comes from. */
+/** Requests to the console's server. */
 
-/** Values behind the `?` of an address; undefined ones are left out. */
+/** Query parameters. Undefined, empty and false ones are omitted. */
 export type Values = Readonly<Record<string, string | number | boolean | readonly string[] | undefined>>
 
-/** Given to this page alone, when it may change something. */
+/** The CSRF token; empty on a read-only console. */
 const TOKEN = document.querySelector<HTMLMetaElement>('meta[name=token]')?.content ?? ''
 
-/** Whether the console may change something. */
+/** Whether the console was started with `--console-write`. */
 export const isWritable = TOKEN !== ''
 
 /** `path?name=value&...` */
@@ -18,7 +18,7 @@ export function address(path: string, values: Values): string {
   return query === '' ? path : `${path}?${query}`
 }
 
-/** Reads. @throws Error with the server's words */
+/** Sends a GET request. @throws Error with the server's message */
 export async function get<T>(url: string, signal: AbortSignal): Promise<T> {
   const response = await fetch(url, { signal })
   if (response.ok) return (await response.json()) as T
