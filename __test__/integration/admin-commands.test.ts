@@ -57,7 +57,7 @@ describe('the commands of administration with two clusters', () => {
     await using unclear = cli('topics', 'create', 'Somewhere', '-n', east.nameServerAddress)
     await unclear.failsWith(/there are several clusters \(East, West\); name one with --cluster\n/)
     await using misspelt = cli('topics', '--cluster', 'Wset', '-n', east.nameServerAddress)
-    await misspelt.failsWith(/there is no cluster Wset; there are East, West\n/)
+    await misspelt.failsWith(/cluster Wset does not exist; registered clusters: East, West\n/)
   })
 
   it('list without a broker that does not answer, and say so', async () => {
@@ -69,6 +69,6 @@ describe('the commands of administration with two clusters', () => {
     await using groups = cli('groups', '-n', nameServer.address)
     assert.equal(await groups.exited(), 0, groups.stderr)
     assert.match(groups.stdout, /\nWestern /)
-    assert.match(groups.stderr, /^without broker busy: .*busy\n$/)
+    assert.match(groups.stderr, /^broker busy is omitted: .*busy\n$/)
   })
 })

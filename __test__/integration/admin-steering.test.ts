@@ -153,7 +153,7 @@ describe('steering a cluster', () => {
     await using lag = cli('lag', '-n', nameServer.address)
     assert.equal(await lag.exited(), 0, lag.stderr)
     assert.match(lag.stdout, /\nPartial +Partial +2 /)
-    assert.match(lag.stderr, /^without broker failing: /)
+    assert.match(lag.stderr, /^broker failing is omitted: /)
   })
 
   /** What the doctor says of a group. */
@@ -195,7 +195,7 @@ describe('steering a cluster', () => {
     const lag = await admin.groups.lag('Hanging')
     const queues = lag.queues.map(each => ({ ...each, oldestAgeMs: each.oldestAgeMs! + 120_000 }))
     t.mock.method(admin.groups, 'lag', async () => ({ ...lag, queues }))
-    assert.match(await verdict('Hanging'), /stands at a message older than 1 min/)
+    assert.match(await verdict('Hanging'), /stuck at a message older than 1 min/)
     await admin.groups.readable('Hanging', 'Hanging', false, { brokers: ['new'] })
     assert.match(await verdict('Hanging'), /fault group Hanging may not read topic Hanging/)
   })

@@ -201,7 +201,7 @@ describe('rocketmq-native send and consume', () => {
       assert.equal(await send.exited(), 0, send.stderr)
       said.push(send.stderr)
     }
-    assert.match(said[0]!, /^a line is not in UTF-8 .* --encoding latin1 .*\n$/)
+    assert.match(said[0]!, /^a line is not valid UTF-8 .* --encoding .*\n$/)
     assert.equal(said[1], '')
     const options = ['-t', 'Saved', '-g', 'saved', '--from-first', '--count', '2', '--json']
     await using consume = cli('consume', '-n', nameServer, ...options)
@@ -232,7 +232,7 @@ describe('rocketmq-native send and consume', () => {
   it('refuse an argument that is not in UTF-8', async () => {
     // What Node.js makes of its bytes.
     await using send = cli('send', '-n', nameServer, '-t', 'Saved', 'M\ufffdller')
-    await send.failsWith(/an argument is not in UTF-8; standard input takes any bytes/)
+    await send.failsWith(/an argument is not valid UTF-8; use standard input/)
   })
 
   it('print JSON with all there is, and go on where the group ended', async () => {
@@ -277,7 +277,7 @@ describe('rocketmq-native demo', () => {
     assert.match(demo.stdout, /a send {5}p50 .* p99 .* p99\.9 .* max /)
     assert.match(
       demo.stdout,
-      /OK: 20,000 messages sent, each of them received, every checksum right, \d+ duplicates?\n$/
+      /OK: 20,000 messages sent, each of them received, every checksum valid, \d+ duplicates?\n$/
     )
   })
 

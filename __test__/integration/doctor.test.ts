@@ -43,16 +43,16 @@ describe('rocketmq-native doctor', () => {
     await using doctor = cli('doctor', '-n', `${nameServer.address};${other.address};${broker.address};${closed}`)
     assert.equal(await doctor.exited(), 1)
     for (const line of [
-      `ok      name server ${nameServer.address} answers and knows full, gone`,
+      `ok      name server ${nameServer.address} responds and lists full, gone`,
       `FAULT   ${broker.address} is a broker, not a name server`,
-      `FAULT   name server ${closed} does not answer: `,
-      `warning name server ${other.address} does not know gone, which another knows`,
+      `FAULT   name server ${closed} does not respond: `,
+      `warning name server ${other.address} does not list gone, although another name server does`,
       '        -> list all name servers in namesrvAddr of gone',
       `FAULT   broker gone (${closed}) cannot be reached from here: `,
       '        -> it registered an address that only its own machine can reach: set brokerIP1',
       `warning the clock of broker full (${broker.address}) is 10 min behind that of this machine`,
-      `FAULT   the disk of broker full (${broker.address}) is 91 % full: it takes no messages`,
-      `FAULT   broker full (${broker.address}) may not be written to (brokerPermission=4)`,
+      `FAULT   the disk of broker full (${broker.address}) is 91 % full: it refuses writes`,
+      `FAULT   broker full (${broker.address}) is not writable (brokerPermission=4)`,
       '5 faults, 2 warnings'
     ]) {
       assert.ok(

@@ -58,7 +58,7 @@ describe('commands on a secured broker', () => {
       'doctor -t T': /topic T has 4 queues/,
       lag: /group g: 1 dead letter/,
       [`messages show -t T ${offsetMsgId}`]: /DEAD_LETTER/,
-      'dlq replay -g g --only-group': /1 dead letter of g sent back/,
+      'dlq replay -g g --only-group': /replayed 1 dead letter of group g/,
       'offsets reset -g g -t T --to begin -y': /FROM +TO/,
       'groups delete g -y': /was deleted/,
       'topics delete T -y': /was deleted/

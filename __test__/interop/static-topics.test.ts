@@ -66,7 +66,10 @@ describe('a static topic', () => {
     }
     await admin.topics.putStatic('OwnStatic', 3)
     await until('it has 3 queues', async () => (await shares()).join() === '__syslo__global__ 3')
-    await assert.rejects(admin.topics.putStatic('OwnStatic', 3), /has 3 queues, and a static topic can only get more/)
+    await assert.rejects(
+      admin.topics.putStatic('OwnStatic', 3),
+      /has 3 queues, and the queue count of a static topic can only increase/
+    )
     await assert.rejects(admin.topics.putStatic('TopicTest', 0), /1 to 65535 queues/)
     for (let i = 0; i < 6; i++) await producer.send({ topic: 'OwnStatic', body: String(i) })
     const bodies: string[] = []

@@ -28,6 +28,8 @@ export interface ConsumerInfo {
   readonly subscriptions: readonly GroupSubscription[]
   /** The state of each queue that it pulls from, with Java's field names. */
   readonly queues: readonly { readonly queue: MessageQueue; readonly info: ProcessQueueInfo }[]
+  /** The queues that a Java consumer in POP mode receives from. Queue id -1 means all queues of that broker. */
+  readonly popQueues: readonly MessageQueue[]
   /** Statistics by topic: latencies in milliseconds, rates in messages per second. */
   readonly status: Readonly<Record<string, ConsumeStatus>>
   /** A thread dump, if `jstack` was requested. A Node.js client reports its one thread. */
@@ -83,6 +85,7 @@ export class ClientAdmin {
         .queues('mqTable')
         .map(([queue, info]) => ({ queue, info: info as ProcessQueueInfo }))
         .sort((a, b) => compareMessageQueues(a.queue, b.queue)),
+      popQueues: response.queues('mqPopTable').map(([queue]) => queue),
       status: Object.fromEntries(status),
       jstack: response.text('jstack')
     }

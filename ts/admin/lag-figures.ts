@@ -1,6 +1,7 @@
 /** Reads results of `groups.lag()`. The command line imports this at its start, so it must not load the addon. */
+import type Long from 'long'
 import { RouteError } from '../errors.js'
-import type { QueueLag } from './lag.js'
+import type { GroupLag, QueueLag } from './lag.js'
 
 /** Whether `groups.lag()` failed because the group does not exist, and not because a server is down. */
 export function isUnknownGroup(error: unknown): error is RouteError {
@@ -15,6 +16,12 @@ export function oldestAgeOf(queues: readonly QueueLag[]): number | undefined {
     oldest = Math.max(oldest, oldestAgeMs)
   }
   return oldest
+}
+
+/** The offset of the oldest waiting message in a queue, if there is one. Which POP messages are in flight is not known. */
+export function oldestWaitingOffset({ brokerOffset, lag, inflight }: QueueLag, { pop }: GroupLag): Long | undefined {
+  const waiting = pop ? lag.sub(inflight) : lag
+  return waiting.gt(0) ? brokerOffset.sub(waiting) : undefined
 }
 
 /** Messages of these queues that expired before they were consumed. */

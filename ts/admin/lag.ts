@@ -5,6 +5,7 @@ import { compareMessageQueues } from '../message/message-queue.js'
 import { RequestCode } from '../remoting/request-code.js'
 import { ResponseBody } from './response-body.js'
 import { readMembers } from './group-members.js'
+import { oldestWaitingOffset } from './lag-figures.js'
 import { readMessage } from './read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
 import { orIfUnsupported } from './requests.js'
@@ -44,6 +45,11 @@ export interface GroupLag {
   readonly consumeTps: number
   /** Set when the connected members broadcast. Each keeps its own offsets, so these figures do not show their progress. */
   readonly broadcasting?: true
+  /**
+   * Set when the connected members consume by POP. They acknowledge in any order, so `oldestAgeMs` is then the age of the oldest
+   * message that was not delivered yet, and 0 if the whole lag is in flight.
+   */
+  readonly pop?: true
 }
 
 /** The store times of a queue's messages (`remoting/protocol/body/QueueTimeSpan.java`), in milliseconds since the epoch. */
@@ -83,7 +89,10 @@ export async function readLag(
         requests,
         address,
         group,
-        sumOf([stats, ...more.filter(each => each !== undefined)]),
+        {
+          ...sumOf([stats, ...more.filter(each => each !== undefined)]),
+          ...(members?.consumeType === 'CONSUME_POP' && { pop: true })
+        },
         options
       )
     })
@@ -148,7 +157,7 @@ export async function inspectBacklog(
   stats: GroupLag,
   options: AdminCallOptions
 ): Promise<GroupLag> {
-  const topics = new Set(stats.queues.filter(({ lag }) => lag.gt(0)).map(({ queue }) => queue.topic))
+  const topics = new Set(stats.queues.filter(({ lag }) => lag.gt(0) && !stats.pop).map(({ queue }) => queue.topic))
   const spans = await Promise.all(
     [...topics].map(topic => unlessRefused(readTimeSpans(requests, address, group, topic, options)))
   )
@@ -163,7 +172,7 @@ export async function inspectBacklog(
       const queue = (await unlessRefused(withoutExpired(requests, address, group, reported, options))) ?? reported
       if (queue.lag.isZero()) return queue
       // Apache's time spans leave out queues that are being drained.
-      const oldestAgeMs = ages.get(queue.queue.key) ?? (await unlessRefused(readAge(requests, queue, options)))
+      const oldestAgeMs = ages.get(queue.queue.key) ?? (await unlessRefused(readAge(requests, queue, stats, options)))
       return oldestAgeMs === undefined ? queue : { ...queue, oldestAgeMs }
     })
   )
@@ -197,10 +206,13 @@ async function withoutExpired(
 
 async function readAge(
   requests: AdminRequests,
-  { queue, brokerOffset, lag }: QueueLag,
+  queueLag: QueueLag,
+  stats: GroupLag,
   options: AdminCallOptions
 ): Promise<number | undefined> {
-  const oldest = await readMessage(requests, queue, brokerOffset.sub(lag), options)
+  const offset = oldestWaitingOffset(queueLag, stats)
+  if (offset === undefined) return 0
+  const oldest = await readMessage(requests, queueLag.queue, offset, options)
   return oldest && Math.max(0, Date.now() - oldest.storeTimestamp)
 }
 
@@ -238,7 +250,8 @@ function sumOf(parts: readonly Omit<GroupLag, 'lag' | 'inflight'>[]): GroupLag {
     lag: queues.reduce((sum, { lag }) => sum.add(lag), Long.ZERO),
     inflight: queues.reduce((sum, { inflight }) => sum.add(inflight), Long.ZERO),
     consumeTps: parts.reduce((sum, { consumeTps }) => sum + consumeTps, 0),
-    ...(parts.some(({ broadcasting }) => broadcasting) && { broadcasting: true })
+    ...(parts.some(({ broadcasting }) => broadcasting) && { broadcasting: true }),
+    ...(parts.some(({ pop }) => pop) && { pop: true })
   }
 }
 

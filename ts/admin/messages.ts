@@ -70,7 +70,7 @@ export class MessageAdmin {
     this.#clients = clients
   }
 
-  /** Finds a message by `msgId` or `offsetMsgId`; undefined if there is none. */
+  /** Finds a message by `msgId` (stored in the last three days) or `offsetMsgId`; undefined if there is none. */
   find(topic: string, id: string, { signal }: AdminCallOptions = {}): Promise<MessageExt | undefined> {
     checkTopic(topic)
     return findMessage(this.#requests.instance, topic, id, checkedSignal(signal))

@@ -92,6 +92,10 @@ export async function trackMessage(
 
   if (members === undefined) return { trackType: 'NOT_ONLINE' }
   if (members.consumeType === 'CONSUME_ACTIVELY') return { trackType: 'PULL' }
+  if (members.consumeType === 'CONSUME_POP') {
+    if (!(await isCommitted(message))) return { trackType: 'NOT_CONSUME_YET' }
+    return { trackType: 'UNKNOWN', detail: 'delivered by POP; brokers do not report acknowledgements' }
+  }
   if (members.consumeType !== 'CONSUME_PASSIVELY') return { trackType: 'UNKNOWN' }
   if (members.messageModel === 'BROADCASTING') return { trackType: 'CONSUME_BROADCASTING' }
   if (!(await isCommitted(message))) return { trackType: 'NOT_CONSUME_YET' }

@@ -1,5 +1,6 @@
 import type { Admin } from '../admin/admin.js'
-import type { QueueLag } from '../admin/lag.js'
+import type { GroupLag } from '../admin/lag.js'
+import { oldestWaitingOffset } from '../admin/lag-figures.js'
 import type { AdminCallOptions } from '../admin/requests.js'
 import { deliveriesOf, readGroup } from '../doctor/group.js'
 import { ClientErrorCode, RouteError } from '../errors.js'
@@ -54,8 +55,8 @@ export async function showGroup(
   const { reported, deadLetters } = progress
   const queues = reported.broadcasting ? [] : reported.queues.toSorted((a, b) => b.lag.compare(a.lag))
   const [oldest, failures] = await Promise.all([
-    orFailed(oldestWaiting(admin, queues, options)),
-    orFailed(recentFailures(admin, group, options))
+    orFailed(oldestWaiting(admin, { ...reported, queues }, options)),
+    orFailed(recentFailures(admin, group, reported, options))
   ])
   const rows = infos.slice(0, PAGE_ROWS).map((member, at): GroupMember => {
     const { clientAddr: address, language } = members!.connections[at]!
@@ -93,23 +94,27 @@ export async function showGroup(
 }
 
 /** The oldest message that the group has not consumed, as a list of one or none. */
-async function oldestWaiting(
-  admin: Admin,
-  queues: readonly QueueLag[],
-  options: AdminCallOptions
-): Promise<MessageRow[]> {
-  const [oldest] = queues.filter(({ lag }) => lag.gt(0)).sort((a, b) => (b.oldestAgeMs ?? 0) - (a.oldestAgeMs ?? 0))
+async function oldestWaiting(admin: Admin, lag: GroupLag, options: AdminCallOptions): Promise<MessageRow[]> {
+  const waiting = lag.queues.filter(queue => oldestWaitingOffset(queue, lag) !== undefined)
+  const [oldest] = waiting.sort((a, b) => (b.oldestAgeMs ?? 0) - (a.oldestAgeMs ?? 0))
   if (oldest === undefined) return []
-  const offset = oldest.brokerOffset.sub(oldest.lag)
+  const offset = oldestWaitingOffset(oldest, lag)!
   for await (const message of admin.messages.readRange(oldest.queue, offset, offset.add(1), options))
     return [rowOf(message)]
   return []
 }
 
 /** The last failed attempt of the messages that failed most recently, from the retry topic and the dead letters. */
-async function recentFailures(admin: Admin, group: string, options: AdminCallOptions): Promise<MessageRow[]> {
+async function recentFailures(
+  admin: Admin,
+  group: string,
+  { queues }: GroupLag,
+  options: AdminCallOptions
+): Promise<MessageRow[]> {
+  // POP has a retry topic for each topic.
+  const retryTopics = queues.map(({ queue }) => queue.topic).filter(topic => topic.startsWith(RETRY_PREFIX))
   const pages = await Promise.all(
-    [deadLetterTopicOf(group), retryTopicOf(group)].map(topic =>
+    [...new Set([deadLetterTopicOf(group), retryTopicOf(group), ...retryTopics])].map(topic =>
       readBack(admin, topic, undefined, options).catch((error: unknown) => {
         if (error instanceof RouteError && error.clientErrorCode === ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION)
           return { rows: [] }

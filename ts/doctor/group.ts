@@ -123,7 +123,7 @@ export async function judgeGroup(
 export function deliveriesOf(group: string, members: readonly Member[], only?: string): Deliveries {
   const counts = members
     .flatMap(({ info }) => (info instanceof Error ? [] : Object.entries(info.status)))
-    .filter(([topic]) => only === undefined || topic === only || topic === retryTopicOf(group))
+    .filter(([topic]) => only === undefined || topic === only || topic.startsWith(retryTopicOf(group)))
   const sum = (name: keyof ConsumeStatus): number => counts.reduce((all, [, status]) => all + status[name], 0)
   return { okTps: sum('consumeOKTPS'), failedTps: sum('consumeFailedTPS'), failedLastHour: sum('consumeFailedMsgs') }
 }
@@ -188,16 +188,20 @@ async function unreadQueues(
   members: readonly Member[],
   only: string | undefined
 ): Promise<Finding[]> {
+  // POP members are not assigned queues, and SDKs behind Apache's proxy do not report their state.
+  const pops = consumeType === 'CONSUME_POP'
   const silent = members.filter(({ info }) => info instanceof Error)
   // Their assigned queues are unknown.
-  if (silent.length > 0) {
+  if (silent.length > 0 && !pops) {
     const who = silent.map(({ clientId, info }) => `${clientId}: ${(info as Error).message}`)
     return [
       warning(`members of group ${group} do not report their state (${who.join('; ')})`, 'check whether they hang')
     ]
   }
   if (messageModel === 'BROADCASTING') return []
-  const read = new Set(members.flatMap(({ info }) => (info as ConsumerInfo).queues.map(({ queue }) => queue.key)))
+  const infos = members.flatMap(({ info }) => (info instanceof Error ? [] : [info]))
+  const read = new Set(infos.flatMap(({ queues }) => queues.map(({ queue }) => queue.key)))
+  const popped = new Set(infos.flatMap(({ popQueues }) => popQueues.map(({ topic }) => topic)))
   const topics = subscriptions
     .map(({ topic }) => topic)
     .filter(topic => !topic.startsWith(RETRY_PREFIX) && (only ?? topic) === topic)
@@ -231,8 +235,7 @@ async function unreadQueues(
           )
         ]
       }
-      // POP consumers share all queues.
-      if (consumeType === 'CONSUME_POP') return []
+      if (pops || popped.has(topic)) return []
       const unread = subscribeQueues(topic, route).filter(({ key }) => !read.has(key))
       if (unread.length === 0) return []
       const which = unread.map(queue => `${queue.brokerName}:${queue.queueId}`).join(', ')

@@ -1,12 +1,12 @@
 import type { Admin } from '../admin/admin.js'
 import { failureText } from '../admin/failure-reasons.js'
-import { expiredOf } from '../admin/lag-figures.js'
+import { expiredOf, oldestWaitingOffset } from '../admin/lag-figures.js'
 import type { GroupLag, QueueLag } from '../admin/lag.js'
 import type { AdminCallOptions } from '../admin/requests.js'
 import { counted, grouped, span } from '../format.js'
 import { toError } from '../errors.js'
 import type { MessageFailure } from '../message/failure.js'
-import { retryTopicOf } from '../message/topics.js'
+import { RETRY_PREFIX } from '../message/topics.js'
 import type { Finding } from './finding.js'
 import { fault, warning } from './finding.js'
 
@@ -51,7 +51,7 @@ export async function readProgress(
     admin.groups.lag(group, options),
     admin.messages.countDeadLetters(group, options).catch(toError)
   ])
-  const retries = reported.queues.filter(({ queue }) => queue.topic === retryTopicOf(group))
+  const retries = reported.queues.filter(({ queue }) => queue.topic.startsWith(RETRY_PREFIX))
   const queues =
     topic === undefined
       ? reported.queues
@@ -154,9 +154,9 @@ export function lossFindings(group: string, before: Progress | undefined, after:
 export function backlogFindings(group: string, before: Progress | undefined, after: Progress): Finding[] {
   if (before === undefined) return []
   const waiting = `group ${group} has ${counted(after.lag, 'message')} waiting`
-  const offsets = new Map(before.queues.map(({ queue, consumerOffset }) => [queue.key, consumerOffset]))
-  const standing = after.queues.filter(
-    ({ queue, lag, consumerOffset }) => lag.gt(0) && offsets.get(queue.key)?.eq(consumerOffset) === true
+  const offsets = new Map(before.queues.map(each => [each.queue.key, oldestWaitingOffset(each, after.reported)]))
+  const standing = after.queues.filter(each =>
+    oldestWaitingOffset(each, after.reported)?.eq(offsets.get(each.queue.key) ?? -1)
   )
   const stuck = standing.filter(({ oldestAgeMs = Infinity }) => oldestAgeMs > STUCK_MS)
   if (stuck.length > 0) {
@@ -164,7 +164,7 @@ export function backlogFindings(group: string, before: Progress | undefined, aft
     return [
       warning(
         `${waiting}, and is stuck at a message ${age} in ${namesOf(stuck)}`,
-        'check whether the listener hangs or keeps failing: an offset stays at the oldest unfinished message'
+        `check whether the listener hangs or keeps failing: ${after.reported.pop ? 'the members are not receiving from these queues' : 'an offset stays at the oldest unfinished message'}`
       )
     ]
   }

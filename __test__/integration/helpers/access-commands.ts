@@ -33,6 +33,6 @@ export function itManagesAccess(env: () => NodeJS.ProcessEnv): void {
     await run(`${send} second-password`, 1)
     assert.match(await run('users'), /^carol +Normal +yes$/m)
     await run('users delete carol --yes')
-    assert.match(await run('users delete carol --yes', 1), /there is no user carol/)
+    assert.match(await run('users delete carol --yes', 1), /user carol does not exist/)
   })
 }

@@ -61,7 +61,7 @@ export function describeAdminCommands(name: string, ask: () => Cluster): void {
       assert.deepEqual([shown.configs[0]!.perm, shown.queues.length], [4, 2])
       await run('topics', 'update', TOPIC, '--perm', 'rw')
       await using twice = cli('topics', 'create', TOPIC, '-n', ask().nameServer)
-      await twice.failsWith(/has a topic CommandOrders already/)
+      await twice.failsWith(/already has a topic CommandOrders; use topics update/)
       await using misspelt = cli('topics', 'craete', TOPIC, '-n', ask().nameServer)
       await misspelt.failsWith(/unknown command 'craete' \(Did you mean create\?\)/)
     })
@@ -74,10 +74,10 @@ export function describeAdminCommands(name: string, ask: () => Cluster): void {
       assert.equal(lag.lag, '1')
       assert.match(await run('lag'), new RegExp(`${GROUP} +${TOPIC} +1 `))
       assert.match(await run('groups', 'ls'), new RegExp(`${GROUP} +yes      no +16`))
-      assert.match(await run('groups', 'show', GROUP), /^no member is connected\n/)
+      assert.match(await run('groups', 'show', GROUP), /^no members are connected\n/)
       const reset = ['offsets', 'reset', '-g', GROUP, '-t', TOPIC]
       await using unsure = cli(...reset, '--to', 'begin', '-n', ask().nameServer)
-      await unsure.failsWith(/0 messages are left out, 4 come again\? Nobody can be asked here: give --yes/)
+      await unsure.failsWith(/This skips 0 messages and redelivers 4\. Not a terminal: confirm with --yes/)
       assert.match(await run(...reset, '--to', 'begin', '--yes'), /^BROKER +ID  FROM  TO\n\S+ +0     2   0\n/)
       assert.match(await run('lag', '-g', GROUP, '-t', TOPIC), /\nlag 5, /)
       await run(...reset, '--to', 'end', '-y')
@@ -109,13 +109,13 @@ export function describeAdminCommands(name: string, ask: () => Cluster): void {
     })
 
     it('dlq: lists dead letters, and sends them back once', async () => {
-      assert.match(await run('dlq', 'ls'), new RegExp(`${GROUP} +1 +1\n`))
+      assert.match(await run('dlq', 'ls'), new RegExp(`${GROUP} +1 +1  Error: refused\n`))
       assert.match(await run('dlq', 'ls', '-g', GROUP), /order 3\n$/)
       assert.deepEqual(await json('dlq', 'replay', '-g', GROUP), { group: GROUP, sent: 1 })
       assert.deepEqual(await json('dlq', 'replay', '-g', GROUP), { group: GROUP, sent: 0 })
       assert.match(await run('messages', 'find', '-t', TOPIC, '--max', '1'), /order 3\n$/)
       await using misspelt = cli('dlq', 'ls', '-g', 'CommandGruop', '-n', ask().nameServer)
-      await misspelt.failsWith(/no broker knows a group CommandGruop/)
+      await misspelt.failsWith(/group CommandGruop does not exist/)
     })
 
     it('cluster and config: brokers and their settings', async () => {
@@ -134,18 +134,18 @@ export function describeAdminCommands(name: string, ask: () => Cluster): void {
       )
       assert.match(
         await run('doctor', '-t', 'CommandOrder'),
-        /there is no topic CommandOrder; did you mean CommandOrders\?\n/
+        /topic CommandOrder does not exist; did you mean CommandOrders\?\n/
       )
       await run('topics', 'update', TOPIC, '--perm', 'r')
       await using doctor = cli('doctor', '-t', TOPIC, '-g', GROUP, '--seconds', '1', '-n', ask().nameServer)
       assert.equal(await doctor.exited(), 1)
-      assert.match(doctor.stdout, /FAULT +nobody can send to topic CommandOrders\n/)
-      assert.match(doctor.stdout, /FAULT +group CommandGroup has no member that is connected, and 2 messages wait\n/)
+      assert.match(doctor.stdout, /FAULT +topic CommandOrders has no writable queues\n/)
+      assert.match(doctor.stdout, /FAULT +group CommandGroup has no connected members, and 2 messages waiting\n/)
     })
 
     it('deletes what is confirmed', async () => {
       await using unsure = cli('topics', 'delete', TOPIC, '-n', ask().nameServer)
-      await unsure.failsWith(/Delete topic CommandOrders with 7 messages\? Nobody can be asked here: give --yes/)
+      await unsure.failsWith(/Delete topic CommandOrders with 7 messages\? Not a terminal: confirm with --yes/)
       await run('groups', 'delete', GROUP, '--yes')
       await run('topics', 'delete', TOPIC, '--yes')
       assert.doesNotMatch(await run('topics', 'ls'), /CommandOrders/)

@@ -89,7 +89,7 @@ export function describeAdministration(name: string, ask: () => Cluster): void {
     it('creates a topic once, changes what is named, and deletes it', async () => {
       const topic = 'AdminOther'
       await admin.topics.create(topic, { readQueueNums: 3, writeQueueNums: 3, attributes: { 'message.type': 'FIFO' } })
-      await assert.rejects(admin.topics.create(topic), /has a topic AdminOther already; update\(\) changes it/)
+      await assert.rejects(admin.topics.create(topic), /already has a topic AdminOther; use update\(\)/)
       await admin.topics.update(topic, { perm: 4 })
       const { readQueueNums, perm, attributes } = await admin.topics.config(topic, broker)
       assert.deepEqual([readQueueNums, perm, attributes['message.type']], [3, 4, 'FIFO'])
@@ -108,7 +108,10 @@ export function describeAdministration(name: string, ask: () => Cluster): void {
           /readQueueNums must be a whole number from 1 to 65535, not 0/
         ],
         [admin.topics.create('New', { perm: 9 }), /perm must be 6/],
-        [admin.topics.create('New', { queues: 4 } as object), /no setting queues; there are readQueueNums/],
+        [
+          admin.topics.create('New', { queues: 4 } as object),
+          /unknown topic setting queues; valid settings are readQueueNums/
+        ],
         [admin.groups.create('New', { retryMaxTimes: 'no' } as object), /retryMaxTimes must be a whole number/],
         [admin.groups.lag(''), /blank/],
         [admin.offsets.reset(GROUP, ORDERS, new Date('no')), /time must be a Date/]
@@ -219,7 +222,7 @@ export function describeAdministration(name: string, ask: () => Cluster): void {
       const queue = new MessageQueue(ORDERS, broker, 0)
       await admin.offsets.set(GROUP, queue, maxOffset!.sub(1))
       assert.deepEqual(await lagOf(), [1, 0])
-      await assert.rejects(admin.offsets.set(GROUP, queue, maxOffset!.add(1)), /goes from offset 0 to/)
+      await assert.rejects(admin.offsets.set(GROUP, queue, maxOffset!.add(1)), /has offsets 0 to/)
       assert.deepEqual(await lagOf(), [1, 0])
     })
 
@@ -231,7 +234,10 @@ export function describeAdministration(name: string, ask: () => Cluster): void {
       assert.ok(counted.minute.sum.gte(0))
       const lags = await admin.brokers.groupLags(broker)
       assert.ok(lags.some(({ group }) => group === GROUP))
-      await assert.rejects(admin.brokers.runtime('nobody'), /no master of a broker "nobody" is registered; there are/)
+      await assert.rejects(
+        admin.brokers.runtime('nobody'),
+        /no master of a broker "nobody" is registered; registered brokers/
+      )
     })
 
     it('counts messages that wait for their time', async () => {
@@ -302,7 +308,7 @@ export function describeRareAdministration(name: string, ask: () => Cluster): vo
       assert.equal((await admin.groups.lag('RareCopy', { topic })).lag.toNumber(), 0)
       await assert.rejects(
         admin.offsets.clone('NeverSeen', 'RareCopy', topic, { offline: true }),
-        /group NeverSeen has consumed nothing of topic/
+        /group NeverSeen has no offsets in topic/
       )
       const [span] = await admin.groups.timeSpans(group, topic)
       assert.equal(span?.consumeTimeStamp, span?.maxTimeStamp)
@@ -332,7 +338,7 @@ export function describeRareAdministration(name: string, ask: () => Cluster): vo
     it('changes settings of broker and name server while they run', async () => {
       await admin.brokers.updateConfig(broker, { fileReservedTime: '71' })
       assert.equal((await admin.brokers.config(broker))['fileReservedTime'], '71')
-      await assert.rejects(admin.brokers.updateConfig(broker, { brokerName: 'a\nb=c' }), /one line/)
+      await assert.rejects(admin.brokers.updateConfig(broker, { brokerName: 'a\nb=c' }), /single-line/)
       await assert.rejects(
         admin.brokers.updateConfig(broker, { fileReservdTime: '71' }),
         /has no setting fileReservdTime; did you mean fileReservedTime\?/

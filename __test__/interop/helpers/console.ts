@@ -167,7 +167,7 @@ export function describeConsole(name: string, nameServer: () => string): void {
 
     it('shows why it cannot answer', async () => {
       const failures = [
-        ['/api/topic?topic=Nowhere', 404, /name servers know no topic Nowhere/],
+        ['/api/topic?topic=Nowhere', 404, /topic Nowhere does not exist/],
         ['/api/topic', 400, /topic is missing/],
         ['/api/topics?from=-1', 400, /from must be a whole number/],
         [`/api/messages?topic=${ORDERS}&cursor=x`, 400, /cursor must be/],

@@ -10,6 +10,18 @@ import { TestConsumer, numbered, startProducer } from '../../integration/helpers
 import { TemporaryDirectory } from './owned.js'
 import { until } from './until.js'
 
+const content = (each: MessageExt) => [
+  each.queueId,
+  each.body.toString('base64'),
+  each.tags,
+  each.keys,
+  each.orderingKey,
+  each.flag,
+  each.getProperty('region')
+]
+
+const lines = (third: string) => `{"body":"a"}\r\n\r\n${third}\r\n{"body":"c"}`
+
 /** Defines the tests. `nameServer` is called when they start. */
 export function describeMessageCommands(name: string, nameServer: () => string): void {
   describe(name, () => {
@@ -23,7 +35,9 @@ export function describeMessageCommands(name: string, nameServer: () => string):
     })
     after(() => Promise.all([admin.shutdown(), producer.shutdown()]))
 
-    const start = (line: string, ...more: string[]) => cli(...line.split(' '), ...more, '-n', nameServer())
+    function start(line: string, ...more: string[]) {
+      return cli(...line.split(' '), ...more, '-n', nameServer())
+    }
 
     async function run(line: string, ...more: string[]): Promise<string> {
       await using command = start(line, ...more)
@@ -119,15 +133,6 @@ export function describeMessageCommands(name: string, nameServer: () => string):
       assert.deepEqual(readdirSync(directory.path), ['orders.jsonl'])
       assert.equal(await run('messages export -t Exported'), readFileSync(file, 'utf8'))
       await run('messages import -t Imported', file)
-      const content = (each: MessageExt) => [
-        each.queueId,
-        each.body.toString('base64'),
-        each.tags,
-        each.keys,
-        each.orderingKey,
-        each.flag,
-        each.getProperty('region')
-      ]
       assert.deepEqual((await stored(to, 603)).map(content), originals.map(content))
     })
 
@@ -135,7 +140,6 @@ export function describeMessageCommands(name: string, nameServer: () => string):
       using directory = new TemporaryDirectory()
       const file = join(directory.path, 'bad.jsonl')
       const topic = await create('Resumed', 1)
-      const lines = (third: string) => `{"body":"a"}\r\n\r\n${third}\r\n{"body":"c"}`
       for (const [line, error] of [
         ['{"body":"b"', /invalid JSON/],
         ['{"body":"b","tag":"x"}', /unknown field "tag"; did you mean tags/],

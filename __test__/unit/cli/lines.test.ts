@@ -54,7 +54,10 @@ describe('lines of standard input', () => {
 
   it('that cannot be read are refused with what to do', async () => {
     await assert.rejects(lines(utf16('Zurich\n')), /looks like UTF-16 without a byte-order mark.* --encoding utf-16le/)
-    await assert.rejects(lines(Buffer.from([0xe9, 0x0a]), 'utf-8'), /not in utf-8: say by --encoding/)
-    await assert.rejects(lines(Buffer.alloc(101, 'x')), /a line of standard input has more than 100 bytes/)
+    await assert.rejects(
+      lines(Buffer.from([0xe9, 0x0a]), 'utf-8'),
+      /not valid utf-8: name its encoding with --encoding/
+    )
+    await assert.rejects(lines(Buffer.alloc(101, 'x')), /an input line has more than 100 bytes/)
   })
 })

@@ -106,7 +106,7 @@ async function theMessage(admin: Admin, topic: string, id: string): Promise<Mess
   const message = await admin.messages.find(topic, id)
   if (message !== undefined) return message
   throw new Error(
-    `topic ${topic} has no message ${id}; brokers find a msgId for three days, an offsetMsgId as long as there is the message`
+    `topic ${topic} has no message ${id}; a msgId is found for three days, an offsetMsgId for as long as the message is stored`
   )
 }
 
