@@ -46,10 +46,10 @@ describe('message commands', () => {
     const flags = '--delay 1h -p region=eu -p query=a=b --ordering-key c7 --count 3'.split(' ')
     await using send = cli('send', '-n', server.nameServerAddress, '-t', 'Later', ...flags, 'hello')
     assert.equal(await send.exited(), 0, send.stderr)
-    await until('all are delayed', async () => (await admin.brokers.timers(server.brokerAddress))[0]?.count === 3)
     await using consumer = await TestConsumer.start(server, { topic: 'Later' })
     clock.advance('61m')
     const messages = await consumer.untilReceived(3)
+    assert.ok(messages.every(each => each.storeTimestamp - each.bornTimestamp > 30 * 60_000))
     assert.equal(new Set(messages.map(({ queueId }) => queueId)).size, 1)
     const [{ orderingKey, properties }] = messages as [(typeof messages)[0]]
     assert.deepEqual([orderingKey, properties.get('region'), properties.get('query')], ['c7', 'eu', 'a=b'])

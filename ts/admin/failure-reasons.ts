@@ -12,7 +12,7 @@ export interface FailureReason {
 
 const NO_REASON = 'no reason recorded'
 /** An ASCII word with its inner punctuation, such as a UUID, an address or a date; after a label that marks a status code. */
-const TOKEN = /(\b(?:status|code|HTTP)[ :=]+)?(\w+(?:[-.:@+]\w+)*)/gi
+const TOKEN = /(\b(?:status[ _]?code|status|code|HTTP)[ :=]+)?(\w+(?:[-.:@+]\w+)*)/gi
 
 /** What groups a failure with others of its kind. */
 export function reasonOf(failure: MessageFailure | undefined): string {

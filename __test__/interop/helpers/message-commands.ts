@@ -24,6 +24,10 @@ const lines = (third: string) => `{"body":"a"}\r\n\r\n${third}\r\n{"body":"c"}`
 
 /** Defines the tests. `nameServer` is called when they start. */
 export function describeMessageCommands(name: string, nameServer: () => string): void {
+  function start(line: string, ...more: string[]) {
+    return cli(...line.split(' '), ...more, '-n', nameServer())
+  }
+
   describe(name, () => {
     let admin: Admin
     let producer: Producer
@@ -34,10 +38,6 @@ export function describeMessageCommands(name: string, nameServer: () => string):
       producer = await startProducer({ nameServerAddress: nameServer() }, { sendMsgTimeout: 30_000 })
     })
     after(() => Promise.all([admin.shutdown(), producer.shutdown()]))
-
-    function start(line: string, ...more: string[]) {
-      return cli(...line.split(' '), ...more, '-n', nameServer())
-    }
 
     async function run(line: string, ...more: string[]): Promise<string> {
       await using command = start(line, ...more)

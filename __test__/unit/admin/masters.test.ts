@@ -37,7 +37,7 @@ describe('an admin client with a master and a slave', () => {
     const remoting = new FakeRemoting()
     await using admin = await started(remoting)
     remoting.answers.set(RequestCode.AUTH_DELETE_USER, ({ address }) => ({ code: address === 'two:2' ? 1 : 0 }))
-    await assert.rejects(admin.access.deleteUser('alice'), /on all brokers but two:2/)
+    await assert.rejects(admin.access.deleteUser('alice'), /on all brokers except two:2/)
     remoting.answers.set(RequestCode.GET_BROKER_RUNTIME_INFO, () => json({ table: { droppedMessages: '0' } }))
     await admin.access.deleteUser('alice')
   })

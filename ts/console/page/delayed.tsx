@@ -14,11 +14,13 @@ const COLUMNS: readonly Column<DelayedRow>[] = [
     cell: ({ due }) => (
       <>
         in {span(due - Date.now())}
-        <div class="quiet">{time(due)}</div>
+        <div class="quiet">
+          <time>{time(due)}</time>
+        </div>
       </>
     )
   },
-  { title: 'Topic', cell: ({ target }) => target },
+  { title: 'Topic', kind: 'name', cell: ({ target }) => target },
   { title: 'Body', cell: messageLink },
   { title: 'Keys', isMinor: true, cell: ({ keys }) => keys }
 ]

@@ -42,11 +42,12 @@ const MEMBER_COLUMNS: readonly Column<GroupMember>[] = [
 
 const OUTCOME_COLUMN: Column<MessageRow> = {
   title: 'Outcome',
+  kind: 'name',
   isMinor: true,
   cell: ({ topic, attempts }) => (topic.startsWith(DEAD_LETTER_PREFIX) ? 'dead letter' : `retry ${attempts}`)
 }
 
-const TOPIC_COLUMN: Column<MessageRow> = { title: 'Topic', isMinor: true, cell: ({ topic }) => topic }
+const TOPIC_COLUMN: Column<MessageRow> = { title: 'Topic', kind: 'name', isMinor: true, cell: ({ topic }) => topic }
 
 /** One group: its problems, failures, members, lag and queues. */
 export function Group({ group }: { readonly group: string }): JSX.Element {
@@ -61,7 +62,7 @@ export function Group({ group }: { readonly group: string }): JSX.Element {
           <Facts
             facts={[
               ['Lag', count(data.state.lag)],
-              ['In flight', count(data.state.inflight)],
+              ['Fetched', count(data.state.inflight)],
               ['Oldest waiting', age(data.state.behindMs)],
               ...(data.state.expired > 0 ? [['Expired unconsumed', count(data.state.expired)] as const] : []),
               ['Out/s', rate(data.state.consumeTps)],

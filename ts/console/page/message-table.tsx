@@ -24,8 +24,12 @@ export function shortError(text: string): string {
 
 /** Columns that are hidden when no row has a value. */
 const OPTIONAL_COLUMNS: readonly (Column<MessageRow> & { cell: (row: MessageRow) => string })[] = [
-  { title: 'Error', cell: ({ failure }) => (failure === undefined ? '' : shortError(failureText(failure))) },
-  { title: 'Keys', isMinor: true, cell: ({ keys }) => keys },
+  {
+    title: 'Error',
+    kind: 'text',
+    cell: ({ failure }) => (failure === undefined ? '' : shortError(failureText(failure)))
+  },
+  { title: 'Keys', kind: 'name', isMinor: true, cell: ({ keys }) => keys },
   { title: 'Tag', isMinor: true, cell: ({ tags }) => tags },
   { title: 'Original topic', isMinor: true, cell: ({ origin }) => origin ?? '' }
 ]

@@ -18,7 +18,7 @@ export function Alert({ error }: { readonly error: string | undefined }): JSX.El
 export interface Column<Row> {
   readonly title: string
   readonly cell: (row: Row) => ComponentChildren
-  readonly kind?: 'number' | 'text'
+  readonly kind?: 'number' | 'text' | 'name'
   /** Hides the column on narrow screens. */
   readonly isMinor?: boolean
 }
