@@ -28,6 +28,12 @@ export function describeMessageCommands(name: string, nameServer: () => string):
     return cli(...line.split(' '), ...more, '-n', nameServer())
   }
 
+  async function run(line: string, ...more: string[]): Promise<string> {
+    await using command = start(line, ...more)
+    assert.equal(await command.exited(), 0, command.stderr)
+    return command.stdout
+  }
+
   describe(name, () => {
     let admin: Admin
     let producer: Producer
@@ -38,12 +44,6 @@ export function describeMessageCommands(name: string, nameServer: () => string):
       producer = await startProducer({ nameServerAddress: nameServer() }, { sendMsgTimeout: 30_000 })
     })
     after(() => Promise.all([admin.shutdown(), producer.shutdown()]))
-
-    async function run(line: string, ...more: string[]): Promise<string> {
-      await using command = start(line, ...more)
-      assert.equal(await command.exited(), 0, command.stderr)
-      return command.stdout
-    }
 
     async function create(topic: string, queues: number): Promise<string> {
       await admin.topics.create(topic, { readQueueNums: queues, writeQueueNums: queues })
