@@ -19,17 +19,16 @@ describe('on our broker', { concurrency: true }, () => {
   describe('the reasons for failures', { concurrency: true }, () => failureReasons(() => server, true))
 })
 
-  const start = async ({ nameServerAddress }: Server) => {
-    const consumer = new SimpleConsumer({
-      namesrvAddr: nameServerAddress,
-      consumerGroup: 'g',
-      mqClientApiTimeout: LONG_MS
-    })
-    consumer.subscribe('T')
-    await consumer.start()
-    return consumer
-  }
-
+const start = async ({ nameServerAddress }: Server) => {
+  const consumer = new SimpleConsumer({
+    namesrvAddr: nameServerAddress,
+    consumerGroup: 'g',
+    mqClientApiTimeout: LONG_MS
+  })
+  consumer.subscribe('T')
+  await consumer.start()
+  return consumer
+}
 
 it("a POP retry keeps its reason through a restart, and follows the broker's clock", async () => {
   using directory = new TemporaryDirectory()
