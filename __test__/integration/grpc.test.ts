@@ -177,8 +177,8 @@ describe('the gRPC port', () => {
     using push = new GrpcClient(client.address)
     await client.send(message('Renewed', 'a'), message('Renewed', 'b'))
     const [done, abandoned] = (await push.receive('Renewed', 'renewed', { autoRenew: true })).messages
-    for (let step = 0; step < 30; step++) {
-      server.clock.advance('5s')
+    for (let step = 0; step < 130; step++) {
+      server.clock.advance('1s')
       assert.deepEqual((await client.receive('Renewed', 'renewed')).bodies, [])
     }
     assert.equal((await push.ack('Renewed', 'renewed', handleOf(done))).status.code, 'OK')
@@ -249,6 +249,9 @@ describe('the gRPC ports of a cluster', () => {
     assert.deepEqual(portsOf(await viaMaster.route('Orders', cluster.grpcAddress!.split(';'))), [
       portOf(first.grpcAddress)
     ])
+    const endpoints = { scheme: 'DOMAIN_NAME', addresses: [{ host: 'all-nodes.test', port: 8_081 }] }
+    const byName = await viaMaster.call('QueryRoute', { topic: { name: 'Orders' }, endpoints })
+    assert.deepEqual(portsOf(byName), [portOf(first.grpcAddress)])
     assert.equal((await viaSlave.send(message('Orders', 'x'))).status.code, 'HA_NOT_AVAILABLE')
     await viaMaster.send(message('Orders', 'x'))
     const [received] = (await viaMaster.receive('Orders', 'g', { invisibleDuration: { seconds: 600 } })).messages

@@ -209,8 +209,12 @@ fn permission(data: &QueueData, id: i32) -> Permission {
 pub(super) async fn query_route(call: &Call, request: QueryRouteRequest) -> Outcome<QueryRouteResponse> {
     let topic = call.topic(&request.topic, Actions::PUB.or(Actions::SUB))?;
     let (grpc, access_point) = (&call.grpc, access_point(request.endpoints)?);
-    // Clients ask their access point for routes. Of several addresses, any may have led here.
-    let leads_here = access_point.as_ref().is_some_and(|endpoints| endpoints.addresses.len() == 1);
+    // Clients ask their access point for routes. Of several addresses any may have led here, and in a replicated cluster one
+    // host name usually stands for all nodes.
+    let is_replicated = grpc.core.meta.config().replication.controller_mode;
+    let leads_here = access_point.as_ref().is_some_and(|endpoints| {
+        endpoints.addresses.len() == 1 && !(is_replicated && endpoints.scheme() == AddressScheme::DomainName)
+    });
     if leads_here {
         let client = grpc.clients.get_or_add(&call.client, &*grpc.real_time)?;
         client.state.lock().access_point_until = grpc.real_time.uptime() + ROUTE_LIFETIME;
