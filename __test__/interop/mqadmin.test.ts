@@ -127,7 +127,7 @@ const READS = /^(?:topic|consumer|producer|stats|cluster|broker|query|haStatus)/
 /** What these measure is never the same. */
 const MEASURES = /^(?:statsAll|brokerStatus|clusterList|checkMsgSendRT|sendMsgStatus|sendMessage -t Static|haStatus)/
 
-/** Our broker has no POP. */
+/** These describe the internals of Apache's POP buffer and revive log, or its exporter. */
 const NOT_MEASURED = /^(?:rocketmq_pop_|target_info)/
 
 const labels = (sample: string) =>

@@ -23,6 +23,8 @@ export interface JavaJoinRequest extends JoinRequest {
   /** How often the listener fails on each message; each time is a row of its own. */
   readonly failures?: number
   readonly maxReconsumeTimes?: number
+  /** Lets the broker assign its queues, and so decide whether it pulls or pops. */
+  readonly assigned?: boolean
 }
 
 /** What mqadmin asks of the clients of a group. */

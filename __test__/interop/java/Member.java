@@ -38,7 +38,7 @@ final class Member {
 
     /**
      * Fields: member, nameServer, topic, group; optional: expression, pulling for a lite pull consumer. Of a push consumer
-     * also: sql, failures (how often it fails on each message), maxReconsumeTimes, orderly. Each message is told before it counts
+     * also: sql, failures (how often it fails on each message), maxReconsumeTimes, orderly, assigned (by the broker, which may say POP). Each message is told before it counts
      * as consumed.
      */
     static Member join(JSONObject request, Consumer<Map<String, Object>> received) throws Exception {
@@ -67,6 +67,7 @@ final class Member {
         if (request.containsKey("maxReconsumeTimes")) {
             consumer.setMaxReconsumeTimes(request.getIntValue("maxReconsumeTimes"));
         }
+        consumer.setClientRebalance(!request.getBooleanValue("assigned"));
         if (request.getBooleanValue("orderly")) {
             consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {
                 context.setSuspendCurrentQueueTimeMillis(10);
