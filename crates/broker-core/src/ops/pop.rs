@@ -3,16 +3,14 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
 use rocketmq_codec::message::{ORDERLY_REVIVE_QUEUE, ReceiptHandle, RetryKind, decode_record};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::{GetResult, GetStatus};
-use smol_str::SmolStr;
 
 use super::offsets::starts_in_memory;
-pub use super::pop_check::lite_topics_unsupported;
 use super::pop_check::{PopFilter, PopTopic, check_pop};
+pub use super::pop_check::{PopRequest, lite_topics_unsupported};
 use super::pull_check::refuse_unless_filtered_by;
 use crate::context::Core;
 use crate::event::BrokerEvent;
@@ -29,35 +27,6 @@ pub const MAX_MESSAGES: usize = 32;
 const MAX_BYTES: usize = 4 * 1024 * 1024;
 /// Reads of one pop that may find nothing but messages that the filter skips. A held pop continues in the background.
 const MAX_EMPTY_READS: usize = 64;
-
-/// A pop.
-#[derive(Debug)]
-pub struct PopRequest {
-    /// The consumer group.
-    pub group: SmolStr,
-    /// The topic and its filter, from [`subscription`].
-    pub subscription: Arc<Subscription>,
-    /// `None` for all queues.
-    pub queue_id: Option<i32>,
-    /// From 1 to [`MAX_MESSAGES`]. A pop that does not wait may ask for 0, which only stores the first offsets of a new group.
-    pub max_messages: usize,
-    /// Milliseconds until an unacknowledged message is redelivered.
-    pub invisible_time: i64,
-    /// How long the pop is held if it finds nothing.
-    pub wait: Duration,
-    /// Whether a new group starts at the first message of a queue instead of the last.
-    pub from_start: bool,
-    /// A queue delivers nothing more until its last batch is acknowledged or visible again.
-    pub orderly: bool,
-    /// An orderly pop with the id of the previous one gets the same batch again, as after a lost response.
-    pub attempt_id: Option<SmolStr>,
-}
-
-impl PopRequest {
-    pub(super) fn topic(&self) -> &str {
-        &self.subscription.data.topic
-    }
-}
 
 /// The result of a pop. Its records are in the caller's buffer.
 #[derive(Debug, Default)]

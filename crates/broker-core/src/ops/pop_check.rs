@@ -1,23 +1,53 @@
-//! Whether a pop is allowed, and which queues it reads (`PopMessageProcessor#processRequest`).
+//! The request of a pop, whether it is allowed, and which queues it reads (`PopMessageProcessor#processRequest`).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use rocketmq_codec::body::perm;
 use rocketmq_codec::message::{RecordParts, RetryKind};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::MessageFilter;
+use smol_str::SmolStr;
 
-use super::pop::PopRequest;
 use crate::context::Core;
 use crate::meta::attributes;
 use crate::meta::topic::Topic;
 use crate::services::pop::is_retry_for;
-use crate::subscription::Filter;
+use crate::subscription::{Filter, Subscription};
 use crate::{limits, names};
 
 /// Counts pops. Its hash stands in for a random number, and makes a simulation repeatable.
 static POPS: AtomicU64 = AtomicU64::new(0);
+
+/// A pop.
+#[derive(Debug)]
+pub struct PopRequest {
+    /// The consumer group.
+    pub group: SmolStr,
+    /// The topic and its filter, from the function `subscription` of the `pop` module.
+    pub subscription: Arc<Subscription>,
+    /// `None` for all queues.
+    pub queue_id: Option<i32>,
+    /// From 1 to 32. A pop that does not wait may ask for 0, which only stores the first offsets of a new group.
+    pub max_messages: usize,
+    /// Milliseconds until an unacknowledged message is redelivered.
+    pub invisible_time: i64,
+    /// How long the pop is held if it finds nothing.
+    pub wait: Duration,
+    /// Whether a new group starts at the first message of a queue instead of the last.
+    pub from_start: bool,
+    /// A queue delivers nothing more until its last batch is acknowledged or visible again.
+    pub orderly: bool,
+    /// An orderly pop with the id of the previous one gets the same batch again, as after a lost response.
+    pub attempt_id: Option<SmolStr>,
+}
+
+impl PopRequest {
+    pub(super) fn topic(&self) -> &str {
+        &self.subscription.data.topic
+    }
+}
 
 /// A topic that a pop reads, and the order of its queues.
 pub(super) struct PopTopic {
