@@ -11,6 +11,7 @@ import {
   retriesAreOver
 } from './oracle/convergence.js'
 import { type Step, StepCommand } from './steps/index.js'
+import { drainWorker } from './steps/pop.js'
 import { drain, passTime, settle } from './steps/recovery.js'
 import { send } from './steps/sends.js'
 import { createTopic, ensureTopic } from './steps/topics.js'
@@ -85,4 +86,5 @@ async function finish(world: World): Promise<void> {
     return sent.every(({ fate }) => fate === 'required') ? '' : 'sends are not acknowledged'
   })
   await lagMatches(world, model.subscribers)
+  await drainWorker(world)
 }

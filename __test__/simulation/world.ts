@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { Admin } from '../../ts/index.js'
 import { Member } from './clients/member.js'
 import { clientOptions } from './clients/options.js'
+import { PopWorker } from './clients/pop-worker.js'
 import { Producers } from './clients/producers.js'
 import { Model } from './model/model.js'
 import { type GroupSpec, Subscriber } from './model/subscriber.js'
@@ -25,6 +26,7 @@ export class World {
   readonly trace = new Trace(this.model.time)
   readonly directory = mkdtempSync(join(tmpdir(), 'rocketmq-simulation-'))
   readonly producers = new Producers(this)
+  readonly worker = new PopWorker(this)
   readonly members: Member[] = []
   readonly cluster: Cluster
   readonly wait: Waiter

@@ -5,6 +5,7 @@ const RULES = {
   intact: 'what arrives was sent, and is wanted',
   early: 'nothing arrives early',
   cancelled: 'nothing arrives after a recall, a rollback or a deletion',
+  invisible: 'a popped message stays away while it is invisible, and after its ack',
   order: 'order holds where it is promised',
   lock: 'one orderly member consumes a queue at a time',
   offset: 'no stored offset passes an unfinished message',

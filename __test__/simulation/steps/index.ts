@@ -6,6 +6,7 @@ import type { StepDefinition } from './define.js'
 import { DISTURBANCES } from './disturbances.js'
 import { MEMBER_STEPS } from './members.js'
 import { OFFSET_STEPS } from './offsets.js'
+import { POP_STEPS } from './pop.js'
 import { SEND_STEPS } from './sends.js'
 import { TOPIC_STEPS } from './topics.js'
 import { WAITING_STEPS } from './waiting.js'
@@ -15,6 +16,7 @@ export const STEPS = {
   ...WAITING_STEPS,
   ...MEMBER_STEPS,
   ...OFFSET_STEPS,
+  ...POP_STEPS,
   ...TOPIC_STEPS,
   ...DISTURBANCES
 }

@@ -1,0 +1,111 @@
+import { type MessageExt, SimpleConsumer } from '../../../ts/index.js'
+import type { SentMessage } from '../model/message.js'
+import { TOPICS } from '../model/model.js'
+import type { Instant } from '../model/time.js'
+import { checkArrival } from '../oracle/arrival.js'
+import { audit } from '../oracle/audit.js'
+import { Violation } from '../oracle/violation.js'
+import type { World } from '../world.js'
+import { clientOptions } from './options.js'
+
+/** A delivery that the worker has not settled. */
+export interface Job {
+  readonly received: MessageExt
+  readonly message: SentMessage
+}
+
+/** A consumer that pops only when a step says so, with the model of what the broker has promised it. */
+export class PopWorker {
+  readonly jobs: Job[] = []
+  /** An ack was sent for these, whether or not it arrived. */
+  readonly acked = new Set<SentMessage>()
+  /** How long each message must stay away. Only first deliveries count: a crash during a revival may duplicate it. */
+  readonly #hidden = new Map<SentMessage, { since: Instant; ms: number }>()
+  #consumer: SimpleConsumer | undefined
+
+  constructor(private readonly world: World) {}
+
+  get hasStarted(): boolean {
+    return this.#consumer !== undefined
+  }
+
+  async receive(maxMessages: number, invisibleTimeMs: number): Promise<Job[]> {
+    const { model, cluster, trace, wait } = this.world
+    const consumer = (this.#consumer ??= await this.#start())
+    const since = model.time.now
+    const batch = await wait.during(
+      'a receive',
+      consumer.receive({ maxMessages, invisibleTimeMs, waitMs: 0 }).catch((error: Error) => {
+        trace.log(`the worker cannot receive: ${error.message}`)
+        return []
+      })
+    )
+    const jobs = batch.map(received => ({ received, message: checkArrival(model, received).message }))
+    for (const { received, message } of jobs) {
+      trace.count('popped', `${message.id} after ${received.reconsumeTimes} attempts`)
+      await this.#checkNotHidden(message)
+      // On a failing disk the broker delivers although the checkpoint may be lost.
+      const isCertain = !received.properties.has('ORIGIN_GROUP') && cluster.diskFaults.length === 0
+      if (isCertain) this.#hidden.set(message, { since, ms: invisibleTimeMs })
+    }
+    this.jobs.push(...jobs)
+    return jobs
+  }
+
+  ack(job: Job): Promise<void> {
+    this.acked.add(job.message)
+    this.jobs.splice(this.jobs.indexOf(job), 1)
+    return this.#hideFor(job, Infinity, () => this.#consumer!.ack(job.received))
+  }
+
+  changeInvisibleTime(job: Job, ms: number): Promise<void> {
+    return this.#hideFor(job, ms, () => this.#consumer!.changeInvisibleTime(job.received, ms))
+  }
+
+  /** The new promise holds only if the request succeeded while the old one still did. */
+  async #hideFor({ message, received }: Job, ms: number, request: () => Promise<unknown>): Promise<void> {
+    const { model, trace, wait } = this.world
+    const since = model.time.now
+    const succeeded = await wait.during(
+      'settling a message',
+      request().then(
+        inTime => inTime !== false,
+        (error: Error) => void trace.log(`the worker cannot settle ${message.id}: ${error.message}`)
+      )
+    )
+    trace.count(ms === Infinity ? 'acked' : 'changed', `${message.id} to ${ms} ms`)
+    const isCertain = succeeded && this.#isHidden(message) && !received.properties.has('ORIGIN_GROUP')
+    if (isCertain) this.#hidden.set(message, { since, ms })
+    else this.#hidden.delete(message)
+  }
+
+  #isHidden(message: SentMessage): boolean {
+    const promise = this.#hidden.get(message)
+    return promise !== undefined && this.world.model.time.mostSince(promise.since) < promise.ms
+  }
+
+  async #checkNotHidden(message: SentMessage): Promise<void> {
+    const isHidden = this.#isHidden(message)
+    this.#hidden.delete(message)
+    if (!isHidden || this.world.cluster.diskFaults.length > 0) return
+    // A send or a delayed delivery that was repeated stores the message twice.
+    await audit(this.world)
+    const topic = this.world.model.topics.get(message.spec.topic)
+    if (topic?.unread !== 0 || topic.messages.filter(stored => stored === message).length !== 1) return
+    throw new Violation('invisible', `${message} was redelivered`)
+  }
+
+  #start(): Promise<SimpleConsumer> {
+    const { cluster, trace } = this.world
+    return this.world.start(() => {
+      const consumer = new SimpleConsumer({
+        ...clientOptions(cluster, trace, 'worker'),
+        consumerGroup: 'workers',
+        consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
+        maxReconsumeTimes: 1000
+      })
+      for (const topic of TOPICS) consumer.subscribe(topic)
+      return consumer
+    })
+  }
+}
