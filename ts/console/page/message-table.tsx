@@ -44,7 +44,8 @@ export function MessageTable(properties: {
   const columns: Column<MessageRow>[] = [
     { title: 'Stored', isMinor: true, cell: ({ storeTimestamp }) => <time>{time(storeTimestamp)}</time> },
     { title: 'Body', cell: messageLink },
-    ...OPTIONAL_COLUMNS.filter(({ cell }) => rows?.some(row => cell(row) !== '')),
+    // An extra column takes the room of the least useful ones, so that the body stays readable.
+    ...OPTIONAL_COLUMNS.slice(0, extra && -2).filter(({ cell }) => rows?.some(row => cell(row) !== '')),
     ...(extra === undefined ? [] : [extra])
   ]
   return (
