@@ -276,7 +276,7 @@ impl Checkpoints {
         let Ok(state) = self.lock() else {
             // A master carries checkpoints forward before it deletes a file.
             let is_gone_at_master = !replicas.is_leading() && position <= replicas.upstream.lock().log_start;
-            return Ok(!is_gone_at_master && ReviveLog::open(&self.writer)?.has_unread(store)?);
+            return Ok(!is_gone_at_master && ReviveLog::open(&self.writer)?.has_unread(store));
         };
         Ok(state.log.is_needed_before(store, &state.in_flight, position)?
             || !revive::with_messages_before(store, &state.in_flight, position, 1)?.is_empty())
@@ -285,7 +285,7 @@ impl Checkpoints {
     /// Called after each round of the timer service, which may have delivered records of Apache's broker.
     pub(crate) fn timers_advanced(&self) {
         if let Ok(state) = self.lock()
-            && (state.awaits_timers || state.log.has_unread(&self.writer.store).unwrap_or(true))
+            && (state.awaits_timers || state.log.has_unread(&self.writer.store))
         {
             state.reviver.unpark();
         }

@@ -32,7 +32,7 @@ pub(super) fn read_log(writer: &Writer, log: &mut ReviveLog, in_flight: &mut InF
     let (mut delivery, mut buffer, mut is_complete) = (Delivery::new(writer), Vec::new(), true);
     for (index, lane) in log.lanes.iter_mut().enumerate() {
         let moved_to = lane.committed(writer, names::POP_OFFSETS_GROUP).unwrap_or(0);
-        loop {
+        while scope == Scope::Everything || lane.has_unread(&writer.store) {
             let entries = writer.store.entries(&lane.topic, lane.queue_id, lane.next, CHUNK)?;
             for entry in &entries {
                 if let Some(message) = delivery.read(&lane.topic, entry.physical_offset, &mut buffer)?

@@ -86,7 +86,7 @@ impl Reviver {
         let (own, replayed) = (state.in_flight.earliest_ms(false), state.in_flight.earliest_ms(true));
         let awaits_timers = replayed <= now_ms && replayed > replayed_ms;
         let next_ms = own.min(if awaits_timers { i64::MAX } else { replayed }).min(self.next_upkeep_ms);
-        let has_backlog = next_ms <= now_ms || state.log.has_unread(&writer.store)?;
+        let has_backlog = next_ms <= now_ms || state.log.has_unread(&writer.store);
         let least_ms = if due.is_empty() { 0 } else { MIN_PAUSE_MS };
         let pause_ms = if has_backlog { 0 } else { (next_ms - now_ms).max(least_ms) };
         state.reviver_wakes_ms = now_ms + pause_ms;

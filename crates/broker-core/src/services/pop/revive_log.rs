@@ -83,10 +83,8 @@ impl ReviveLog {
         }
     }
 
-    pub(super) fn has_unread(&self, store: &MessageStore) -> Result<bool, StoreError> {
-        self.lanes
-            .iter()
-            .try_fold(false, |any, lane| Ok(any || store.max_offset(&lane.topic, lane.queue_id)? > lane.next))
+    pub(super) fn has_unread(&self, store: &MessageStore) -> bool {
+        self.lanes.iter().any(|lane| lane.has_unread(store))
     }
 
     /// For each lane, where a replay has to start.
@@ -133,6 +131,14 @@ impl ReviveLog {
 }
 
 impl Lane {
+    /// Looks only at memory: asking the store for a queue that does not exist costs a system call.
+    pub(super) fn has_unread(&self, store: &MessageStore) -> bool {
+        store
+            .queues_of(&self.topic)
+            .iter()
+            .any(|queue| queue.queue_id() == self.queue_id && store.offsets(queue).1 > self.next)
+    }
+
     pub(super) fn committed(&self, writer: &Writer, group: &str) -> Option<i64> {
         writer.meta.offsets.query(group, &self.topic, self.queue_id)
     }
