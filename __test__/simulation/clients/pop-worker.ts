@@ -2,6 +2,7 @@ import { type MessageExt, SimpleConsumer } from '../../../ts/index.js'
 import type { SentMessage } from '../model/message.js'
 import { TOPICS } from '../model/model.js'
 import type { Instant } from '../model/time.js'
+import type { Topic } from '../model/topic.js'
 import { checkArrival } from '../oracle/arrival.js'
 import { audit } from '../oracle/audit.js'
 import { Violation } from '../oracle/violation.js'
@@ -12,6 +13,8 @@ import { clientOptions } from './options.js'
 export interface Job {
   readonly received: MessageExt
   readonly message: SentMessage
+  /** The incarnation of its topic. */
+  readonly topic: Topic | undefined
 }
 
 /** A consumer that pops only when a step says so, with the model of what the broker has promised it. */
@@ -40,7 +43,11 @@ export class PopWorker {
         return []
       })
     )
-    const jobs = batch.map(received => ({ received, message: checkArrival(model, received).message }))
+    const jobs = batch.map(received => ({
+      received,
+      message: checkArrival(model, received).message,
+      topic: model.topics.get(received.topic)
+    }))
     for (const { received, message } of jobs) {
       trace.count('popped', `${message.id} after ${received.reconsumeTimes} attempts`)
       await this.#checkNotHidden(message)
@@ -58,8 +65,10 @@ export class PopWorker {
     return this.#hideFor(job, Infinity, () => this.#consumer!.ack(job.received))
   }
 
-  changeInvisibleTime(job: Job, ms: number): Promise<void> {
-    return this.#hideFor(job, ms, () => this.#consumer!.changeInvisibleTime(job.received, ms))
+  async changeInvisibleTime(job: Job, ms: number): Promise<void> {
+    // A handle names only an offset, so in a recreated topic a change duplicates the message that is there now.
+    if (job.topic !== this.world.model.topics.get(job.received.topic)) return
+    await this.#hideFor(job, ms, () => this.#consumer!.changeInvisibleTime(job.received, ms))
   }
 
   /** The new promise holds only if the request succeeded while the old one still did. */
