@@ -13,7 +13,6 @@ export async function drain(
     namesrvAddr: nameServer,
     consumerGroup,
     consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
-    pullBatchSize: 32,
     consumeMessageBatchMaxSize: batch,
     pullThresholdForQueue: 10_000,
     pullThresholdSizeForQueue: 1_000

@@ -48,7 +48,8 @@ const CLIENTS: readonly Client[] = [...SIDES, 'nodejs']
 const QUICK = { rounds: '1', seconds: '1', warmup: '3', backlog: '100000', idle: '2' }
 const FULL = { rounds: '3', seconds: '5', warmup: '25', backlog: '1000000', idle: '10' }
 
-function listed<T extends string>(name: string, text: string, all: readonly T[]): T[] {
+/** The items of a comma-separated option. @throws Error for one that is not among `all` */
+export function listed<T extends string>(name: string, text: string, all: readonly T[]): T[] {
   return text.split(',').map(given => {
     const found = all.find(each => each === given)
     if (found === undefined) throw new Error(`--${name} must list some of ${all.join(', ')}, not ${text}`)
@@ -56,7 +57,8 @@ function listed<T extends string>(name: string, text: string, all: readonly T[])
   })
 }
 
-function positive(name: string, text: string): number {
+/** The value of a numeric option. @throws Error unless it is above 0 */
+export function positive(name: string, text: string): number {
   const value = Number(text)
   if (!(value > 0)) throw new Error(`--${name} must be a number above 0, not ${text}`)
   return value

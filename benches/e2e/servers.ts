@@ -73,9 +73,9 @@ export function apacheOptions(nameServerPort: number) {
   return { nameServerPort, heap: APACHE_BROKER_HEAP, benchmark: true, properties: APACHE_BROKER_PROPERTIES }
 }
 
-/** Creates a topic with four queues, what a producer gets that does not create it first, and waits for its route. */
-export async function createTopic(server: BenchServer, topic: string): Promise<void> {
-  const queues = String(QUEUES)
+/** Creates a topic, by default with the four queues of an automatically created one, and waits for its route. */
+export async function createTopic(server: BenchServer, topic: string, queueCount = QUEUES): Promise<void> {
+  const queues = String(queueCount)
   const created = await rawCommand(server.brokerPort, UPDATE_AND_CREATE_TOPIC, {
     topic,
     defaultTopic: 'TBW102',

@@ -1,0 +1,72 @@
+/** The results of a run, and their tables in Markdown. */
+import { median } from '../e2e/statistics.js'
+import { type Measured, isSustained } from './measure.js'
+import { type SystemName, TITLES } from './systems.js'
+import { P99_LIMIT_MS, WORKLOADS } from './workloads.js'
+
+/** What was measured on one system; each list has an entry for each round. */
+export interface SystemResults {
+  readonly name: SystemName
+  readonly workloads: Record<string, Measured[]>
+  readonly drainPerSecond: number[]
+  readonly sweeps: Measured[][]
+}
+
+function figure(values: readonly (number | undefined)[]): string {
+  const value = median(values.filter(each => each !== undefined))
+  if (Number.isNaN(value)) return ''
+  return value < 10 && !Number.isInteger(value) ? value.toFixed(1) : Math.round(value).toLocaleString('en')
+}
+
+function table(title: string, results: readonly SystemResults[], rows: readonly (readonly string[])[]): string {
+  const lines = [
+    [title, ...results.map(({ name }) => TITLES[name])],
+    ['---', ...results.map(() => '--:')],
+    ...rows.filter(([, ...cells]) => cells.some(Boolean))
+  ]
+  const width = (column: number) => Math.max(...lines.map(cells => cells[column]!.length))
+  const pad = (cell: string, column: number) => (column === 0 ? cell.padEnd(width(0)) : cell.padStart(width(column)))
+  return lines.map(cells => `| ${cells.map(pad).join(' | ')} |\n`).join('')
+}
+
+/** Medians over the rounds. */
+export function report(results: readonly SystemResults[]): string {
+  const byWorkload = (title: string, ...values: ((measured: Measured) => number)[]): string => {
+    const cell = (rounds?: Measured[]) => (rounds ? values.map(value => figure(rounds.map(value))).join(' / ') : '')
+    const rows = WORKLOADS.map(({ name }) => [name, ...results.map(({ workloads }) => cell(workloads[name]))])
+    return table(title, results, rows)
+  }
+  const row = (title: string, values: (system: SystemResults) => (number | undefined)[]) => [
+    title,
+    ...results.map(system => figure(values(system)))
+  ]
+  const all = ({ workloads }: SystemResults) => Object.values(workloads).flat()
+  return [
+    byWorkload(
+      'Latency in ms, p50 / p99',
+      ({ p50Ms }) => p50Ms,
+      ({ p99Ms }) => p99Ms
+    ),
+    byWorkload(
+      'CPU time for a delivery in µs, client / server',
+      ({ clientUs }) => clientUs,
+      ({ serverUs }) => serverUs
+    ),
+    byWorkload(
+      'Longest latency / longest pause of the machine, ms',
+      ({ maxMs }) => maxMs,
+      ({ machinePauseMs }) => machinePauseMs
+    ),
+    table('Messages a second', results, [
+      row(`highest rate with p99 under ${P99_LIMIT_MS} ms`, ({ sweeps }) =>
+        sweeps.map(points => points.findLast(isSustained)?.rate ?? 0)
+      ),
+      row('backlog from the page cache', ({ drainPerSecond }) => drainPerSecond),
+      row('cold backlog', system => all(system).map(({ backlogPerSecond }) => backlogPerSecond)),
+      row('% of its log that stayed cached', system => all(system).map(m => m.cachedShare && m.cachedShare * 100)),
+      row('failed sends and missing deliveries, in all', system => [
+        all(system).reduce((sum, { failed, missing }) => sum + failed + Math.max(0, missing), 0)
+      ])
+    ])
+  ].join('\n')
+}
