@@ -33,7 +33,9 @@ export class Load implements AsyncDisposable {
   /** Starts load-process.ts with its arguments. */
   static node(...programArguments: string[]): Load {
     const program = join(__dirname, 'load-process.js')
-    return new Load(new LineProcess(`the ${programArguments[0]} load`, process.execPath, [program, ...programArguments]))
+    return new Load(
+      new LineProcess(`the ${programArguments[0]} load`, process.execPath, [program, ...programArguments])
+    )
   }
 
   /** Starts Apache's client. */

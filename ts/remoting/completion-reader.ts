@@ -31,6 +31,7 @@ export interface CompletionSink {
   ): void
   responded(token: number, response: RemotingCommand): void
   pulled(token: number, batch: PulledBatch): void
+  pulledPart(token: number, batch: PulledBatch): void
   failed(token: number, kind: FailureKind, message: string): void
   requested(channel: number, opaque: number, oneway: boolean, request: RemotingCommand): void
   closed(address: string, reason: string): void
@@ -76,6 +77,9 @@ export class CompletionReader {
           break
         case 5:
           this.#requested(token, start + 12)
+          break
+        case 7:
+          this.#sink.pulledPart(token, this.#pulled(start + 12))
           break
         default: {
           const reasonStart = start + 20 + this.#u32(start + 12)
@@ -144,7 +148,9 @@ export class CompletionReader {
     const view = this.#view
     const remarkBytes = view.getUint32(at + 48, true)
     const unreadableBytes = view.getUint32(at + 52, true)
-    const unreadableAt = at + 56 + (remarkBytes === NONE ? 0 : remarkBytes)
+    const inlineBytes = view.getUint32(at + 56, true)
+    const remarkAt = at + 60 + inlineBytes
+    const unreadableAt = remarkAt + (remarkBytes === NONE ? 0 : remarkBytes)
     return {
       code: view.getInt32(at, true),
       suggestWhichBrokerId: view.getInt32(at + 4, true),
@@ -153,10 +159,16 @@ export class CompletionReader {
       maxOffset: this.#long(at + 24),
       offsetDelta: this.#long(at + 32),
       messageCount: view.getUint32(at + 40, true),
-      messages: this.#body(view.getUint32(at + 44, true)),
+      messages: inlineBytes === 0 ? this.#body(view.getUint32(at + 44, true)) : this.#copy(at + 60, inlineBytes),
       unreadable: unreadableBytes === NONE ? undefined : this.#text(unreadableAt, unreadableBytes),
-      remark: remarkBytes === NONE ? undefined : this.#text(at + 56, remarkBytes)
+      remark: remarkBytes === NONE ? undefined : this.#text(remarkAt, remarkBytes)
     }
+  }
+
+  #copy(start: number, bytes: number): Buffer {
+    const copy = Buffer.allocUnsafe(bytes)
+    this.#buffer.copy(copy, 0, start, start + bytes)
+    return copy
   }
 
   #body(index: number): Buffer {

@@ -16,6 +16,8 @@ export class PendingPromise<T> implements PendingCall, AbortListener {
     this.#resolve = resolve
     this.#reject = reject
   })
+  /** See `PullOptions.onPart`. */
+  onPart: ((batch: PulledBatch) => void) | undefined
   readonly #what: string
   readonly #signal: AbortSignal | undefined
 

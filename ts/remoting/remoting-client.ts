@@ -26,6 +26,7 @@ import type {
   ExtField,
   InvokeOptions,
   SendWaiter,
+  PullOptions,
   PulledBatch,
   RemotingClientOptions,
   RemotingCommand,
@@ -231,7 +232,7 @@ export class RemotingClient {
     address: string,
     extFields: Readonly<Record<string, ExtField>>,
     tags: readonly string[] | undefined,
-    options: InvokeOptions
+    options: PullOptions
   ): Promise<PulledBatch> {
     const hooks = this.#hooks
     if (hooks === undefined) return this.#pull(address, extFields, tags, options)
@@ -245,7 +246,7 @@ export class RemotingClient {
     address: string,
     extFields: Readonly<Record<string, ExtField>>,
     tags: readonly string[] | undefined,
-    options: InvokeOptions
+    options: PullOptions
   ): Promise<PulledBatch> {
     pulls++
     try {
@@ -311,7 +312,7 @@ export class RemotingClient {
     address: string,
     code: number,
     what: string,
-    options: InvokeOptions,
+    options: PullOptions,
     write: (writer: SubmissionWriter, token: number) => void
   ): Promise<T> {
     const { signal } = options
@@ -323,6 +324,7 @@ export class RemotingClient {
       return Promise.reject(toError(error))
     }
     const pending = new PendingPromise<T>(code, what, signal)
+    pending.onPart = options.onPart
     write(channel.writer, this.#register(pending))
     this.#submitSoon(channel)
     return pending.promise
@@ -445,6 +447,11 @@ export class RemotingClient {
       pulled: (token, batch) => {
         const pending = this.#take(token)
         if (pending && 'onPulled' in pending) pending.onPulled(batch)
+      },
+      pulledPart: (token, batch) => {
+        const pending = this.#calls[token]
+        // In a microtask, as the last response: listeners must not run while completions are being read.
+        if (pending instanceof PendingPromise) void SOON.then(() => pending.onPart?.(batch))
       },
       failed: (token, kind, message) => this.#take(token)?.onFailed(failure(kind, message)),
       requested: (index, opaque, oneway, request) => void this.#answer(index, opaque, oneway, request),

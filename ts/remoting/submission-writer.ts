@@ -15,6 +15,8 @@ const INITIAL_BYTES = 64 * 1024
 const KEEP_BYTES = 1024 * 1024
 /** kind, record bytes, token, timeout. */
 const HEAD_BYTES = 16
+/** Up to this length, ASCII is copied faster by a loop than by a call into the runtime. */
+const SHORT_TEXT = 48
 const EMPTY = new Uint8Array(0)
 
 /**
@@ -178,7 +180,14 @@ export class SubmissionWriter {
 
   #text(text: string): number {
     this.#reserve(text.length * 3)
-    const bytes = this.#buffer.write(text, this.#used, 'utf8')
+    const buffer = this.#buffer
+    const start = this.#used
+    let bytes = 0
+    if (text.length <= SHORT_TEXT) {
+      for (let code; bytes < text.length && (code = text.charCodeAt(bytes)) < 0x80; bytes++)
+        buffer[start + bytes] = code
+    }
+    if (bytes < text.length) bytes = buffer.write(text, start, 'utf8')
     this.#used += bytes
     return bytes
   }

@@ -47,6 +47,12 @@ export interface InvokeOptions {
   readonly signal?: AbortSignal | undefined
 }
 
+/** How a pull is made. */
+export interface PullOptions extends InvokeOptions {
+  /** Receives the responses before the last, of a pull that lets the broker stream. */
+  readonly onPart?: ((batch: PulledBatch) => void) | undefined
+}
+
 /** The parts of a send request's header that stay the same from message to message (SendMessageRequestHeaderV2). */
 export interface SendTemplateFields {
   readonly producerGroup: string

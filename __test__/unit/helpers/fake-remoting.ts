@@ -7,6 +7,7 @@ import type {
   ExtField,
   InvokeOptions,
   SendWaiter,
+  PullOptions,
   PulledBatch,
   RemotingCommand,
   RemotingRequest,
@@ -44,6 +45,8 @@ export interface FakePull {
   readonly extFields: Readonly<Record<string, ExtField>>
   readonly tags: readonly string[] | undefined
   answer(batch: Partial<PulledBatch>): void
+  /** A response that more will follow. */
+  stream(batch: Partial<PulledBatch>): void
   fail(error: Error): void
 }
 
@@ -102,7 +105,8 @@ export class FakeRemoting implements Remoting {
   pull(
     address: string,
     extFields: Readonly<Record<string, ExtField>>,
-    tags: readonly string[] | undefined
+    tags: readonly string[] | undefined,
+    { onPart }: PullOptions
   ): Promise<PulledBatch> {
     return new Promise((resolve, reject) => {
       const pull: FakePull = {
@@ -110,6 +114,7 @@ export class FakeRemoting implements Remoting {
         extFields,
         tags,
         answer: batch => resolve({ ...EMPTY_BATCH, ...batch }),
+        stream: batch => onPart?.({ ...EMPTY_BATCH, ...batch }),
         fail: reject
       }
       if (extFields['maxMsgBytes'] === 1) {

@@ -12,6 +12,7 @@ use rocketmq_store::{EpochFile, MessageStore};
 use crate::clients::Clients;
 use crate::meta::Meta;
 use crate::meta::pop_locks::PopLocks;
+use crate::pipeline::backlog_readers::BacklogReaders;
 use crate::pipeline::half_message::LatestEnds;
 use crate::pipeline::parsed_properties::BrokerProperties;
 use crate::pipeline::waiters::QueueWaiters;
@@ -44,6 +45,7 @@ pub struct Core {
     pub(crate) timers: Option<Arc<Mutex<Timers>>>,
     pub(crate) checkpoints: Arc<Checkpoints>,
     pub(crate) pop_locks: PopLocks,
+    pub(crate) backlog_readers: Arc<BacklogReaders>,
     pub(crate) latest_ends: LatestEnds,
     pub(crate) broker_properties: ArcSwap<BrokerProperties>,
     pub(crate) unique_ids: UniqueIdGenerator,

@@ -22,8 +22,8 @@ mod refusal;
 pub use bytes::{i32_at, i64_at};
 pub use codes::{language_code, request_code, response_code};
 pub use frame::{
-    Command, ExtFields, FLAG_ONEWAY, FLAG_RESPONSE, FrameError, FrameWriter, Head, MAX_FRAME_BYTES, SerializeType,
-    Signer, VERSION, frame_length,
+    Command, ExtFields, FLAG_ONEWAY, FLAG_PARTIAL, FLAG_RESPONSE, FrameError, FrameWriter, Head, MAX_FRAME_BYTES,
+    SerializeType, Signer, VERSION, frame_length,
 };
 pub use header::{EncodeHeader, Header, HeaderError};
 pub use refusal::Refusal;

@@ -121,6 +121,21 @@ impl ChannelHandler for Handler {
         }
     }
 
+    /// A damaged record ends the pull, because the next response would continue behind it.
+    fn progressed(&self, pending: &Pending, response: &Command<'_>) -> bool {
+        let Pending::Pull(token, tags) = pending else { return false };
+        let (mut messages, mut table) = (Vec::new(), Vec::new());
+        if response.code == response_code::SUCCESS
+            && let Ok(header) = response.header::<PullMessageResponseHeader>()
+            && decode_pulled(response.body, tags.as_ref(), PULL_LIMITS, &mut messages, &mut table).is_ok()
+        {
+            let pulled = Pulled { messages, count: table.len(), unreadable: None, is_partial: true };
+            self.completions.lock().pulled(*token, response.code, None, &header, pulled);
+            return true;
+        }
+        false
+    }
+
     fn failed(&self, pending: Pending, failure: Failure) {
         self.completions.lock().failed(pending.token(), &failure);
     }
@@ -176,6 +191,9 @@ impl Handler {
         let (mut messages, mut table) = (Vec::new(), Vec::new());
         let mut unreadable = String::new();
         let mut rest = if response.code == response_code::SUCCESS { response.body } else { &[] };
+        if tags.is_none() {
+            messages.reserve_exact(rest.len());
+        }
         while let Err(error) = decode_pulled(rest, tags, PULL_LIMITS, &mut messages, &mut table) {
             let bad = rest.get(error.offset..).unwrap_or_default();
             if let RecordError::Compression(cause) = &error.source
@@ -200,8 +218,8 @@ impl Handler {
             break;
         }
         let remark = response.remark.as_deref();
-        let pulled =
-            Pulled { messages, count: table.len(), unreadable: (!unreadable.is_empty()).then_some(unreadable) };
+        let unreadable = (!unreadable.is_empty()).then_some(unreadable);
+        let pulled = Pulled { messages, count: table.len(), unreadable, is_partial: false };
         self.completions.lock().pulled(token, response.code, remark, &header, pulled);
     }
 }

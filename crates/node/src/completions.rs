@@ -7,11 +7,13 @@
 //!               msgId | region
 //! 2 RESPONSE    i32 code | i32 version | u32 remark len or NONE | u32 ext count | u32 body index or NONE | remark | ext*
 //! 3 PULLED      i32 code | i32 suggestWhichBrokerId | i64 nextBegin | i64 min | i64 max | i64 offsetDelta | u32 message count
-//!               u32 body index or NONE | u32 remark len or NONE | u32 unreadable len or NONE | remark | unreadable
+//!               u32 body index or NONE | u32 remark len or NONE | u32 unreadable len or NONE | u32 inline body len
+//!               inline body | remark | unreadable
 //! 4 FAILED      u32 failure kind | u32 message len | message
 //! 5 REQUESTED   i32 code | i32 version | u32 oneway | u32 channel | u32 remark len or NONE | u32 ext count | u32 body index or NONE
 //!               remark | ext*                                                                        token: opaque
 //! 6 CLOSED      u32 address len | u32 reason len | address | reason                                   token: 0
+//! 7 PULLED_PART as PULLED, but the request continues
 //! ext           u32 key len | u32 value len | key | value
 //! ```
 //! Records are padded to a multiple of four bytes. Bodies are fetched one by one, by their index.
@@ -23,6 +25,10 @@ use rocketmq_codec::header::{PullMessageResponseHeader, SendMessageResponseHeade
 use rocketmq_remoting::{Failure, FailureKind};
 
 use crate::submission::NONE;
+
+/// Pulled messages up to this size travel inside their record. Copying them into Node's buffer pool, which serves sizes below 4 KiB, costs
+/// a fraction of an external buffer with its finalizer.
+const INLINE_BODY_BYTES: usize = 4095;
 
 /// Completions that JavaScript has not fetched yet.
 #[derive(Debug, Default)]
@@ -42,6 +48,8 @@ pub struct Pulled {
     pub count: usize,
     /// Those that come as stored because their body does not inflate: `offset: cause`, several with `; ` between.
     pub unreadable: Option<String>,
+    /// The pull continues.
+    pub is_partial: bool,
 }
 
 /// A record being written; its length is filled in at the end.
@@ -192,13 +200,15 @@ impl Completions {
         header: &PullMessageResponseHeader,
         pulled: Pulled,
     ) {
-        let Pulled { messages, count, unreadable } = pulled;
-        let body = self.add_body(messages);
-        let mut record = RecordWriter::begin(&mut self.bytes, 3, token);
+        let Pulled { messages, count, unreadable, is_partial } = pulled;
+        let (body, inline) =
+            if messages.len() <= INLINE_BODY_BYTES { (NONE, messages) } else { (self.add_body(messages), Vec::new()) };
+        let mut record = RecordWriter::begin(&mut self.bytes, if is_partial { 7 } else { 3 }, token);
         let suggest = i32::try_from(header.suggest_which_broker_id).unwrap_or_default();
         record.i32(code).i32(suggest).i64(header.next_begin_offset).i64(header.min_offset).i64(header.max_offset);
         record.i64(header.offset_delta.unwrap_or_default()).u32(length(count)).u32(body);
-        record.len(remark).len(unreadable.as_deref());
+        record.len(remark).len(unreadable.as_deref()).u32(length(inline.len()));
+        record.out.extend_from_slice(&inline);
         record.text(remark.unwrap_or_default()).text(unreadable.as_deref().unwrap_or_default());
         record.end();
     }

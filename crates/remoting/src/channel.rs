@@ -414,6 +414,12 @@ impl<H: ChannelHandler> Service for ChannelService<H> {
                 shared.handler.requested(&self.channel, connection, &command);
                 continue;
             }
+            if command.is_partial()
+                && let Some(pending) = self.channel.state.lock().pending.get(command.opaque)
+                && shared.handler.progressed(pending, &command)
+            {
+                continue;
+            }
             if command.code == GO_AWAY {
                 // The peer is about to go (`NettyRemotingClient.java#invokeImpl`).
                 self.channel.leave_connection(connection, "the peer asked for another connection (GO_AWAY)");

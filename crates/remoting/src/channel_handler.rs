@@ -18,6 +18,11 @@ pub trait ChannelHandler: Send + Sync + 'static {
 
     /// The answer to a request.
     fn completed(&self, pending: Self::Pending, response: &Command<'_>);
+    /// A response that more will follow ([`Command::is_partial`]). The channel is locked meanwhile, so the request cannot end before it.
+    /// False ends the request: this response goes to [`completed`](Self::completed), and the others are dropped.
+    fn progressed(&self, _pending: &Self::Pending, _response: &Command<'_>) -> bool {
+        false
+    }
     /// A request that ended without an answer.
     fn failed(&self, pending: Self::Pending, failure: Failure);
     /// A request of the peer's.

@@ -47,6 +47,10 @@ impl<P> PendingTable<P> {
         self.entries.insert(opaque, entry);
     }
 
+    pub(crate) fn get(&self, opaque: i32) -> Option<&P> {
+        self.entries.get(&opaque).map(|entry| &entry.pending)
+    }
+
     pub(crate) fn take(&mut self, opaque: i32) -> Option<Entry<P>> {
         self.entries.remove(&opaque)
     }

@@ -85,9 +85,7 @@ pub(crate) fn get(
     let units_per_file = queue.units_per_file();
     let file_end = offset - offset % units_per_file + units_per_file;
     let scan_end = offset.saturating_add(i64::try_from(scan_units).unwrap_or(i64::MAX)).min(file_end).min(max_offset);
-    let limits = (config.max_transfer_count, config.max_transfer_bytes);
-    let max_bytes = get.max_bytes.clamp(100, MAX_PULL_BYTES).min(limits.1);
-    let get = Get { max_count: get.max_count.min(limits.0), max_bytes, ..get };
+    let get = Get { max_bytes: get.max_bytes.clamp(100, MAX_PULL_BYTES).min(config.max_transfer_bytes), ..get };
     let mut state = Loop { log, queue, get, result, skip_below: i64::MIN, ext: Window::default() };
     let mut reader = log.cursor();
     let mut buffer = [[0; UNIT_BYTES]; CHUNK_UNITS];

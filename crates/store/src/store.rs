@@ -155,11 +155,12 @@ impl MessageStore {
         filter: Option<&dyn MessageFilter>,
         out: &mut Vec<u8>,
     ) -> Result<GetResult, StoreError> {
+        let max_count = max_count.min(self.config.max_transfer_count);
         self.get_before(i64::MAX, topic, queue_id, offset, max_count, max_bytes, filter, out)
     }
 
     /// As [`get`](MessageStore::get), but stops at the first message at or behind the commit log position `log_end`, as it does at the
-    /// end of the queue. The max offset of the result still counts all messages.
+    /// end of the queue. The max offset of the result still counts all messages, and `max_transfer_count` is for the caller to apply.
     #[expect(clippy::too_many_arguments, reason = "those of Apache's getMessage")]
     pub fn get_before(
         &self,
@@ -200,6 +201,7 @@ impl MessageStore {
         reads: Reads,
         each: impl FnMut(&[u8]) -> bool,
     ) -> Result<GetResult, StoreError> {
+        let max_count = max_count.min(self.config.max_transfer_count);
         self.read(topic, queue_id, read::Get { offset, max_count, max_bytes, filter, reads, log_end: i64::MAX }, each)
     }
 

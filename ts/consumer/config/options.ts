@@ -22,6 +22,8 @@ import { parseRateLimit } from './rate-limit.js'
 import type { FailureRedactor } from './record-failure.js'
 import { parseRecordFailure } from './record-failure.js'
 
+const CATCH_UP_BATCH_SIZE = 512
+
 /** The longest time a timer can wait, in minutes. */
 const MAX_CONSUME_TIMEOUT = Math.floor(MAX_TIMER_MS / 60_000)
 
@@ -150,7 +152,10 @@ const OWN_OPTIONS = {
   pullThresholdSizeForTopic: int(-1, -1, 102_400),
   /** Pause between a pull that found messages and the next one, in milliseconds. @default 0 */
   pullInterval: int(0, 0, 65_535),
-  /** How many messages a pull brings at most. @default 32 */
+  /**
+   * The maximum number of messages in a pull. Unless this or `pullInterval` is set, it grows to 512 while the consumer is
+   * behind. @default 32
+   */
   pullBatchSize: int(32, 1, 1_024),
   /** How many bytes a pull brings at most, from brokers that know this limit. @default 262144 */
   pullBatchSizeInBytes: int(256 * 1024, 1),
@@ -199,7 +204,10 @@ export type PushConsumerOptions<Value = unknown> = Omit<OptionsInput<typeof PUSH
 export type PushConsumerInit<Value = unknown> = PushConsumerOptions<Value>
 
 /** The checked values of {@link PUSH_CONSUMER_OPTIONS}. */
-export type PushConsumerConfig = OptionsOf<typeof PUSH_CONSUMER_OPTIONS>
+export type PushConsumerConfig = OptionsOf<typeof PUSH_CONSUMER_OPTIONS> & {
+  /** How far `pullBatchSize` may grow; undefined if it is fixed. */
+  readonly catchUpBatchSize?: number | undefined
+}
 /** The options that apply to any member of a group, however it delivers its messages. */
 export type MemberConfig = Omit<PushConsumerConfig, keyof typeof TRACE_OPTIONS | ListenerOption> & {
   readonly brokerSuspendMaxTimeMillis?: number
@@ -242,6 +250,8 @@ export function resolveGroupOptions<
   return Object.freeze({
     ...config,
     namespace,
+    // With `pullInterval`, the size of a pull is the application's rate limit.
+    catchUpBatchSize: given.pullBatchSize === undefined && config.pullInterval === 0 ? CATCH_UP_BATCH_SIZE : undefined,
     consumerGroup: consumerGroup === '' ? '' : wrapNamespace(namespace, consumerGroup),
     maxReconsumeTimes: attempts === undefined ? config.maxReconsumeTimes : attempts - 1
   })

@@ -7,14 +7,20 @@ import { SUB_ALL, buildSubscriptionData } from '../subscription/subscription.js'
 /** How long a broker may hold a pull that finds nothing, by default. */
 const BROKER_SUSPEND_MAX_TIME_MS = 15_000
 
-/** Bits of a pull's system flag (`common/sysflag/PullSysFlag.java`). */
-const PullSysFlag = { COMMIT_OFFSET: 0x1, SUSPEND: 0x2, SUBSCRIPTION: 0x4 } as const
+/**
+ * Bits of a pull's system flag (`common/sysflag/PullSysFlag.java`). The last two are ours, and Apache's broker ignores
+ * them: `CATCH_UP` lets the broker exceed its usual count of messages, and `STREAM` lets a held pull deliver its count in
+ * several responses, which saves a live consumer one request for each message.
+ */
+const PullSysFlag = { COMMIT_OFFSET: 0x1, SUSPEND: 0x2, SUBSCRIPTION: 0x4, CATCH_UP: 0x100, STREAM: 0x200 } as const
 
 interface Pull {
   readonly offset: number
   /** The group's offset, to be stored on the way; −1 for none. */
   readonly commitOffset: number
   readonly longPoll: boolean
+  /** How many messages to ask for. */
+  readonly count: number
 }
 
 /** The header of a pull (`remoting/protocol/header/PullMessageRequestHeader.java`). */
@@ -22,7 +28,7 @@ export function pullFields(
   config: MemberConfig,
   mq: MessageQueue,
   subscription: SubscriptionData,
-  { offset, commitOffset, longPoll }: Pull
+  { offset, commitOffset, longPoll, count }: Pull
 ): Record<string, ExtField> {
   const post = config.postSubscriptionWhenPull
   return {
@@ -30,10 +36,12 @@ export function pullFields(
     topic: mq.topic,
     queueId: mq.queueId,
     queueOffset: offset,
-    maxMsgNums: config.pullBatchSize,
+    maxMsgNums: count,
     sysFlag:
       (longPoll ? PullSysFlag.SUSPEND : 0) |
+      (longPoll && mayStream(config) ? PullSysFlag.STREAM : 0) |
       (commitOffset > 0 ? PullSysFlag.COMMIT_OFFSET : 0) |
+      (count > config.pullBatchSize ? PullSysFlag.CATCH_UP : 0) |
       (post ? PullSysFlag.SUBSCRIPTION : 0),
     commitOffset: Math.max(0, commitOffset),
     suspendTimeoutMillis: config.brokerSuspendMaxTimeMillis ?? BROKER_SUSPEND_MAX_TIME_MS,
@@ -45,13 +53,18 @@ export function pullFields(
   }
 }
 
+/** `pullInterval` limits the rate of responses, and a hook expects one response for each request. */
+function mayStream({ pullInterval, rpcHook }: MemberConfig): boolean {
+  return pullInterval === 0 && rpcHook.length === 0
+}
+
 /** The header of a probe: an unfiltered pull of one message that commits nothing and returns at once. */
 export function probeFields(config: MemberConfig, mq: MessageQueue, offset: number): Record<string, ExtField> {
   return pullFields(
-    { ...config, pullBatchSize: 1, pullBatchSizeInBytes: 1, postSubscriptionWhenPull: true },
+    { ...config, pullBatchSizeInBytes: 1, postSubscriptionWhenPull: true },
     mq,
     buildSubscriptionData(mq.topic, SUB_ALL, 0),
-    { offset: Math.max(0, offset), commitOffset: -1, longPoll: false }
+    { offset: Math.max(0, offset), commitOffset: -1, longPoll: false, count: 1 }
   )
 }
 

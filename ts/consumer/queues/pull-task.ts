@@ -165,7 +165,8 @@ export class PullTask implements QueueReader {
           offset: this.#nextOffset,
           commitOffset: slave ? -1 : this.#context.committedOffset(mq),
           // The health check needs an immediate response at the start and after a failure.
-          longPoll: this.error === undefined && (slave || this.maxOffset !== undefined)
+          longPoll: this.error === undefined && (slave || this.maxOffset !== undefined),
+          count: this.#batchSize()
         })
     const tags = isProbe || subscription.tagsSet.length === 0 ? undefined : subscription.tagsSet
     const timeoutMs = config.consumerTimeoutMillisWhenSuspend ?? CONSUMER_TIMEOUT_WHEN_SUSPEND_MS
@@ -175,9 +176,19 @@ export class PullTask implements QueueReader {
       if (resetTo !== undefined) this.#context.reset(mq, resetTo)
       else if (this.#isCurrent(round)) this.#responded(batch, slave, isProbe)
     }
+    const onPart = (batch: PulledBatch): void => void (this.#isCurrent(round) && this.#streamed(batch))
     instance.remoting
-      .pull(address, fields, tags, { timeoutMs })
+      .pull(address, fields, tags, { timeoutMs, onPart })
       .then(onResponse, (error: unknown) => this.#isCurrent(round) && this.#failed(toError(error)))
+  }
+
+  /** Grows while the consumer is behind, as far as flow control leaves room. */
+  #batchSize(): number {
+    const { config, thresholds, arrivals } = this.#context
+    const { messageCount, maxSpan } = this.processQueue
+    const behind = (this.maxOffset ?? 0) - this.#nextOffset
+    const room = Math.min(thresholds.messages - messageCount, arrivals.maxSpan - maxSpan)
+    return Math.max(config.pullBatchSize, Math.min(config.catchUpBatchSize ?? 0, behind, room))
   }
 
   #isCurrent(round: number): boolean {
@@ -228,6 +239,21 @@ export class PullTask implements QueueReader {
     }
     if (isProbe) this.#probed(batch)
     else this.#pulled(batch)
+  }
+
+  /** Messages of a pull that stays held at the master. Flow control has allowed all that it can bring. */
+  #streamed(batch: PulledBatch): void {
+    if (this.#context.isSuspended()) {
+      this.read()
+      return
+    }
+    this.#lastResponseMs = timers.now()
+    this.#isNewGroup = false
+    this.maxOffset = batch.maxOffset.toNumber()
+    this.#nextOffset = batch.nextBeginOffset.toNumber()
+    const messages = this.#accept(batch)
+    this.processQueue.lastPullTimestamp = this.#lastResponseMs
+    this.#context.arrivals.take(messages, this.processQueue)
   }
 
   #returnToMaster(): void {
@@ -305,12 +331,22 @@ export class PullTask implements QueueReader {
   }
 
   #found(batch: PulledBatch): void {
+    const messages = this.#accept(batch)
+    const { pullInterval } = this.#context.config
+    // The next pull travels while the listener works.
+    if (messages.length > 0 && pullInterval > 0) this.#pullLater(pullInterval)
+    else this.read()
+    this.#context.arrivals.take(messages, this.processQueue)
+  }
+
+  /** Puts the wanted messages of a response into the process queue, and returns them. */
+  #accept(batch: PulledBatch): readonly MessageExt[] {
     const pulled = this.#view(batch)
     if (pulled.length > 0) this.continuity.record(pulled.at(-1)!)
     const messages = this.#context.pick(pulled, this.processQueue.userQueue) ?? pulled
     const { stats, lastPullTimestamp } = this.processQueue
     stats.pulls++
-    stats.pullMs += timers.now() - lastPullTimestamp
+    stats.pullMs += this.#lastResponseMs - lastPullTimestamp
     stats.pulledMessages += messages.length
     if (batch.unreadable !== undefined) {
       const error = new ProtocolError(
@@ -326,13 +362,7 @@ export class PullTask implements QueueReader {
       this.#context.report(error, 'pulling')
     }
     this.#skipIfIdle()
-    // The next pull travels while the listener works.
-    if (messages.length > 0 && this.#context.config.pullInterval > 0) this.#pullLater(this.#context.config.pullInterval)
-    else this.read()
-    this.#context.arrivals.take(
-      taken === messages.length ? messages : messages.slice(messages.length - taken),
-      this.processQueue
-    )
+    return taken === messages.length ? messages : messages.slice(messages.length - taken)
   }
 
   #view(batch: PulledBatch): MessageExt[] {

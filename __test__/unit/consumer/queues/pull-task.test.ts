@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import Long from 'long'
 import { ConnectionError, MessagesExpiredError } from '../../../../ts/index.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
+import { recordsAt } from '../../helpers/records.js'
 import { MASTER, SLAVE, ScriptedQueue, emptyPull, hang } from '../../helpers/scripted-queue.js'
 
 describe('a slave that lags behind', () => {
@@ -30,6 +32,53 @@ describe('a slave that lags behind', () => {
     await queue.pass(1_000)
     assert.deepEqual([queue.lastPull.address, queue.pulledOffset], [MASTER, 11])
   })
+})
+
+describe('a pull that streams', () => {
+  const part = (offset: number) => ({ ...emptyPull(0, 'FOUND', offset + 1), messages: recordsAt([offset]) })
+
+  it('delivers its parts without further requests, and the next pull continues behind them', async t => {
+    await using queue = await new ScriptedQueue(t).start()
+    await queue.deliver([10])
+    const pull = queue.lastPull
+    for (const offset of [11, 12]) pull.stream(part(offset))
+    assert.deepEqual([queue.received, queue.lastPull], [[10, 11, 12], pull])
+    pull.fail(new ConnectionError('reset', MASTER))
+    await queue.pass(0)
+    await queue.pass(1_000)
+    assert.equal(queue.pulledOffset, 13)
+  })
+
+  it('is abandoned by a suspended consumer, which then skips nothing', async t => {
+    await using queue = await new ScriptedQueue(t).start()
+    await queue.deliver([10])
+    const pull = queue.lastPull
+    queue.consumer.suspend()
+    pull.stream(part(11))
+    queue.consumer.resume()
+    await queue.pass(1_000)
+    pull.stream(part(12))
+    assert.deepEqual([queue.received, queue.pulledOffset], [[10], 11])
+  })
+})
+
+describe('a consumer that is behind', () => {
+  for (const [options, behind, count] of [
+    [{}, 5, 32],
+    [{}, 100, 100],
+    [{}, 10_000, 512],
+    [{ pullThresholdForQueue: 100 }, 10_000, 99],
+    [{ pullBatchSize: 32 }, 10_000, 32],
+    [{ pullInterval: 1 }, 10_000, 32]
+  ] as const) {
+    it(`by ${behind} messages asks for ${count} with ${JSON.stringify(options)}`, async t => {
+      await using queue = await new ScriptedQueue(t, options).start(hang)
+      await queue.deliver([10], { maxOffset: Long.fromNumber(11 + behind) })
+      await queue.pass(1)
+      const { queueOffset, maxMsgNums, sysFlag } = queue.lastPull.extFields
+      assert.deepEqual([queueOffset, maxMsgNums, Boolean(Number(sysFlag) & 0x100)], [11, count, count > 32])
+    })
+  }
 })
 
 describe('expired messages', () => {

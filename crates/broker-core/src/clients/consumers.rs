@@ -189,6 +189,11 @@ impl ConsumerManager {
         self.groups.read().get(group).is_some_and(|info| !info.is_clustering())
     }
 
+    /// Whether a member of the group has registered over this very connection.
+    pub(crate) fn is_member(&self, group: &str, connection: &dyn ClientChannel) -> bool {
+        self.groups.read().get(group).is_some_and(|info| info.channels.contains_key(&connection.id()))
+    }
+
     /// Client ids of the group's members; empty when none is connected.
     pub fn client_ids(&self, group: &str) -> Vec<String> {
         let groups = self.groups.read();

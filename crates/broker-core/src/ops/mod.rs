@@ -12,6 +12,7 @@ pub mod pop_ack;
 mod pop_check;
 pub mod pop_hold;
 pub mod pull;
+mod pull_backlog;
 mod pull_check;
 pub mod pull_hold;
 pub mod recall;

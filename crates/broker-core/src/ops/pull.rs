@@ -59,7 +59,7 @@ impl PullRequest<'_> {
 }
 
 /// The result of a pull. Its records are in the caller's buffer.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Pulled {
     /// The response code.
     pub code: i32,
@@ -67,35 +67,73 @@ pub struct Pulled {
     pub status: &'static str,
     /// Offsets and flags.
     pub header: PullMessageResponseHeader,
+    /// How many messages were read.
+    pub count: usize,
+    /// The pull stays held, and gets at least one more result.
+    pub is_partial: bool,
 }
 
-/// Reads once. Only the first attempt of a pull commits its offset.
+/// Receives the results of a pull that had to wait, and their records: any number of partial ones, then the last.
+pub type OnPulled = Box<dyn FnMut(Result<Pulled, Refusal>, &[u8]) + Send>;
+
+/// A pull with [`pull_sys_flag::CATCH_UP`] may get this many times the usual count. The limit in bytes stays.
+const CATCH_UP_FACTOR: usize = 16;
+
+/// A pull that may be read.
+pub(super) struct Accepted {
+    pub(super) permitted: Permitted,
+    /// The offset of a reset, which the pull gets instead of messages.
+    pub(super) reset: Option<i64>,
+}
+
+/// Checks a new pull, and commits its offset. This happens in the order of the connection's requests, wherever the pull is read.
+pub(super) fn accept(core: &Core, pull: &PullRequest<'_>) -> Result<Accepted, Refusal> {
+    let (asked, offsets) = (&pull.header, &core.meta.offsets);
+    let permitted = check_pull(core, asked, pull.is_lite, pull.peer)?;
+    let reset = offsets.take_reset(&asked.consumer_group, &asked.topic, asked.queue_id, asked.queue_offset);
+    if reset.is_none()
+        && pull.has_flag(pull_sys_flag::COMMIT_OFFSET)
+        && let Some(commit) = asked.commit_offset
+    {
+        offsets.commit(&asked.consumer_group, &asked.topic, asked.queue_id, commit);
+    }
+    Ok(Accepted { permitted, reset })
+}
+
+/// Checks and reads a pull that has waited since it was accepted.
+pub(super) fn read_again(
+    core: &Core,
+    pull: &PullRequest<'_>,
+    max_bytes: usize,
+    records: &mut Vec<u8>,
+) -> Result<Pulled, Refusal> {
+    let asked = &pull.header;
+    let permitted = check_pull(core, asked, pull.is_lite, pull.peer)?;
+    let reset = core.meta.offsets.announce_reset(&asked.consumer_group, &asked.topic, asked.queue_id);
+    read_queue(core, pull, &Accepted { permitted, reset }, max_bytes, records)
+}
+
+/// Reads once.
 pub(super) fn read_queue(
     core: &Core,
     pull: &PullRequest<'_>,
-    is_first: bool,
+    Accepted { permitted, reset }: &Accepted,
     max_bytes: usize,
     records: &mut Vec<u8>,
-) -> Result<(Pulled, Permitted), Refusal> {
+) -> Result<Pulled, Refusal> {
     let (asked, offsets) = (&pull.header, &core.meta.offsets);
-    let permitted = check_pull(core, asked, pull.is_lite, pull.peer)?;
     let (group, topic, queue_id, offset) = (&*asked.consumer_group, &*asked.topic, asked.queue_id, asked.queue_offset);
-    let (max_count, filter) = (
-        usize::try_from(asked.max_msg_nums).unwrap_or_default(),
-        permitted.subscription.filter().map(|filter| filter as _),
-    );
+    let factor = if pull.has_flag(pull_sys_flag::CATCH_UP) { CATCH_UP_FACTOR } else { 1 };
+    let count_limit = core.store.config().max_transfer_count.saturating_mul(factor);
+    let max_count = usize::try_from(asked.max_msg_nums).unwrap_or_default().min(count_limit);
+    let filter = permitted.subscription.filter().map(|filter| filter as _);
     let began_ms = core.clock.now_ms();
     records.clear();
     let mut result = core
         .store
         .get_before(core.waiters.confirmed(), topic, queue_id, offset, max_count, max_bytes, filter, records)
         .map_err(store_error)?;
-    let reset = if is_first {
-        offsets.take_reset(group, topic, queue_id, offset)
-    } else {
-        offsets.announce_reset(group, topic, queue_id)
-    };
-    let (code, status) = if let Some(reset) = reset {
+    let (code, status) = if let Some(reset) = *reset {
         records.clear();
         result.next_begin_offset = reset;
         (response_code::PULL_OFFSET_MOVED, "OFFSET_RESET")
@@ -110,12 +148,6 @@ pub(super) fn read_queue(
                 let (topic, group, count) = (topic.to_owned(), group.to_owned(), result.min_offset - offset);
                 core.meta.config().events.emit(BrokerEvent::MessagesExpired { topic, group, count });
             }
-        }
-        if is_first
-            && pull.has_flag(pull_sys_flag::COMMIT_OFFSET)
-            && let Some(commit) = asked.commit_offset
-        {
-            offsets.commit(group, topic, queue_id, commit);
         }
         match outcome(&result, offset) {
             // A slave may lack what the master has, so only the master moves an offset.
@@ -143,7 +175,7 @@ pub(super) fn read_queue(
         group_sys_flag: Some(permitted.group_sys_flag),
         forbidden_type: None,
     };
-    Ok((Pulled { code, status, header }, permitted))
+    Ok(Pulled { code, status, header, count: result.count, is_partial: false })
 }
 
 /// Response code and remark of a get (`PullMessageProcessor#composeResponseHeader`).

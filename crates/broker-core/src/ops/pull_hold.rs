@@ -7,17 +7,18 @@ use std::time::Duration;
 use rocketmq_codec::header::pull_sys_flag;
 use rocketmq_codec::{Refusal, response_code};
 
-use super::pull::{PullRequest, Pulled, read_queue};
+use super::pull::{OnPulled, PullRequest, Pulled, accept, read_again, read_queue};
+use super::pull_backlog::{is_backlog, read_backlog};
 use super::pull_check::Permitted;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 use crate::pipeline::delivery::store_error;
 use crate::pipeline::waiters::{Interest, NotWaiting, Waiter};
 
-/// Receives the result of a held pull, and its records.
-pub type OnPulled = Box<dyn FnOnce(Result<Pulled, Refusal>, &[u8]) + Send>;
+/// How long after its arrival a pull may stream. The next pull commits the group's offset, which should not lag by much more.
+const STREAM_TIME: Duration = Duration::from_millis(500);
 
-/// Pulls at most about `max_bytes` into `records`. Returns `None` if the pull is held; the callback that `later` creates gets the result then.
+/// Pulls at most about `max_bytes` into `records`. Returns `None` if the pull is held or read by another thread; the callback that `later` creates gets the result then.
 pub fn pull_or_hold(
     core: &Arc<Core>,
     channel: &Arc<dyn ClientChannel>,
@@ -26,14 +27,21 @@ pub fn pull_or_hold(
     records: &mut Vec<u8>,
     later: impl FnOnce() -> OnPulled,
 ) -> Result<Option<Pulled>, Refusal> {
-    let (pulled, Permitted { topic, subscription, .. }) = read_queue(core, &request, true, max_bytes, records)?;
+    let accepted = accept(core, &request)?;
+    if accepted.reset.is_none() && is_backlog(core, &request) {
+        let is_queued = read_backlog(core, channel, request, later);
+        return if is_queued { Ok(None) } else { Err(overload("too many pulls wait for the disk")) };
+    }
+    let pulled = read_queue(core, &request, &accepted, max_bytes, records)?;
+    let Permitted { topic, subscription, .. } = accepted.permitted;
     if pulled.code != response_code::PULL_NOT_FOUND || !request.has_flag(pull_sys_flag::SUSPEND) {
         return Ok(Some(pulled));
     }
     let (config, asked) = (core.meta.config(), &request.header);
     let hold_ms =
         if config.long_polling_enable { asked.suspend_timeout_millis } else { config.short_polling_time_mills };
-    let deadline = core.clock.uptime().saturating_add(Duration::from_millis(hold_ms.try_into().unwrap_or_default()));
+    let now = core.clock.uptime();
+    let deadline = now.saturating_add(Duration::from_millis(hold_ms.try_into().unwrap_or_default()));
     let queue = topic.queue(&core.store, asked.queue_id).map_err(store_error)?;
     let interest = Interest {
         channel: Arc::clone(channel),
@@ -42,11 +50,16 @@ pub fn pull_or_hold(
         offset: asked.queue_offset,
         deadline,
     };
-    let held =
-        HeldPull { core: Arc::downgrade(core), request: request.into_owned(), interest, deadline, respond: later() };
+    // A proxy forwards the flag but only one response. It is no member of the group.
+    let streams = request.has_flag(pull_sys_flag::STREAM)
+        && core.meta.is_master()
+        && core.clients.consumers.is_member(&asked.consumer_group, &**channel);
+    let credit = streams.then(|| Credit { until: now + STREAM_TIME, bytes: core.store.config().max_transfer_bytes });
+    let request = request.into_owned();
+    let held = HeldPull { core: Arc::downgrade(core), request, interest, deadline, credit, respond: later() };
     match core.waiters.wait(&core.store, &queue, Box::new(held)) {
         Ok(()) => Ok(None),
-        Err((held, NotWaiting::Arrived)) => Ok(Some(read_queue(core, &held.request, false, max_bytes, records)?.0)),
+        Err((held, NotWaiting::Arrived)) => read_again(core, &held.request, max_bytes, records).map(Some),
         Err((_, NotWaiting::Full)) => Err(overload("too many pulls are held")),
     }
 }
@@ -56,7 +69,36 @@ struct HeldPull {
     request: PullRequest<'static>,
     interest: Interest,
     deadline: Duration,
+    /// `None` unless it streams.
+    credit: Option<Credit>,
     respond: OnPulled,
+}
+
+/// What a streaming pull has left, besides the count in its header.
+struct Credit {
+    until: Duration,
+    bytes: usize,
+}
+
+impl HeldPull {
+    /// Whether the pull stays held after it has delivered these messages. If so, it moves behind them.
+    fn spend_credit(&mut self, Pulled { code, header, count, .. }: &Pulled, bytes: usize, now: Duration) -> bool {
+        let (asked, count) = (&mut self.request.header, i32::try_from(*count).unwrap_or(i32::MAX));
+        let Some(credit) = &mut self.credit else { return false };
+        let is_at_end = *code == response_code::SUCCESS && header.next_begin_offset == header.max_offset;
+        if !is_at_end || count >= asked.max_msg_nums || bytes >= credit.bytes || now >= credit.until {
+            return false;
+        }
+        credit.bytes -= bytes;
+        asked.max_msg_nums -= count;
+        self.wait_from(header.next_begin_offset);
+        true
+    }
+
+    fn wait_from(&mut self, offset: i64) {
+        self.request.header.queue_offset = offset;
+        (self.interest.offset, self.interest.deadline) = (offset, self.deadline);
+    }
 }
 
 impl Waiter for HeldPull {
@@ -75,12 +117,20 @@ impl Waiter for HeldPull {
             (self.interest.offset, self.interest.deadline) = (i64::MAX, now);
             Err(overload("the connection takes no more"))
         } else {
-            match read_queue(&core, &self.request, false, usize::MAX, records).map(|(pulled, _)| pulled) {
+            match read_again(&core, &self.request, usize::MAX, records) {
                 // Nothing of what arrived matches the subscription.
                 Ok(pulled) if pulled.code == response_code::PULL_RETRY_IMMEDIATELY => {
-                    self.request.header.queue_offset = pulled.header.next_begin_offset;
-                    (self.interest.offset, self.interest.deadline) = (pulled.header.next_begin_offset, self.deadline);
+                    self.wait_from(pulled.header.next_begin_offset);
                     Ok(pulled)
+                }
+                Ok(pulled) if self.spend_credit(&pulled, records.len(), now) => {
+                    (self.respond)(Ok(Pulled { is_partial: true, ..pulled.clone() }), records);
+                    Ok(Pulled {
+                        code: response_code::PULL_NOT_FOUND,
+                        status: "OFFSET_OVERFLOW_ONE",
+                        count: 0,
+                        ..pulled
+                    })
                 }
                 // What arrived is not confirmed yet.
                 Ok(pulled)

@@ -1,6 +1,7 @@
 //! The path of messages into the store, and from there to whoever waits for them.
 
 pub(crate) mod acks;
+pub(crate) mod backlog_readers;
 pub(crate) mod batch;
 pub(crate) mod delivery;
 pub(crate) mod failure;

@@ -109,6 +109,7 @@ fn assemble(
         timers,
         checkpoints,
         pop_locks: PopLocks::default(),
+        backlog_readers: Arc::default(),
         latest_ends: LatestEnds::default(),
         broker_properties: ArcSwap::from_pointee(BrokerProperties::new(
             &config.region_id,

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use rocketmq_broker_core::ops::pull::{PullRequest, Pulled};
-use rocketmq_broker_core::ops::pull_hold::{OnPulled, pull_or_hold};
+use rocketmq_broker_core::ops::pull::{OnPulled, PullRequest, Pulled};
+use rocketmq_broker_core::ops::pull_hold::pull_or_hold;
 use rocketmq_broker_core::stats::measures::ResponseMode;
-use rocketmq_codec::{Command, FrameWriter, Head, Refusal, SerializeType, request_code};
+use rocketmq_codec::{Command, FLAG_PARTIAL, FLAG_RESPONSE, FrameWriter, Head, Refusal, SerializeType, request_code};
 use rocketmq_remoting::reply::{Handled, header};
 
 use super::context::Call;
@@ -31,9 +31,11 @@ pub(super) fn pull_message(mut call: Call<'_>) -> Handled {
         let connection = Arc::clone(connection);
         let measured = core.stats.measures.clone().map(|measures| (measures, core.clock.clone(), core.clock.uptime()));
         Box::new(move |result, records| {
-            if let Some((measures, clock, since)) = measured {
+            if let Some((measures, clock, since)) = &measured
+                && !result.as_ref().is_ok_and(|pulled| pulled.is_partial)
+            {
                 let response = result.as_ref().map_or_else(|refusal| refusal.code, |pulled| pulled.code);
-                measures.served(&[(code, response, ResponseMode::Held)], clock.uptime() - since);
+                measures.served(&[(code, response, ResponseMode::Held)], clock.uptime() - *since);
             }
             let mut frame = Vec::with_capacity(records.len() + 512);
             if let Err(refusal) =
@@ -41,7 +43,7 @@ pub(super) fn pull_message(mut call: Call<'_>) -> Handled {
             {
                 refusal.write(&mut frame, serialize_type, opaque);
             }
-            connection.send(&frame);
+            connection.send_coalesced(&frame);
         })
     };
     let pulled = pull_or_hold(core, channel, pull, max_bytes, &mut session.records, later)?;
@@ -55,7 +57,8 @@ fn write_pulled(
     opaque: i32,
     out: &mut Vec<u8>,
 ) -> Handled {
-    let head = Head { remark: Some(pulled.status), ..Head::response(pulled.code, opaque) };
+    let flag = if pulled.is_partial { FLAG_RESPONSE | FLAG_PARTIAL } else { FLAG_RESPONSE };
+    let head = Head { flag, remark: Some(pulled.status), ..Head::response(pulled.code, opaque) };
     let mut frame = FrameWriter::begin(out, serialize_type, head);
     frame.header(&pulled.header);
     frame.begin_body().extend_from_slice(records);

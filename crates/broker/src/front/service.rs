@@ -8,7 +8,7 @@ use rocketmq_broker_core::ops::heartbeat::forget_clients;
 use rocketmq_broker_core::stats::measures::{ResponseMode, Served};
 use rocketmq_codec::{Command, request_code, response_code};
 use rocketmq_remoting::reply::Handled;
-use rocketmq_remoting::{Acceptance, Burst, CloseKind, Connection, Service};
+use rocketmq_remoting::{Acceptance, Burst, CloseKind, Connection, Service, coalescing};
 
 use super::channel::RemotingChannel;
 use super::context::{Call, Front, Session};
@@ -67,7 +67,7 @@ impl Service for Front {
     }
 
     fn after_burst(&self, _: &Arc<Connection>, session: &mut Session) {
-        self.core.waiters.wake_arrived(&mut session.records);
+        coalescing(|| self.core.waiters.wake_arrived(&mut session.records));
     }
 
     fn acceptance(&self, change: Acceptance) {

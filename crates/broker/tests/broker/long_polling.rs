@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::support::{Peer, TestBroker, pull_fields, until};
+use crate::support::{Peer, TestBroker, pull_fields, send_fields, until};
 use rocketmq_broker::MetricsExporterType;
-use rocketmq_codec::{request_code, response_code};
+use rocketmq_codec::{FLAG_PARTIAL, request_code, response_code};
 use rocketmq_env::VirtualClock;
 
 /// Sends a pull that may be held and returns without waiting for its answer.
@@ -46,6 +46,26 @@ fn one_message_wakes_all_who_wait_for_its_queue() {
     producer.send("T", 0, b"second", "");
     for consumer in &mut consumers {
         assert_eq!(consumer.receive().records().len(), 1);
+    }
+}
+
+#[test]
+fn sends_of_one_read_wake_the_pulls_of_many_connections_and_queues() {
+    let server = TestBroker::start();
+    let mut producer = server.connect();
+    producer.update_topic("T", "4", "4");
+    let queue_ids = ["0", "1", "2", "3"];
+    let mut consumers: Vec<_> = (0..40).map(|_| server.connect()).collect();
+    for consumer in &mut consumers {
+        queue_ids.iter().for_each(|queue_id| pull_and_wait(consumer, queue_id, "0", "*", "60000"));
+    }
+    let send = |queue_id| producer.frame(request_code::SEND_MESSAGE_V2, &send_fields("T", queue_id, ""), b"m");
+    let sends = queue_ids.map(send).concat();
+    producer.write(&sends);
+    for consumer in &mut consumers {
+        let mut woken = queue_ids.map(|_| consumer.receive().records()[0].queue_id);
+        woken.sort_unstable();
+        assert_eq!(woken, [0, 1, 2, 3]);
     }
 }
 
@@ -132,4 +152,36 @@ fn a_pull_carries_the_offset_to_commit() {
     consumer.call(request_code::PULL_MESSAGE, &fields, &[]);
     let asked = [("consumerGroup", "CG"), ("topic", "T"), ("queueId", "0")];
     assert_eq!(consumer.call(request_code::QUERY_CONSUMER_OFFSET, &asked, &[]).number("offset"), 41);
+}
+
+#[test]
+fn a_members_pull_streams_until_its_count_or_its_time_is_used_up() {
+    let clock = Arc::new(VirtualClock::new(1_700_000_000_000));
+    let server = TestBroker::start_with(clock.clone(), |_| {});
+    let (mut producer, mut consumer) = (server.connect(), server.connect());
+    producer.update_topic("T", "1", "1");
+    let hold = |consumer: &mut Peer, offset: &str| {
+        let frame =
+            consumer.frame(request_code::PULL_MESSAGE, &pull_fields("T", "0", offset, "*", "518", "60000"), &[]);
+        consumer.write(&frame);
+        consumer.call(request_code::GET_MAX_OFFSET, &[("topic", "T"), ("queueId", "0")], &[]);
+    };
+    // The offset of the message that a send brings, and whether the pull stays held.
+    let mut deliver = |consumer: &mut Peer| {
+        producer.send("T", 0, b"m", "");
+        let response = consumer.receive();
+        (response.records()[0].queue_offset, response.flag & FLAG_PARTIAL != 0)
+    };
+    hold(&mut consumer, "0");
+    assert_eq!(deliver(&mut consumer), (0, false), "a proxy is no member");
+
+    consumer.heartbeat("member", "CG", "T");
+    hold(&mut consumer, "1");
+    for offset in 1..=32 {
+        assert_eq!(deliver(&mut consumer), (offset, offset < 32));
+    }
+    hold(&mut consumer, "33");
+    assert_eq!(deliver(&mut consumer), (33, true));
+    clock.advance(Duration::from_millis(500));
+    assert_eq!(deliver(&mut consumer), (34, false));
 }

@@ -2,7 +2,9 @@
 
 use std::borrow::Cow;
 
-use super::{ExtFields, FLAG_ONEWAY, FLAG_RESPONSE, FrameError, PREFIX_BYTES, SerializeType, json_header};
+use super::{
+    ExtFields, FLAG_ONEWAY, FLAG_PARTIAL, FLAG_RESPONSE, FrameError, PREFIX_BYTES, SerializeType, json_header,
+};
 use crate::bytes::Reader;
 use crate::header::{Header, HeaderError};
 
@@ -61,6 +63,11 @@ impl<'a> Command<'a> {
     /// Whether this request wants no answer.
     pub fn is_oneway(&self) -> bool {
         self.flag & FLAG_ONEWAY != 0
+    }
+
+    /// Whether more responses to the same request follow this one.
+    pub fn is_partial(&self) -> bool {
+        self.flag & FLAG_PARTIAL != 0
     }
 
     /// The typed header of this command.

@@ -23,6 +23,10 @@ pub const FLAG_RESPONSE: i32 = 1;
 /// Flag bit of a request that wants no response.
 pub const FLAG_ONEWAY: i32 = 2;
 
+/// Flag bit of a response that more responses to the same request follow. Ours: only a request that asks for it gets one
+/// ([`pull_sys_flag::STREAM`](crate::header::pull_sys_flag::STREAM)).
+pub const FLAG_PARTIAL: i32 = 0x40;
+
 /// Bytes before the header: total length, then serialize type and header length.
 const PREFIX_BYTES: usize = 8;
 

@@ -16,6 +16,10 @@ pub mod pull_sys_flag {
     pub const CLASS_FILTER: i32 = 0x8;
     /// A lite pull consumer asks.
     pub const LITE_PULL_MESSAGE: i32 = 0x10;
+    /// Ours, which Apache's broker ignores: the consumer is behind, and takes more messages than the broker's usual count.
+    pub const CATCH_UP: i32 = 0x100;
+    /// Ours, which Apache's broker ignores: a held pull may deliver its count of messages in several responses, as they arrive.
+    pub const STREAM: i32 = 0x200;
 }
 
 headers! {

@@ -1,6 +1,7 @@
 //! One TCP connection, the same for both ends: bursts in, coalesced writes out.
 
 mod accepted;
+mod coalesce;
 mod drive;
 
 use std::io;
@@ -21,6 +22,7 @@ use crate::close::{CloseKind, CloseReason};
 use crate::input::KEEP_BYTES;
 use crate::tls::TlsSession;
 pub use accepted::Trust;
+pub use coalesce::coalescing;
 
 /// What one connection may cost.
 #[derive(Debug, Clone, Copy)]
@@ -211,8 +213,7 @@ impl Connection {
                 Ok(count) => written = count,
                 Err(error) => {
                     drop(outbound);
-                    self.close_as(CloseKind::IoError, &format!("{WRITE_FAILED}: {error}"));
-                    return;
+                    return self.write_failed(&error);
                 }
             }
         }
@@ -243,12 +244,20 @@ impl Connection {
 
     /// The same through TLS. Records are encrypted in the order in which they go to the socket, hence under the lock.
     fn send_encrypted(&self, frames: &[u8]) {
-        let sent = self.encrypt_and_write(|tls, out| tls.encrypt(frames, out));
-        match sent {
+        self.after_write(self.encrypt_and_write(|tls, out| tls.encrypt(frames, out)));
+    }
+
+    /// Leaves to the event loop what a write did not finish.
+    fn after_write(&self, is_complete: io::Result<bool>) {
+        match is_complete {
             Ok(true) => {}
             Ok(false) => self.changed.notify_one(),
-            Err(error) => self.close_as(CloseKind::IoError, &format!("{WRITE_FAILED}: {error}")),
+            Err(error) => self.write_failed(&error),
         }
+    }
+
+    fn write_failed(&self, error: &io::Error) {
+        self.close_as(CloseKind::IoError, &format!("{WRITE_FAILED}: {error}"));
     }
 
     /// Puts what `encrypt` appends behind what waits, and writes as far as the socket takes it. Whether nothing is left.
@@ -257,10 +266,15 @@ impl Connection {
         encrypt: impl FnOnce(&mut TlsSession, &mut Vec<u8>) -> io::Result<()>,
     ) -> io::Result<bool> {
         let mut outbound = self.outbound.lock();
-        let Outbound { bytes, taken, tls: Some(tls) } = &mut *outbound else { return Ok(true) };
+        let Outbound { bytes, tls: Some(tls), .. } = &mut *outbound else { return Ok(true) };
         let before = bytes.len();
         encrypt(tls, bytes)?;
         self.outbound_bytes.fetch_add(bytes.len() - before, Ordering::AcqRel);
+        self.write_outbound(&mut outbound)
+    }
+
+    /// Writes what waits as far as the socket takes it, unless the event loop is writing. Whether nothing is left.
+    fn write_outbound(&self, Outbound { bytes, taken, .. }: &mut Outbound) -> io::Result<bool> {
         if !*taken {
             let written = self.write_some(bytes)?;
             bytes.drain(..written);

@@ -1,0 +1,67 @@
+//! Responses that one event causes for many waiting requests, written with one system call for each connection.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use super::Connection;
+
+/// With more bytes than this, a system call is cheap beside the copy.
+const FLUSH_BYTES: usize = 64 * 1024;
+/// Bounds the search for a connection, and how long the first response waits.
+const MAX_CONNECTIONS: usize = 32;
+
+thread_local! {
+    /// The connections with bytes that this thread has yet to write; `None` outside [`coalescing`].
+    static UNWRITTEN: RefCell<Option<Vec<Arc<Connection>>>> = const { RefCell::new(None) };
+}
+
+/// Writes when dropped, so that a panic leaves no bytes behind.
+struct Scope(Option<Vec<Arc<Connection>>>);
+
+impl Drop for Scope {
+    fn drop(&mut self) {
+        UNWRITTEN.replace(self.0.take()).into_iter().flatten().for_each(|connection| connection.write_buffered());
+    }
+}
+
+/// Runs `work`, and then writes what it passed to [`Connection::send_coalesced`] on this thread. The peer is woken once too.
+pub fn coalescing(work: impl FnOnce()) {
+    let _scope = Scope(UNWRITTEN.replace(Some(Vec::new())));
+    work();
+}
+
+impl Connection {
+    /// As [`send`](Connection::send), and in order with it, but inside [`coalescing`] the write may wait for the end of that.
+    pub fn send_coalesced(self: &Arc<Self>, frames: &[u8]) {
+        UNWRITTEN.with_borrow_mut(|unwritten| {
+            let can_wait = self.is_open() && self.outbound_bytes() + frames.len() < FLUSH_BYTES;
+            let Some(unwritten) = unwritten.as_mut().filter(|_| can_wait) else { return self.send(frames) };
+            if let Err(error) = self.buffer(frames) {
+                return self.write_failed(&error);
+            }
+            if !unwritten.iter().any(|known| Arc::ptr_eq(known, self)) {
+                if unwritten.len() == MAX_CONNECTIONS {
+                    unwritten.drain(..).for_each(|connection| connection.write_buffered());
+                }
+                unwritten.push(Arc::clone(self));
+            }
+        });
+    }
+
+    fn buffer(&self, frames: &[u8]) -> std::io::Result<()> {
+        let outbound = &mut *self.outbound.lock();
+        let before = outbound.bytes.len();
+        match &mut outbound.tls {
+            Some(tls) => tls.encrypt(frames, &mut outbound.bytes)?,
+            None => outbound.bytes.extend_from_slice(frames),
+        }
+        self.outbound_bytes.fetch_add(outbound.bytes.len() - before, Ordering::AcqRel);
+        Ok(())
+    }
+
+    fn write_buffered(&self) {
+        let written = self.write_outbound(&mut self.outbound.lock());
+        self.after_write(written);
+    }
+}
