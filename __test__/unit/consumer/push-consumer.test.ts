@@ -17,6 +17,9 @@ import { range, recordsAt } from '../helpers/records.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
+/** Our own bit of a pull's system flag. */
+const STREAM = 0x200
+
 const OPTIONS: PushConsumerInit = { namesrvAddr: '127.0.0.1:9876', consumerGroup: 'cg', instanceName: 'me' }
 
 interface Fixture {
@@ -256,7 +259,7 @@ describe('a pull', () => {
       queueId: 0,
       queueOffset: 100,
       maxMsgNums: 32,
-      sysFlag: 3,
+      sysFlag: 3 | STREAM,
       commitOffset: 100,
       suspendTimeoutMillis: 15_000,
       subscription: undefined,
@@ -278,7 +281,7 @@ describe('a pull', () => {
     next.answer({ code: 19, nextBeginOffset: Long.fromNumber(103) })
     await settle()
     const { commitOffset, sysFlag } = remoting.pulls[3]!.extFields
-    assert.deepEqual([commitOffset, sysFlag], [103, 3])
+    assert.deepEqual([commitOffset, sysFlag], [103, 3 | STREAM])
     await consumer.shutdown()
   })
 
@@ -340,7 +343,7 @@ describe('a pull', () => {
       remoting.pulls.map(pull => pull.address),
       ['master:1', 'slave:1', 'master:1']
     )
-    assert.equal(remoting.pulls[1]!.extFields['sysFlag'], 2)
+    assert.equal(remoting.pulls[1]!.extFields['sysFlag'], 2 | STREAM)
     await consumer.shutdown()
   })
 })
