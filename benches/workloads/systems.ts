@@ -7,7 +7,7 @@ import { OwnedProcess, TemporaryDirectory } from '../../__test__/interop/helpers
 import { freePort } from '../../__test__/interop/helpers/ports.js'
 import { until } from '../../__test__/interop/helpers/until.js'
 import { type BenchServer, createTopic, startApache, startNative } from '../e2e/servers.js'
-import { npmPackage } from '../npm-package.js'
+import { installPackages } from '../install-packages.js'
 import { Load } from './load.js'
 
 /** The systems by their names on the command line, with their titles. */
@@ -95,7 +95,7 @@ const SERVERS: Record<SystemName, () => Promise<Server>> = {
   apache: async () => rocketmq(await startApache(), nameServer => Load.java(nameServer)),
   mixed: async () => rocketmq(await startApache(), ourClient),
   async nats() {
-    const client = await npmPackage('nats', '2.29.3')
+    const client = await installPackages('nats@2.29.3')
     const server = await program('nats-server', (port, path) => ['-a', '127.0.0.1', '-p', port, '-js', '-sd', path])
     return { ...server, startLoad: async () => Load.node('nats', server.address, client) }
   },

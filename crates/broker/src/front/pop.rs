@@ -46,7 +46,7 @@ pub(super) fn pop_message(mut call: Call<'_>) -> Handled {
             if let Err(refusal) = response.write(result, records, &mut frame) {
                 refusal.write(&mut frame, response.serialize_type, response.opaque);
             }
-            connection.send(&frame);
+            connection.send_coalesced(&frame);
         })
     };
     let result = pop_or_hold(core, channel, pop, &mut session.records, later).transpose();
