@@ -47,7 +47,7 @@ const SECURITY_FLAGS = {
 const NOTES = `
 Messages, offsets and topics are kept in the data directory, in Apache's format;
 the same directory brings them back. Options win over the file given with -c.
-Ctrl-C answers what is under way, flushes, and says what was done; a second one
+Ctrl-C finishes the requests in flight, flushes, and prints a summary; a second one
 exits at once. SIGTERM and a terminal that is closed (SIGHUP) do the same. When
 its output cannot be written any more, the broker goes on.`
 
@@ -121,7 +121,7 @@ async function run(options: Options): Promise<void> {
   greet(server, nameServer, page, secure)
   log.show()
   await untilStopped(stop)
-  print(`stopping (${stop.reason}): answering what is under way, flushing`)
+  print(`stopping (${stop.reason}): finishing the requests in flight, flushing`)
   await page?.close()
   for (const line of farewell(await server.shutdown())) print(line)
 }

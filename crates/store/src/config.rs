@@ -23,52 +23,50 @@ pub struct StoreConfig {
     pub root: PathBuf,
     /// `storePathCommitLog`: the directory of the commit log. Default: `commitlog` in `storePathRootDir`.
     pub commit_log_dir: PathBuf,
-    /// `mappedFileSizeCommitLog`: length of a commit log file, in bytes. Default: `1073741824`.
+    /// `mappedFileSizeCommitLog`: the size of a commit log file, in bytes. Default: `1073741824`.
     pub commit_log_segment_bytes: u64,
-    /// `mappedFileSizeConsumeQueue`: length of a consume queue file, in bytes, rounded up to units of 20. Default:
-    /// `6000000`.
+    /// `mappedFileSizeConsumeQueue`: the size of a consume queue file, in bytes, rounded up to a multiple of 20.
+    /// Default: `6000000`.
     pub consume_queue_segment_bytes: u64,
-    /// `enableConsumeQueueExt`: the store also writes tags code and store time of each message to ext files. Without
-    /// them, a get by tags returns all messages that have theirs there, and the consumer filters. Default: `false`.
+    /// `enableConsumeQueueExt`: also writes each message's tag hash and store time to ext files. If disabled, the
+    /// broker cannot filter existing ext entries by tag, and leaves that to the consumer. Default: `false`.
     pub enable_consume_queue_ext: bool,
-    /// `mappedFileSizeConsumeQueueExt`: length of an ext file, in bytes. Default: `50331648`.
+    /// `mappedFileSizeConsumeQueueExt`: the size of an ext file, in bytes. Default: `50331648`.
     pub consume_queue_ext_segment_bytes: u64,
     /// How many consume queue files are open at once, default 512, at most an eighth of the files that the process may have open:
     /// there may be more of them. Apache maps them all.
     pub max_open_consume_queue_files: usize,
-    /// `flushDiskType`: a send is acknowledged when the message is in the page cache, or with `SYNC_FLUSH` when it is
-    /// on disk. Default: `ASYNC_FLUSH`.
+    /// `flushDiskType`: `ASYNC_FLUSH` acknowledges a send once it is in the page cache, `SYNC_FLUSH` once it is on
+    /// disk. Default: `ASYNC_FLUSH`.
     pub flush_disk_type: FlushDiskType,
-    /// `flushIntervalCommitLog`: time between two flushes of the commit log when nobody waits for one, in milliseconds.
-    /// Default: `500`.
+    /// `flushIntervalCommitLog`: the interval of background commit log flushes, in milliseconds. Default: `500`.
     pub flush_interval_commit_log: Duration,
-    /// `flushIntervalConsumeQueue`: time between two writes of the consume queues, in milliseconds. Default: `1000`.
+    /// `flushIntervalConsumeQueue`: the interval at which consume queues are written, in milliseconds. Default: `1000`.
     pub flush_interval_consume_queue: Duration,
-    /// `flushConsumeQueueThoroughInterval`: time between two fsyncs of the consume queues, in milliseconds; the
-    /// checkpoint moves over them then. Default: `60000`.
+    /// `flushConsumeQueueThoroughInterval`: the interval at which consume queues are fsynced and the checkpoint
+    /// advances, in milliseconds. Default: `60000`.
     pub flush_consume_queue_thorough_interval: Duration,
-    /// `maxMessageSize`: the largest body, in bytes; a whole record may have 64 KiB more. Default: `4194304`.
+    /// `maxMessageSize`: the maximum body size, in bytes. A whole record may be 64 KiB larger. Default: `4194304`.
     pub max_message_bytes: usize,
-    /// `maxTransferBytesOnMessageInMemory`: how many bytes a pull returns at most, but always one message. Default:
+    /// `maxTransferBytesOnMessageInMemory`: the maximum bytes per pull. At least one message is returned. Default:
     /// `262144`.
     pub max_transfer_bytes: usize,
-    /// `maxTransferCountOnMessageInMemory`: how many messages a pull returns at most. Default: `32`.
+    /// `maxTransferCountOnMessageInMemory`: the maximum number of messages per pull. Default: `32`.
     pub max_transfer_count: usize,
-    /// `maxFilterMessageSize`: how many bytes of consume queue units a pull with a filter looks through. Default:
-    /// `16000`.
+    /// `maxFilterMessageSize`: the maximum bytes of consume queue entries that a filtered pull scans. Default: `16000`.
     pub max_filter_message_bytes: usize,
-    /// `messageDelayLevel`: the delays of the levels 1, 2, ... of messages, separated by one blank. Default: `1s 5s 10s
-    /// 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h`.
+    /// `messageDelayLevel`: the delays of levels 1, 2, ..., separated by single spaces. Default: `1s 5s 10s 30s 1m 2m
+    /// 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h`.
     pub message_delay_levels: Vec<Duration>,
-    /// `messageIndexEnable`: the store indexes messages by their keys. Without the index, queries find what it had
-    /// before. Default: `true`.
+    /// `messageIndexEnable`: indexes messages by key. If disabled, queries find only previously indexed messages.
+    /// Default: `true`.
     pub message_index_enable: bool,
-    /// `maxHashSlotNum`: hash slots of an index file; the file being written takes 4 bytes of memory for each one used.
-    /// The store makes files with another number again from the log. Default: `5000000`.
+    /// `maxHashSlotNum`: hash slots per index file. The active file takes 4 bytes of memory per used slot. Changing it
+    /// rebuilds the index. Default: `5000000`.
     pub max_hash_slot_num: u32,
-    /// `maxIndexNum`: one more than the items that an index file holds. Default: `20000000`.
+    /// `maxIndexNum`: the capacity of an index file in entries, plus one. Default: `20000000`.
     pub max_index_num: u32,
-    /// `maxMsgsNumBatch`: how many messages a query by key returns at most. Default: `64`.
+    /// `maxMsgsNumBatch`: the maximum number of messages returned by a key query. Default: `64`.
     pub max_msgs_num_batch: usize,
     /// When files are deleted and writes refused.
     pub retention: RetentionConfig,
@@ -79,40 +77,39 @@ pub struct StoreConfig {
 /// When commit log files are deleted, oldest first and never the last, and when writes are refused for want of room.
 #[derive(Debug, Clone)]
 pub struct RetentionConfig {
-    /// `deleteWhen`: the hours of the day, local time, at which expired files are deleted, separated by `;`. Default:
+    /// `deleteWhen`: the hours, in local time and separated by `;`, during which expired files are deleted. Default:
     /// `04`.
     pub delete_when: Vec<u8>,
-    /// `fileReservedTime`: a commit log file expires so many hours after its last write. Default: `72`.
+    /// `fileReservedTime`: the retention of a commit log file after its last write, in hours. Default: `72`.
     pub file_reserved_time: Duration,
-    /// `diskMaxUsedSpaceRatio`: above this use of the disk, in percent, expired files are deleted at any hour; from 10
-    /// to 95. Default: `75`.
+    /// `diskMaxUsedSpaceRatio`: the disk usage in percent above which expired files are deleted at any hour, from 10 to
+    /// 95. Default: `75`.
     pub disk_max_used_space_ratio: u8,
-    /// `diskSpaceCleanForciblyRatio`: above this use of the disk, in percent, files are deleted whatever their age;
-    /// from 30 to 85. Default: `85`.
+    /// `diskSpaceCleanForciblyRatio`: the disk usage in percent above which files are deleted regardless of age, from
+    /// 30 to 85. Default: `85`.
     pub disk_space_clean_forcibly_ratio: u8,
-    /// `diskSpaceWarningLevelRatio`: above this use of the disk, in percent, the store refuses messages until
-    /// `diskSpaceCleanForciblyRatio` is reached again; from 35 to 90. Default: `90`.
+    /// `diskSpaceWarningLevelRatio`: the disk usage in percent above which sends are rejected until usage is back at
+    /// `diskSpaceCleanForciblyRatio`, from 35 to 90. Default: `90`.
     pub disk_space_warning_level_ratio: u8,
-    /// `diskFullRatio`: above this use of the disk, in percent, the store refuses messages, whatever
-    /// `diskSpaceWarningLevelRatio` says; with 100 it takes them until a write fails. Apache has no such setting.
-    /// Default: none.
+    /// `diskFullRatio`: the disk usage in percent above which sends are rejected, overriding
+    /// `diskSpaceWarningLevelRatio`. With 100 they are accepted until a write fails. Not an Apache setting. Default:
+    /// none.
     pub disk_full_ratio: Option<u8>,
-    /// `cleanFileForciblyEnable`: files may be deleted before they expire because of `diskSpaceCleanForciblyRatio`.
-    /// Default: `true`.
+    /// `cleanFileForciblyEnable`: allows `diskSpaceCleanForciblyRatio` to delete files before they expire. Default:
+    /// `true`.
     pub clean_file_forcibly_enable: bool,
-    /// `diskMinFreeBytes`: files are deleted whatever their age while the disk has fewer bytes free than this. Apache
-    /// has no such setting. Default: none.
+    /// `diskMinFreeBytes`: files are deleted regardless of age while fewer bytes than this are free. Not an Apache
+    /// setting. Default: none.
     pub min_free_bytes: Option<u64>,
-    /// `commitLogMaxBytes`: files are deleted whatever their age while the commit log has more bytes than this. The
-    /// store looks every `cleanResourceInterval`; what is written meanwhile comes on top. Apache has no such setting.
-    /// Default: none.
+    /// `commitLogMaxBytes`: files are deleted regardless of age while the commit log is larger than this. It can exceed
+    /// the limit between checks (`cleanResourceInterval`). Not an Apache setting. Default: none.
     pub max_log_bytes: Option<u64>,
-    /// `cleanResourceInterval`: time between two looks at all that, in milliseconds. The store deletes nothing in its
-    /// first minute. Default: `10000`.
+    /// `cleanResourceInterval`: the interval of retention checks, in milliseconds. Nothing is deleted in the first
+    /// minute after startup. Default: `10000`.
     pub clean_resource_interval: Duration,
-    /// `deleteCommitLogFilesInterval`: pause between two deletions, in milliseconds. Default: `100`.
+    /// `deleteCommitLogFilesInterval`: the pause between file deletions, in milliseconds. Default: `100`.
     pub delete_commit_log_files_interval: Duration,
-    /// `deleteFileBatchMax`: how many files are deleted at a time because of age or use of the disk. Default: `10`.
+    /// `deleteFileBatchMax`: the maximum number of files deleted per check because of age or disk usage. Default: `10`.
     pub delete_file_batch_max: usize,
 }
 

@@ -12,7 +12,7 @@ interface Waiting {
 }
 
 /**
- * Bounds what a producer has under way, in sends and in bytes
+ * Bounds what a producer has in flight, in sends and in bytes
  * (`impl/producer/DefaultMQProducerImpl.java#executeAsyncMessageSend`). A send that finds room costs a few comparisons.
  */
 export class BackPressure {

@@ -85,7 +85,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   properties: SendContent['properties']
   body: Buffer
   readonly reconsumeTimes = 0
-  /** Bytes that count as under way, below 0 for a send that is not; for `BackPressure`. */
+  /** Bytes that count as in flight, below 0 for a send that is not; for `BackPressure`. */
   admittedBytes = -1
   readonly #context: Sender
   readonly #topic: string

@@ -53,7 +53,7 @@ export class Sending<Body> {
     if (this.#underWay === 0) this.#onIdle?.()
   }
 
-  /** Lets everything go that waits for company, nothing wait for a broker, and resolves when no send is under way any more. */
+  /** Lets everything go that waits for company, nothing wait for a broker, and resolves when no send is in flight any more. */
   async drained(): Promise<void> {
     this.#accumulator?.flush()
     this.context.waiting.end()
