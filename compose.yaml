@@ -1,0 +1,3 @@
+# For `docker compose up` in the root of a clone.
+include:
+  - docker/compose.yaml
