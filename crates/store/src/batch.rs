@@ -72,7 +72,7 @@ impl PutBatch {
 
     /// Encodes a message with its CRC and returns its index, for [`outcome`](PutBatch::outcome). On error nothing is added.
     pub fn push(&mut self, store: &MessageStore, message: &PutMessage<'_>) -> Result<usize, PutError> {
-        self.encode(store, message, false, store.config().max_message_bytes)
+        self.encode(store, message, false, store.limits().max_message_bytes())
     }
 
     /// As [`push`](PutBatch::push), for a copy of a stored message: `maxMessageSize` may have been larger when that was accepted.
@@ -83,7 +83,7 @@ impl PutBatch {
     /// As [`push`](PutBatch::push), for the second and later messages of one batch request: its record lies in the same
     /// commit log file as that of the message before (`CommitLog#asyncPutMessages`).
     pub fn push_joined(&mut self, store: &MessageStore, message: &PutMessage<'_>) -> Result<usize, PutError> {
-        self.encode(store, message, true, store.config().max_message_bytes)
+        self.encode(store, message, true, store.limits().max_message_bytes())
     }
 
     /// Forgets the messages from index `len` on: a batch request of which one message is refused is refused whole.

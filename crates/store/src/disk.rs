@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rocketmq_env::{DiskSpace, Fs};
 
 use crate::directory::io_at;
@@ -47,32 +48,41 @@ pub(crate) struct Disk {
     fs: Arc<dyn Fs>,
     commit_log_dir: PathBuf,
     root: PathBuf,
+    thresholds: Mutex<Thresholds>,
+    health: Arc<Health>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Thresholds {
     /// Above this use files are deleted whatever their age.
     clean_forcibly_percent: u32,
     /// Above this use writes are refused, until it is at most `writable_percent`.
     full_percent: u32,
     writable_percent: u32,
-    health: Arc<Health>,
+}
+
+impl Thresholds {
+    /// (`CleanCommitLogService#getDiskSpaceCleanForciblyRatio`, `#getDiskSpaceWarningLevelRatio`)
+    fn of(retention: &RetentionConfig) -> Self {
+        let clean_forcibly_percent = u32::from(retention.disk_space_clean_forcibly_ratio.clamp(30, 85));
+        let warning_level_percent = u32::from(retention.disk_space_warning_level_ratio.clamp(35, 90));
+        let own_limit = retention.disk_full_ratio.map(u32::from);
+        Self {
+            clean_forcibly_percent: clean_forcibly_percent.min(warning_level_percent),
+            full_percent: own_limit.unwrap_or(warning_level_percent),
+            writable_percent: own_limit.unwrap_or(clean_forcibly_percent),
+        }
+    }
 }
 
 impl Disk {
     pub(crate) fn new(fs: Arc<dyn Fs>, config: &StoreConfig, health: Arc<Health>) -> Self {
-        let RetentionConfig {
-            disk_space_clean_forcibly_ratio, disk_space_warning_level_ratio, disk_full_ratio, ..
-        } = config.retention;
-        // (`CleanCommitLogService#getDiskSpaceCleanForciblyRatio`, `#getDiskSpaceWarningLevelRatio`)
-        let clean_forcibly_percent = u32::from(disk_space_clean_forcibly_ratio.clamp(30, 85));
-        let warning_level_percent = u32::from(disk_space_warning_level_ratio.clamp(35, 90));
-        let own_limit = disk_full_ratio.map(u32::from);
-        Self {
-            fs,
-            commit_log_dir: config.commit_log_dir.clone(),
-            root: config.root.clone(),
-            clean_forcibly_percent: clean_forcibly_percent.min(warning_level_percent),
-            full_percent: own_limit.unwrap_or(warning_level_percent),
-            writable_percent: own_limit.unwrap_or(clean_forcibly_percent),
-            health,
-        }
+        let thresholds = Mutex::new(Thresholds::of(&config.retention));
+        Self { fs, commit_log_dir: config.commit_log_dir.clone(), root: config.root.clone(), thresholds, health }
+    }
+
+    pub(crate) fn set_thresholds(&self, retention: &RetentionConfig) {
+        *self.thresholds.lock() = Thresholds::of(retention);
     }
 
     /// How full the disks are now.
@@ -91,9 +101,10 @@ impl Disk {
     /// Measures, and lets or forbids writes accordingly. In between the two limits it stays as it was, as Apache's does.
     pub(crate) fn check(&self) -> Result<DiskUsage, StoreError> {
         let usage = self.usage()?;
-        let (used_percent, limit_percent) = (usage.percent(), self.full_percent);
+        let Thresholds { full_percent: limit_percent, writable_percent, .. } = *self.thresholds.lock();
+        let used_percent = usage.percent();
         self.health.change(|reasons| {
-            let stays = reasons.too_full.is_some() && used_percent > self.writable_percent;
+            let stays = reasons.too_full.is_some() && used_percent > writable_percent;
             let is_too_full = stays || used_percent > limit_percent;
             reasons.too_full = is_too_full.then_some(TooFull { used_percent, limit_percent });
         });
@@ -102,7 +113,7 @@ impl Disk {
 
     /// Whether files are to be deleted whatever their age.
     pub(crate) fn is_to_clean_forcibly(&self, usage: &DiskUsage) -> bool {
-        usage.percent() > self.clean_forcibly_percent
+        usage.percent() > self.thresholds.lock().clean_forcibly_percent
     }
 
     /// When a file was written to last, milliseconds since the epoch.
@@ -200,6 +211,7 @@ mod tests {
         config.retention.disk_space_warning_level_ratio = 100;
         config.retention.disk_space_clean_forcibly_ratio = 5;
         let disk = Disk::new(fs.process(), &config, Arc::default());
-        assert_eq!((disk.clean_forcibly_percent, disk.full_percent), (30, 90));
+        let Thresholds { clean_forcibly_percent, full_percent, .. } = *disk.thresholds.lock();
+        assert_eq!((clean_forcibly_percent, full_percent), (30, 90));
     }
 }

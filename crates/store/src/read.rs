@@ -10,7 +10,7 @@ use crate::queue::Queue;
 use crate::queue::ext::Window;
 use crate::record::{QUEUE_ID_AT, QUEUE_OFFSET_AT, begins_at, record_head};
 use crate::unit::{UNIT_BYTES, Unit};
-use crate::{StoreConfig, StoreError};
+use crate::{SizeLimits, StoreError};
 
 /// Units read from a queue at a time.
 const CHUNK_UNITS: usize = 64;
@@ -59,7 +59,7 @@ struct Loop<'a> {
 /// Shows messages to `each`, who says whether it can use them ([`is_whole`]). (`DefaultMessageStore#getMessage`)
 pub(crate) fn get(
     log: &LogReader,
-    config: &StoreConfig,
+    limits: &SizeLimits,
     queue: &Queue,
     get: Get<'_>,
     mut each: impl FnMut(&[u8]) -> bool,
@@ -81,11 +81,12 @@ pub(crate) fn get(
     if status != GetStatus::NoMatchedMessage {
         return Ok(result);
     }
-    let scan_units = config.max_filter_message_bytes.max(get.max_count.saturating_mul(UNIT_BYTES)).div_ceil(UNIT_BYTES);
+    let scan_units =
+        limits.max_filter_message_bytes().max(get.max_count.saturating_mul(UNIT_BYTES)).div_ceil(UNIT_BYTES);
     let units_per_file = queue.units_per_file();
     let file_end = offset - offset % units_per_file + units_per_file;
     let scan_end = offset.saturating_add(i64::try_from(scan_units).unwrap_or(i64::MAX)).min(file_end).min(max_offset);
-    let get = Get { max_bytes: get.max_bytes.clamp(100, MAX_PULL_BYTES).min(config.max_transfer_bytes), ..get };
+    let get = Get { max_bytes: get.max_bytes.clamp(100, MAX_PULL_BYTES).min(limits.max_transfer_bytes()), ..get };
     let mut state = Loop { log, queue, get, result, skip_below: i64::MIN, ext: Window::default() };
     let mut reader = log.cursor();
     let mut buffer = [[0; UNIT_BYTES]; CHUNK_UNITS];

@@ -31,7 +31,7 @@ use crate::queue::{Queue, QueueHandle};
 use crate::queues::Queues;
 use crate::record::record_head;
 use crate::slot::Hints;
-use crate::{RetentionConfig, StoreConfig, StoreError, log_read, read};
+use crate::{RetentionConfig, SizeLimits, StoreConfig, StoreError, log_read, read};
 
 /// The message store: a directory with commit log, consume queues and checkpoint, as Apache's `DefaultMessageStore` keeps it.
 ///
@@ -40,6 +40,7 @@ use crate::{RetentionConfig, StoreConfig, StoreError, log_read, read};
 #[derive(Debug)]
 pub struct MessageStore {
     config: StoreConfig,
+    limits: SizeLimits,
     fs: Arc<dyn Fs>,
     pub(crate) commit_log: Arc<CommitLog>,
     pub(crate) queues: Arc<Queues>,
@@ -58,7 +59,12 @@ pub struct MessageStore {
 }
 
 impl MessageStore {
-    /// Its settings.
+    /// The limits on puts and gets as they are now.
+    pub fn limits(&self) -> &SizeLimits {
+        &self.limits
+    }
+
+    /// The settings that it was opened with.
     pub fn config(&self) -> &StoreConfig {
         &self.config
     }
@@ -155,7 +161,7 @@ impl MessageStore {
         filter: Option<&dyn MessageFilter>,
         out: &mut Vec<u8>,
     ) -> Result<GetResult, StoreError> {
-        let max_count = max_count.min(self.config.max_transfer_count);
+        let max_count = max_count.min(self.limits.max_transfer_count());
         self.get_before(i64::MAX, topic, queue_id, offset, max_count, max_bytes, filter, out)
     }
 
@@ -201,7 +207,7 @@ impl MessageStore {
         reads: Reads,
         each: impl FnMut(&[u8]) -> bool,
     ) -> Result<GetResult, StoreError> {
-        let max_count = max_count.min(self.config.max_transfer_count);
+        let max_count = max_count.min(self.limits.max_transfer_count());
         self.read(topic, queue_id, read::Get { offset, max_count, max_bytes, filter, reads, log_end: i64::MAX }, each)
     }
 
@@ -216,7 +222,7 @@ impl MessageStore {
             let Some(queue) = self.up_to_date_queue(topic, queue_id)? else {
                 return Ok(GetResult::empty(GetStatus::NoMatchedLogicQueue, 0));
             };
-            read::get(&self.commit_log.log, &self.config, &queue, get, each)
+            read::get(&self.commit_log.log, &self.limits, &queue, get, each)
         })
     }
 
@@ -397,9 +403,9 @@ impl MessageStore {
         self.background.flusher.times()
     }
 
-    /// From the next round on files are deleted by these settings. Above what use of the disk the store refuses messages stays as it was
-    /// opened with.
+    /// From the next round on, these settings decide which files are deleted and when the disk counts as full.
     pub fn set_retention(&self, retention: RetentionConfig) {
+        self.background.disk.set_thresholds(&retention);
         *self.background.retention.write() = retention;
     }
 

@@ -124,7 +124,7 @@ pub(super) fn read_queue(
     let (asked, offsets) = (&pull.header, &core.meta.offsets);
     let (group, topic, queue_id, offset) = (&*asked.consumer_group, &*asked.topic, asked.queue_id, asked.queue_offset);
     let factor = if pull.has_flag(pull_sys_flag::CATCH_UP) { CATCH_UP_FACTOR } else { 1 };
-    let count_limit = core.store.config().max_transfer_count.saturating_mul(factor);
+    let count_limit = core.store.limits().max_transfer_count().saturating_mul(factor);
     let max_count = usize::try_from(asked.max_msg_nums).unwrap_or_default().min(count_limit);
     let filter = permitted.subscription.filter().map(|filter| filter as _);
     let began_ms = core.clock.now_ms();

@@ -54,7 +54,7 @@ pub fn pull_or_hold(
     let streams = request.has_flag(pull_sys_flag::STREAM)
         && core.meta.is_master()
         && core.clients.consumers.is_member(&asked.consumer_group, &**channel);
-    let credit = streams.then(|| Credit { until: now + STREAM_TIME, bytes: core.store.config().max_transfer_bytes });
+    let credit = streams.then(|| Credit { until: now + STREAM_TIME, bytes: core.store.limits().max_transfer_bytes() });
     let request = request.into_owned();
     let held = HeldPull { core: Arc::downgrade(core), request, interest, deadline, credit, respond: later() };
     match core.waiters.wait(&core.store, &queue, Box::new(held)) {

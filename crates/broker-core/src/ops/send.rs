@@ -262,7 +262,7 @@ impl SendBatch {
             let remark = format!("batch request does not support retry group {}", topic.name());
             return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
         }
-        if request.body.len() > core.store.config().max_message_bytes {
+        if request.body.len() > core.store.limits().max_message_bytes() {
             return Err(core.writer.message_illegal());
         }
         let outer = header.properties.as_deref().unwrap_or_default();

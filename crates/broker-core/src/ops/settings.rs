@@ -30,6 +30,7 @@ pub fn update(core: &Core, text: &str, mut then: Written) -> Result<(), Refusal>
         core.writer.congested_slots.lock().clear();
     }
     core.meta.groups.set_auto_create(config.auto_create_subscription_group);
+    core.store.limits().set(&config.store);
     core.store.set_retention(config.store.retention.clone());
     if before.broker_permission != config.broker_permission {
         core.meta.topics.republish_all();

@@ -210,7 +210,7 @@ impl Writer {
 
     /// MESSAGE_ILLEGAL with Apache's remark.
     pub(crate) fn message_illegal(&self) -> Refusal {
-        let limit = self.store.config().max_message_bytes;
+        let limit = self.store.limits().max_message_bytes();
         let remark = format!(
             "the message is illegal, maybe msg body or properties length not matched. msg body length limit {limit}B, msg \
              properties length limit 32KB."

@@ -72,7 +72,7 @@ fn is_text(text: &str) -> bool {
 
 /// Remoting clients cannot read gzip, so such a body is stored uncompressed.
 fn plain_body<'a>(core: &Core, message: &'a Message, system: &SystemProperties) -> Outcome<Cow<'a, [u8]>> {
-    let limit = core.store.config().max_message_bytes;
+    let limit = core.store.limits().max_message_bytes();
     let too_large =
         || Status::new(Code::MessageBodyTooLarge, format!("the body is larger than maxMessageSize ({limit} bytes)"));
     let body = if system.body_encoding() == Encoding::Gzip && !message.body.is_empty() {

@@ -31,7 +31,7 @@ const MAX_MESSAGES: usize = 4_096;
 
 pub(super) async fn send(call: &Call, body: Incoming) -> Outcome<SendMessageResponse> {
     let core = &call.grpc.core;
-    let limit = core.store.config().max_message_bytes + MAX_REQUEST_BYTES;
+    let limit = core.store.limits().max_message_bytes() + MAX_REQUEST_BYTES;
     let request =
         read_message(body, limit, &call.connection.partial_bytes).await.map_err(|status| match status.code() {
             Code::PayloadTooLarge => Status::new(Code::MessageBodyTooLarge, status.message),

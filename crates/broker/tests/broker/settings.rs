@@ -233,3 +233,25 @@ fn changed_defaults_apply_to_the_next_topic_and_message() {
     assert!(peer.pull("T", 2, 0, "*").remark.contains("readQueueNums:[2]"));
     assert_eq!(peer.pull("RMQ_SYS_TRACE_TOPIC", 0, 0, "*").code, response_code::PULL_NOT_FOUND);
 }
+
+#[test]
+fn changed_size_and_disk_limits_apply_without_a_restart() {
+    let server = TestBroker::start_with(Arc::new(rocketmq_env::SystemClock::new()), |config| {
+        config.store.retention.clean_resource_interval = std::time::Duration::from_millis(10);
+    });
+    let mut peer = server.connect();
+    let update = |changes: &str| {
+        let response = server.connect().call(request_code::UPDATE_BROKER_CONFIG, &[], changes.as_bytes());
+        assert_eq!(response.code, response_code::SUCCESS, "{}", response.remark);
+    };
+    for _ in 0..3 {
+        peer.send("T", 0, &[0; 2_000], "");
+    }
+    update("maxMessageSize=1000\nmaxTransferCountOnMessageInMemory=2");
+    assert_eq!(peer.send("T", 0, &[0; 2_000], "").code, response_code::MESSAGE_ILLEGAL);
+    assert_eq!(peer.pull("T", 0, 0, "*").records().len(), 2);
+    update("diskFullRatio=1");
+    crate::support::until("sends are refused", || {
+        peer.send("T", 0, b"x", "").code == response_code::SERVICE_NOT_AVAILABLE
+    });
+}

@@ -25,6 +25,7 @@ use crate::preallocator::Preallocator;
 use crate::queue_syncer::QueueSyncer;
 use crate::queues::Queues;
 use crate::recover::{Recovered, Recovery};
+use crate::size_limits::SizeLimits;
 use crate::slot::{Hints, NextOffsets};
 use crate::{FlushDiskType, StoreConfig, StoreError};
 
@@ -160,6 +161,7 @@ impl MessageStore {
         let task = Arc::clone(&background).task();
         let housekeeper = Worker::start("rocketmq-store", parker, Duration::ZERO, task).map_err(no_thread)?;
         Ok(Arc::new(Self {
+            limits: SizeLimits::new(&config),
             config,
             fs,
             commit_log,
