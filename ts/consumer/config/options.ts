@@ -226,7 +226,9 @@ type ListenerOption =
 export function readPushConsumerOptions(given: PushConsumerOptions): PushConsumerConfig {
   const config = readOptions('PushConsumer', PUSH_CONSUMER_OPTIONS, given)
   if (config.consumeMode === 'POP') checkPopMode(config)
-  return resolveGroupOptions(config)
+  // With `pullInterval`, the size of a pull is the application's rate limit.
+  const mayGrow = given.pullBatchSize === undefined && config.pullInterval === 0
+  return resolveGroupOptions({ ...config, catchUpBatchSize: mayGrow ? CATCH_UP_BATCH_SIZE : undefined })
 }
 
 /** With POP the broker tracks the group's progress. */
@@ -250,8 +252,6 @@ export function resolveGroupOptions<
   return Object.freeze({
     ...config,
     namespace,
-    // With `pullInterval`, the size of a pull is the application's rate limit.
-    catchUpBatchSize: given.pullBatchSize === undefined && config.pullInterval === 0 ? CATCH_UP_BATCH_SIZE : undefined,
     consumerGroup: consumerGroup === '' ? '' : wrapNamespace(namespace, consumerGroup),
     maxReconsumeTimes: attempts === undefined ? config.maxReconsumeTimes : attempts - 1
   })
