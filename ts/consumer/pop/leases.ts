@@ -12,7 +12,18 @@ import type { Change, Checkpoint, PopRequests } from './requests.js'
  */
 const MIN_CHECKPOINT_AGE_MS = 2
 
+/** Covers the whole milliseconds of the four clock readings that an expiry depends on. */
+const CLOCK_ROUNDING_MS = 5
+
 const RELEASE: Change = { invisibleTimeMs: 0, suspend: true }
+
+/**
+ * The invisible time began at the broker, before the response travelled and perhaps waited for a flush. The estimate
+ * compares two wall clocks, so it is bounded; it errs on the early side.
+ */
+function ageMs({ popTime, invisibleTime }: Checkpoint): number {
+  return Math.min(Math.max(0, Date.now() - popTime) + CLOCK_ROUNDING_MS, invisibleTime / 10)
+}
 
 /** This consumer's exclusive right to a message, until its invisible time expires. */
 class Lease {
@@ -32,7 +43,7 @@ class Lease {
     this.offset = offset
     this.invisibleTimeMs = checkpoint.invisibleTime
     this.sinceMs = nowMs
-    this.expiresAtMs = nowMs + checkpoint.invisibleTime
+    this.expiresAtMs = nowMs + checkpoint.invisibleTime - ageMs(checkpoint)
   }
 }
 
