@@ -5,6 +5,7 @@ import type { AdminCallOptions } from '../admin/requests.js'
 import { deliveriesOf, readGroup } from '../doctor/group.js'
 import { ClientErrorCode, RouteError } from '../errors.js'
 import { RETRY_PREFIX, deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
+import { isError } from '../realm.js'
 import { readBack, rowOf } from './messages.js'
 import type { Monitor } from './monitor.js'
 import { stateOf } from './monitor.js'
@@ -61,7 +62,7 @@ export async function showGroup(
   const rows = infos.slice(0, PAGE_ROWS).map((member, at): GroupMember => {
     const { clientAddr: address, language } = members!.connections[at]!
     const { clientId, info } = member
-    if (info instanceof Error) return { clientId, address, language }
+    if (isError(info)) return { clientId, address, language }
     return { clientId, address, language, activity: { queues: info.queues.length, ...deliveriesOf(group, [member]) } }
   })
   const topics = [...queues.map(({ queue }) => queue), ...(members?.subscriptions ?? [])].map(({ topic }) => topic)
@@ -87,7 +88,7 @@ export async function showGroup(
     },
     members: { total: infos.length, rows },
     failedTps: deliveriesOf(group, infos).failedTps,
-    deadLetters: deadLetters instanceof Error ? null : deadLetters,
+    deadLetters: isError(deadLetters) ? null : deadLetters,
     oldest,
     failures
   }

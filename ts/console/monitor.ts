@@ -12,6 +12,7 @@ import type { Progress } from '../doctor/progress.js'
 import { lossFindings } from '../doctor/progress.js'
 import { examineTopic } from '../doctor/topic.js'
 import { TimeoutError, toError } from '../errors.js'
+import { isError } from '../realm.js'
 import { LagHistory } from './lag-history.js'
 import type { GroupHealth, GroupState, Problem } from './types.js'
 
@@ -184,7 +185,7 @@ function healthOf(group: string, { progress, infos }: GroupSnapshot, problems: r
     level: problems.length > 0 ? worst : 'ok',
     members: infos.length,
     failedTps: deliveriesOf(group, infos).failedTps,
-    deadLetters: progress.deadLetters instanceof Error ? null : progress.deadLetters
+    deadLetters: isError(progress.deadLetters) ? null : progress.deadLetters
   }
 }
 

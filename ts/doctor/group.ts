@@ -15,6 +15,7 @@ import type { Deliveries, Progress } from './progress.js'
 import { backlogFindings, failureFindings, lossFindings, readProgress } from './progress.js'
 import { routeOf } from './topic.js'
 import { RETRY_PREFIX, retryTopicOf } from '../message/topics.js'
+import { isError } from '../realm.js'
 
 /** A connected member and its running info. */
 export interface Member {
@@ -122,7 +123,7 @@ export async function judgeGroup(
 /** Adds up the delivery counters of members, for one topic and its retries or for all topics. */
 export function deliveriesOf(group: string, members: readonly Member[], only?: string): Deliveries {
   const counts = members
-    .flatMap(({ info }) => (info instanceof Error ? [] : Object.entries(info.status)))
+    .flatMap(({ info }) => (isError(info) ? [] : Object.entries(info.status)))
     .filter(([topic]) => only === undefined || topic === only || topic.startsWith(retryTopicOf(group)))
   const sum = (name: keyof ConsumeStatus): number => counts.reduce((all, [, status]) => all + status[name], 0)
   return { okTps: sum('consumeOKTPS'), failedTps: sum('consumeFailedTPS'), failedLastHour: sum('consumeFailedMsgs') }
@@ -137,7 +138,7 @@ export async function examineGroupAtProxy(admin: Admin, group: string): Promise<
 }
 
 function refusedPulls(group: string, { clientId, info }: Member): Finding[] {
-  const cause = info instanceof Error ? undefined : info.properties['PROP_PULL_ERROR']
+  const cause = isError(info) ? undefined : info.properties['PROP_PULL_ERROR']
   if (!cause) return []
   return [
     fault(
@@ -161,7 +162,7 @@ function disabledFindings(group: string, where: readonly string[]): Finding[] {
 function subscriptionsOf(group: string, members: readonly Member[]): Finding[] {
   const bySubscription = new Map<string, string[]>()
   for (const { clientId, info } of members) {
-    if (info instanceof Error) continue
+    if (isError(info)) continue
     const subscriptions = info.subscriptions.filter(({ topic }) => !topic.startsWith(RETRY_PREFIX))
     const text = subscriptions.map(describeSubscription).join(', ')
     bySubscription.set(text, [...(bySubscription.get(text) ?? []), clientId])
@@ -190,7 +191,7 @@ async function unreadQueues(
 ): Promise<Finding[]> {
   // POP members are not assigned queues, and SDKs behind Apache's proxy do not report their state.
   const pops = consumeType === 'CONSUME_POP'
-  const silent = members.filter(({ info }) => info instanceof Error)
+  const silent = members.filter(({ info }) => isError(info))
   // Their assigned queues are unknown.
   if (silent.length > 0 && !pops) {
     const who = silent.map(({ clientId, info }) => `${clientId}: ${(info as Error).message}`)
@@ -199,7 +200,7 @@ async function unreadQueues(
     ]
   }
   if (messageModel === 'BROADCASTING') return []
-  const infos = members.flatMap(({ info }) => (info instanceof Error ? [] : [info]))
+  const infos = members.flatMap(({ info }) => (isError(info) ? [] : [info]))
   const read = new Set(infos.flatMap(({ queues }) => queues.map(({ queue }) => queue.key)))
   const popped = new Set(infos.flatMap(({ popQueues }) => popQueues.map(({ topic }) => topic)))
   const topics = subscriptions

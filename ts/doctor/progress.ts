@@ -7,6 +7,7 @@ import { counted, grouped, span } from '../format.js'
 import { toError } from '../errors.js'
 import type { MessageFailure } from '../message/failure.js'
 import { RETRY_PREFIX } from '../message/topics.js'
+import { isError } from '../realm.js'
 import type { Finding } from './finding.js'
 import { fault, warning } from './finding.js'
 
@@ -116,7 +117,7 @@ export function failureFindings(
 export function lossFindings(group: string, before: Progress | undefined, after: Progress): Finding[] {
   const { queues, deadLetters } = after
   const findings: Finding[] = []
-  if (deadLetters instanceof Error) {
+  if (isError(deadLetters)) {
     findings.push(
       warning(`the dead letters of group ${group} cannot be counted: ${deadLetters.message}`, 'fix this error first')
     )

@@ -5,6 +5,7 @@ import { BrokerError, NotSupportedError, toError } from '../errors.js'
 import type { BrokerData } from '../route/topic-route-data.js'
 import { MASTER_ID, PermName } from '../route/topic-route-data.js'
 import { span } from '../format.js'
+import { isError } from '../realm.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 import { isLoopback } from './loopback.js'
@@ -48,7 +49,7 @@ export async function examineNameServers(
           'give the address of the name server; its port is 9876 by default'
         )
       )
-    } else if (view instanceof Error) {
+    } else if (isError(view)) {
       findings.push(
         fault(
           `name server ${address} does not respond: ${view.message}`,
@@ -60,7 +61,7 @@ export async function examineNameServers(
       for (const broker of view) known.set(broker.brokerName, broker)
     }
   }
-  const responding = views.filter((each): each is [string, readonly BrokerData[]] => !(each[1] instanceof Error))
+  const responding = views.filter((each): each is [string, readonly BrokerData[]] => !isError(each[1]))
   for (const [address, view] of responding) {
     const missing = [...known.keys()].filter(name => !view.some(({ brokerName }) => brokerName === name))
     if (missing.length === 0) continue
@@ -110,20 +111,18 @@ function judge({ brokerName, address, runtime, config, nowMs }: Examined): Findi
   if (runtime instanceof BrokerError) {
     return [fault(`${who} refuses to report its state: ${runtime.message}`, CHECK_CREDENTIALS)]
   }
-  if (runtime instanceof Error) {
+  if (isError(runtime)) {
     const advice = isLoopback(address)
       ? 'it registered an address that only its own machine can reach: set brokerIP1 in broker.conf, or --advertise; if this is its machine, check that it is running'
       : 'check that it is running and that its port is reachable from here; if clients need another address, set brokerIP1 in broker.conf, or --advertise'
     return [fault(`${who} cannot be reached from here: ${runtime.message}`, `${advice}; ${CHECK_TLS}`)]
   }
-  const settings = config instanceof Error ? {} : config
+  const settings = isError(config) ? {} : config
   const { stalled, dropped } = brokerProblems(runtime)
   return [
     ok(`${who} responds, version ${runtime['brokerVersionDesc']}`),
     ...clockOf(who, runtime, nowMs),
-    ...(config instanceof Error
-      ? [warning(`the settings of ${who} are unknown: ${config.message}`, CHECK_CREDENTIALS)]
-      : []),
+    ...(isError(config) ? [warning(`the settings of ${who} are unknown: ${config.message}`, CHECK_CREDENTIALS)] : []),
     ...(stalled === undefined
       ? []
       : [fault(`${who} ${stalled}`, 'fix the cause; delayed messages, retries or transactions wait until then')]),
