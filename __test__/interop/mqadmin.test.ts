@@ -263,7 +263,14 @@ describe('mqadmin prints the same of our servers', () => {
     const common = [...native!.keys()].filter(key => apache!.has(key) && !places.has(key))
     assert.ok(common.length > 80, `${common.length} settings`)
     assert.equal(native!.get('fileReservedTime'), '48')
-    for (const key of common) assert.equal(native!.get(key), apache!.get(key), key)
+    // docs/server.md names the defaults that differ on purpose.
+    assert.deepEqual(
+      common
+        .filter(key => native!.get(key) !== apache!.get(key))
+        .map(key => `${key}=${native!.get(key)}, not ${apache!.get(key)}`)
+        .toSorted(),
+      ['haTransferBatchSize=524288, not 32768', 'slaveReadEnable=true, not false']
+    )
   })
 
   it('Prometheus reads the same metrics with the same labels', async () => {

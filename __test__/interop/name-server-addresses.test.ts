@@ -167,7 +167,9 @@ describe("a producer finds Apache's name servers", () => {
     let list: string[] = [lost.address]
     const watched = await start(t, { namesrvAddr: async () => list, onError: () => undefined })
     // It knows no broker, but answers.
-    await assert.rejects(watched.producer.send({ topic: 'Finding', body: 'x' }), { code: 'RMQ_ROUTE' })
+    // A JVM that has just started may take longer for its first lookup than a send waits.
+    const send = () => watched.producer.send({ topic: 'Finding', body: 'x' })
+    await until('the send finds no route', () => assert.rejects(send(), { code: 'RMQ_ROUTE' }).then(() => true))
     await until('it has answered', () => answered(watched, lost))
     list = [second.address]
     await lost.process.kill()

@@ -160,11 +160,19 @@ describe('of the same work', () => {
     const [their, own] = [forms(theirs!), forms(ours!)]
     const common = Object.fromEntries(Object.entries(own).filter(([key]) => key in their))
     assert.deepEqual(common, their)
+    const forOlderExporters = ['brokerVersion', 'getTransferedTps']
+    const forDoctor = [
+      'authenticationEnabled',
+      'bindAddress',
+      'droppedMessages',
+      'lastDropReason',
+      'stalledServices',
+      'tlsMode'
+    ]
     const more = Object.keys(own).filter(key => !(key in their))
     assert.deepEqual(
       more.filter(key => key !== 'putMessageDistributeTime'),
-      ['brokerVersion', 'getTransferedTps'],
-      'what older exporters look for'
+      [...forOlderExporters, ...forDoctor].toSorted()
     )
     for (const key of ['msgPutTotalTodayNow', 'msgGetTotalTodayNow', 'scheduleMessageOffset_18']) {
       assert.equal(ours![key], theirs![key], key)

@@ -106,7 +106,8 @@ type Members = Record<string, any>
 const WRITTEN: Record<string, readonly string[]> = {
   'topics.json': ['topicConfigTable'],
   'subscriptionGroup.json': ['subscriptionGroupTable', 'forbiddenTable'],
-  'consumerOffset.json': ['offsetTable']
+  'consumerOffset.json': ['offsetTable'],
+  'delayOffset.json': ['offsetTable']
 }
 
 function configFiles(storeDirectory: string): Map<string, string> {
@@ -136,7 +137,8 @@ function assertKept(old: Map<string, string>, now: Map<string, string>, by: stri
       }
     }
     // Apache's broker writes `pullOffsetTable` and forgets it at every start (`ConsumerOffsetManager#decode`).
-    const members = Object.keys(was).filter(member => member !== 'pullOffsetTable')
+    // It also drops `levelHistory`, which only ours writes.
+    const members = Object.keys(was).filter(member => !['pullOffsetTable', 'levelHistory'].includes(member))
     for (const member of members) assert.ok(member in is, `${by}: ${member} of ${name}`)
   }
 }

@@ -7,6 +7,7 @@ import { TestConsumer, sendTexts, startProducer } from '../../integration/helper
 import { ApacheBroker, ApacheNameServer, SMALL_HEAP } from '../helpers/apache-server.js'
 import { serverClassPath } from '../helpers/java-peer.js'
 import { TemporaryDirectory } from '../helpers/owned.js'
+import { until } from '../helpers/until.js'
 import { writeFileSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Deployment, PATIENT, QUICK_BROKER, createTopic, itSendsAndConsumes } from './messaging.js'
@@ -28,7 +29,9 @@ describe('Apache RocketMQ 4.9', { concurrency: true }, () => {
     broker = await ApacheBroker.start({ heap, nameServerPort: nameServer.port, properties: QUICK_BROKER })
     at = { nameServerAddress: nameServer.address, admin: new Admin({ ...PATIENT, namesrvAddr: nameServer.address }) }
     await at.admin.start()
-    assert.equal((await at.admin.brokers.runtime(broker.address))['brokerVersionDesc'], 'V4_9_7')
+    // The request fails until the broker has taken its first sample of the rates.
+    const runtime = await until('the runtime information', () => at.admin.brokers.runtime(broker.address))
+    assert.equal(runtime['brokerVersionDesc'], 'V4_9_7')
   })
 
   after(async () => {
