@@ -54,20 +54,20 @@ class LoadProcess {
     const template = Buffer.from(body, 'base64')
     this.#latencyUs.reset()
     this.#received = 0
-    let acknowledged = 0
-    let failed = 0
-    const onAcknowledged = () => acknowledged++
-    const onFailed = () => failed++
+    const sends = { finished: 0, failed: 0 }
+    const onAcknowledged = () => sends.finished++
+    const onFailed = () => [sends.finished++, sends.failed++]
     const startMs = performance.now()
-    for (let sent = 0; acknowledged + failed < count; await sleep(1)) {
-      const due = Math.min(count, ((performance.now() - startMs) * rate) / 1_000, acknowledged + failed + MAX_IN_FLIGHT)
+    for (let sent = 0; sends.finished < count; await sleep(1)) {
+      const due = Math.min(count, ((performance.now() - startMs) * rate) / 1_000, sends.finished + MAX_IN_FLIGHT)
       for (; sent < due; sent++) {
         const stamped = Buffer.from(template)
         stamped.writeDoubleBE(startMs + (sent * 1_000) / rate)
         this.#driver.send(topics[sent % topics.length]!, stamped).then(onAcknowledged, onFailed)
       }
     }
-    const expected = acknowledged * this.#stops.length
+    const { failed } = sends
+    const expected = (count - failed) * this.#stops.length
     await whileProgressing(() => expected - this.#received)
     const ms = (percentile: number) => this.#latencyUs.percentile(percentile) / 1_000
     const received = this.#received

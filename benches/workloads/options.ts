@@ -23,10 +23,11 @@ npm run bench:workloads -- [options]
   --only TEXT     workloads with this in their name, or drain, or sweep
 `
 
+const text = (value: string) => ({ type: 'string', default: value }) as const
+
 /** Reads the command line; prints the help and exits when that is asked for. */
 export function readOptions(): WorkloadOptions {
   const names = Object.keys(TITLES) as SystemName[]
-  const text = (value: string) => ({ type: 'string', default: value }) as const
   const { values } = parseArgs({
     options: {
       rounds: text('3'),

@@ -34,9 +34,9 @@ describe('a slave that lags behind', () => {
   })
 })
 
-describe('a pull that streams', () => {
-  const part = (offset: number) => ({ ...emptyPull(0, 'FOUND', offset + 1), messages: recordsAt([offset]) })
+const part = (offset: number) => ({ ...emptyPull(0, 'FOUND', offset + 1), messages: recordsAt([offset]) })
 
+describe('a pull that streams', () => {
   it('delivers its parts without further requests, and the next pull continues behind them', async t => {
     await using queue = await new ScriptedQueue(t).start()
     await queue.deliver([10])
