@@ -1,4 +1,4 @@
-import { type Results, middle, toApachesPair } from './results.js'
+import { type Results, toApachesPair } from './results.js'
 import type { Side } from './servers.js'
 
 /** A goal and how far it was reached. */
@@ -38,7 +38,7 @@ function third(results: Results, what: string, name: string): Target {
 /** The goals of the project, each against what this run measured. Ratios are to Apache's client on Apache's broker. */
 export function targetsOf(results: Results): Target[] {
   const both = ['ours', 'ours'] as const
-  const server = results.servers.ours ?? {}
+  const ofApaches = (name: string) => (results.servers.ours?.[name] ?? NaN) / (results.servers.apache?.[name] ?? NaN)
   const onApaches = ['ours', 'apache'] as const
   const crossed = Object.entries({ ...RATES, 'drain per s': 'drain' }).flatMap(([name, words]) => [
     ratio(results, `our client on Apache's broker, ${words}`, ['ours', 'apache'], name, 1),
@@ -47,27 +47,22 @@ export function targetsOf(results: Results): Target[] {
   return [
     ratio(results, 'both ours, send rate, 1,024 in flight', both, 'pipelined 1024 per s', 6),
     ratio(results, 'both ours, send rate, 64 waiting senders', both, 'send 64 per s', 8),
-    atLeast(
-      'both ours, automatic batching, 1,024 in flight',
-      middle(results, ...both, 'auto 1024 per s'),
-      600_000,
-      '/s'
-    ),
+    ratio(results, 'both ours, automatic batching, 1,024 in flight', both, 'auto 1024 per s', 4),
     ratio(results, 'both ours, explicit batches of 32, waiting senders', both, 'waiting batches of 32 per s', 4),
     ratio(results, 'both ours, explicit batches of 32, pipelined', both, 'batches of 32 per s', 4),
     third(results, 'both ours, median latency, 1 in flight', 'send 1 p50 us'),
     third(results, 'both ours, p99 latency, 1 in flight', 'send 1 p99 us'),
-    atMost('both ours, main thread a send', middle(results, ...both, 'pipelined 1024 main thread us'), 3, 'us'),
+    third(results, 'both ours, client CPU a send', 'pipelined 1024 client cpu us'),
     atMost(
       "our client on Apache's broker, CPU a message",
       toApachesPair(results, ...onApaches, 'pipelined 1024 client cpu us'),
       0.5,
       'x'
     ),
-    ratio(results, 'both ours, drain of a backlog', both, 'drain per s', 1),
+    ratio(results, 'both ours, drain of a backlog', both, 'drain per s', 5),
     ...crossed,
-    atMost('our broker, start to first acknowledged message', server['start-up ms'] ?? NaN, 500, 'ms'),
-    atMost('our broker, resident when idle', server['idle resident mb'] ?? NaN, 100, 'MB'),
-    atMost('our broker, CPU when idle, of one core', server['idle cpu percent'] ?? NaN, 1, '%')
+    atMost('our broker, start to first acknowledged message', ofApaches('start-up ms'), 0.2, 'x'),
+    atMost('our broker, resident when idle', ofApaches('idle resident mb'), 0.2, 'x'),
+    atMost('our broker, CPU when idle', ofApaches('idle cpu percent'), 0.1, 'x')
   ]
 }

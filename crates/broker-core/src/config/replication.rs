@@ -61,7 +61,7 @@ pub struct ReplicationConfig {
     pub slave_timeout: Duration,
     /// `slaveReadEnable`: a slave serves pulls. Apache's default is `false`. Default: `true`.
     pub slave_read_enable: bool,
-    /// `haTransferBatchSize`: the maximum bytes in one replication frame, up to 2 MiB. Default: `524288`.
+    /// `haTransferBatchSize`: the maximum bytes in one replication frame, up to 2 MiB. Apache's default is `32768`. Default: `524288`.
     pub transfer_batch_bytes: usize,
     /// `haSendHeartbeatInterval`: the heartbeat interval of a replication connection, in milliseconds. Default: `5000`.
     pub link_heartbeat_interval: Duration,
