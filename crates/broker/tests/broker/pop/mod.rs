@@ -71,6 +71,8 @@ impl Scene {
     /// Moves the clock, and pops what was revived once only `in_flight` messages are left invisible.
     fn revived_after(&mut self, ms: u64, in_flight: i64) -> Vec<Job> {
         self.advance(ms);
+        // A long jump makes the broker close the connection as idle.
+        self.peer = self.server.connect();
         until("the messages are revived", || self.peer.backlog().1 == in_flight);
         self.peer.pop(&[])
     }
