@@ -13,7 +13,7 @@ const SERVICE = loadSync(SERVICE_PROTO, { includeDirs: [PROTO_DIRECTORY], enums:
   'apache.rocketmq.v2.MessagingService'
 ] as ServiceDefinition
 
-/** A decoded protobuf message. */
+/** A decoded protobuf message. It has no static type, because the .proto files are loaded at run time. */
 // oxlint-disable-next-line typescript/no-explicit-any
 export type Decoded = any
 
