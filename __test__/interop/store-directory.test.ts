@@ -10,6 +10,7 @@ import { JavaClient } from './helpers/java-client.js'
 import { NativeServer } from './helpers/native-server.js'
 import { TemporaryDirectory } from './helpers/owned.js'
 import type { ServerProcess } from './helpers/server-process.js'
+import { untilCommitted } from './helpers/topics.js'
 
 /** A running broker on a given store directory. */
 interface StoreServer extends AsyncDisposable {
@@ -153,17 +154,24 @@ describe('a store directory', () => {
 
   after(() => java?.[Symbol.asyncDispose]())
 
+  /** Reads the whole topic as a group, leaves it, and waits until the broker has the group's offsets. */
+  async function consume({ address, nameServer }: StoreServer, group: string, count: number): Promise<void> {
+    {
+      await using member = await java.join({ nameServer, topic, group })
+      await arrived(member, 0, count)
+    }
+    await untilCommitted({ brokerPort: Number(address.split(':')[1]), topic, queues: QUEUES }, group, count)
+  }
+
   /** All kinds of messages; `half` is consumed and committed by the group `half` in between. */
-  async function write({ address, nameServer }: StoreServer): Promise<Map<number, ReceivedRow>> {
+  async function write(server: StoreServer): Promise<Map<number, ReceivedRow>> {
+    const { address, nameServer } = server
     await java.createTopic({ nameServer, brokerAddress: address, topic, queues: QUEUES })
     const common = { nameServer, topic, group: 'writers', count: COUNT / 6 }
     await java.produce({ ...common, from: 0, bytes: 100, tags: 'TagA', keys: 'k', properties: { 'a b': 'Zürich' } })
     await java.produce({ ...common, from: 10, bytes: 5_000, compress: 'ZLIB' })
     await java.produce({ ...common, from: 20, bytes: 5_000, compress: 'LZ4' })
-    {
-      await using half = await java.join({ nameServer, topic, group: 'half' })
-      await arrived(half, 0, COUNT / 2)
-    }
+    await consume(server, 'half', COUNT / 2)
     await java.produce({ ...common, from: 30, bytes: 5_000, compress: 'ZSTD' })
     await java.produce({ ...common, from: 40, bytes: 50, batch: 5 })
     await java.produce({ ...common, from: 50, bytes: 300_000 })
@@ -215,11 +223,11 @@ describe('a store directory', () => {
     await visit(apache, write)
     change(directory.path)
     const written = await visit(apache, async () => {})
-    const ours = await visit(native, async ({ nameServer, address }) => {
+    const ours = await visit(native, async server => {
+      const { nameServer, address } = server
       await java.createTopic({ nameServer, brokerAddress: address, topic: 'Ours', queues: 1 })
       await java.produce({ nameServer, topic, group: 'writers', from: COUNT, count: QUEUES, bytes: 100 })
-      await using group = await java.join({ nameServer, topic, group: 'ours' })
-      await arrived(group, 0, COUNT + QUEUES)
+      await consume(server, 'ours', COUNT + QUEUES)
     })
     assertKept(written, ours, 'ours')
     assert.ok(parsed(ours.get('topics.json')).topicConfigTable.Ours)

@@ -1,6 +1,7 @@
 /** Topics of a broker, by the request of mqadmin's updateTopic. */
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { rawCommand } from './raw-command.js'
+import { until } from './until.js'
 
 /** What a topic is to be like. */
 export interface TopicSettings {
@@ -34,4 +35,27 @@ export async function deleteTopic(brokerPort: number, nameServerPort: number, to
     const { code, remark } = await rawCommand(port, request, { topic })
     if (code !== 0) throw new Error(`topic ${topic} cannot be deleted: ${code} ${remark}`)
   }
+}
+
+/** A topic at the broker on this port of 127.0.0.1. */
+export interface TopicAt {
+  readonly brokerPort: number
+  readonly topic: string
+  readonly queues: number
+}
+
+/** Adds up the offsets that a request returns for each queue. A queue without one counts as 0. */
+async function sumOfOffsets({ brokerPort, topic, queues }: TopicAt, code: number, fields = {}): Promise<number> {
+  let sum = 0
+  for (let queueId = 0; queueId < queues; queueId++) {
+    const { extFields } = await rawCommand(brokerPort, code, { ...fields, topic, queueId: String(queueId) })
+    sum += Number(extFields?.['offset'] ?? 0)
+  }
+  return sum
+}
+
+/** Waits until the broker has the group's offsets for `count` messages. Java's client commits one-way, even at shutdown. */
+export async function untilCommitted(at: TopicAt, consumerGroup: string, count: number): Promise<void> {
+  const committed = () => sumOfOffsets(at, RequestCode.QUERY_CONSUMER_OFFSET, { consumerGroup })
+  await until(`${consumerGroup} has committed ${count} messages`, async () => (await committed()) === count)
 }

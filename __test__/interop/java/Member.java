@@ -67,6 +67,8 @@ final class Member {
         if (request.containsKey("maxReconsumeTimes")) {
             consumer.setMaxReconsumeTimes(request.getIntValue("maxReconsumeTimes"));
         }
+        // A message is reported from inside the listener. By default a shutdown commits without waiting for that to return.
+        consumer.setAwaitTerminationMillisWhenShutdown(30_000);
         consumer.setClientRebalance(!request.getBooleanValue("assigned"));
         if (request.getBooleanValue("orderly")) {
             consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {
