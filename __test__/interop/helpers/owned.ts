@@ -117,7 +117,7 @@ export class OwnedProcess {
   }
 
   /** Ends its input and asks it to leave with SIGTERM; after `graceMs` it is killed. Resolves once it is gone. */
-  async stop(graceMs = 20_000): Promise<void> {
+  async stop(graceMs = 60_000): Promise<void> {
     if (!this.running) return
     const late = setTimeout(() => this.#child.kill('SIGKILL'), graceMs)
     this.#child.stdin.end()
