@@ -6,6 +6,7 @@ import { describeAdministration, describeRareAdministration } from './helpers/ad
 import { describeAdminCommands } from './helpers/admin-commands.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { JavaClient } from './helpers/java-client.js'
+import { untilDispatched } from './helpers/topics.js'
 
 describe('an admin client', () => {
   let nameServer: ApacheNameServer
@@ -32,6 +33,7 @@ describe('an admin client', () => {
     await admin.topics.create('Judged', { readQueueNums: 2, writeQueueNums: 2 })
     await admin.groups.create('Judge')
     for (let i = 0; i < 5; i++) await producer.send({ topic: 'Judged', body: String(i) })
+    await untilDispatched({ brokerPort: broker.port, topic: 'Judged', queues: 2 }, 5)
     const [{ queue } = { queue: undefined }] = (await admin.topics.stats('Judged')).queues
     await admin.offsets.set('Judge', queue!, 1)
     await using java = await JavaClient.start()

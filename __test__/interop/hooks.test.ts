@@ -16,6 +16,7 @@ import { runJava } from './helpers/java-program.js'
 import { storedRecord } from './helpers/raw-command.js'
 import { decodeProperties } from '../../ts/message/properties.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
+import { until } from './helpers/until.js'
 
 type Row = Readonly<Record<string, unknown>>
 /** By kind of send: what the hooks were told, in order. */
@@ -237,7 +238,9 @@ describe("the hooks of a producer on Apache's broker", () => {
     const { topic, brokerName } = (await producer.send({ topic: 'Hooked', body: 'x' })).messageQueue
     const sent = await producer.send({ topic, body: 'x' }, new MessageQueue(topic, brokerName, 0))
     assert.equal(sent.messageQueue.queueId, 3)
-    const record = await storedRecord(broker.port, topic, 3, sent.queueOffset.toNumber())
+    const record = await until('it is in its queue', () =>
+      storedRecord(broker.port, topic, 3, sent.queueOffset.toNumber())
+    )
     assert.ok(record.includes(sent.msgId))
     await producer.shutdown()
   })

@@ -7,6 +7,7 @@ import type { GroupMember, ReceivedRow } from './helpers/client.js'
 import { JavaClient } from './helpers/java-client.js'
 import { NativeClient } from './helpers/native-client.js'
 import { sharedApache, type SharedServer } from './helpers/shared-apache.js'
+import { untilDispatched } from './helpers/topics.js'
 import { until } from './helpers/until.js'
 
 const BYTES = 100
@@ -42,6 +43,7 @@ describe("a pull consumer on Apache's broker", () => {
     const nameServer = names.address
     await java.createTopic({ nameServer, brokerAddress: broker.address, topic, queues })
     await native.produce({ nameServer, topic, group: 'p', count, bytes: BYTES })
+    await untilDispatched({ brokerPort: broker.port, topic, queues }, count)
   }
 
   function newConsumer(consumerGroup: string): LitePullConsumer {

@@ -72,8 +72,11 @@ describe('a static topic', () => {
     )
     await assert.rejects(admin.topics.putStatic('TopicTest', 0), /1 to 65535 queues/)
     for (let i = 0; i < 6; i++) await producer.send({ topic: 'OwnStatic', body: String(i) })
-    const bodies: string[] = []
-    for await (const message of admin.messages.read('OwnStatic')) bodies.push(message.body.toString())
+    const bodies = await until('all are in their queues', async () => {
+      const read: string[] = []
+      for await (const message of admin.messages.read('OwnStatic')) read.push(message.body.toString())
+      return read.length >= 6 && read
+    })
     assert.deepEqual(bodies.sort(), ['0', '1', '2', '3', '4', '5'])
     const page = await startConsole(nameServer.address)
     const { text } = await ask(`${page.url}/api/messages?topic=OwnStatic`).finally(() => page.close())
@@ -98,6 +101,7 @@ describe('a static topic', () => {
     const chosen = results[3]!.messageQueue
     const again = await producer.send({ topic: TOPIC, body: 'chosen' }, chosen)
     assert.equal(again.messageQueue.key, chosen.key)
+    await until('it is in its queue', async () => (await producer.maxOffset(chosen)).gt(again.queueOffset))
     assert.equal((await producer.maxOffset(chosen)).toNumber(), again.queueOffset.toNumber() + 1)
     results.push(again, await producer.send([{ topic: TOPIC, body: 'batch' }]))
   })

@@ -7,6 +7,7 @@ import { TestConsumer, sendTexts, startProducer } from '../../integration/helper
 import { ApacheBroker, ApacheNameServer, SMALL_HEAP } from '../helpers/apache-server.js'
 import { serverClassPath } from '../helpers/java-peer.js'
 import { TemporaryDirectory } from '../helpers/owned.js'
+import { untilDispatched } from '../helpers/topics.js'
 import { until } from '../helpers/until.js'
 import { writeFileSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -74,6 +75,7 @@ describe('Apache RocketMQ 4.9', { concurrency: true }, () => {
     const topic = await createTopic(at, 'Resets')
     await using producer = await startProducer(at, { producerGroup: topic, sendMsgTimeout: 20_000 })
     await sendTexts(producer, topic, ['a', 'b'])
+    await untilDispatched({ brokerPort: broker.port, topic, queues: 1 }, 2)
     await Promise.all([groups.create('reset'), groups.create('copy')])
     assert.equal((await offsets.reset('reset', topic, 'end'))[0]?.offset.toNumber(), 2)
     await offsets.clone('reset', 'copy', topic)

@@ -69,7 +69,8 @@ export function describeAdminCommands(name: string, ask: () => Cluster): void {
     it('lag, groups and offsets: how far a group is, and how to move it', async () => {
       for (let i = 0; i < 4; i++) await producer.send({ topic: TOPIC, body: `order ${i}`, keys: `key-${i}` })
       await consume(4, 'order 3')
-      await producer.send({ topic: TOPIC, body: 'one more' })
+      const { messageQueue, queueOffset } = await producer.send({ topic: TOPIC, body: 'one more' })
+      await until('it is in its queue', async () => (await producer.maxOffset(messageQueue)).gt(queueOffset))
       const lag = (await json('lag', '-g', GROUP, '-t', TOPIC)) as { lag: string; queues: { consumerOffset: string }[] }
       assert.equal(lag.lag, '1')
       assert.match(await run('lag'), new RegExp(`${GROUP} +${TOPIC} +1 `))
@@ -93,7 +94,10 @@ export function describeAdminCommands(name: string, ask: () => Cluster): void {
         /\norder 1\n\nGROUP +STATE\nCommandGroup  NOT_ONLINE\n$/
       )
       const sent = (await json('messages', 'resend', '-t', TOPIC, found.msgId)) as { msgId: string }
-      assert.match(await run('messages', 'show', '-t', TOPIC, sent.msgId), /KEYS +key-1\n/)
+      assert.match(
+        await until('the copy is indexed', () => run('messages', 'show', '-t', TOPIC, sent.msgId)),
+        /KEYS +key-1\n/
+      )
     })
 
     it('messages: finds the last ones before a time, and shows bodies that are no text', async () => {

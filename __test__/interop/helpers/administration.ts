@@ -189,8 +189,8 @@ export function describeAdministration(name: string, ask: () => Cluster): void {
       assert.equal(received1('order 2'), 2)
       const id = await admin.messages.resend(message!)
       await until('the copy arrives', () => received1('order 2') === 3)
-      const copy = await admin.messages.find(ORDERS, id)
-      assert.deepEqual([copy?.keys, copy?.tags, copy?.getProperty('i')], ['key-2', 'new', '2'])
+      const copy = await until('the copy is indexed', () => admin.messages.find(ORDERS, id))
+      assert.deepEqual([copy.keys, copy.tags, copy.getProperty('i')], ['key-2', 'new', '2'])
     })
 
     it('sends dead letters back to their topic, each once', async () => {

@@ -112,15 +112,15 @@ export function describeConsole(name: string, nameServer: () => string): void {
       )
       await producer.send({ topic: 'ConsoleFound', body: 'other' })
       const find = (query: string) => get<MessagePage>(`/api/messages?topic=ConsoleFound&${query}`)
-      const [found] = await until('the key is indexed', async () => (await find('key=two')).rows)
-      assert.deepEqual([found?.msgId, found?.tags, found?.keys], [msgId, 'new', 'one two'])
+      const found = await until('the key is indexed', async () => (await find('key=two')).rows[0])
+      assert.deepEqual([found.msgId, found.tags, found.keys], [msgId, 'new', 'one two'])
       assert.deepEqual((await find(`id=${msgId}`)).rows, [found])
       assert.deepEqual((await find(`key=two&before=${earlier}`)).rows, [])
       assert.deepEqual((await find(`before=${earlier}`)).rows, [])
       const all = async () => (await find(`before=${Date.now() + 60_000}`)).rows.length === 2
       await until('both are in their queues', all)
 
-      const { brokerName, queueId, queueOffset } = found!
+      const { brokerName, queueId, queueOffset } = found
       const place = `topic=ConsoleFound&brokerName=${brokerName}&queueId=${queueId}&queueOffset=${queueOffset}`
       const { body, properties } = await get<MessageDetails>(`/api/message?${place}`)
       assert.deepEqual(body, { kind: 'JSON', text: '{\n  "n": 9007199254740993\n}', isCut: false })

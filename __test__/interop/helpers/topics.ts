@@ -59,3 +59,9 @@ export async function untilCommitted(at: TopicAt, consumerGroup: string, count: 
   const committed = () => sumOfOffsets(at, RequestCode.QUERY_CONSUMER_OFFSET, { consumerGroup })
   await until(`${consumerGroup} has committed ${count} messages`, async () => (await committed()) === count)
 }
+
+/** Waits until the consume queues have `count` messages. Apache's broker fills them after it has responded to a send. */
+export async function untilDispatched(at: TopicAt, count: number): Promise<void> {
+  const dispatched = () => sumOfOffsets(at, RequestCode.GET_MAX_OFFSET)
+  await until(`${at.topic} has ${count} messages`, async () => (await dispatched()) === count)
+}
