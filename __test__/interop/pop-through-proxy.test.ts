@@ -53,6 +53,6 @@ describe("Apache's proxy in front of our broker", { concurrency: true }, () => {
       pushed.map(({ body }) => body),
       sent
     )
-    assert.equal(await admin.messages.countDeadLetters('ofFifo'), 1)
+    assert.equal(await until('there is a dead letter', () => admin.messages.countDeadLetters('ofFifo')), 1)
   })
 })

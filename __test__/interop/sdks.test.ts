@@ -98,7 +98,7 @@ for (const language of SDK_LANGUAGES) {
         const pushed = await sdk.pushConsumer(on('Fifo'))
         await until('all are consumed', () => pushed.length >= sent.length)
         assert.deepEqual(bodies(pushed), sent)
-        assert.equal(await admin.messages.countDeadLetters('shopFifo'), 1)
+        assert.equal(await until('there is a dead letter', () => admin.messages.countDeadLetters('shopFifo')), 1)
       })
 
       it('delays a message, and recalls another', async () => {
