@@ -137,7 +137,8 @@ describe('of the same work', () => {
         [apache, native].map(side =>
           until(`${statsName} of ${statsKey} has grown`, async () => {
             const data = await json<StatsData>(side, RequestCode.VIEW_BROKER_STATS_DATA, { statsName, statsKey })
-            return data.statsMinute.sum > 0 && data
+            // A sample that was taken during the work has only a part of it.
+            return data.statsMinute.sum >= sum && data
           })
         )
       )
