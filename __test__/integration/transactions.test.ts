@@ -13,8 +13,8 @@ import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { TextConsumer } from '../interop/helpers/text-consumer.js'
 import { until } from '../interop/helpers/until.js'
 
-/** Half messages are looked at soon, and often. */
-const CHECK_SOON = { transactionTimeOut: 100, transactionCheckInterval: 100 }
+/** Half messages are looked at soon, and often. The default of 15 checks would discard one after 1.5 s. */
+const CHECK_SOON = { transactionTimeOut: 100, transactionCheckInterval: 100, transactionCheckMax: 10_000 }
 
 const unknown = (): void => undefined
 
@@ -92,6 +92,7 @@ describe('transactions on our broker', () => {
       const offsets = await Promise.all(queues.map(queue => producer.maxOffset(queue)))
       return offsets.reduce((sum, offset) => sum + offset.toNumber(), 0) === 2
     })
-    assert.deepEqual(asked, ['open'])
+    // A check is repeated when its response takes longer than the interval.
+    assert.deepEqual(new Set(asked), new Set(['open']))
   })
 })

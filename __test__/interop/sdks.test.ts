@@ -29,7 +29,7 @@ for (const language of SDK_LANGUAGES) {
     })
 
     before(async () => {
-      const config = { recallMessageEnable: true, transactionTimeOut: 2_000, transactionCheckInterval: 500 }
+      const config = { recallMessageEnable: true, transactionTimeOut: 6_000, transactionCheckInterval: 500 }
       server = await startServer({ grpcPort: 0, auth: { admin: ROOT }, config })
       admin = new Admin({ namesrvAddr: server.nameServerAddress, credentials: ROOT })
       await admin.start()

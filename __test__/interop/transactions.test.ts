@@ -17,9 +17,15 @@ import { until } from './helpers/until.js'
 
 /**
  * Half messages are checked soon, and often; that one was ended is written down at once as a rule (3 s is the default), for what
- * is not written down is asked for again.
+ * is not written down is asked for again. The default of 15 checks would discard a half message after 7.5 s, before its next
+ * producer has started on a slow machine.
  */
-const CHECK_SOON = { transactionTimeOut: 500, transactionCheckInterval: 500, transactionOpBatchInterval: 20 }
+const CHECK_SOON = {
+  transactionTimeOut: 500,
+  transactionCheckInterval: 500,
+  transactionOpBatchInterval: 20,
+  transactionCheckMax: 200
+}
 
 /** Does nothing, so that the broker has to ask. */
 const unknown = (): void => undefined

@@ -22,6 +22,8 @@ export const QUICK_BROKER = {
   messageDelayLevel: Array(18).fill('1s').join(' '),
   transactionTimeOut: 200,
   transactionCheckInterval: 500,
+  // Checks that no producer hears count too: the default would discard a half message after 7.5 s.
+  transactionCheckMax: 200,
   mappedFileSizeCommitLog: 1 << 24,
   maxMessageSize: 65_536,
   brokerIP2: '127.0.0.1',
