@@ -16,17 +16,18 @@ describe('a message with a time of delivery', () => {
     await using producer = await startProducer(server)
     await producer.createTopic('TBW102', topic, 4)
     await using consumer = await TestConsumer.start(server, { topic })
-    const { recallHandle, msgId } = await producer.send({ topic, body: 'recalled', delayMs: 600 })
+    const { recallHandle, msgId } = await producer.send({ topic, body: 'recalled', delayMs: 5_000 })
     assert.equal(await producer.recallMessage(topic, recallHandle!), msgId)
     const sentMs = Date.now()
     const delays: [delayMs: number, Partial<MessageInit>][] = [
       [300, { delayMs: 300 }],
       [600, { deliverAt: new Date(sentMs + 600) }],
-      [1_000, { delayTimeSec: 1 }]
+      // Later than the one that was recalled.
+      [6_000, { delayTimeSec: 6 }]
     ]
     for (const [delayMs, delay] of delays) await producer.send({ topic, body: String(delayMs), ...delay })
     const messages = await consumer.untilReceived(delays.length)
-    assert.deepEqual(messages.map(message => message.body.toString()).sort(), ['1000', '300', '600'])
+    assert.deepEqual(messages.map(message => message.body.toString()).sort(), ['300', '600', '6000'])
     for (const message of messages) {
       assert.ok(message.storeTimestamp - sentMs >= Number(message.body.toString()), message.toString())
     }

@@ -65,9 +65,9 @@ describe("delayed messages on Apache's broker", () => {
   })
 
   it('are not delivered when they are recalled', async () => {
-    const { recallHandle, msgId } = await producer.send({ topic, body: 'recalled', delayMs: 3_000 })
+    const { recallHandle, msgId } = await producer.send({ topic, body: 'recalled', delayMs: 8_000 })
     assert.equal(await producer.recallMessage(topic, recallHandle!), msgId)
-    await producer.send({ topic, body: 'after the recalled', delayMs: 4_000 })
+    await producer.send({ topic, body: 'after the recalled', delayMs: 9_000 })
     await consumer.untilReceived('after the recalled')
     assert.equal(consumer.texts.includes('recalled'), false)
   })

@@ -53,7 +53,8 @@ describe("Apache's client on our broker", { concurrency: true }, () => {
     const begin = Date.now()
     const send = async (from: number, delay: ProduceRequest['delay']) =>
       (await java.produce({ ...common, from, delay }))[0]!
-    const recalled = await send(9, { delayTimeSec: 5 })
+    // The recall must come before the delivery, and starts a producer of its own in a busy JVM.
+    const recalled = await send(9, { delayTimeSec: 15 })
     assert.equal(await java.recall({ ...common, recallHandle: recalled.recallHandle! }), recalled.msgId)
     const waits = [
       [2_000, { delayTimeLevel: 2 }],
@@ -61,7 +62,7 @@ describe("Apache's client on our broker", { concurrency: true }, () => {
       [1_500, { delayMs: 1_500 }],
       [2_500, { deliverTimeMs: begin + 2_500 }],
       // Later than the one that was recalled.
-      [5_000, { delayTimeSec: 5 }]
+      [15_000, { delayTimeSec: 15 }]
     ] as const
     const sent = await Promise.all(waits.map(([, delay], index) => send(index, delay)))
     const rows = await arrived(member, 0, waits.length)
