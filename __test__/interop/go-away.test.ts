@@ -70,7 +70,12 @@ describe("a producer whose broker of Apache's shuts down gracefully", () => {
     leavingOptions = {
       nameServerPort: nameServer.port,
       storeDirectory: directory.path,
-      properties: { ...PATIENT, brokerName: 'leaving', enableShutdownGracefully: true, shutdownWaitTimeSeconds: 1 }
+      properties: {
+        ...PATIENT,
+        brokerName: 'leaving',
+        enableShutdownGracefully: true, // The test must see GO_AWAY and make a request of its own within this time.
+        shutdownWaitTimeSeconds: 4
+      }
     }
     ;[leaving, staying] = await Promise.all([
       ApacheBroker.start(leavingOptions),

@@ -119,7 +119,7 @@ describe("requests and replies on Apache's broker", () => {
       const kept = request.clone()
       held.push(() => echo(kept, replies))
     })
-    await assert.rejects(producer.request({ topic, body: 'slow' }, 2_000), {
+    await assert.rejects(producer.request({ topic, body: 'slow' }, 5_000), {
       code: 'RMQ_TIMEOUT',
       clientErrorCode: 10_006
     })
