@@ -288,6 +288,8 @@ describe("our client on Apache's broker with ACL 2.0", () => {
       await using sender = new Producer({
         namesrvAddr: nameServer.address,
         producerGroup: 'AclTlsProducers',
+        sendMsgTimeout: 10_000,
+        mqClientApiTimeout: 10_000,
         credentials: { ...ALICE, secretKey },
         tls: { ca: tlsFixture('ca.pem') },
         onError: () => undefined

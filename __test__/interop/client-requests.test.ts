@@ -36,6 +36,7 @@ describe("a consumer of ours on Apache's broker, asked by Apache's admin client"
       ...options,
       producerGroup: 'asking',
       vipChannelEnabled: true,
+      sendMsgTimeout: 10_000,
       compressMsgBodyOverHowmuch: 100
     })
     void (async () => {

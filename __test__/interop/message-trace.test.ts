@@ -150,7 +150,12 @@ describe('message trace', () => {
     await using names = await ApacheNameServer.start()
     const properties = { traceTopicEnable: true, traceOn: false }
     await using quiet = await ApacheBroker.start({ nameServerPort: names.port, properties })
-    await using producer = new Producer({ namesrvAddr: names.address, producerGroup: 'unheard', enableTrace: true })
+    await using producer = new Producer({
+      namesrvAddr: names.address,
+      producerGroup: 'unheard',
+      enableTrace: true,
+      sendMsgTimeout: 10_000
+    })
     await producer.start()
     assert.equal((await producer.send({ topic: 'Quiet', body: 'x' })).traceOn, false)
     await producer.shutdown()

@@ -51,7 +51,11 @@ describe('a store directory with popped messages in flight', { concurrency: true
 
       await using first = await First.start(options)
       await updateTopic(first.port, { topic: 'Moved', perm: 6, queues: 1 })
-      await using producer = new Producer({ namesrvAddr: nameServer.address, producerGroup: 'site' })
+      await using producer = new Producer({
+        namesrvAddr: nameServer.address,
+        producerGroup: 'site',
+        sendMsgTimeout: 10_000
+      })
       await producer.start()
       for (const text of ['long', 'acked', 'renewed', 'expires', 'new']) {
         await producer.send({ topic: 'Moved', body: `<${text}>` })

@@ -53,6 +53,7 @@ final class ClientRequests {
     private static DefaultMQAdminExt start(String nameServer) {
         DefaultMQAdminExt admin = new DefaultMQAdminExt(10_000L);
         admin.setNamesrvAddr(nameServer);
+        admin.setMqClientApiTimeout(30_000);
         try {
             admin.start();
         } catch (MQClientException e) {

@@ -45,6 +45,7 @@ public final class HookedSends {
             new TransactionMQProducer(arguments.length > 3 ? arguments[3] : null, "hooked", rpcHook(), false, null);
         producer.setNamesrvAddr(arguments[0]);
         producer.setSendMsgTimeout(10_000);
+        producer.setMqClientApiTimeout(30_000);
         producer.setClientIP("127.0.0.1");
         producer.setCompressMsgBodyOverHowmuch(1_000_000);
         producer.setTransactionListener(new Commit());

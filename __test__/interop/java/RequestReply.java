@@ -44,7 +44,7 @@ final class RequestReply {
         replying.incrementAndGet();
         try {
             String body = "re: " + new String(request.getBody(), StandardCharsets.UTF_8);
-            producer.send(MessageUtil.createReplyMessage(request, body.getBytes(StandardCharsets.UTF_8)), 3_000);
+            producer.send(MessageUtil.createReplyMessage(request, body.getBytes(StandardCharsets.UTF_8)), 30_000);
         } catch (Exception e) {
             synchronized (failures) {
                 failures.add(String.valueOf(e));

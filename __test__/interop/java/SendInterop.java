@@ -36,6 +36,8 @@ public final class SendInterop {
     private static Object namespaceV2(String nameServer, String topic, String namespace) throws Exception {
         DefaultMQProducer producer = new DefaultMQProducer("java_v2");
         producer.setNamesrvAddr(nameServer);
+        producer.setSendMsgTimeout(30_000);
+        producer.setMqClientApiTimeout(30_000);
         producer.setNamespaceV2(namespace);
         producer.start();
         producer.send(new Message(topic, "single".getBytes()));
@@ -48,6 +50,8 @@ public final class SendInterop {
     private static Object results(String nameServer, String topic, String namespace) throws Exception {
         DefaultMQProducer producer = new DefaultMQProducer(namespace, "java_results");
         producer.setNamesrvAddr(nameServer);
+        producer.setSendMsgTimeout(30_000);
+        producer.setMqClientApiTimeout(30_000);
         producer.start();
         List<Object> results = new ArrayList<>();
         results.add(fields(producer.send(new Message(topic, "single".getBytes()))));

@@ -18,6 +18,7 @@ public final class TraceProduce {
         DefaultMQProducer producer = new DefaultMQProducer(args[1], true, null);
         producer.setNamesrvAddr(args[0]);
         producer.setSendMsgTimeout(10_000);
+        producer.setMqClientApiTimeout(30_000);
         producer.start();
         String topic = args[2];
         producer.send(message(topic, "plain"));

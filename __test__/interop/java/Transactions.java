@@ -23,6 +23,7 @@ final class Transactions implements TransactionListener {
         state = LocalTransactionState.valueOf(request.getString("state"));
         producer = new TransactionMQProducer(request.getString("group"), List.of(request.getString("topic")));
         PeerClient.connect(producer, request);
+        producer.setSendMsgTimeout(30_000);
         producer.setTransactionListener(this);
         producer.start();
     }
