@@ -13,6 +13,7 @@ import {
 import { until } from '../interop/helpers/until.js'
 import { TestConsumer, sendTexts, startProducer } from './helpers/clients.js'
 import { LONG_MS, startPullConsumer, topicWith } from './helpers/pulling.js'
+import { RetryClock } from './helpers/retry-clock.js'
 
 interface Order {
   readonly id: number
@@ -46,15 +47,17 @@ describe('a message that the listener fails at', () => {
     await sendTexts(producer, 'Failing', ['x'])
     const storedMs: number[] = []
     const asked: number[] = []
+    const retries = new RetryClock()
     await using consumer = await TestConsumer.start(server, {
       topic: 'Failing',
       retry: { attempts: 3, backoff: attempt => (asked.push(attempt), attempt * 25_000) },
+      rpcHook: retries.rpcHook,
       listener: ([message]) => {
         storedMs.push(message!.storeTimestamp)
         throw new Error('no')
       }
     })
-    await untilLater(server, 'it has come three times', () => storedMs.length === 3)
+    await retries.pass(server, [30, 60], () => storedMs.length)
     const pauses = storedMs.slice(1).map((ms, index) => Math.floor((ms - storedMs[index]!) / 1_000))
     assert.ok(pauses[0]! >= 30 && pauses[0]! < 60 && pauses[1]! >= 60 && pauses[1]! < 90, pauses.join())
     const { deadLetterTopic } = consumer.consumer

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { InvalidArgumentError, startServer } from '../../ts/index.js'
-import { until } from '../interop/helpers/until.js'
 import { TestConsumer, startProducer } from './helpers/clients.js'
+import { RetryClock } from './helpers/retry-clock.js'
 
 describe('a server with a virtual clock', () => {
   it('delivers a delayed message when its time has come', async () => {
@@ -37,20 +37,17 @@ describe('a server with a virtual clock', () => {
     await using producer = await startProducer(server)
     await producer.send({ topic: 'Poison', body: 'x' })
     const storedMs: number[] = []
+    const retries = new RetryClock()
     await using consumer = await TestConsumer.start(server, {
       topic: 'Poison',
       maxReconsumeTimes: 3,
+      rpcHook: retries.rpcHook,
       listener: ([message]) => {
         storedMs.push(message!.storeTimestamp)
         return 'RECONSUME_LATER'
       }
     })
-    // The consumer gives a message back a moment after its listener has ended: one second may pass before, and counts for nothing.
-    const fourTimes = (): boolean => {
-      server.clock.advance('1s')
-      return consumer.received.length === 4
-    }
-    await until('the message has come four times', fourTimes, { everyMs: 5 })
+    await retries.pass(server, [10, 30, 60], () => consumer.received.length)
     const pauses = storedMs.slice(1).map((ms, index) => Math.floor((ms - storedMs[index]!) / 10_000))
     assert.deepEqual(pauses, [1, 3, 6])
     await using dead = await TestConsumer.start(server, { topic: '%DLQ%consumers', consumerGroup: 'undertakers' })
