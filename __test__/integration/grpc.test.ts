@@ -5,6 +5,8 @@ import { after, before, describe, it } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import { status } from '@grpc/grpc-js'
 import { Admin, Broker, Producer, type Server, startCluster, startServer } from '../../ts/index.js'
+import { RequestCode } from '../../ts/remoting/request-code.js'
+import { rawCommand } from '../interop/helpers/raw-command.js'
 import { until } from '../interop/helpers/until.js'
 import { type Decoded, GrpcClient, message } from './helpers/grpc.js'
 
@@ -19,6 +21,14 @@ const portsOf = (route: Decoded): number[] => [
 const codes = ({ status: overall, entries }: Decoded) =>
   [overall, ...entries.map((entry: Decoded) => entry.status)].map(({ code }) => code)
 const portOf = (address: string | undefined) => Number(address!.split(':')[1])
+
+async function logEnd({ brokerAddress }: Server): Promise<number> {
+  const { body } = await rawCommand(portOf(brokerAddress), RequestCode.GET_BROKER_RUNTIME_INFO)
+  return Number(JSON.parse(String(body)).table.commitLogMaxOffset)
+}
+
+const untilLogPasses = (server: Server, end: number) =>
+  until('the commit log grows', async () => (await logEnd(server)) > end)
 
 describe('the gRPC port', () => {
   let server: Server
@@ -177,8 +187,12 @@ describe('the gRPC port', () => {
     using push = new GrpcClient(client.address)
     await client.send(message('Renewed', 'a'), message('Renewed', 'b'))
     const [done, abandoned] = (await push.receive('Renewed', 'renewed', { autoRenew: true })).messages
-    for (let step = 0; step < 130; step++) {
+    let beforeRenewal = 0
+    for (let second = 1; second <= 130; second++) {
+      // A lease of 60 s is renewed in its last 20 s, by a task that the clock must not outrun. A renewal writes to the log.
+      if (second === 40 || second === 80) beforeRenewal = await logEnd(server)
       server.clock.advance('1s')
+      if (second === 50 || second === 90) await untilLogPasses(server, beforeRenewal)
       assert.deepEqual((await client.receive('Renewed', 'renewed')).bodies, [])
     }
     assert.equal((await push.ack('Renewed', 'renewed', handleOf(done))).status.code, 'OK')
@@ -241,7 +255,9 @@ describe('the gRPC ports of a cluster', () => {
   })
 
   it('lead to the master from every node, also after a failover, and keep a message in flight', async () => {
-    await using cluster = await startCluster({ grpcPort: 0 })
+    // A loaded machine must not cause failovers of its own.
+    const config = { controllerHeartBeatTimeoutMills: 10_000, haMaxTimeSlaveNotCatchup: 10_000 }
+    await using cluster = await startCluster({ grpcPort: 0, config })
     const first = await cluster.master()
     using viaSlave = new GrpcClient(cluster.nodes.find(node => node !== first)!.grpcAddress!)
     using viaMaster = new GrpcClient(first.grpcAddress!)
