@@ -176,7 +176,8 @@ describe('reports on a group', () => {
       await admin.brokers.deleteExpiredCommitLogs()
       return (await admin.offsets.min(messageQueue)).toNumber()
     })
-    const { lag, expired, behindMs } = stateOf(await admin.groups.lag(topic))
+    // The last step of the clock may still close the connection.
+    const { lag, expired, behindMs } = stateOf(await until('the broker responds', () => admin.groups.lag(topic)))
     assert.deepEqual([lag, expired], [16 - min, min - 1])
     assert.ok(behindMs! >= 7_200_000)
     assert.match(await output('lag -g Expired'), new RegExp(`^lag ${lag},.*\n${expired} messages expired`, 'm'))

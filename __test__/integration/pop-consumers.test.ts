@@ -40,9 +40,13 @@ it("a POP retry keeps its reason through a restart, and follows the broker's clo
     await consumer.nack((await consumer.receive())[0]!, { error: new Error('"busy"'), delayMs: 3_600_000 })
   }
   await using server = await startServer({ dataDir: directory.path, clock: 'virtual' })
+  {
+    await using early = await start(server)
+    assert.deepEqual(await early.receive({ waitMs: 0 }), [])
+  }
+  // The jump closes existing connections, possibly with the response to a pop in them.
+  server.clock.advance(3_610_000)
   await using consumer = await start(server)
-  assert.deepEqual(await consumer.receive({ waitMs: 0 }), [])
-  await server.clock.advance(3_610_000)
   const [retry] = await consumer.receive({ waitMs: LONG_MS })
   assert.deepEqual([retry?.reconsumeTimes, retry?.failure?.message], [1, '"busy"'])
 })
