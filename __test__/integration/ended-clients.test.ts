@@ -153,7 +153,14 @@ describe('nothing outlives', () => {
 
 /** The threads of clients and servers in this process, as Linux tells them. */
 function threads(): string[] {
-  const names = readdirSync('/proc/self/task').map(id => readFileSync(`/proc/self/task/${id}/comm`, 'utf8').trim())
+  const names = readdirSync('/proc/self/task').flatMap(id => {
+    try {
+      return [readFileSync(`/proc/self/task/${id}/comm`, 'utf8').trim()]
+    } catch {
+      // It has ended since the list was read.
+      return []
+    }
+  })
   return names.filter(name => name.startsWith('rocketmq'))
 }
 

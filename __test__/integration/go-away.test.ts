@@ -133,7 +133,7 @@ describe('a peer that nobody needs any more', () => {
       assert.deepEqual(peer.connectionsOf(2), [1])
       peer.putOff[0]!()
       await first
-      await once(peer.sockets[0]!, 'close')
+      await until('the first connection is closed', () => peer.sockets[0]!.closed)
       client.leave(peer.address)
       await once(peer.sockets[1]!, 'close')
     } finally {

@@ -78,6 +78,9 @@ describe('a producer whose broker', () => {
   it('answers too late is not given the answer for another send', async () => {
     await using setting = await setUp({ retryTimesWhenSendFailed: 0 })
     const { cluster, producer } = setting
+    // Route and connection come first: the 50 ms are too short for them.
+    await producer.send(MESSAGE)
+    cluster.sends.length = 0
     let late: (() => void) | undefined
     cluster.onSend = ({ request, socket }, count) => {
       if (count === 1) late = () => socket.write(stored(request, { queueOffset: '666' }))

@@ -63,7 +63,8 @@ describe('a pull consumer', () => {
     await using consumer = await startPullConsumer(server, topic)
     const sent = producer.send({ topic, body: 'late' })
     let texts: string[] = []
-    for (let polls = 0; texts.length === 0 && polls < LONG_MS; polls++) texts = textsOf(await consumer.poll(0))
+    const endMs = performance.now() + LONG_MS
+    while (texts.length === 0 && performance.now() < endMs) texts = textsOf(await consumer.poll(0))
     await sent
     assert.deepEqual(texts, ['late'])
   })
