@@ -9,6 +9,7 @@ import { inspect, promisify } from 'node:util'
 import { Broker, NameServer, startServer } from '../../ts/index.js'
 import { NativeServer } from '../interop/helpers/native-server.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
+import { freePort } from '../interop/helpers/ports.js'
 import { repositoryRoot } from '../interop/helpers/repository.js'
 import { until } from '../interop/helpers/until.js'
 import { heldIn, onLinux } from './helpers/held-files.js'
@@ -174,11 +175,10 @@ describe('startServer', () => {
 
   it('frees its ports and its directory when an `await using` block ends', async () => {
     using directory = new TemporaryDirectory()
-    const ports = { port: 0, nameServerPort: 0 }
+    const ports = { port: await freePort(), nameServerPort: await freePort() }
     {
-      await using server = await startServer({ dataDir: directory.path })
-      ports.port = portOf(server.brokerAddress)
-      ports.nameServerPort = portOf(server.nameServerAddress)
+      await using server = await startServer({ dataDir: directory.path, ...ports })
+      assert.deepEqual([server.brokerAddress, server.nameServerAddress].map(portOf), [ports.port, ports.nameServerPort])
     }
     await using again = await startServer({ dataDir: directory.path, ...ports })
     assert.equal(portOf(again.brokerAddress), ports.port)
@@ -272,11 +272,9 @@ describe('a server that is restarted under its clients', () => {
   it('is used again by the producer and the consumer that were there before', async () => {
     using directory = new TemporaryDirectory()
     const topic = 'Restart'
-    const options = { dataDir: directory.path, port: 0, nameServerPort: 0 }
+    const options = { dataDir: directory.path, port: await freePort(), nameServerPort: await freePort() }
     let server = await startServer(options)
     try {
-      options.port = portOf(server.brokerAddress)
-      options.nameServerPort = portOf(server.nameServerAddress)
       const quiet = { onError: () => undefined }
       await using producer = await startProducer(server, quiet)
       await using consumer = await TestConsumer.start(server, { topic, ...quiet })
