@@ -101,6 +101,8 @@ describe('a producer whose broker', () => {
   it('never answers fails all sends in time, whichever form they have, and the next that is answered succeeds', async () => {
     await using setting = await setUp({ sendMsgTimeout: 200 })
     const { cluster, producer } = setting
+    // A send whose time runs out before it has a route fails with another error.
+    await producer.send(MESSAGE, 20_000)
     cluster.onSend = () => undefined
     const callback = new Promise<never>((_resolve, reject) => {
       producer.send(MESSAGE, (error: unknown) => reject(error))

@@ -68,10 +68,12 @@ describe('a process ends by itself', () => {
 
   it('after a shutdown while sends wait for answers that never come: their promises settle first', async () => {
     await using cluster = await FakeCluster.start('a')
-    cluster.onSend = () => undefined
+    // The first send finds the route: one whose time runs out before that fails with another error.
+    cluster.onSend = ({ request, socket }, count) => void (count === 1 && socket.write(stored(request)))
     const printed = await run(
       cluster.nameServerAddress,
       `const producer = await started({ sendMsgTimeout: 300 })
+       await producer.send(message, 20000)
        const sends = [producer.send(message), producer.send(message)]
        await Promise.all([producer.shutdown(), ...sends.map(send => send.catch(error => console.log(error.code)))])`
     )
