@@ -29,7 +29,7 @@ export interface QueryMessageOptions {
 
 /** Queries about queues and stored messages (`client/MQAdmin.java`). */
 export abstract class ConsumerQueries {
-  /** @throws ClientStateError if the consumer does not run */
+  /** @throws ClientStateError if the consumer is not running */
   protected abstract running(): GroupMember
 
   /**
@@ -103,7 +103,7 @@ export abstract class ConsumerQueries {
     return found.map(message => messageWithoutNamespace(message, config.namespace))
   }
 
-  /** @throws InvalidArgumentError for what is no queue */
+  /** @throws InvalidArgumentError if the argument is not a queue */
   #onWire(mq: MessageQueue): MessageQueue {
     return queueWithNamespace(this.running().config.namespace, checkQueue(mq))
   }

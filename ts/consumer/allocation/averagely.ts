@@ -1,6 +1,9 @@
 import type { AllocateMessageQueueStrategy } from './strategy.js'
 
-/** Gives each member neighbouring queues, as evenly as possible (`rebalance/AllocateMessageQueueAveragely.java`). */
+/**
+ * Assigns each member a contiguous range of queues, as evenly as possible
+ * (`rebalance/AllocateMessageQueueAveragely.java`).
+ */
 export const allocateMessageQueueAveragely: AllocateMessageQueueStrategy = {
   name: 'AVG',
   allocate(_consumerGroup, currentCID, mqAll, cidAll) {

@@ -1,8 +1,7 @@
 import type { AllocateMessageQueueStrategy } from './strategy.js'
 
 /**
- * Gives the queues to the members in turn, one after the other
- * (`rebalance/AllocateMessageQueueAveragelyByCircle.java`).
+ * Assigns queues to members round-robin (`rebalance/AllocateMessageQueueAveragelyByCircle.java`).
  */
 export const allocateMessageQueueAveragelyByCircle: AllocateMessageQueueStrategy = {
   name: 'AVG_BY_CIRCLE',

@@ -5,13 +5,13 @@ import type { AllocateMessageQueueStrategy } from './strategy.js'
 import { RETRY_PREFIX } from '../../message/topics.js'
 
 /**
- * Gives this member the queues that you name, whoever else is in the group
+ * Assigns the given queues to this member, regardless of the other members
  * (`rebalance/AllocateMessageQueueByConfig.java`).
  *
- * Messages that are redelivered are in a topic of the group. If you name no queue of it, the members share its queues
- * evenly. In Java nobody gets these messages then.
+ * Retries are in the group's retry topic. If you list none of its queues, they are divided evenly among the members. In
+ * Java they are then never consumed.
  *
- * @param messageQueueList queues of all topics together
+ * @param messageQueueList the queues of all topics
  * @throws InvalidArgumentError if it is not a list of queues
  */
 export function allocateMessageQueueByConfig(messageQueueList: readonly MessageQueue[]): AllocateMessageQueueStrategy {

@@ -1,9 +1,9 @@
 import type { AllocateMessageQueueStrategy } from './strategy.js'
 
 /**
- * Shares the queues of the brokers in certain machine rooms evenly
- * (`rebalance/AllocateMessageQueueByMachineRoom.java`). Such a broker has the name `room@broker`. Nobody reads the
- * queues of other brokers, not even for messages that are redelivered.
+ * Evenly divides the queues of the brokers in the given machine rooms
+ * (`rebalance/AllocateMessageQueueByMachineRoom.java`). These brokers are named `room@broker`. Queues of other brokers
+ * are not consumed, including retry queues.
  *
  * @param consumeridcs the machine rooms
  */
@@ -15,7 +15,7 @@ export function allocateMessageQueueByMachineRoom(consumeridcs: Iterable<string>
       const index = cidAll.indexOf(currentCID)
       if (index < 0) return []
       const queues = mqAll.filter(({ brokerName }) => {
-        // Java's `split` leaves out the empty parts at the end.
+        // Java's `split` drops trailing empty strings.
         const [room, name, ...more] = brokerName.replace(/@+$/, '').split('@')
         return name !== undefined && more.length === 0 && rooms.has(room!)
       })

@@ -3,25 +3,24 @@ import { InvalidArgumentError, quoted } from '../../errors.js'
 import type { AllocateMessageQueueStrategy } from './strategy.js'
 
 /**
- * Gives a text its place on the ring (`common/consistenthash/HashFunction.java`): a `long` of Java, as a bigint or an
+ * Hashes a string to a ring position (`common/consistenthash/HashFunction.java`): a Java `long`, as a bigint or an
  * exact number.
  */
 export type HashFunction = (key: string) => number | bigint
 
-/** A member at one of its places on the ring. */
+/** One of a member's positions on the ring. */
 interface VirtualNode {
   readonly hash: number | bigint
   readonly clientID: string
 }
 
 /**
- * Gives each queue to the member that is next on a ring of hashes
- * (`rebalance/AllocateMessageQueueConsistentHash.java`). When members come and go, few queues change hands. The shares
- * are less even.
+ * Assigns each queue to the next member on a hash ring (`rebalance/AllocateMessageQueueConsistentHash.java`). Few
+ * queues move when members join or leave, but the distribution is less even.
  *
- * @param virtualNodeCnt how many places each member has on the ring; more places make the shares more even
- * @param customHashFunction by default the first four bytes of the MD5 of the text
- * @throws InvalidArgumentError if the number is not a whole number from 0
+ * @param virtualNodeCnt the number of virtual nodes per member; more nodes give a more even distribution
+ * @param customHashFunction by default the first four bytes of the MD5 of the key
+ * @throws InvalidArgumentError if the count is not a non-negative integer
  */
 export function allocateMessageQueueConsistentHash(
   virtualNodeCnt = 10,
@@ -40,12 +39,12 @@ export function allocateMessageQueueConsistentHash(
   }
 }
 
-/** The members at their places, in the order of these (`common/consistenthash/ConsistentHashRouter.java#addNode`). */
+/** The virtual nodes, sorted by hash (`common/consistenthash/ConsistentHashRouter.java#addNode`). */
 function ringOf(cidAll: readonly string[], virtualNodeCnt: number, hashOf: HashFunction): VirtualNode[] {
   const ring = new Map<number | bigint, string>()
   const added = new Set<string>()
   for (const clientID of cidAll) {
-    // Two processes with one client id are in the list twice; the second has the numbers behind those of the first.
+    // Two processes with the same client id are listed twice; the second's node numbers continue after the first's.
     const existing = added.has(clientID) ? [...ring.values()].filter(each => each === clientID).length : 0
     for (let i = 0; i < virtualNodeCnt; i++) ring.set(hashOf(`${clientID}-${i + existing}`), clientID)
     added.add(clientID)
@@ -53,7 +52,7 @@ function ringOf(cidAll: readonly string[], virtualNodeCnt: number, hashOf: HashF
   return [...ring].map(([hash, clientID]) => ({ hash, clientID })).sort((a, b) => (a.hash < b.hash ? -1 : 1))
 }
 
-/** The first place from a hash on, round the ring (`#routeNode`); undefined when it is empty. */
+/** The first node at or after a hash, wrapping around (`#routeNode`); undefined if the ring is empty. */
 function nextOn(ring: readonly VirtualNode[], hash: number | bigint): VirtualNode | undefined {
   let [low, high] = [0, ring.length]
   while (low < high) {

@@ -4,8 +4,8 @@ import { compareText } from '../../message/message-queue.js'
 import type { AllocateMessageQueueStrategy } from './strategy.js'
 
 /**
- * Tells in which machine rooms brokers and consumers run (`AllocateMachineRoomNearby.MachineRoomResolver`). It must
- * know all of them.
+ * Maps brokers and consumers to machine rooms (`AllocateMachineRoomNearby.MachineRoomResolver`). It must resolve all of
+ * them.
  */
 export interface MachineRoomResolver {
   /** The machine room of the broker that has this queue. */
@@ -15,10 +15,10 @@ export interface MachineRoomResolver {
 }
 
 /**
- * Lets members read the queues of their own machine room. All members share the queues of rooms that have no members
+ * Assigns queues to members in the same machine room. All members share the queues of rooms that have no members
  * (`rebalance/AllocateMachineRoomNearby.java`).
  *
- * @param allocateMessageQueueStrategy shares the queues of each room
+ * @param allocateMessageQueueStrategy divides the queues of each room
  * @throws InvalidArgumentError if an argument is missing; `allocate` throws it if a machine room is not known
  */
 export function allocateMachineRoomNearby(

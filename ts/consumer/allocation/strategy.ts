@@ -1,6 +1,6 @@
 import type { MessageQueue } from '../../message/message-queue.js'
 
-/** Shares the queues of a topic among the members of a group (`client/consumer/AllocateMessageQueueStrategy.java`). */
+/** Divides the queues of a topic among the members of a group (`client/consumer/AllocateMessageQueueStrategy.java`). */
 export interface AllocateMessageQueueStrategy {
   /** Apache's name of the strategy. All members of a group must use the same. */
   readonly name: string

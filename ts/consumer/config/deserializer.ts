@@ -37,12 +37,12 @@ export function parseDeserializer(
   )
 }
 
-/** Reads a message. @throws ProtocolError that says which one cannot be read and why */
+/** Deserializes a message. @throws ProtocolError that identifies the message and the cause */
 export function valueOf(deserializer: Deserializer<unknown>, message: MessageExt): unknown {
   try {
     return deserializer.deserialize(message.body, message.topic)
   } catch (error) {
-    // What JSON.parse says quotes the body, which is not for logs.
+    // The error message of JSON.parse quotes the body, which must not be logged.
     const reason = toError(error).name === 'SyntaxError' ? 'it is not JSON' : toError(error).message
     throw new ProtocolError(`the body of ${message.toString()} cannot be read: ${reason}`, { cause: error })
   }

@@ -157,7 +157,7 @@ const OWN_OPTIONS = {
    * behind. @default 32
    */
   pullBatchSize: int(32, 1, 1_024),
-  /** How many bytes a pull brings at most, from brokers that know this limit. @default 262144 */
+  /** The maximum number of bytes in a pull, on brokers that support this limit. @default 262144 */
   pullBatchSizeInBytes: int(256 * 1024, 1),
   /** Sends the subscription with every pull request, not only with heartbeats. @default false */
   postSubscriptionWhenPull: bool(false),

@@ -22,13 +22,13 @@ import { decompressionError } from '../member/typed-arrivals.js'
 import { NonRetryableError } from './non-retryable-error.js'
 import { RateLimiter } from './rate-limiter.js'
 
-/** What failed and could not be sent back to the broker is tried again here after this long, as in Java. */
+/** The delay before a failed message is retried locally if it could not be sent back, as in Java. */
 const SUBMIT_LATER_MS = 5_000
 
-/** The delay level of what the listener did not end with (`impl/consumer/ProcessQueue.java#cleanExpiredMsg`). */
+/** The delay level for messages whose listener call timed out (`impl/consumer/ProcessQueue.java#cleanExpiredMsg`). */
 const TIMED_OUT = 3
 
-/** Used entries at the start of the waiting list before it is copied without them. */
+/** The waiting list is compacted after this many consumed entries. */
 const COMPACT_AFTER = 256
 
 /** Messages that wait for the listener. */
@@ -44,9 +44,9 @@ type Worker = ListenerWorker<Pulled, ConsumeConcurrentlyContext>
 /** What a consume service needs of its consumer. */
 export interface ConsumeServiceOptions {
   readonly listener: MessageListenerConcurrently
-  /** Most calls of the listener at once. */
+  /** The maximum number of concurrent listener calls. */
   readonly concurrency: number
-  /** Most messages of a call. */
+  /** The maximum number of messages per call. */
   readonly batchMaxSize: number
   readonly rateLimit?: RateLimit | undefined
   /** Called when {@link ConsumeConcurrentlyService.capacity} may have grown. */
@@ -59,20 +59,20 @@ export interface ConsumeServiceOptions {
   readonly maxSpan: number
   /** Asks the broker to deliver a message again later; undefined when failed messages are dropped (broadcasting). */
   readonly sendMessageBack: ((message: MessageExt, delayLevel: number, error: Error) => Promise<void>) | undefined
-  /** Everything of the queue below `offset` is consumed. */
+  /** Commits the queue up to, but excluding, `offset`. */
   readonly commit: (processQueue: HeldMessages, offset: number) => void
   readonly report: ErrorReporter
 }
 
 /**
- * Gives pulled messages to the listener, several calls at once, and settles what the listener says
- * (`impl/consumer/ConsumeMessageConcurrentlyService.java`). A call that returns no promise costs none.
+ * Passes pulled messages to concurrent listener calls, and processes their results
+ * (`impl/consumer/ConsumeMessageConcurrentlyService.java`). A synchronous call allocates no promise.
  */
 export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulled, ConsumeConcurrentlyContext> {
   readonly #options: ConsumeServiceOptions
   readonly #workers: Worker[]
   readonly #idle: Worker[]
-  /** A queue: entries before `#first` are used up. */
+  /** A FIFO queue; entries before `#first` are consumed. */
   #waiting: Pulled[] = []
   #first = 0
   readonly #inFlight = new InFlight()
@@ -123,13 +123,13 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
     return waiting.filter(isStale).flatMap(({ messages, position }) => messages.slice(position))
   }
 
-  /** Messages of one queue, in order, for the listener; those that it could not read fail without it. */
+  /** Enqueues messages of one queue, in order. Unreadable ones fail without a listener call. */
   take(messages: readonly MessageExt[], processQueue: HeldMessages): void {
     if (this.#stopped || processQueue.dropped || messages.length === 0) return
     const readable = messages.every(isReadable) ? messages : messages.filter(isReadable)
     if (readable.length < messages.length) {
       const unreadable = messages.filter(message => !isReadable(message))
-      // To deliver them again would not help: they become dead letters, as they are stored.
+      // A retry would not help, so they are dead-lettered unchanged.
       this.#fail(unreadable, processQueue, DEAD_LETTER, decompressionError())
     }
     if (readable.length === 0) return
@@ -192,7 +192,7 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
     return new ConsumeConcurrentlyContext(mq, this.#inFlight.signal)
   }
 
-  /** What a call of the listener returned (`ConsumeMessageConcurrentlyService.java#processConsumeResult`). */
+  /** Handles the result of a listener call (`ConsumeMessageConcurrentlyService.java#processConsumeResult`). */
   returned(worker: Worker, context: ConsumeConcurrentlyContext, result: unknown): void {
     let acknowledged: number
     try {
@@ -220,8 +220,8 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
   }
 
   /**
-   * A call has ended, the first `acknowledged` of its messages are done. When the offset of the queue was given up, whoever has it
-   * by now, or this member after a reset, gets all of them again: what is said of them changes nothing
+   * Completes a call whose first `acknowledged` messages succeeded. If the queue's offset was released, the result is
+   * ignored: all are redelivered to the new owner, or to this member after a reset
    * (`ConsumeMessageConcurrentlyService.java#ConsumeRequest`).
    */
   #settle(worker: Worker, acknowledged: number, delayLevel: number, error: Error | undefined): void {
@@ -230,7 +230,7 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
     if (!processQueue.offsetReleased) {
       const all = acknowledged === messages.length
       if (acknowledged > 0) this.#remove(processQueue, all ? messages : messages.slice(0, acknowledged))
-      // After a time-out all have failed already; some may still have been here, if the broker refused them.
+      // After a timeout all were already counted as failed; some may still be held if the broker refused the send-back.
       if (!replaced) processQueue.stats.consumed += acknowledged
       // The shutdown may have caused the failure, so the messages stay unfinished and use up no attempt.
       const isInterrupted = this.#stopped && delayLevel >= 0
@@ -242,9 +242,9 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
   }
 
   /**
-   * What takes longer than `timeoutMs` counts as failed, and another call has its place
-   * (`ConsumeMessageConcurrentlyService.java#cleanExpireMsg`). Java looks at the oldest messages of each queue only, and its
-   * thread is lost until the listener returns.
+   * Fails a call that exceeds `timeoutMs`, and replaces its worker
+   * (`ConsumeMessageConcurrentlyService.java#cleanExpireMsg`). Java checks only the oldest messages of each queue, and
+   * its thread stays blocked until the listener returns.
    */
   #replace(worker: Worker, heldMs: number): void {
     const { timeoutMs, timeoutDelayLevel = TIMED_OUT, listener, report } = this.#options
@@ -304,7 +304,7 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
     if (this.#stopped) return
     const timer = timers.setTimeout(() => {
       this.#later.delete(timer)
-      // A call that timed out may have ended with some after all.
+      // A call that timed out may have completed some of them since.
       this.take(
         messages.filter(message => processQueue.contains(message)),
         processQueue

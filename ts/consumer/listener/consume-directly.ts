@@ -5,11 +5,11 @@ import { MessageQueue } from '../../message/message-queue.js'
 import { timers } from '../../timers.js'
 
 /**
- * Has a listener consume a message that an administrator sends (`impl/consumer/ConsumeMessageConcurrentlyService.java` and
- * `ConsumeMessageOrderlyService.java`, `#consumeMessageDirectly`); returning nothing is success here.
+ * Passes a message from an administrator to the listener (`impl/consumer/ConsumeMessageConcurrentlyService.java` and
+ * `ConsumeMessageOrderlyService.java`, `#consumeMessageDirectly`); returning nothing counts as success here.
  *
  * @param listen calls the listener
- * @param read what its result means; throws for an unknown result
+ * @param read interprets its result; throws for an unknown result
  */
 export async function consumeDirectly(
   listen: () => unknown,

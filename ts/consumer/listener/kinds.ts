@@ -26,7 +26,7 @@ const ORDERLY_STATUSES: ListenerStatuses = {
   others: ['COMMIT', 'ROLLBACK']
 }
 
-/** What a push consumer calls with its messages, and how. */
+/** The listeners of a push consumer, and how they are called. */
 export interface ListenerSetup {
   readonly listeners: Listeners
   readonly ordering: Ordering

@@ -1,20 +1,20 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
 
-/** So many committed messages may stand before the others until the list is copied without them. */
+/** The list is compacted after this many committed messages. */
 const COMPACT_AFTER = 256
 
-/** Messages of a queue that are consumed in their order, one call of the listener after another. */
+/** Messages of a queue that are consumed in order, one listener call at a time. */
 export class Lane {
   readonly processQueue: ProcessQueue
-  /** Its name among all lanes; undefined for messages that have no order with others. */
+  /** Unique among lanes; undefined for unordered messages. */
   readonly id: string | undefined
-  /** Whether a call is in flight or will be, now or after a pause: nobody else is to begin one. */
+  /** Whether a call is in flight or scheduled, possibly after a delay. No other call may start meanwhile. */
   busy = false
-  /** Takes the place of this one, whose queue is read anew, when it would go on. */
+  /** Replaces this lane, once it is free, after its queue's reader has restarted. */
   successor: Lane | undefined
   #messages: MessageExt[] = []
-  /** Those from here up to `#next` were given to the listener and are not committed. */
+  /** Messages from here up to `#next` were delivered and are not committed. */
   #first = 0
   #next = 0
 
@@ -28,7 +28,7 @@ export class Lane {
     return this.#next < this.#messages.length
   }
 
-  /** Whether nothing is left that may still be given to the listener. */
+  /** Whether all messages are committed. */
   get empty(): boolean {
     return this.#first === this.#messages.length
   }
@@ -37,14 +37,14 @@ export class Lane {
     this.#messages.push(message)
   }
 
-  /** The next ones for the listener. */
+  /** Takes the next messages for the listener. */
   take(count: number): MessageExt[] {
     const taken = this.#messages.slice(this.#next, this.#next + count)
     this.#next += taken.length
     return taken
   }
 
-  /** Everything that was taken is done; this is all of it. */
+  /** Commits and returns all messages that were taken. */
   commit(): MessageExt[] {
     const done = this.#messages.slice(this.#first, this.#next)
     this.#first = this.#next
@@ -56,13 +56,13 @@ export class Lane {
     return done
   }
 
-  /** These, of those taken last, are redelivered; others that were taken with them are gone. */
+  /** Requeues these messages of the last batch, and discards the rest of that batch. */
   again(messages: readonly MessageExt[], taken: number): void {
     this.#next -= taken
     this.#messages.splice(this.#next, taken, ...messages)
   }
 
-  /** Everything that was taken and not committed is redelivered. */
+  /** Requeues all uncommitted messages. */
   rollback(): void {
     this.#next = this.#first
   }

@@ -11,7 +11,7 @@ import { isThenable } from './worker.js'
 /** A listener of either kind. */
 type Listener<Context, Result> = (messages: readonly MessageExt[], context: Context) => Result
 
-/** What listeners of a kind may say; of the first two, the one is what returning nothing means, the other what failing does. */
+/** The statuses of a kind of listener. The first applies when it returns nothing, the second when it fails. */
 export interface ListenerStatuses {
   readonly success: string
   readonly later: string
@@ -28,7 +28,7 @@ export interface ObservedConsumer {
   readonly hooks: ConsumerHooks
 }
 
-/** Tells hooks and the tracing channel of each call of a listener. While nobody listens the overhead is negligible. */
+/** Reports each listener call to hooks and the tracing channel. Without subscribers the overhead is negligible. */
 export function observed<Context extends { readonly messageQueue: MessageQueue }, Result>(
   listener: Listener<Context, Result>,
   statuses: ListenerStatuses,
@@ -82,7 +82,7 @@ class ObservedCall {
     this.#timeoutMs = timeoutMs
     this.#context = consumeContext(messages, mq, group, namespace)
     const { consumerGroup } = this.#context
-    // Messages that are redelivered have the topic they were sent to, their queue that of the group.
+    // A retried message has its original topic, while its queue belongs to the retry topic.
     const { topic } = messages[0]!
     this.#event = { clientId, consumerGroup, topic, messageQueue: mq, messages, within: undefined, success: false }
   }

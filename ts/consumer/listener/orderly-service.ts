@@ -26,11 +26,11 @@ import type { KeyOf } from './listeners.js'
 import { NonRetryableError } from './non-retryable-error.js'
 import { RateLimiter } from './rate-limiter.js'
 
-/** A pause before messages are redelivered is between these (`ConsumeMessageOrderlyService.java#submitConsumeRequestLater`). */
+/** The bounds of the retry delay (`ConsumeMessageOrderlyService.java#submitConsumeRequestLater`). */
 const SHORTEST_PAUSE_MS = 10
 const LONGEST_PAUSE_MS = 30_000
 
-/** What an administrator is told. */
+/** The results reported to an administrator. */
 const DIRECTLY = {
   SUCCESS: 'CR_SUCCESS',
   SUSPEND_CURRENT_QUEUE_A_MOMENT: 'CR_LATER',
@@ -44,40 +44,40 @@ type Worker = ListenerWorker<Lane, ConsumeOrderlyContext>
 export interface OrderlyServiceOptions {
   readonly listener: MessageListenerOrderly
   /**
-   * Messages with the same key are consumed in their order, and those without one in none. Undefined when all messages of a queue are
-   * consumed in their order.
+   * Messages with the same key are consumed in order; those without a key are unordered. Undefined if the whole queue
+   * is consumed in order.
    */
   readonly keyOf: KeyOf | undefined
   /** See {@link Arrivals.maxSpan}. */
   readonly maxSpan: number
-  /** Most calls of the listener at once, each for another queue, or another key. */
+  /** The maximum number of concurrent listener calls, each for a different queue or key. */
   readonly concurrency: number
-  /** Most messages of a call. */
+  /** The maximum number of messages per call. */
   readonly batchMaxSize: number
   readonly rateLimit?: RateLimit | undefined
   /** A call that takes longer than this many milliseconds is reported. It keeps its lane, or the order would break. */
   readonly timeoutMs: number
-  /** How long a queue rests before these messages, which failed, are redelivered, in milliseconds. */
+  /** The delay before these failed messages are retried, in milliseconds. */
   suspendMs(messages: readonly MessageExt[]): number
-  /** Deliveries after the first; after them a message is a dead letter. */
+  /** The maximum number of retries before a message is dead-lettered. */
   readonly maxReconsumeTimes: number
   /** What to record with a message that failed. */
   readonly failureOf?: (message: MessageExt, error: Error) => MessageFailure | undefined
   readonly sendToDeadLetters: (message: MessageExt, failure: MessageFailure | undefined) => Promise<void>
-  /** Everything of the queue below `offset` is consumed. */
+  /** Commits the queue up to, but excluding, `offset`. */
   readonly commit: (processQueue: ProcessQueue, offset: number) => void
   readonly report: ErrorReporter
 }
 
 /**
- * Gives the messages of each queue, or of each key in it, to the listener in their order, one call after another; what fails is redelivered
- * here, and nothing behind it before (`impl/consumer/ConsumeMessageOrderlyService.java`, which knows queues only). The offset of a queue never
- * passes a message that is not done.
+ * Delivers the messages of each queue, or of each key in it, in order and one call at a time. Failed messages are
+ * retried locally, and block later ones (`impl/consumer/ConsumeMessageOrderlyService.java`, which orders by queue
+ * only). The offset of a queue never passes an unfinished message.
  */
 export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, ConsumeOrderlyContext> {
   readonly #options: OrderlyServiceOptions
   readonly #idle: Worker[]
-  /** Those that have messages, by {@link Lane.id}. */
+  /** The non-empty lanes, by {@link Lane.id}. */
   readonly #lanes = new Map<string, Lane>()
   /** Lanes that wait for a worker. */
   readonly #ready: Lane[] = []
@@ -203,12 +203,12 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
         `finding the ordering key of a message (${userQueue.toString()})`,
         failedMessage([message])
       )
-      // Together they keep their order, whatever their keys are.
+      // Messages whose key function throws share one lane, so they stay in order.
       return messageQueue.key
     }
   }
 
-  /** When a queue is read anew its lanes are new ones, which wait for the calls that are in flight with the old ones. */
+  /** A restarted reader gets new lanes, which wait for the old lanes' calls in flight. */
   #laneOf(queue: ProcessQueue, id: string | undefined): Lane {
     if (id === undefined) return new Lane(queue, undefined)
     const known = this.#lanes.get(id)
@@ -222,7 +222,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     return lane
   }
 
-  /** Nothing more of the lane is consumed: it is empty, or its queue goes to somebody else, from the offset that is stored. */
+  /** Closes a lane: it is empty, or its queue passes to another owner, which resumes at the stored offset. */
   #end(lane: Lane): void {
     lane.busy = false
     if (lane.successor !== undefined) this.#schedule(lane.successor)
@@ -232,7 +232,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   /** The worker asks for its next messages when this returns. */
   #settle(worker: Worker, context: ConsumeOrderlyContext, status: ConsumeOrderlyStatus, error?: Error): void {
     const lane = worker.source!
-    // Where the offset was given up, whoever has the queue next gets these messages again.
+    // If the offset was released, these messages are redelivered to the queue's next owner.
     if (lane.processQueue.offsetReleased) this.#end(lane)
     else this.#processConsumeResult(lane, worker.messages, context, status, error)
     this.#inFlight.ended(lane.processQueue)
@@ -263,7 +263,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     }
   }
 
-  /** What failed is redelivered after a pause; what failed too often becomes a dead letter (`#checkReconsumeTimes`). */
+  /** Retries failed messages after a delay, and dead-letters those with no attempts left (`#checkReconsumeTimes`). */
   async #retry(lane: Lane, messages: readonly MessageExt[], pauseMs: number, error: Error): Promise<void> {
     const { processQueue } = lane
     const [again, dead]: [MessageExt[], MessageExt[]] = [[], []]
@@ -288,7 +288,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     }
   }
 
-  /** The listener could not read it, however often it came: it becomes a dead letter as it is stored. */
+  /** Dead-letters an unreadable message unchanged, since a retry would not help. */
   async #discard(message: MessageExt, queue: ProcessQueue): Promise<void> {
     if (queue.dropped) return
     queue.stats.failed++
@@ -314,7 +314,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     if (offset >= 0) this.#options.commit(queue, offset)
   }
 
-  /** The next messages of the lane wait for a worker, if there are some. */
+  /** Queues the lane for a worker, if it has more messages. */
   #schedule(lane: Lane): void {
     if (lane.empty || lane.processQueue.dropped) {
       this.#end(lane)
@@ -345,7 +345,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     return Math.min(Math.max(ms, SHORTEST_PAUSE_MS), LONGEST_PAUSE_MS)
   }
 
-  /** Gives idle workers what is ready. */
+  /** Dispatches ready lanes to idle workers. */
   #work(): void {
     while (this.#ready.length > 0 && this.#idle.length > 0 && this.#limiter?.available() !== 0) {
       void this.#idle.pop()!.run()

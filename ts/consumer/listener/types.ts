@@ -15,7 +15,7 @@ export const ConsumeConcurrentlyStatus = {
 /** One of {@link ConsumeConcurrentlyStatus}. */
 export type ConsumeConcurrentlyStatus = (typeof ConsumeConcurrentlyStatus)[keyof typeof ConsumeConcurrentlyStatus]
 
-/** Does not fire. */
+/** A signal that never fires. */
 export const NEVER: AbortSignal = new AbortController().signal
 
 /** The context of one listener call (`listener/ConsumeConcurrentlyContext.java`). */
@@ -77,7 +77,7 @@ export type MessageListenerConcurrently<Message extends MessageExt = MessageExt>
 export type ListenerResult = ConsumeConcurrentlyStatus | undefined | void
 
 /**
- * How many of its messages a call of the listener is done with, always the first ones.
+ * How many messages a listener call acknowledged, counted from the first.
  *
  * @throws InvalidArgumentError if it returned a misspelt status
  */
@@ -89,12 +89,15 @@ export function acknowledgedBy(result: unknown, context: ConsumeConcurrentlyCont
   throw invalid('what a listener returns', 'nothing, CONSUME_SUCCESS or RECONSUME_LATER', result)
 }
 
-/** Whether a listener has given up a wait because its consumer shuts down: then there is nothing to report. */
+/** Whether the listener was aborted by its consumer's shutdown, which is not reported. */
 export function isShutdownAbort({ signal }: { readonly signal: AbortSignal }, error: unknown): boolean {
   return signal.aborted && isError(error) && (error.name === 'AbortError' || error.cause === signal.reason)
 }
 
-/** The error for a value that a listener must not set or return. Of objects it names the kind alone: what is in them is not for logs. */
+/**
+ * The error for a value that a listener must not set or return. For objects it names only the type, because their
+ * contents must not be logged.
+ */
 export function invalid(what: string, expected: string, given: unknown): InvalidArgumentError {
   const text = Object(given) === given ? Object.prototype.toString.call(given) : inspect(given)
   return new InvalidArgumentError(

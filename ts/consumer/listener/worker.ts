@@ -9,9 +9,9 @@ export interface Source {
   readonly processQueue: HeldMessages
 }
 
-/** Gives a worker its messages, and hears how each call ended. */
+/** Supplies a worker with messages, and receives the outcome of each call. */
 export interface ListenerCalls<From extends Source, Context> {
-  /** Gives a worker its next messages, and says from where; false, and the worker is idle, when there are none. */
+  /** Sets a worker's next messages and their source. If there are none, marks it idle and returns false. */
   next(worker: ListenerWorker<From, Context>): boolean
   /** See `InFlight.frameName`. */
   readonly frameName: string
@@ -22,19 +22,19 @@ export interface ListenerCalls<From extends Source, Context> {
   threw(worker: ListenerWorker<From, Context>, context: Context, error: unknown): void
 }
 
-/** One of the calls that may be in flight at once; takes messages until there are none. */
+/** Runs one listener call at a time, until no messages are left. */
 export class ListenerWorker<From extends Source, Context> {
   messages: readonly MessageExt[] = []
   source: From | undefined
-  /** When the call began whose promise is waited for, ms since 1970; 0 while there is none. */
+  /** When the awaited call started, in epoch milliseconds; 0 if there is none. */
   waitsSinceMs = 0
   /** Whether the current call was reported as too slow. */
   timedOut = false
-  /** Whether its call took too long: another worker has its place, and it takes no further messages. */
+  /** Whether another worker replaced it after a timeout. It then takes no more messages. */
   replaced = false
   readonly #calls: ListenerCalls<From, Context>
   readonly #listener: (messages: readonly MessageExt[], context: Context) => unknown
-  /** Calls for one topic since `#startMs`, not yet counted: the clock is asked once for those that return at once. */
+  /** Uncounted calls for one topic since `#startMs`. Consecutive synchronous calls share one clock reading. */
   #stats: ConsumeStats | undefined
   #count = 0
   #startMs = 0

@@ -4,26 +4,26 @@ import type { MessageQueue } from '../../message/message-queue.js'
 import type { GroupMember } from '../member/group-member.js'
 import { SUB_ALL, buildSubscriptionData } from '../subscription/subscription.js'
 
-/** The way that queues are chosen (`DefaultLitePullConsumerImpl.java#SubscriptionType`). */
+/** How queues are chosen (`DefaultLitePullConsumerImpl.java#SubscriptionType`). */
 type Mode = 'subscribe' | 'assign'
 
 /**
- * The queues that a consumer reads: its share of the topics it subscribes to, or those that the program assigns to it. Topics have their
- * names on the wire here.
+ * The queues that a consumer reads: its share of the topics it subscribes to, or those that the application assigns.
+ * Topic names include the namespace.
  */
 export class ChosenQueues {
   readonly #subscriptions = new Map<string, SubscriptionData>()
   #mode: Mode | undefined
   #assigned: readonly MessageQueue[] = []
-  /** Exists from the start on. */
+  /** Set at the start. */
   #member: GroupMember | undefined
 
-  /** Whether the program assigns them, and the group shares out nothing. */
+  /** Whether the application assigns the queues, without rebalancing. */
   get areAssigned(): boolean {
     return this.#mode === 'assign'
   }
 
-  /** The queues, as far as that is known, sorted; without those through which messages are redelivered. */
+  /** The known queues, sorted, excluding retry queues. */
   get all(): readonly MessageQueue[] {
     const member = this.#member
     return member?.assignment.allQueues.filter(mq => mq.topic !== member.retryTopic) ?? this.#assigned
@@ -36,20 +36,20 @@ export class ChosenQueues {
     this.#member?.subscribe(subscription)
   }
 
-  /** Says which messages are wanted of a topic whose queues are assigned. @throws ClientStateError when there are subscriptions */
+  /** Sets the filter for a topic whose queues are assigned. @throws ClientStateError when there are subscriptions */
   filter(subscription: SubscriptionData): void {
     this.#decide('assign')
     this.#subscriptions.set(subscription.topic, subscription)
   }
 
-  /** Reads these queues and no others. @throws ClientStateError when there are subscriptions */
+  /** Replaces the assigned queues. @throws ClientStateError when there are subscriptions */
   assign(queues: readonly MessageQueue[]): void {
     this.#decide('assign')
     this.#assigned = queues
     this.#readAssigned()
   }
 
-  /** Reads no queue of a topic any more. */
+  /** Stops reading all queues of a topic. */
   forget(topic: string): void {
     this.#subscriptions.delete(topic)
     this.#assigned = this.#assigned.filter(mq => mq.topic !== topic)
@@ -63,14 +63,14 @@ export class ChosenQueues {
     await member.join(this.#subscriptions.values())
   }
 
-  /** Takes the queues that are this member's at the moment; returns whether everything settled. */
+  /** Applies this member's current assignment; returns whether it is fully balanced. */
   async rebalance(): Promise<boolean> {
     if (!this.areAssigned) return this.#member?.rebalance() ?? true
     this.#readAssigned()
     return true
   }
 
-  /** Reads those of the assigned queues that are not read: all of them at first, later those that had to be given up. */
+  /** Starts readers for assigned queues that have none: all at first, later those that were dropped. */
   #readAssigned(): void {
     const member = this.#member
     if (!this.areAssigned || member === undefined) return

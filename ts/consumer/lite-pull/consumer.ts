@@ -67,7 +67,7 @@ export class LitePullConsumer<Value = unknown> {
   readonly #paused = new PausedQueues()
   readonly #hooks = new ConsumerHooks((error, doing) => this.#lifecycle.status.report(error, doing))
   readonly #watch: TopicWatch
-  /** Both exist from the start on. */
+  /** Both are set at the start. */
   #member: GroupMember | undefined
   #stream: MessageStream | undefined
   #commits: NodeJS.Timeout | undefined
@@ -170,7 +170,7 @@ export class LitePullConsumer<Value = unknown> {
    */
   async start(options: { signal?: AbortSignal } = {}): Promise<void> {
     await this.#lifecycle.start(options.signal)
-    // The consumer runs by now, so a messageQueueListener can seek and pause.
+    // The consumer is already running, so a messageQueueListener can seek and pause.
     try {
       await abortable('starting the pull consumer', this.#queues.rebalance(), options.signal)
     } catch (error) {
@@ -216,7 +216,7 @@ export class LitePullConsumer<Value = unknown> {
     if (!(timeoutMs >= 0))
       throw new InvalidArgumentError(`the timeout must be 0 or more milliseconds, not ${quoted(timeoutMs)}`)
     const waitMs = Math.min(timeoutMs, MAX_TIMER_MS)
-    // The messages got their values on their way into the stream.
+    // The messages were deserialized before they entered the stream.
     return (await stream.poll(this.#config.pullBatchSize, waitMs, checkedSignal(options.signal))) as Received<Value>[]
   }
 
@@ -240,9 +240,9 @@ export class LitePullConsumer<Value = unknown> {
   }
 
   /**
-   * Gives the messages as a Readable in object mode. Streams read ahead, so acknowledge each message with {@link ack}
+   * Returns the messages as a Readable in object mode. Streams read ahead, so acknowledge each message with {@link ack}
    * when it is done. The consumer reads a queue no further than `consumeMaxSpan` and `pullThresholdForQueue` allow
-   * beyond a message that is not acknowledged.
+   * beyond a message that is unacknowledged.
    *
    * ```ts
    * await pipeline(consumer.asReadable({ signal }), async messages => {
@@ -429,7 +429,8 @@ export class LitePullConsumer<Value = unknown> {
     const doRebalance = (): Promise<boolean> => this.#queues.rebalance()
     const registered = instance.registerConsumer(consumerGroup, { ...inner, doRebalance })
     await this.#lifecycle.enter(instance, { consumerGroup }, registered, signal)
-    // The instance begins with that after ten seconds, and what a killed member had not stored is redelivered.
+    // The client instance's first write is after ten seconds, and a crash before it would redeliver the uncommitted
+    // messages.
     if (autoCommit) {
       const everyMs = Math.min(autoCommitIntervalMillis, persistConsumerOffsetInterval)
       this.#commits = timers.setInterval(() => inner.persistConsumerOffset(), everyMs).unref()
@@ -468,7 +469,7 @@ export class LitePullConsumer<Value = unknown> {
     return route === undefined ? [] : subscribeQueues(topic, route).sort(compareMessageQueues)
   }
 
-  /** @throws ClientStateError while the consumer does not run */
+  /** @throws ClientStateError if the consumer is not running */
   #running(): { readonly member: GroupMember; readonly stream: MessageStream } {
     if (this.state !== ServiceState.RUNNING) throw this.#lifecycle.notRunning()
     return { member: this.#member!, stream: this.#stream! }
@@ -485,7 +486,7 @@ export class LitePullConsumer<Value = unknown> {
     return [...queues].map(mq => this.#onWire(mq))
   }
 
-  /** The queue by the name that its topic has on the wire. @throws InvalidArgumentError for what is no queue */
+  /** Adds the namespace to the queue's topic. @throws InvalidArgumentError if the argument is not a queue */
   #onWire(mq: MessageQueue): MessageQueue {
     return queueWithNamespace(this.#config.namespace, checkQueue(mq))
   }

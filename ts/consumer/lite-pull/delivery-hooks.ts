@@ -3,15 +3,15 @@ import type { ConsumeMessageContext, ConsumerHooks } from '../member/hooks.js'
 import { consumeContext } from '../member/hooks.js'
 import type { HeldMessages } from '../queues/arrivals.js'
 
-/** Messages that were handed out together. */
+/** Messages that were delivered together. */
 interface Delivery {
   readonly context: ConsumeMessageContext
   unacknowledged: number
 }
 
 /**
- * Tells hooks when messages are handed out to a program that asks for them, and when the program has acknowledged them. Java tells both at
- * once (`impl/consumer/DefaultLitePullConsumerImpl.java#poll`), so that its traces know no time that consuming took.
+ * Calls hooks when messages are delivered to the application, and again when it acknowledges them. Java calls both at
+ * once (`impl/consumer/DefaultLitePullConsumerImpl.java#poll`), so its traces lack the processing time.
  */
 export class DeliveryHooks {
   readonly #hooks: ConsumerHooks
@@ -19,14 +19,14 @@ export class DeliveryHooks {
   readonly #namespace: string | undefined
   readonly #open = new WeakMap<MessageExt, Delivery>()
 
-  /** @param group its name on the wire */
+  /** @param group including the namespace */
   constructor(hooks: ConsumerHooks, group: string, namespace: string | undefined) {
     this.#hooks = hooks
     this.#group = group
     this.#namespace = namespace
   }
 
-  /** The program gets these messages of one queue. */
+  /** Called when messages of one queue are delivered. */
   begin(messages: readonly MessageExt[], { userQueue }: HeldMessages): void {
     if (!this.#hooks.anyConsume) return
     const context = consumeContext(messages, userQueue, this.#group, this.#namespace)
@@ -35,7 +35,7 @@ export class DeliveryHooks {
     for (const message of messages) this.#open.set(message, handOut)
   }
 
-  /** The program is done with a message. */
+  /** Called when the application acknowledges a message. */
   acknowledged(message: MessageExt): void {
     const handOut = this.#open.get(message)
     if (handOut === undefined || --handOut.unacknowledged !== 0) return
@@ -43,7 +43,7 @@ export class DeliveryHooks {
     this.#hooks.after(handOut.context)
   }
 
-  /** The application has failed to process a message that was handed out alone. */
+  /** Called when the application fails a message that was delivered on its own. */
   failed(message: MessageExt): void {
     const handOut = this.#open.get(message)
     if (handOut === undefined) return

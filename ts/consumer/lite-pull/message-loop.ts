@@ -18,17 +18,17 @@ export interface MessagesOptions {
   autoAck?: boolean | undefined
 }
 
-/** The messages of a stream, one after the other, for `for await`. */
+/** An async iterator over the messages of a stream. */
 export class MessageLoop implements AsyncIterableIterator<MessageExt>, AbortListener {
   readonly #stream: MessageStream
   readonly #signal: AbortSignal | undefined
   readonly #autoAck: boolean
   readonly #loop: Loop
   #left = false
-  /** Whether the shutdown has ended the loop. It waits until the program acknowledges what the loop gave. */
+  /** Whether the shutdown has ended the loop. The shutdown waits until the loop's messages are acknowledged. */
   #outlived = false
 
-  /** @throws InvalidArgumentError if the signal is not an AbortSignal, ConfigError for another option that is unknown or wrong */
+  /** @throws InvalidArgumentError if the signal is not an AbortSignal, ConfigError if another option is unknown or invalid */
   constructor(stream: MessageStream, { signal, ...options }: MessagesOptions) {
     this.#signal = checkedSignal(signal)
     this.#stream = stream
@@ -46,14 +46,14 @@ export class MessageLoop implements AsyncIterableIterator<MessageExt>, AbortList
     return result === undefined ? this.#wait() : Promise.resolve(result)
   }
 
-  /** The loop is left: what was not acknowledged is redelivered, to the next who asks for messages. */
+  /** Exits the loop. Its unacknowledged messages go to the next loop or `poll()`. */
   return(): Promise<IteratorResult<MessageExt>> {
     // A Readable calls this after the end too, while its reader still works on the last message.
     if (!this.#outlived) this.#leave()
     return Promise.resolve(END)
   }
 
-  /** The signal fired; a message that is being worked on is acknowledged by the next call. */
+  /** The signal fired; a message in progress is acknowledged by the next call. */
   handleAbort(): void {
     this.#left = true
     this.#stream.notify()
@@ -61,7 +61,7 @@ export class MessageLoop implements AsyncIterableIterator<MessageExt>, AbortList
 
   [Symbol.asyncIterator](): this {
     const location = callersOf(this[Symbol.asyncIterator])[0]?.location
-    // A Readable iterates on behalf of the program, and has no loop body.
+    // A Readable iterates on behalf of the application, and has no loop body.
     if (location?.startsWith('node:') === false) this.#loop.owner = location
     return this
   }

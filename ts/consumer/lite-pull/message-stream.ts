@@ -11,59 +11,59 @@ import { timers } from '../../timers.js'
 import type { Frame } from '../queues/call-stack.js'
 import type { PausedQueues } from './paused-queues.js'
 
-/** Messages of one pull that nobody has asked for yet: those from `position` on. */
+/** The undelivered messages of one pull, from `position` on. */
 interface Waiting {
   readonly messages: readonly MessageExt[]
   readonly queue: ProcessQueue
   position: number
 }
 
-/** What somebody who asks for messages has and has not acknowledged, oldest first. */
+/** The unacknowledged messages of a loop or `poll()`, oldest first. */
 export type Taken = Map<MessageExt, ProcessQueue>
 
 /** A loop over the messages. */
 export interface Loop {
   readonly taken: Taken
-  /** The location of the program's function with the `for await`, if there is one. */
+  /** The location of the application's function with the `for await`, if there is one. */
   owner: string | undefined
-  /** Whether the program has got a message and not asked for the next. */
+  /** Whether the application has received a message and not yet requested the next. */
   inBody: boolean
   awaitsShutdown: boolean
 }
 
 /** What a stream needs of its consumer. */
 export interface MessageStreamOptions {
-  /** No queue is read on while more messages than this wait here. */
+  /** Pulling pauses for all queues while more than this many messages are buffered. */
   readonly maxMessages: number
   /** See {@link Arrivals.maxSpan}. */
   readonly maxSpan: number
-  /** Queues of which nothing is handed out; {@link MessageStream.notify} when there are fewer. */
+  /** Queues whose messages are not delivered. Call {@link MessageStream.notify} after resuming one. */
   readonly paused: PausedQueues
   readonly retryTopic: string
-  /** Everything of the queue below `offset` is consumed; undefined when the program says what the group has consumed. */
+  /** Commits the queue up to, but excluding, `offset`; undefined with manual commits. */
   readonly consumed: ((queue: ProcessQueue, offset: number) => void) | undefined
   readonly deliveryHooks: DeliveryHooks
   readonly report: ErrorReporter
 }
 
 /**
- * Messages that wait for whoever asks for them: `poll()` and loops (`impl/consumer/DefaultLitePullConsumerImpl.java`,
- * `consumeRequestCache`). What was handed out is consumed when it is acknowledged; until then the offset of its queue does not pass it.
+ * Buffers messages for `poll()` and loops (`impl/consumer/DefaultLitePullConsumerImpl.java`, `consumeRequestCache`). A
+ * delivered message counts as consumed once it is acknowledged; until then its queue's offset does not pass it.
  */
 export class MessageStream implements Arrivals {
-  /** It calls nobody. */
+  /** There is no listener. */
   readonly concurrency = 0
   readonly #options: MessageStreamOptions
   #waiting: Waiting[] = []
   #messageCount = 0
-  /** What the last `poll()` gave. */
+  /** The batch of the last `poll()`. */
   readonly #polled: Taken = new Map()
-  /** What loops have. */
+  /** The active loops. */
   readonly #loops = new Set<Loop>()
-  /** What loops had when they were left. It is handed out first. */
+  /** Unacknowledged messages of loops that exited. They are delivered first. */
   readonly #returned: Taken = new Map()
   #stopped = false
-  /** Each ends a wait for a change. */
+  /** Callbacks that wake the callers waiting for a change. */
   readonly #waiters = new Set<() => void>()
 
   constructor(options: MessageStreamOptions) {
@@ -74,7 +74,7 @@ export class MessageStream implements Arrivals {
     return this.#options.maxSpan
   }
 
-  /** Whether no message comes any more. */
+  /** Whether the stream has stopped. */
   get stopped(): boolean {
     return this.#stopped
   }
@@ -82,14 +82,14 @@ export class MessageStream implements Arrivals {
   wants(queue: ProcessQueue): boolean {
     const { maxMessages } = this.#options
     if (this.#options.paused.has(queue.messageQueue)) return false
-    // Nobody takes the messages of paused queues, so they must not use up the room of the others.
+    // Messages of paused queues are not consumed, so they must not count against the other queues' limit.
     return this.#messageCount <= maxMessages || this.#messageCount - this.#pausedCount() <= maxMessages
   }
 
   take(messages: readonly MessageExt[], queue: ProcessQueue): void {
     if (this.#stopped || queue.dropped) return
     const readable = messages.every(isReadable) ? messages : messages.filter(isReadable)
-    // They were reported. Java leaves them out too, with all that came behind them in the same response.
+    // Already reported. Java drops them too, along with the rest of the response.
     if (readable.length < messages.length)
       this.#remove(
         queue,
@@ -104,9 +104,9 @@ export class MessageStream implements Arrivals {
   }
 
   /**
-   * The next messages of one queue. What the last call gave is acknowledged by this one.
+   * Acknowledges the previous batch, and returns the next messages of one queue.
    *
-   * @returns at most `max`; none after `timeoutMs`, and when no more come
+   * @returns at most `max` messages; none after `timeoutMs`, or once the stream has stopped
    * @throws AbortedError when the signal fires first
    */
   async poll(max: number, timeoutMs: number, signal: AbortSignal | undefined): Promise<MessageExt[]> {
@@ -122,7 +122,7 @@ export class MessageStream implements Arrivals {
     }
   }
 
-  /** Somebody begins to ask for messages; what `poll()` gave last is acknowledged by that. */
+  /** Starts a loop, and acknowledges the batch of the last `poll()`. */
   beginLoop(): Loop {
     this.acknowledgePolled()
     const loop: Loop = { taken: new Map(), owner: undefined, inBody: false, awaitsShutdown: false }
@@ -130,7 +130,7 @@ export class MessageStream implements Arrivals {
     return loop
   }
 
-  /** Somebody asks no more: others get what is not acknowledged, unless that happens first. */
+  /** Ends a loop. Its unacknowledged messages are redelivered, unless they are acknowledged first. */
   endLoop(loop: Loop): void {
     if (!this.#loops.delete(loop)) return
     for (const [message, queue] of loop.taken) {
@@ -140,7 +140,7 @@ export class MessageStream implements Arrivals {
     this.notify()
   }
 
-  /** The next messages of one queue, at most `max`; none when there are none. */
+  /** Takes up to `max` buffered messages of one queue. */
   next(taken: Taken, max: number): MessageExt[] {
     if (this.#stopped) return []
     for (const [message, queue] of this.#returned) {
@@ -164,9 +164,9 @@ export class MessageStream implements Arrivals {
   }
 
   /**
-   * Waits until {@link next} may have something, or nothing comes any more.
+   * Waits until {@link next} may return messages, or the stream stops.
    *
-   * @param timeoutMs at most so long; by default without end
+   * @param timeoutMs the maximum wait; unlimited by default
    * @throws AbortedError when the signal fires first
    */
   async changed(timeoutMs?: number, signal?: AbortSignal): Promise<void> {
@@ -186,18 +186,18 @@ export class MessageStream implements Arrivals {
     for (const wake of this.#waiters) wake()
   }
 
-  /** This message is consumed; false when it was not handed out, or was acknowledged. */
+  /** Acknowledges a message; false if it was not delivered, or is already acknowledged. */
   acknowledge(message: MessageExt): boolean {
     for (const { taken } of this.#loops) if (this.#acknowledge(taken, message)) return true
     return this.#acknowledge(this.#polled, message) || this.#acknowledge(this.#returned, message)
   }
 
-  /** All that somebody has is consumed. */
+  /** Acknowledges all messages of a loop or `poll()`. */
   acknowledgeAll(taken: Taken): void {
     for (const message of taken.keys()) this.#acknowledge(taken, message)
   }
 
-  /** Acknowledges what the last `poll()` returned, or only that of some queues. */
+  /** Acknowledges what the last `poll()` returned, optionally for some queues only. */
   acknowledgePolled(only?: (queue: ProcessQueue) => boolean): void {
     for (const [message, queue] of this.#polled) if (only?.(queue) ?? true) this.#acknowledge(this.#polled, message)
   }
@@ -235,7 +235,7 @@ export class MessageStream implements Arrivals {
     while (this.#busyLoops().some(loop => !loop.awaitsShutdown)) await this.changed()
   }
 
-  /** Where the program commits, a loop body may still do so after it has acknowledged its message. */
+  /** With manual commits, a loop body may still commit after it has acknowledged its message. */
   #busyLoops(): Loop[] {
     const commits = this.#options.consumed === undefined
     return [...this.#loops].filter(

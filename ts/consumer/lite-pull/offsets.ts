@@ -6,17 +6,17 @@ import type { GroupMember } from '../member/group-member.js'
 import { probeFields, resetOffsetOf } from '../queues/pull-request.js'
 
 /**
- * Where a member is in its queues, and where it is to go on (`impl/consumer/DefaultLitePullConsumerImpl.java`). Queues have their
- * names on the wire here.
+ * Seeks and commits (`impl/consumer/DefaultLitePullConsumerImpl.java`). Topic names include the namespace.
  *
  * @packageDocumentation
  */
 
 /**
- * Goes on from another offset (`#seek`).
+ * Seeks to another offset (`#seek`).
  *
- * @param choose says which, between that of the oldest message and that of the next one to be stored
- * @throws ClientStateError when the queue is not the member's, RouteError, BrokerError, ConnectionError, TimeoutError
+ * @param choose picks the offset, given the queue's minimum and maximum offsets
+ * @throws ClientStateError when the queue is not assigned to the member, RouteError, BrokerError, ConnectionError,
+ * TimeoutError
  */
 export async function seek(
   member: GroupMember,
@@ -49,7 +49,7 @@ async function moveTo(
   return assignment.seek(mq, offset)
 }
 
-/** Up to where the group has consumed a queue, −1 when nobody knows (`#committed`). @throws RouteError, BrokerError, ConnectionError, TimeoutError */
+/** The group's committed offset in a queue, or −1 if there is none (`#committed`). @throws RouteError, BrokerError, ConnectionError, TimeoutError */
 export async function committed({ offsets }: GroupMember, mq: MessageQueue): Promise<Long> {
   const known = offsets.readFromMemory(mq)
   return Long.fromNumber(known >= 0 ? known : await offsets.read(mq))
@@ -89,7 +89,7 @@ export async function commit(
     )
   }
   if (!persist) return
-  // A reset replaces what was acknowledged before it, so only an offset that the program named is a failure.
+  // A reset replaces what was acknowledged before it, so only an offset given explicitly counts as a failure.
   const ignored = (await offsets.commit(keys)).filter(({ key }) => wanted?.get(key) !== undefined)
   if (ignored.length > 0) {
     throw new ClientStateError(

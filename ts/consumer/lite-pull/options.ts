@@ -69,7 +69,7 @@ const OWN_OPTIONS = {
   autoCommitIntervalMillis: timeMs(5_000, 1_000),
   /** The default timeout of `poll()`, in milliseconds. @default 5000 */
   pollTimeoutMillis: timeMs(5_000, 0),
-  /** How many messages a pull brings at most, and how many `poll()` gives. @default 10 */
+  /** The maximum number of messages in a pull, and in the result of `poll()`. @default 10 */
   pullBatchSize: int(10, 1, 1_024),
   /** Pulling pauses while more than this many messages are buffered in all unpaused queues. @default 10000 */
   pullThresholdForAll: int(10_000, 1),
@@ -115,7 +115,7 @@ export type LitePullConsumerOptions<Value = unknown> = Omit<
 /** The checked values of {@link LITE_PULL_CONSUMER_OPTIONS}. */
 export type LitePullConsumerConfig = OptionsOf<typeof LITE_PULL_CONSUMER_OPTIONS>
 
-/** Checks the options, and puts the group into its namespace. @throws ConfigError */
+/** Validates the options, and adds the namespace to the group. @throws ConfigError */
 export function readLitePullConsumerOptions(given: LitePullConsumerOptions): LitePullConsumerConfig {
   const config = readOptions('LitePullConsumer', LITE_PULL_CONSUMER_OPTIONS, given)
   const { brokerSuspendMaxTimeMillis, consumerTimeoutMillisWhenSuspend, consumerGroup } = config

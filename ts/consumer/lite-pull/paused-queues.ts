@@ -1,8 +1,8 @@
 import type { MessageQueue } from '../../message/message-queue.js'
 
-/** The queues that the program has paused. A pause outlasts resets and rebalances. */
+/** The queues that the application has paused. A pause survives resets and rebalances. */
 export class PausedQueues {
-  /** The topics, as the program names them, by queue key. */
+  /** The topics, without the namespace, by queue key. */
   readonly #topics = new Map<string, string>()
 
   get isEmpty(): boolean {

@@ -4,34 +4,37 @@ import { toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { timers } from '../../timers.js'
 
-/** Notified when a topic has other queues than before, with all that it has (`client/consumer/TopicMessageQueueChangeListener.java`). */
+/** Called with all queues of a topic when they change (`client/consumer/TopicMessageQueueChangeListener.java`). */
 export type TopicMessageQueueChangeListener = (topic: string, queues: MessageQueue[]) => void
 
-/** Looks now and then which queues topics have (`impl/consumer/DefaultLitePullConsumerImpl.java#fetchTopicMessageQueuesAndCompare`). */
+/**
+ * Periodically checks topics for changed queues
+ * (`impl/consumer/DefaultLitePullConsumerImpl.java#fetchTopicMessageQueuesAndCompare`).
+ */
 export class TopicWatch {
   readonly #fetch: (topic: string) => Promise<MessageQueue[]>
   readonly #report: ErrorReporter
   readonly #listeners = new Map<string, TopicMessageQueueChangeListener>()
-  /** The queues of each topic when it was looked at last, as a text. */
+  /** The queues of each topic at the last check, serialized. */
   readonly #known = new Map<string, string>()
   #timer: NodeJS.Timeout | undefined
   #ended = false
 
-  /** @param fetch asks for the queues of a topic; none are no failure */
+  /** @param fetch fetches the queues of a topic; an empty result is not an error */
   constructor(fetch: (topic: string) => Promise<MessageQueue[]>, report: ErrorReporter) {
     this.#fetch = fetch
     this.#report = report
   }
 
-  /** Sets who is notified of a topic, in the place of another one. */
+  /** Sets or replaces the listener of a topic. */
   async register(topic: string, listener: TopicMessageQueueChangeListener): Promise<void> {
     this.#listeners.set(topic, listener)
     if (this.#timer !== undefined) await this.#check(topic)
   }
 
-  /** Looks at once, which tells nobody, and then again and again. */
+  /** Records the current queues without notifying listeners, then checks periodically. */
   async begin(everyMs: number): Promise<void> {
-    // The consumer may have ended while it was starting.
+    // The consumer may have shut down while it was starting.
     if (this.#ended) return
     this.#timer = timers.setInterval(() => void this.#checkAll(), everyMs).unref()
     await this.#checkAll()

@@ -11,7 +11,7 @@ import { messageWithoutNamespace } from '../queues/pull-task.js'
 
 const BYTES_PER_MIB = 1024 * 1024
 
-/** What a member does when a broker, or an administrator through it, asks something of it. */
+/** The handlers for requests from a broker, or from an administrator through it. */
 export function brokerRequests(
   member: GroupMember
 ): Pick<ConsumerInner, 'resetOffset' | 'offsetsOf' | 'runningInfo' | 'consumeMessageDirectly'> {
@@ -68,7 +68,7 @@ async function infoOf({ messageQueue, processQueue }: QueueReader, offsets: Offs
   }
 }
 
-/** The record as a pull would bring it: its body inflated. */
+/** The record as a pull would return it, with its body decompressed. */
 function inflated(bytes: Buffer): Buffer {
   const record = decodeRecord(bytes)
   if ((record.sysFlag & MessageSysFlag.COMPRESSED) === 0) return bytes
@@ -76,7 +76,7 @@ function inflated(bytes: Buffer): Buffer {
   return encodeRecord({ ...record, sysFlag: record.sysFlag & ~MessageSysFlag.COMPRESSED, body })
 }
 
-/** The options that are plain values, as texts, and what became of others, by the names that consoles know from Java's consumers. */
+/** Primitive options as strings, plus values derived from others, under the Java names that consoles expect. */
 function propertiesOf({ config, instance, arrivals, assignment }: GroupMember): Record<string, string> {
   const plain = Object.entries(config).filter(([, value]) => ['string', 'number', 'boolean'].includes(typeof value))
   const pullError = [...assignment.readers, ...assignment.pending].find(({ error }) => error !== undefined)?.error

@@ -40,17 +40,17 @@ import { failureOf } from '../config/record-failure.js'
 import type { Popping } from './popping.js'
 import { RetryLimits } from './retry-limits.js'
 
-/** What is special to a kind of consumer. */
+/** The behaviour specific to a kind of consumer. */
 export interface ConsumerKind {
-  /** What brokers and consoles are told of it. */
+  /** The type reported to brokers and consoles. */
   readonly consumeType: ConsumeType
-  /** Whether it consumes each queue in its order: then it reads, under locks of the brokers, what no other member reads. */
+  /** Whether it consumes each queue in order. It then reads only queues that it has locked at the broker. */
   readonly orderly: boolean
-  /** Notified of its messages. */
+  /** Called for its messages. */
   readonly hooks?: ConsumerHooks
-  /** Whether only the program says what the group has consumed: no offset moves by itself. @default false */
+  /** Whether offsets move only when the application commits. @default false */
   readonly explicitCommit?: boolean
-  /** Makes the place where the messages of a member go. */
+  /** Creates the destination of a member's messages. */
   createArrivals(member: GroupMember): Arrivals
   /** For POP consumers. Called after {@link createArrivals}. */
   createPopping?(member: GroupMember): Popping
@@ -64,8 +64,8 @@ export interface SendBackOptions {
 }
 
 /**
- * A member of a consumer group, from its start on: its subscriptions, queues and offsets, and what brokers are told of it. What
- * becomes of its messages is up to its {@link Arrivals}. Topics and groups have their names on the wire here.
+ * A started member of a consumer group: its subscriptions, queues, offsets and heartbeat data. Its {@link Arrivals}
+ * process the messages. Topic and group names include the namespace.
  */
 export class GroupMember {
   readonly instance: ClientInstance
@@ -76,11 +76,11 @@ export class GroupMember {
   readonly orderly: boolean
   /** The retry topic of the group. */
   readonly retryTopic: string
-  /** Whether the group shares the messages; else each member gets all of them. */
+  /** Whether the members share the messages; otherwise each gets all of them. */
   readonly clustering: boolean
   readonly offsets: OffsetStore
   readonly subscriptions: Subscriptions
-  /** The queues that are ours. */
+  /** The queues assigned to this member. */
   readonly assignment: Assignment
   readonly arrivals: Arrivals
   /** Set if the member receives with POP. Its assignment then stays empty. */
@@ -96,11 +96,11 @@ export class GroupMember {
   #unregister: (() => void) | undefined
   /** Whether messages are read. */
   #running = false
-  /** Whether the program has suspended pulling. */
+  /** Whether the application has suspended pulling. */
   suspended = false
   /** Whether the shutdown has reached its final write of the offsets. */
   closed = false
-  /** Whether the first heartbeats were sent; queues are taken from then on. */
+  /** Whether the first heartbeats were sent; rebalancing starts after that. */
   #joined = false
 
   private constructor(
@@ -157,14 +157,14 @@ export class GroupMember {
     return [...this.#stats.values()].reduce((sum, { expired }) => sum + expired, 0)
   }
 
-  /** Counts of a topic. */
+  /** The statistics of a topic. */
   stats(topic: string): ConsumeStats {
     let stats = this.#stats.get(topic)
     if (stats === undefined) this.#stats.set(topic, (stats = new ConsumeStats()))
     return stats
   }
 
-  /** What its client instance asks of it. */
+  /** The interface that its client instance calls. */
   inner(): ConsumerInner {
     const { current } = this.subscriptions
     return {
@@ -173,7 +173,7 @@ export class GroupMember {
       updateTopicRoute: (topic: string, route: TopicRouteData) => {
         this.#locks?.routesChanged()
         if (!current.has(topic) || !this.#rebalance.updateTopicRoute(topic, route)) return
-        // A broker may be new in it.
+        // The route may contain a new broker.
         if (this.#joined) void this.#sendHeartbeat()
       },
       doRebalance: () => this.rebalance(),
@@ -192,9 +192,9 @@ export class GroupMember {
   }
 
   /**
-   * Finds the topics, sends heartbeats, and asks for a share of the queues.
+   * Fetches the routes, sends heartbeats, and triggers a rebalance.
    *
-   * @throws RouteError when no name server answers, BrokerError when a broker cannot filter as wanted
+   * @throws RouteError when no name server responds, BrokerError when a broker rejects a filter
    */
   async join(subscriptions: Iterable<SubscriptionData>): Promise<void> {
     this.#running = true
@@ -216,8 +216,8 @@ export class GroupMember {
   }
 
   /**
-   * Takes its share of the queues, and returns whether everything settled. It does so also while it leaves: others may get
-   * its queues before its listener has ended.
+   * Rebalances, and returns whether the assignment is complete. It also runs during shutdown, because queues may be
+   * reassigned before the listener has finished.
    */
   async rebalance(): Promise<boolean> {
     this.popping?.update()
@@ -233,7 +233,7 @@ export class GroupMember {
     this.#findTopic(topic)
       .then(() => this.#checkFilter(subscription))
       .then(() => this.#sendHeartbeat())
-      // Pulls that brokers hold go by the old expression, and would skip the messages that are wanted now.
+      // Held pulls use the old expression, and would skip messages that match the new one.
       .then(() => outdated.forEach(reader => reader.read()))
       .then(() => this.popping?.update())
       .catch((error: unknown) => this.report(toError(error), `subscribing to ${topic}`))
@@ -252,7 +252,7 @@ export class GroupMember {
     return sendMessageBack(this, message, { delayLevel, failure }, checkedSignal(signal))
   }
 
-  /** Takes no more messages, waits for those who have some, stores the offsets and leaves the group. */
+  /** Stops fetching, waits for messages in progress, commits the offsets and leaves the group. */
   async leave(signal: AbortSignal | undefined): Promise<void> {
     this.#running = false
     this.#unregister?.()
@@ -283,7 +283,7 @@ export class GroupMember {
     return Promise.race([shutdown, othersFinished.then(flush)])
   }
 
-  /** The end of an error text: the queues with messages that are not done. */
+  /** The suffix of an error message, listing the queues with unfinished messages. */
   #unfinishedQueues(): string {
     const places = this.assignment.readers.flatMap(({ processQueue: { userQueue, messageCount, minOffset } }) =>
       messageCount === 0 ? [] : `${userQueue.toString()} from offset ${minOffset}`
@@ -318,7 +318,7 @@ export class GroupMember {
       pick: (messages, mq) => this.pick(messages, mq),
       subscription: topic => subscriptions.announced(topic),
       stats: topic => this.stats(topic),
-      // Pulls of a pull consumer tell none, as Java's: a broker may take it up behind the offset that a shutdown stores.
+      // As in Java, a pull consumer's pulls carry no offset: the broker might apply it after the final commit.
       committedOffset: mq =>
         this.clustering && this.consumeType === 'CONSUME_PASSIVELY' ? offsets.takeForPull(mq) : -1,
       skipTo: (mq, offset) => this.assignment.skipTo(mq, offset),
@@ -328,7 +328,7 @@ export class GroupMember {
     }
   }
 
-  /** What hooks leave of pulled messages; undefined when there are none. */
+  /** The messages that pass the filter hooks; undefined if there are no such hooks. */
   pick(messages: readonly MessageExt[], mq: MessageQueue): readonly MessageExt[] | undefined {
     if (this.#hooks?.anyFilter !== true) return undefined
     const { consumerGroup: group, namespace, unitMode } = this.config
@@ -356,7 +356,7 @@ export class GroupMember {
     }
   }
 
-  /** Asks a broker of the topic whether it can filter so (`impl/factory/MQClientInstance.java#checkClientInBroker`). */
+  /** Validates the filter on one of the topic's brokers (`impl/factory/MQClientInstance.java#checkClientInBroker`). */
   async #checkFilter(subscription: SubscriptionData): Promise<void> {
     const { clientId, routes, brokerApi } = this.instance
     const address = routes.anyBrokerAddress(subscription.topic)
@@ -365,7 +365,7 @@ export class GroupMember {
     await brokerApi.checkSubscription(address, client, subscription, this.instance.waitOptions())
   }
 
-  /** Brokers must know of a consumer before it asks them who else is in the group. */
+  /** Brokers need a consumer's heartbeat before it requests the group's member list. */
   async #sendHeartbeat(): Promise<void> {
     if (await this.subscriptions.announce()) this.instance.rebalanceImmediately()
   }

@@ -14,7 +14,7 @@ import { abortable } from '../../client/abortable.js'
 import { pause } from '../queues/hand-over.js'
 import type { SharedQueue } from './popping.js'
 
-/** A listener that has done nothing of a queue for so long, with messages of it here, holds the queue up. */
+/** A queue with buffered messages counts as blocked once the listener has finished none of them for this long. */
 const IDLE_MS = 10_000
 
 /** The result of a consumer's `health()`. */
@@ -69,9 +69,9 @@ export interface QueueHealth {
 }
 
 /**
- * Asks all brokers of a member whether they are there, and how far each of its queues is.
+ * Checks that a member's brokers are reachable, and fetches the progress of each queue.
  *
- * @param state where the consumer is in its life; nobody is asked unless it runs
+ * @param state the lifecycle state; no requests are sent unless the consumer is running
  * @throws AbortedError when the signal fires
  */
 export async function healthOf(
@@ -108,7 +108,7 @@ export async function healthOf(
   }
 }
 
-/** Asks what every member asks when it shares out queues. */
+/** Probes a broker with the request that a rebalance uses. */
 async function healthOfBroker(
   { instance, config }: GroupMember,
   address: string,
@@ -179,7 +179,7 @@ function storedOffset(
   return abortable('reading an offset', read, signal).catch(() => -1)
 }
 
-/** A refusal is no fault: an ACL may allow pulls only, and their responses carry the end of the queue too. */
+/** A refusal is not a failure: an ACL may allow only pulls, whose responses also carry the queue's maximum offset. */
 async function endOf(
   { instance }: GroupMember,
   mq: MessageQueue,

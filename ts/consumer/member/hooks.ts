@@ -35,7 +35,7 @@ export interface ConsumeMessageContext {
   props: Map<string, string> | undefined
 }
 
-/** What hooks are told of messages that are about to be consumed. @param group its name on the wire */
+/** The hook context for messages about to be consumed. @param group including the namespace */
 export function consumeContext(
   msgList: readonly MessageExt[],
   mq: MessageQueue,
@@ -94,29 +94,29 @@ export class ConsumerHooks {
   readonly #report: ErrorReporter
   #trace: AsyncTraceDispatcher | undefined
 
-  /** @param report told what hooks throw */
+  /** @param report receives the exceptions of hooks */
   constructor(report: ErrorReporter) {
     this.#report = report
   }
 
-  /** Whether a call of the listener has anybody to tell. */
+  /** Whether any consume hook is registered. */
   get anyConsume(): boolean {
     return this.#consume.length > 0
   }
 
-  /** Whether anybody picks among pulled messages. */
+  /** Whether any filter hook is registered. */
   get anyFilter(): boolean {
     return this.#filter.length > 0
   }
 
-  /** Adds the hook that traces what is consumed, until {@link close}. */
+  /** Adds the message trace hook, until {@link close}. */
   async addTrace(dispatcher: AsyncTraceDispatcher, hook: ConsumeMessageHook): Promise<void> {
     await dispatcher.start()
     this.#trace = dispatcher
     this.addConsumeMessageHook(hook)
   }
 
-  /** No listener is called any more: sends the trace records that wait, until the signal fires. */
+  /** Flushes pending trace records after the last listener call, unless the signal fires first. */
   async close(signal: AbortSignal | undefined): Promise<void> {
     await this.#trace?.shutdown(signal)
   }
@@ -152,7 +152,7 @@ export class ConsumerHooks {
     }
   }
 
-  /** The messages that are left (`impl/consumer/PullAPIWrapper.java#executeHook`). */
+  /** Returns the messages that pass the filter hooks (`impl/consumer/PullAPIWrapper.java#executeHook`). */
   filter(context: FilterMessageContext): readonly MessageExt[] {
     for (const hook of this.#filter) this.#call(hook, 'picking messages', () => hook.filterMessage(context))
     return context.msgList

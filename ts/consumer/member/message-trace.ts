@@ -9,7 +9,7 @@ import { CONSUME_RETURN_TYPES } from '../../trace/trace-context.js'
 import type { GroupMember } from './group-member.js'
 import type { ConsumeMessageContext, ConsumeMessageHook, ConsumerHooks } from './hooks.js'
 
-/** Sends trace records by the producer that each client instance has; Java makes one for each consumer. */
+/** Sends trace records through the client instance's producer; Java creates one per consumer. */
 class InnerTraceSender implements TraceSender {
   readonly #producer: InnerProducer
   readonly #sending = new Set<Promise<void>>()
@@ -19,7 +19,7 @@ class InnerTraceSender implements TraceSender {
   }
 
   async start(): Promise<void> {
-    // It is there with the instance.
+    // The producer shares the lifecycle of the client instance.
   }
 
   send(topic: string, body: Buffer, keys: readonly string[]): Promise<void> {
@@ -40,7 +40,7 @@ class InnerTraceSender implements TraceSender {
   }
 }
 
-/** Has a member send records of what it consumes, if its options want them. The hooks end that. */
+/** Enables message trace for a member if its options ask for it. Closing the hooks stops it. */
 export async function traceConsumed(
   hooks: ConsumerHooks,
   options: TraceDispatcherOptions & { readonly enableTrace: boolean },
@@ -51,7 +51,7 @@ export async function traceConsumed(
   await hooks.addTrace(dispatcher, new ConsumeMessageTraceHook(dispatcher, options.accessChannel))
 }
 
-/** Traces what listeners get (`client/trace/hook/ConsumeMessageTraceHookImpl.java`). */
+/** Traces listener calls (`client/trace/hook/ConsumeMessageTraceHookImpl.java`). */
 class ConsumeMessageTraceHook implements ConsumeMessageHook {
   readonly hookName = 'ConsumeMessageTraceHook'
   readonly #dispatcher: AsyncTraceDispatcher
@@ -64,7 +64,7 @@ class ConsumeMessageTraceHook implements ConsumeMessageHook {
 
   consumeMessageBefore(context: ConsumeMessageContext): void {
     const traced = context.msgList.filter(message => message.getProperty('TRACE_ON') !== 'false')
-    // A consumer of traces would make new ones for ever.
+    // Tracing the consumption of trace records would loop forever.
     if (traced.length === 0 || traced[0]!.topic.startsWith(this.#dispatcher.traceTopicName)) return
     const begun: SubBeforeTraceContext = {
       traceType: 'SubBefore',

@@ -1,7 +1,7 @@
 import { channel } from 'node:diagnostics_channel'
 import type { ConsumerHealth } from './health.js'
 
-/** A consumer that runs, as process-wide instrumentation sees it. */
+/** A running consumer, as seen by process-wide instrumentation. */
 export interface RunningConsumer {
   readonly clientId: string
   readonly consumerGroup: string
@@ -9,7 +9,7 @@ export interface RunningConsumer {
 }
 
 /**
- * Whoever publishes an empty list on `rocketmq-native:consumers` finds the running consumers of this process in it afterwards.
+ * Publishing an empty array on `rocketmq-native:consumers` fills it with the running consumers of this process.
  */
 const consumers = channel('rocketmq-native:consumers')
 

@@ -14,10 +14,10 @@ import { InFlight } from '../queues/in-flight.js'
 import { timers } from '../../timers.js'
 import type { Frame } from '../queues/call-stack.js'
 
-/** A dead letter that its broker did not take is sent again after this. */
+/** The retry delay for a dead letter that its broker did not accept. */
 const RETRY_MS = 5_000
 
-/** How messages get their values. */
+/** The deserialization options. */
 export type ReadingOptions = Pick<PushConsumerConfig, 'deserializer' | 'whenUnreadable'>
 
 /** Puts the consumer's deserializer, if it has one, in front of the destination of its messages. */
@@ -53,7 +53,7 @@ export function decompressionError(): Error {
   return new ProtocolError('the message body cannot be decompressed')
 }
 
-/** Gives messages their values on their way to others, and keeps from them what cannot be read. */
+/** Deserializes messages before passing them on, and withholds those that are unreadable. */
 class TypedArrivals implements Arrivals {
   readonly #next: Arrivals
   readonly #member: GroupMember

@@ -6,7 +6,7 @@ import type { OffsetEntry } from './store.js'
 import { OffsetStore } from './store.js'
 import type { OffsetStorage } from '../config/offset-storage.js'
 
-/** Offsets of a group that are kept here and stored by the program. */
+/** A group's offsets, cached in memory and persisted by the application. */
 export class CustomOffsetStore extends OffsetStore {
   readonly #storage: OffsetStorage
   readonly #namespace: string | undefined

@@ -8,13 +8,13 @@ import { parseOffsetTable } from '../../route/queue-table.js'
 import { OffsetStore } from './store.js'
 
 /**
- * The offsets of a broadcasting consumer, which are its own and lie in a file, `offsets.json`, in Apache's format
- * (`client/consumer/store/LocalFileOffsetStore.java`). The file before it is kept as `.bak`. What was written survives a power
- * failure.
+ * The offsets of a broadcasting consumer, stored locally in `offsets.json` in Apache's format
+ * (`client/consumer/store/LocalFileOffsetStore.java`). The previous version is kept as `.bak`. Completed writes survive
+ * a power failure.
  */
 export class LocalFileOffsetStore extends OffsetStore {
   readonly #path: string
-  /** What the file says. */
+  /** The contents of the file. */
   readonly #stored = new Map<string, { mq: MessageQueue; offset: number }>()
   #written = ''
   #writes: Promise<unknown> = Promise.resolve()
@@ -25,9 +25,9 @@ export class LocalFileOffsetStore extends OffsetStore {
   }
 
   /**
-   * Reads the file in `directory`, or its backup when it is missing or unreadable. With neither the consumer begins as a new one.
-   * An unreadable file is reported and kept as `.damaged`: the next one that is written would take its place. Java refuses to
-   * start when the backup is unreadable too.
+   * Reads the file in `directory`, or its backup when it is missing or unreadable. Without either, the consumer starts
+   * as a new one. An unreadable file is reported and kept as `.damaged`, because the next write would replace it. Java
+   * refuses to start when the backup is unreadable too.
    */
   static async load(directory: string, report: ErrorReporter): Promise<LocalFileOffsetStore> {
     const path = join(directory, 'offsets.json')
@@ -84,7 +84,7 @@ export class LocalFileOffsetStore extends OffsetStore {
       if (error.code !== 'ENOENT') throw error
     })
     await rename(`${this.#path}.tmp`, this.#path)
-    // Windows opens no directories (`common/MixAll.java#fsyncDirectory`).
+    // Windows cannot open directories (`common/MixAll.java#fsyncDirectory`).
     if (process.platform !== 'win32') await synced(directory, 'r')
     this.#written = text
   }
@@ -97,7 +97,7 @@ export function offsetDirectory(root: string, clientId: string, group: string, p
   return join(root, escape(clientId), escape(group))
 }
 
-/** Keeps a file that is not readable under another name; tells which and why. */
+/** Renames an unreadable file, and returns a description of the file and the error. */
 async function setAside(path: string, { message }: Error): Promise<string> {
   const kept = await rename(path, `${path}.damaged`).then(
     () => `is kept as ${path}.damaged`,
@@ -106,7 +106,7 @@ async function setAside(path: string, { message }: Error): Promise<string> {
   return `${path} ${kept} (${message})`
 }
 
-/** Opens a file or directory, does something with it, and waits until it is on disk. */
+/** Opens a file or directory, runs `work` on it, and fsyncs it. */
 async function synced(path: string, flags: string, work?: (file: FileHandle) => Promise<void>): Promise<void> {
   const file = await open(path, flags)
   try {

@@ -7,10 +7,10 @@ import { maxOffset, searchOffset } from '../../client/queue-queries.js'
 import type { TopicRouteData } from '../../route/topic-route-data.js'
 import { subscribeQueues } from '../../route/topic-route-data.js'
 
-/** Where CONSUME_FROM_TIMESTAMP begins when no time is given: this long before the consumer was made. */
+/** By default, CONSUME_FROM_TIMESTAMP starts this long before the consumer was created. */
 const DEFAULT_CONSUME_BACK_MS = 30 * 60 * 1000
 
-/** Finds the offset that a queue is read from when it becomes ours (`RebalancePushImpl.java#computePullFromWhereWithException`). */
+/** Finds the start offset of a newly assigned queue (`RebalancePushImpl.java#computePullFromWhereWithException`). */
 export class StartOffset {
   readonly #instance: ClientInstance
   readonly #config: MemberConfig
@@ -34,7 +34,7 @@ export class StartOffset {
   }
 
   /**
-   * The stored offset of the group, or where `consumeFromWhere` says.
+   * The group's stored offset, or else the one given by `consumeFromWhere`.
    *
    * @throws the error of the broker or the connection
    */
@@ -51,7 +51,7 @@ export class StartOffset {
     }
     const end = (await maxOffset(this.#instance, mq, undefined)).toNumber()
     if (end === 0) return 0
-    // Brokers begin a new group with the first message of a young queue. That one may have come between the two requests.
+    // Brokers start a new group at the first message of a young queue, which may have arrived between the two requests.
     const storedSince = await this.#offsets.readFromStore(mq)
     if (storedSince >= 0) return storedSince
     // A queue that appeared after the subscription may have received messages before this member noticed it.

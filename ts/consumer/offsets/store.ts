@@ -16,8 +16,8 @@ export interface OffsetEntry {
 }
 
 /**
- * The offsets of a member's queues, in memory and in a store (`client/consumer/store/OffsetStore.java`). Only offsets that
- * changed are written, so an idle member does not overwrite what somebody else has stored.
+ * The offsets of a member's queues, in memory and in a store (`client/consumer/store/OffsetStore.java`). Only offsets
+ * that changed are written, so an idle member does not overwrite another writer's offset.
  */
 export abstract class OffsetStore {
   protected readonly table = new Map<string, OffsetEntry>()

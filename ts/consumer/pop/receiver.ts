@@ -27,9 +27,9 @@ const EARLY_RETURN_MS = 50
 const MAX_REQUESTS_PER_SOURCE = 4
 /** How often leases are renewed and waiting messages are checked. */
 const TICK_MS = 200
-/** A long poll may return when nobody is free any more. Its messages go back to the group if they wait this long. */
+/** A long poll may return when no worker is free. Its messages go back to the group if they wait this long. */
 const MAX_WAIT_MS = 1_000
-/** At shutdown a long poll gets this long to return. It cannot be cancelled, and its response may be on its way. */
+/** At shutdown a long poll gets this long to return. It cannot be cancelled, and its response may be in flight. */
 const LONG_POLL_GRACE_MS = 100
 
 /** What the application can take right now. */
@@ -210,7 +210,7 @@ export class PopReceiver implements Popping {
     return source.inFlight > before
   }
 
-  /** Nobody knows which source will have the next message, so all are polled, each for its share of the demand. */
+  /** Any source may have the next message, so all are polled, each for its share of the demand. */
   #longPoll(source: Source, count: number, demand: Demand): void {
     const isRetryTopic = source.subscription.topic === this.#member.retryTopic
     const share = Math.min(Math.ceil(count / Math.max(1, this.#topicSources().length)), MAX_POP_MESSAGES)

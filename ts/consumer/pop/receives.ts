@@ -26,7 +26,7 @@ export interface ReceiveRequest {
 interface Waiter extends ReceiveRequest {
   readonly deadlineMs: number
   timer: NodeJS.Timeout | undefined
-  /** Its time is up, and it only waits for responses that are on their way. */
+  /** It has timed out, and only waits for responses in flight. */
   isExpired: boolean
   resolve(messages: MessageExt[] | Promise<MessageExt[]>): void
   reject(error: Error): void

@@ -19,21 +19,21 @@ export interface HeldMessages {
   ended(): void
 }
 
-/** Where the messages of a member's queues go when they are here: to a listener, or to whoever asks for them. */
+/** The destination of a member's fetched messages: a listener, or `poll()` and loops. */
 export interface Arrivals {
-  /** How many calls, of a listener or of others, it serves at once; consoles show it. */
+  /** The maximum number of concurrent calls; consoles display it. */
   readonly concurrency: number
-  /** A queue is not read on while the offsets of its oldest and newest message that are not done are further apart. */
+  /** Pulling from a queue pauses while the offsets of its unfinished messages span more than this. */
   readonly maxSpan: number
-  /** Whether more of a queue may be read; without it, always. */
+  /** Whether more may be pulled from a queue; always, if absent. */
   wants?(queue: ProcessQueue): boolean
-  /** Takes messages of one queue, in the order of their offsets, which the queue holds until they are done ({@link ProcessQueue.remove}). */
+  /** Accepts messages of one queue, in offset order. The queue holds them until they are finished ({@link ProcessQueue.remove}). */
   take(messages: readonly MessageExt[], queue: ProcessQueue): void
   /**
-   * Takes and hands on no more, and waits for what is in flight.
+   * Stops accepting and delivering messages, and waits for the work in flight.
    *
-   * @returns whether all ended within `deadlineMs`
-   * @throws AbortedError when the signal fires first; nothing waits any more then
+   * @returns whether it all finished within `deadlineMs`
+   * @throws AbortedError when the signal fires first; the wait is then abandoned
    */
   stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean>
   /**
@@ -42,8 +42,8 @@ export interface Arrivals {
    * @returns undefined for any other caller
    */
   drainOthers(callers: readonly Frame[]): Promise<void> | undefined
-  /** Whether the program has paused a queue. */
+  /** Whether the application has paused a queue. */
   isPaused?(queue: ProcessQueue): boolean
-  /** Consumes a message that an administrator sends it (request 309), and tells how that went. */
+  /** Consumes a message sent by an administrator (request 309), and returns the result. */
   consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult>
 }

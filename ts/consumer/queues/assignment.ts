@@ -7,7 +7,7 @@ import { pause } from './hand-over.js'
 import type { OffsetStore } from '../offsets/store.js'
 import type { QueueReader, ReaderStart } from './reader.js'
 
-/** A broker that cannot tell where to begin is asked again after this. */
+/** The retry delay after a failed lookup of the start offset. */
 const RETRY_MS = 1_000
 
 /** After a lost lock is regained, a listener call gets this long to finish; otherwise its messages are redelivered. */
@@ -32,10 +32,10 @@ interface Interrupted {
 export interface AssignmentContext {
   readonly offsets: OffsetStore
   readonly handOver: HandOver
-  /** Whether only the program says what the group has consumed. */
+  /** Whether offsets move only when the application commits. */
   readonly explicitCommit: boolean
   readonly report: ErrorReporter
-  /** False once the member leaves: it only releases queues. */
+  /** False once the member is shutting down; it then only releases queues. */
   isRunning(): boolean
   createReader(mq: MessageQueue, start: ReaderStart): QueueReader
 }
@@ -44,7 +44,7 @@ export interface AssignmentContext {
 export class Assignment {
   readonly #context: AssignmentContext
   readonly #readers = new Map<string, QueueReader>()
-  /** Queues that will be ours when it is known where to begin. One that is taken out does not come any more. */
+  /** Queues waiting for their start offset. Removing an entry cancels its assignment. */
   readonly #pending = new Map<string, PendingQueue>()
   /** Queues whose last calls are awaited, or whose offset is being stored. */
   readonly #leaving = new Map<string, { readonly reader: QueueReader; readonly left: Promise<void> }>()
@@ -71,12 +71,12 @@ export class Assignment {
     return [...this.#pending.values()]
   }
 
-  /** The queues that are ours or will be, sorted. */
+  /** The assigned queues, including pending ones, sorted. */
   get allQueues(): MessageQueue[] {
     return [...this.queues, ...this.pending.map(({ mq }) => mq)].sort(compareMessageQueues)
   }
 
-  /** How many queues are ours or will be. */
+  /** The number of assigned queues, including pending ones. */
   get size(): number {
     return this.#readers.size + this.#pending.size
   }
@@ -98,9 +98,9 @@ export class Assignment {
   }
 
   /**
-   * These are our queues of a topic now, and no others.
+   * Replaces the assigned queues of a topic.
    *
-   * @param others whether there are members that may have them still
+   * @param others whether other members may still own them
    * @returns whether they changed
    */
   assign(topic: string, queues: readonly MessageQueue[], others: boolean): boolean {
@@ -126,7 +126,7 @@ export class Assignment {
     return changed
   }
 
-  /** Continues from another offset at the program's request; false if the queue is not assigned to this member. */
+  /** Continues from another offset at the application's request; false if the queue is not assigned to this member. */
   seek(mq: MessageQueue, offset: number): boolean {
     if (!this.#readers.has(mq.key) && !this.#pending.delete(mq.key)) return false
     this.#restart(mq, offset, !this.#context.explicitCommit)
@@ -134,8 +134,8 @@ export class Assignment {
   }
 
   /**
-   * Applies an administrator's reset (`impl/factory/MQClientInstance.java#resetOffset`). The offset is stored even where the
-   * program commits, because an earlier commit may still be in flight.
+   * Applies an administrator's reset (`impl/factory/MQClientInstance.java#resetOffset`). The offset is stored even with
+   * manual commits, because an earlier commit may still be in flight.
    *
    * @returns false if this member has nothing to do with the queue
    */
@@ -182,7 +182,7 @@ export class Assignment {
     this.#readers.clear()
   }
 
-  /** Gives a queue up: listener calls may finish, then its offset is stored. */
+  /** Releases a queue: listener calls may finish, then its offset is stored. */
   #revoke(reader: QueueReader): void {
     reader.drop()
     this.#readers.delete(reader.messageQueue.key)

@@ -1,17 +1,17 @@
 import type { ConsumeStatus } from '../../client/consumer-info.js'
 import { timers } from '../../timers.js'
 
-/** Of how long rates are, and how often what was counted is noted for them (`common/stats/StatsItem.java#init`). */
+/** The windows of the rates, and their sampling intervals (`common/stats/StatsItem.java#init`). */
 const MINUTE = { keepMs: 60_000, everyMs: 10_000 } as const
 const HOUR = { keepMs: 3_600_000, everyMs: 600_000 } as const
 
-/** What is counted of a topic, since the consumer took its first queue of it. */
+/** The counters of a topic, since its first queue was assigned. */
 class Counts {
-  /** Pulls that brought messages, how long they took in all, and the messages. */
+  /** Non-empty pulls, their total duration, and their messages. */
   pulls = 0
   pullMs = 0
   pulledMessages = 0
-  /** Calls of the listener, and how long they took in all. */
+  /** Listener calls, and their total duration. */
   calls = 0
   callMs = 0
   /** Messages that succeeded, and that failed. */
@@ -26,7 +26,7 @@ interface Sample {
   readonly counts: Readonly<Counts>
 }
 
-/** Counts of a topic, and what they were some time ago, which together are rates (`client/stat/ConsumerStatsManager.java`). */
+/** A topic's counters, and earlier samples of them for computing rates (`client/stat/ConsumerStatsManager.java`). */
 export class ConsumeStats extends Counts {
   readonly #minute: Sample[]
   readonly #hour: Sample[]
@@ -38,7 +38,7 @@ export class ConsumeStats extends Counts {
     this.#hour = [start]
   }
 
-  /** To be called now and then: notes the counts if it is time. */
+  /** Call periodically; samples the counters when a sample is due. */
   sample(nowMs: number): void {
     this.#record(this.#minute, MINUTE, nowMs)
     this.#record(this.#hour, HOUR, nowMs)

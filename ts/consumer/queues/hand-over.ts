@@ -4,33 +4,33 @@ import type { QueueLock, QueueLocks } from './queue-locks.js'
 import type { StartOffset } from '../offsets/start-offset.js'
 import { timers } from '../../timers.js'
 
-/** A member that loses a queue has so long to hear of it and to store how far it came; then the next one reads that and pulls. */
+/** The time a member has to learn of a revoked queue and commit its offset, before the next owner reads the offset and pulls. */
 const HAND_OVER_MS = 500
-/** A queue that another member has locked is asked for again after the first of these, then after twice as long, up to the second. */
+/** The bounds of the exponential back-off for a queue that another member has locked. */
 const FIRST_PAUSE_MS = 50
 const LONGEST_PAUSE_MS = 500
 
-/** How a queue comes from one member of a group to the next. */
+/** Transfers a queue from one member of a group to the next. */
 export interface HandOver {
-  /** How long calls of the listener may go on with a queue that is revoked; what they do later is redelivered. */
+  /** How long listener calls may continue on a revoked queue; messages finished later are redelivered. */
   readonly drainTimeoutMs: number
   /**
-   * Waits until nobody else has the queue, or it is not wanted any more.
+   * Waits until no other member owns the queue, or it is no longer wanted.
    *
-   * @param others whether there are members that may have it still
-   * @returns the offset to begin with
+   * @param others whether other members may still own it
+   * @returns the start offset
    */
   take(mq: MessageQueue, others: boolean, isWanted: () => boolean): Promise<number>
   /** The lock on a queue; absent where queues are consumed without locks. */
   lockOf?(mq: MessageQueue): QueueLock | undefined
-  /** Lets others have the queue; its offset must have been stored before. */
+  /** Releases the queue; its offset must already be stored. */
   release(mq: MessageQueue): Promise<void>
 }
 
 /**
- * By time. Java's members read the offset of a queue at once, and then wait for the former owner, which stores its offset before its
- * listener has ended (`impl/consumer/RebalanceImpl.java#updateProcessQueueTableInRebalance`): what is consumed meanwhile is duplicated.
- * Here both come first.
+ * A time-based hand-over. Java reads a queue's offset immediately and then waits for the previous owner, which commits
+ * before its listener has finished (`impl/consumer/RebalanceImpl.java#updateProcessQueueTableInRebalance`), so messages
+ * consumed meanwhile are duplicated. Here the drain precedes the commit, and the wait precedes the read.
  */
 export class TimedHandOver implements HandOver {
   readonly drainTimeoutMs = HAND_OVER_MS / 2
@@ -43,7 +43,7 @@ export class TimedHandOver implements HandOver {
   }
 
   async take(mq: MessageQueue, others: boolean, isWanted: () => boolean): Promise<number> {
-    // Also when others store an offset later: the end of a queue is where it is now, and not after the wait.
+    // Looked up before the wait, even if another member commits later: the end of the queue means its end now.
     const offset = await this.#startOffset.find(mq)
     if (!others) return offset
     await pause(HAND_OVER_MS)
@@ -52,17 +52,20 @@ export class TimedHandOver implements HandOver {
   }
 
   async release(): Promise<void> {
-    // The others know how long to wait.
+    // The next owner waits for a fixed time.
   }
 }
 
-/** By the lock of the broker, for orderly members: a call that is in flight ends first, however long it takes (`RebalancePushImpl.java`). */
+/**
+ * A hand-over through the broker's lock, for orderly members: a call in flight finishes first, up to `drainTimeoutMs`
+ * (`RebalancePushImpl.java`).
+ */
 export class LockedHandOver implements HandOver {
   readonly drainTimeoutMs: number
   readonly #startOffset: StartOffset
   readonly #locks: QueueLocks
 
-  /** @param drainTimeoutMs so long a call may keep a queue from its next owner */
+  /** @param drainTimeoutMs how long a call may keep a queue from its next owner */
   constructor(startOffset: StartOffset, locks: QueueLocks, drainTimeoutMs: number) {
     this.#startOffset = startOffset
     this.#locks = locks

@@ -6,14 +6,14 @@ import type { Frame } from './call-stack.js'
 
 let instances = 0
 
-/** Counts what is in flight with messages, calls of a listener and messages on their way back, so that one can wait for its end. */
+/** Counts listener calls and send-backs in flight, so that they can be drained. */
 export class InFlight {
   #count = 0
   /** Listener calls that await the shutdown. */
   #awaitingShutdown: (() => void)[] = []
   #onDrained: (() => void) | undefined
   readonly #ending = new AbortController()
-  /** Fires when its end is waited for. */
+  /** Fires when the drain starts. */
   readonly signal: AbortSignal = this.#ending.signal
 
   /** The function name that marks the listener calls of this consumer in async stack traces. */
@@ -50,9 +50,9 @@ export class InFlight {
   }
 
   /**
-   * Waits for the end of everything.
+   * Waits for all work in flight.
    *
-   * @returns whether that came within `deadlineMs`
+   * @returns whether it finished within `deadlineMs`
    * @throws AbortedError when the signal fires first
    */
   async drain(deadlineMs: number, signal: AbortSignal | undefined): Promise<boolean> {

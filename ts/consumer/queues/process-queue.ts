@@ -9,41 +9,42 @@ const INITIAL_SLOTS = 64
 const PULL_MAX_IDLE_MS = 120_000
 
 /**
- * The messages of a queue that were pulled and are not yet consumed (`impl/consumer/ProcessQueue.java`). Java keeps them in
- * a sorted tree; since offsets arrive in order, a ring of offsets does: slots are taken at its end and marked when their
- * message is done. The first and the last slot in use are always those of messages that are not done; the first is the
- * offset to commit. Those done between them are left out when the ring is full, so it grows with what is held only.
+ * The messages of a queue that were pulled and are not yet consumed (`impl/consumer/ProcessQueue.java`). Java uses a
+ * sorted tree; since offsets arrive in order, a ring buffer of offsets is enough. Slots are appended, and marked when
+ * their message is finished. The first and last slots in use are always unfinished, and the first is the offset to
+ * commit. Finished slots in between are compacted away when the ring is full, so it grows only with the unfinished
+ * messages.
  */
 export class ProcessQueue {
-  /** Which queue. */
+  /** The queue, including the namespace. */
   readonly messageQueue: MessageQueue
-  /** The same as the program knows it. */
+  /** The queue as the application sees it. */
   readonly userQueue: MessageQueue
-  /** Counts of its topic. */
+  /** The statistics of its topic. */
   readonly stats: ConsumeStats
-  /** Set when the queue goes to somebody else: nothing more of it is pulled or given to the listener. */
+  /** Set when the queue is revoked: pulls and deliveries stop. */
   dropped = false
-  /** Set when its offset was given up too: what is still consumed counts no more. */
+  /** Set once its offset is released too: messages finished later are not committed. */
   offsetReleased = false
-  /** An orderly member's right to consume it; without one nothing of it is given to the listener. */
+  /** An orderly member's lock. Its listener gets no messages without it. */
   lock: QueueLock | undefined
-  /** When it was last pulled, ms since 1970. */
+  /** The time of the last pull, in epoch milliseconds. */
   lastPullTimestamp = timers.now()
-  /** When messages of it were last done, ms since 1970. */
+  /** When a message was last finished, in epoch milliseconds. */
   lastConsumeTimestamp = timers.now()
-  /** Since when there have been messages that are not done, ms since 1970; of no meaning while there are none. */
+  /** Since when it has had unfinished messages, in epoch milliseconds; meaningless while it has none. */
   heldSinceMs = 0
   #offsets = new Float64Array(INITIAL_SLOTS)
   #sizes = new Int32Array(INITIAL_SLOTS)
   #done = new Uint8Array(INITIAL_SLOTS)
-  /** Number of the first slot in use, counted from the beginning of time; its place is this modulo the capacity. */
+  /** The sequence number of the first slot in use; its index is this modulo the capacity. */
   #head = 0
   #tail = 0
   #messageCount = 0
   #messageBytes = 0
-  /** Offset of the newest message there was. */
+  /** The highest offset seen. */
   #lastOffset = -1
-  /** Calls of the listener and messages on their way back to the broker. */
+  /** Listener calls and send-backs in flight. */
   #inFlight = 0
   #onDrained: (() => void)[] = []
 
@@ -53,7 +54,7 @@ export class ProcessQueue {
     this.stats = stats
   }
 
-  /** Messages that are not done. */
+  /** The number of unfinished messages. */
   get messageCount(): number {
     return this.#messageCount
   }
@@ -63,30 +64,30 @@ export class ProcessQueue {
     return this.#messageBytes
   }
 
-  /** Offset of the oldest message that is not done, 0 when there is none. */
+  /** The offset of the oldest unfinished message, or 0 if there is none. */
   get minOffset(): number {
     return this.#messageCount === 0 ? 0 : this.#offset(this.#head)
   }
 
-  /** Offset of the newest message that is not done, 0 when there is none. */
+  /** The offset of the newest unfinished message, or 0 if there is none. */
   get maxOffset(): number {
     return this.#messageCount === 0 ? 0 : this.#offset(this.#tail - 1)
   }
 
-  /** Distance between the oldest and the newest message that are not done. */
+  /** The distance between the oldest and newest unfinished offsets. */
   get maxSpan(): number {
     return this.maxOffset - this.minOffset
   }
 
-  /** Whether its pull loop has stopped moving. */
+  /** Whether its pull loop has stalled. */
   get pullExpired(): boolean {
     return timers.now() - this.lastPullTimestamp > PULL_MAX_IDLE_MS
   }
 
   /**
-   * Takes messages in, in the order of their offsets. Those that are not beyond what was taken before are left out.
+   * Adds messages in offset order, skipping those at or below the highest offset seen.
    *
-   * @returns how many were taken; 0 to all, always the last ones of `messages`
+   * @returns how many were added, possibly 0; always a suffix of `messages`
    */
   put(messages: readonly MessageExt[]): number {
     let taken = 0
@@ -112,7 +113,7 @@ export class ProcessQueue {
   /**
    * Marks messages as done.
    *
-   * @returns the offset up to which everything is done, to be committed; −1 when nothing was held, or the offset was given up
+   * @returns the offset to commit; −1 if nothing was held, or the offset was released
    */
   remove(messages: readonly MessageExt[]): number {
     this.lastConsumeTimestamp = timers.now()
@@ -133,19 +134,19 @@ export class ProcessQueue {
     return this.#head === this.#tail ? this.#lastOffset + 1 : this.#offset(this.#head)
   }
 
-  /** A call of the listener begins, or messages are sent back to the broker. */
+  /** Records the start of a listener call or a send-back. */
   began(): void {
     this.#inFlight++
   }
 
-  /** What had begun has ended. */
+  /** Records its end. */
   ended(): void {
     this.#inFlight--
     if (this.#inFlight > 0 || this.#onDrained.length === 0) return
     for (const drained of this.#onDrained.splice(0)) drained()
   }
 
-  /** Waits until all that had begun has ended, at most `timeoutMs`. */
+  /** Waits up to `timeoutMs` for the work in flight. */
   async drain(timeoutMs: number): Promise<void> {
     if (this.#inFlight === 0) return
     await new Promise<void>(resolve => {
@@ -184,7 +185,7 @@ export class ProcessQueue {
     return -1
   }
 
-  /** Leaves out what is done, and takes twice the memory when that is less than half. */
+  /** Compacts finished slots, and doubles the capacity if they are fewer than half. */
   #makeRoom(): void {
     const capacity = this.#offsets.length * (this.#messageCount * 2 > this.#offsets.length ? 2 : 1)
     const offsets = new Float64Array(capacity)

@@ -16,7 +16,7 @@ const PullSysFlag = { COMMIT_OFFSET: 0x1, SUSPEND: 0x2, SUBSCRIPTION: 0x4, CATCH
 
 interface Pull {
   readonly offset: number
-  /** The group's offset, to be stored on the way; −1 for none. */
+  /** The group's offset, committed with the pull; −1 for none. */
   readonly commitOffset: number
   readonly longPoll: boolean
   /** How many messages to ask for. */

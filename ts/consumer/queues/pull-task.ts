@@ -23,11 +23,11 @@ import type { QueueReader, ReaderStart } from './reader.js'
 
 /** The default timeout of a pull. */
 const CONSUMER_TIMEOUT_WHEN_SUSPEND_MS = 30_000
-/** When to look again whether a queue that holds too much may be pulled. */
+/** How often flow control rechecks a full queue. */
 const FLOW_CONTROL_MS = 50
-/** When to look again whether a consumer goes on that was suspended. */
+/** How often a suspended consumer checks whether it was resumed. */
 const SUSPENDED_MS = 200
-/** When to pull again after the broker asked for less. */
+/** The delay after a flow control response from the broker. */
 const BROKER_FLOW_CONTROL_MS = 20
 
 /** After this long without a pull the queue may have been replaced unnoticed. */
@@ -52,29 +52,29 @@ export interface PullContext {
   readonly report: ErrorReporter
   /** The retry topic of the group. */
   readonly retryTopic: string
-  /** Limits of one queue, messages and bytes; they change with the number of queues. */
+  /** Per-queue limits on messages and bytes; they depend on the number of queues. */
   readonly thresholds: { messages: number; bytes: number }
   /** False once the consumer shuts down. */
   isRunning(): boolean
-  /** Whether nothing is to be pulled for the time being. */
+  /** Whether pulling is suspended. */
   isSuspended(): boolean
-  /** Those of pulled messages that are wanted; undefined while all are. */
+  /** The messages that pass the filter hooks; undefined if there are no such hooks. */
   pick(messages: readonly MessageExt[], mq: MessageQueue): readonly MessageExt[] | undefined
   /** Where messages go. */
   readonly arrivals: Arrivals
-  /** What is subscribed of a topic, as far as brokers have heard. */
+  /** A topic's subscription, as announced to the brokers. */
   subscription(topic: string): SubscriptionData | undefined
-  /** Where the pulls of a topic are counted. */
+  /** The statistics of a topic. */
   stats(topic: string): ConsumeStats
   /** The offset to commit with a pull; −1 for none. */
   committedOffset(mq: MessageQueue): number
-  /** Nothing came, and nothing below `offset` ever will. */
+  /** The pull was empty, and no message below `offset` will be delivered. */
   skipTo(mq: MessageQueue, offset: number): void
-  /** The broker does not know what is subscribed. */
+  /** The broker does not know the subscription. */
   subscriptionRefused(mq: MessageQueue, error: Error): void
   /** An administrator has reset the group's offset. */
   reset(mq: MessageQueue, offset: number): void
-  /** From `offset` on the queue has other messages than those that were read. */
+  /** The queue's contents have changed from `offset` on. */
   rewind(mq: MessageQueue, offset: number): void
 }
 
@@ -125,13 +125,13 @@ export class PullTask implements QueueReader {
     this.#timer = timers.setTimeout(() => this.read(), delayMs)
   }
 
-  /** The queue is not ours any more: no further pull, and what is still consumed does not count. */
+  /** Stops pulling, because the queue was revoked. */
   drop(): void {
     this.processQueue.dropped = true
     timers.clearTimeout(this.#timer)
   }
 
-  /** Pulls now, unless too much of the queue is held here already, and goes on. */
+  /** Pulls now, unless flow control applies, and continues the loop. */
   read(): void {
     if (this.#isStopped()) return
     timers.clearTimeout(this.#timer)
@@ -241,7 +241,10 @@ export class PullTask implements QueueReader {
     else this.#pulled(batch)
   }
 
-  /** Messages of a pull that stays held at the master. Flow control has allowed all that it can bring. */
+  /**
+   * Handles a streamed response of a pull that the master still holds. Flow control has already admitted the whole
+   * pull.
+   */
   #streamed(batch: PulledBatch): void {
     if (this.#context.isSuspended()) {
       this.read()
@@ -333,7 +336,7 @@ export class PullTask implements QueueReader {
   #found(batch: PulledBatch): void {
     const messages = this.#accept(batch)
     const { pullInterval } = this.#context.config
-    // The next pull travels while the listener works.
+    // The next pull overlaps with the listener's work.
     if (messages.length > 0 && pullInterval > 0) this.#pullLater(pullInterval)
     else this.read()
     this.#context.arrivals.take(messages, this.processQueue)

@@ -6,9 +6,12 @@ import { timers } from '../../timers.js'
 
 /** How often locks are renewed (`impl/consumer/ProcessQueue.java#REBALANCE_LOCK_INTERVAL`). */
 const RENEW_MS = 20_000
-/** A broker that did not answer is asked again after this. */
+/** The retry delay for a broker that did not respond. */
 const RETRY_MS = 1_000
-/** So long a lock is trusted without a renewal (`#REBALANCE_LOCK_MAX_LIVE_TIME`); after twice that time brokers give it to others. */
+/**
+ * How long a lock is trusted without a renewal (`#REBALANCE_LOCK_MAX_LIVE_TIME`); after twice that time brokers grant
+ * it to others.
+ */
 const VALID_MS = 30_000
 /** Time allowed for a request (`impl/consumer/RebalanceImpl.java#lock`). */
 const TIMEOUT_MS = 1_000
@@ -45,7 +48,7 @@ interface Batch {
   readonly response: Promise<Grants>
 }
 
-/** The locks that brokers give an orderly member on its queues (`impl/consumer/RebalanceImpl.java#lockAll`). */
+/** The locks that brokers grant an orderly member on its queues (`impl/consumer/RebalanceImpl.java#lockAll`). */
 export class QueueLocks {
   readonly #instance: ClientInstance
   readonly #group: string
@@ -55,11 +58,11 @@ export class QueueLocks {
   readonly #refused = new Set<string>()
   /** Unlock requests in flight. A lock request that overtook one would be undone by it. */
   readonly #unlocking = new Map<string, Promise<void>>()
-  /** Queues that are asked for together at the end of this turn of the event loop. */
+  /** Queues to be locked together at the end of this event loop iteration. */
   #batch: Batch | undefined
   #timer: NodeJS.Timeout | undefined
 
-  /** @param onLost called when a lock is another member's by now, or may be */
+  /** @param onLost called when a lock is, or may be, held by another member */
   constructor(instance: ClientInstance, group: string, onLost: (lock: QueueLock) => void, report: ErrorReporter) {
     this.#instance = instance
     this.#group = group
@@ -67,7 +70,7 @@ export class QueueLocks {
     this.#report = report
   }
 
-  /** Locks a queue, until {@link unlock}; false when another member has it, or its broker does not answer. */
+  /** Locks a queue, until {@link unlock}; false when another member holds it, or its broker does not respond. */
   async lock(mq: MessageQueue): Promise<boolean> {
     await this.#unlocking.get(mq.key)
     const sentMs = timers.now()
@@ -82,12 +85,12 @@ export class QueueLocks {
     return true
   }
 
-  /** The lock on a queue, if it is ours. */
+  /** The lock on a queue, if this member holds it. */
   of(mq: MessageQueue): QueueLock | undefined {
     return this.#held.get(mq.key)
   }
 
-  /** Lets others have a queue; settles when they can. */
+  /** Unlocks a queue; settles once other members can lock it. */
   async unlock(mq: MessageQueue): Promise<void> {
     if (!this.#held.delete(mq.key)) return
     const request = this.#unlock([mq]).finally(() => this.#unlocking.delete(mq.key))
@@ -116,7 +119,7 @@ export class QueueLocks {
     this.#onLost(lock)
   }
 
-  /** Lets others have all queues. */
+  /** Unlocks all queues. */
   async close(): Promise<void> {
     timers.clearTimeout(this.#timer)
     const mqs = [...this.#held.values()].map(lock => lock.mq)
@@ -145,7 +148,7 @@ export class QueueLocks {
       const { key } = lock.mq
       if (this.#held.get(key) !== lock) continue
       if (grants.get(key) === false) this.#refused.add(key)
-      // One that was not trusted for a while is lost, whatever the broker says: its consumer has stopped.
+      // A lock that expired locally is lost regardless of the response, because consumption has already stopped.
       if (grants.get(key) === false || !lock.holds) this.#lose(lock)
       else if (grants.get(key) === lock.address) lock.confirmedMs = sentMs
     }

@@ -17,12 +17,12 @@ import { retryTopicOf } from '../../message/topics.js'
 
 const BYTES_PER_MIB = 1024 * 1024
 
-/** What the brokers that were asked in a round say of the members of the group, by address. */
+/** The group's member list from each broker queried in this round, by address. */
 type MembersByBroker = Map<string, Promise<readonly string[]>>
 
-/** Works out which queues are the share of this member (`impl/consumer/RebalanceImpl.java`, `RebalancePushImpl.java`). */
+/** Computes this member's share of the queues (`impl/consumer/RebalanceImpl.java`, `RebalancePushImpl.java`). */
 export class Rebalance {
-  /** Limits of one queue; see `pullThresholdForTopic`. */
+  /** Per-queue limits; see `pullThresholdForTopic`. */
   readonly thresholds: { messages: number; bytes: number }
   readonly #instance: ClientInstance
   readonly #config: MemberConfig
@@ -75,7 +75,7 @@ export class Rebalance {
     this.#report(error, `pulling ${mq.toString()}`)
   }
 
-  /** Notes the queues of a topic; returns whether they changed. */
+  /** Records the queues of a topic; returns whether they changed. */
   updateTopicRoute(topic: string, route: TopicRouteData): boolean {
     const queues = subscribeQueues(topic, route).sort(compareMessageQueues)
     const before = this.#queues.get(topic)
@@ -83,7 +83,7 @@ export class Rebalance {
     return before === undefined || keysOf(before).join() !== keysOf(queues).join()
   }
 
-  /** Shares out the queues of all topics; returns whether everything settled. */
+  /** Rebalances all topics; returns whether the assignment is complete. */
   async doRebalance(): Promise<boolean> {
     this.#search.begin()
     const { current } = this.#subscriptions
@@ -123,7 +123,7 @@ export class Rebalance {
     const { consumerGroup, allocateMessageQueueStrategy } = this.#config
     const wanted = allocateMessageQueueStrategy.allocate(consumerGroup, clientId, all, members)
     const keys = new Set(wanted.map(mq => queueWithNamespace(this.#config.namespace, mq).key))
-    // Some strategies name queues of other topics too, and some that are not there at the moment.
+    // Some strategies also return queues of other topics, or queues that do not currently exist.
     const share = all.filter(mq => keys.has(mq.key))
     const others = members.some(member => member !== clientId)
     if (this.#assignment.assign(topic, share, others)) this.#messageQueueChanged(topic, share)

@@ -7,20 +7,26 @@ import { ConfigError, firstOf } from '../../errors.js'
 import { RETRY_PREFIX } from '../../message/topics.js'
 import { timers } from '../../timers.js'
 
-/** When to look again after members have come or gone: all have sent another heartbeat by then, and another may have been last. */
+/**
+ * The delay before rechecking after a membership change. By then all members have sent another heartbeat, and a
+ * different one may be the latest.
+ */
 const LOOK_AGAIN_MS = 500
-/** For so long after that, a round looks too: a broker wakes all members when a heartbeat brings other topics than the one before. */
+/**
+ * For this long afterwards, each rebalance checks too: a broker notifies all members when a heartbeat has different
+ * topics from the previous one.
+ */
 const LOOK_MS = 60_000
-/** So many members are named. */
+/** The maximum number of members named in a report. */
 const MAX_NAMES = 5
 
-/** What is subscribed, by topic. */
+/** Subscriptions by topic. */
 type Subscriptions = ReadonlyMap<string, SubscriptionData>
 
 /**
- * Notices that members of the group subscribe to different things. Every member gets its share of the queues of every topic,
- * whether it reads them or not, and a broker goes by the last heartbeat of any (`broker/client/ConsumerGroupInfo.java`
- * `#updateSubscription`): so each gets a part of its messages, and pulls are refused now and then.
+ * Detects inconsistent subscriptions in a group. Every member is assigned queues of every topic, whether or not it
+ * subscribes to it, and a broker uses the latest heartbeat of any member (`broker/client/ConsumerGroupInfo.java`
+ * `#updateSubscription`). So each member gets only part of its messages, and pulls are refused intermittently.
  */
 export class SubscriptionWatch {
   readonly #instance: ClientInstance
@@ -29,12 +35,12 @@ export class SubscriptionWatch {
   readonly #report: ErrorReporter
   #others: readonly string[] = []
   #changedMs = 0
-  /** What was reported last; empty while there is nothing to say. */
+  /** The last report; empty while there is nothing to report. */
   #reported = ''
   #asking: Promise<void> | undefined
   #timer: NodeJS.Timeout | undefined
 
-  /** @param own what this member subscribes to, and what brokers may still believe that it does */
+  /** @param own this member's current subscriptions, and those that brokers may still have */
   constructor(instance: ClientInstance, group: string, own: () => readonly Subscriptions[], report: ErrorReporter) {
     this.#instance = instance
     this.#group = group
@@ -42,7 +48,7 @@ export class SubscriptionWatch {
     this.#report = report
   }
 
-  /** These are the members of the group, as the broker at `address` lists them; it is asked for more when they have changed. */
+  /** Takes the member list of the broker at `address`, and fetches the subscriptions from it if the list changed. */
   check(address: string, members: readonly string[]): void {
     const others = members.filter(member => member !== this.#instance.clientId)
     if (others.join() === this.#others.join()) {
@@ -53,7 +59,7 @@ export class SubscriptionWatch {
     this.#others = others
     this.#changedMs = timers.now()
     if (others.length === 0) this.#reported = ''
-    // While many come and go, the last change is soon enough.
+    // While members keep joining and leaving, one check after the last change is enough.
     else if (this.#timer === undefined) void this.#ask(address)
     timers.clearTimeout(this.#timer)
     this.#timer = timers
@@ -64,7 +70,7 @@ export class SubscriptionWatch {
       .unref()
   }
 
-  /** A broker does not know what we subscribe to. Returns whether that is because of another member, which is reported then. */
+  /** Called when a broker does not know our subscription. Returns whether another member caused that, and reports it if so. */
   async explains(address: string): Promise<boolean> {
     if (this.#others.length > 0) await this.#ask(address)
     return this.#reported !== ''
@@ -79,7 +85,7 @@ export class SubscriptionWatch {
     this.#asking ??= this.#instance.brokerApi
       .getGroupSubscriptions(address, this.#group, this.#instance.waitOptions())
       .then(theirs => this.#compare(theirs))
-      // A broker that does not tell, or not us, is no fault: nothing depends on it.
+      // A failed or refused request is ignored: nothing depends on it.
       .catch(() => undefined)
       .finally(() => (this.#asking = undefined))
     return this.#asking

@@ -2,14 +2,14 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import { timers } from '../../timers.js'
 
-/** Pauses between looks for topics that are not there: they double from the first to the longest. */
+/** The bounds of the exponential back-off between lookups of missing topics. */
 const FIRST_PAUSE_MS = 50
 const LONGEST_PAUSE_MS = 1_000
 
 /**
- * Looks for topics that somebody is yet to send to, and for the retry topic of the group, which comes into being with our first
- * heartbeat. Java finds both with the next regular look at all routes, half a minute later. Our name server tells when a
- * topic appears (`ClientRemotingProcessor`), Apache's has to be asked.
+ * Polls for topics that do not exist yet, and for the group's retry topic, which the first heartbeat creates. Java
+ * finds both at the next periodic route refresh, half a minute later. Our name server sends a notification when a topic
+ * appears (`ClientRemotingProcessor`); Apache's must be polled.
  */
 export class TopicSearch {
   readonly #missing: () => readonly string[]
@@ -21,7 +21,7 @@ export class TopicSearch {
 
   /**
    * @param missing the topics that have no route
-   * @param look looks for the route of a topic and tells those who wait for it
+   * @param look looks up a topic's route and notifies the clients that need it
    */
   constructor(missing: () => readonly string[], look: (topic: string) => Promise<unknown>, report: ErrorReporter) {
     this.#missing = missing
@@ -29,7 +29,7 @@ export class TopicSearch {
     this.#report = report
   }
 
-  /** Goes on until no topic is missing; nothing happens when none is, or when it is going on. */
+  /** Polls until no topic is missing. Does nothing if none is, or if it is already polling. */
   begin(): void {
     if (this.#stopped || this.#timer !== undefined || this.#missing().length === 0) return
     this.#pauseMs = FIRST_PAUSE_MS

@@ -6,17 +6,17 @@ import { InvalidArgumentError, quoted } from '../../errors.js'
 import { javaStringHash } from '../../message/java-hash.js'
 import { MessageSelector } from './message-selector.js'
 
-/** Everything of a topic. */
+/** Matches all messages of a topic. */
 export const SUB_ALL = '*'
 
-/** In tags that are hardly meant as one: other ways to write a list or a condition, and variables without a value. */
+/** Matches what is unlikely to be meant as one tag: other list or condition syntax, and unset variables. */
 const UNUSUAL_TAG = /[\s,;|&<>=!'"`()[\]{}$*?\\]|^(?:undefined|null|NaN)$/
 
 /**
- * What an expression of tags means: `*` or null for all, `A || B` for messages with one of these tags; or what a selector says
+ * Parses a selector or a tag expression: `*` or null for all messages, `A || B` for those with one of these tags
  * (`remoting/protocol/filter/FilterAPI.java#build`, `#buildSubscriptionData`).
  *
- * @throws InvalidArgumentError when it is no text or names no tag
+ * @throws InvalidArgumentError if it is not a string or contains no tag
  */
 export function buildSubscriptionData(
   topic: string,
@@ -47,7 +47,8 @@ export function buildSubscriptionData(
 }
 
 /**
- * What a user subscribes to, by its name on the wire. What is hardly meant so is told to the logger, or without one to the process.
+ * Builds a subscription, with the namespace applied. A suspicious expression is logged, or becomes a process warning
+ * without a logger.
  *
  * @throws InvalidArgumentError when topic or expression is invalid
  */
@@ -66,7 +67,7 @@ export function subscriptionTo(
   return subscription
 }
 
-/** What to say of a subscription that will hardly match anything; undefined of others. Any text may be a tag. */
+/** The warning for a subscription that is unlikely to match anything, or undefined. Any string is a valid tag. */
 export function warningAbout({ topic, subString, tagsSet }: SubscriptionData): string | undefined {
   if (!tagsSet.some(tag => UNUSUAL_TAG.test(tag))) return undefined
   const tags = tagsSet.map(tag => JSON.stringify(tag)).join(' or ')

@@ -1,9 +1,9 @@
 import type { ClientInstance } from '../../client/client-instance.js'
 import type { SubscriptionData } from '../../client/heartbeat.js'
 
-/** What a member subscribes to, by topic, and how much of that its brokers have heard. */
+/** A member's subscriptions by topic, and the versions that its brokers have received. */
 export class Subscriptions {
-  /** What heartbeats say. */
+  /** The subscriptions that heartbeats carry. */
   readonly current = new Map<string, SubscriptionData>()
   readonly #instance: ClientInstance
   #announced: ReadonlyMap<string, SubscriptionData> = new Map()
@@ -12,19 +12,19 @@ export class Subscriptions {
     this.#instance = instance
   }
 
-  /** What brokers may believe: what is subscribed, and what they heard last. */
+  /** The subscriptions that brokers may have: the current ones, and those last announced. */
   get believed(): readonly ReadonlyMap<string, SubscriptionData>[] {
     return [this.current, this.#announced]
   }
 
-  /** What pulls of a topic go by, as brokers refuse newer versions than they have heard of; undefined when it is not subscribed. */
+  /** The subscription to pull with, since brokers refuse versions newer than theirs; undefined if the topic is not subscribed. */
   announced(topic: string): SubscriptionData | undefined {
     const current = this.current.get(topic)
-    // A broker may know of us before it has said so; which version it knows is open then.
+    // A broker may register us before its response arrives; its version is unknown until then.
     return current === undefined ? undefined : (this.#announced.get(topic) ?? { ...current, subVersion: 0 })
   }
 
-  /** Tells the brokers what is subscribed; false when there is no broker to tell. */
+  /** Sends the subscriptions to the brokers; false if there is no broker. */
   async announce(): Promise<boolean> {
     const said = new Map(this.current)
     const told = await this.#instance.sendHeartbeatToAllBrokers()
@@ -32,7 +32,7 @@ export class Subscriptions {
     return told
   }
 
-  /** Tells them anew, by a later version: other queues of the topic are read (`RebalancePushImpl.java#messageQueueChanged`). */
+  /** Announces a newer version, because the topic's assigned queues changed (`RebalancePushImpl.java#messageQueueChanged`). */
   renew(topic: string): void {
     const subscription = this.current.get(topic)
     if (subscription !== undefined) this.current.set(topic, { ...subscription, subVersion: Date.now() })
