@@ -1,7 +1,7 @@
 import { AsyncResource } from 'node:async_hooks'
 import type { RocketMQError } from '../errors.js'
 
-/** Told how something ended: an error, or the result. */
+/** Receives the outcome of an operation: an error or the result. */
 export interface ResultListener<T> {
   tell(error: RocketMQError | undefined, result: T | undefined): void
 }
@@ -10,9 +10,8 @@ export interface ResultListener<T> {
 export type ResultCallback<T> = (error: RocketMQError | undefined, result: T | undefined) => void
 
 /**
- * A callback of the user's. It is called in the async context of the call that it was given to, as those of Node are:
- * what an `AsyncLocalStorage` holds there it holds in the callback too. What it throws is the user's uncaught exception,
- * not ours.
+ * A user callback. Like Node's, it runs in the async context of the call that it was passed to, so `AsyncLocalStorage`
+ * values are preserved. If it throws, that is an uncaught exception.
  */
 export class Callback<T> extends AsyncResource implements ResultListener<T> {
   readonly #callback: ResultCallback<T>

@@ -105,18 +105,18 @@ export interface EndTransactionHook {
   endTransaction(context: EndTransactionContext): void
 }
 
-/** The producer of the hooks: what all their contexts have in common. */
+/** The producer's fields that all hook contexts share. */
 export interface HookOwner {
   readonly producerGroup: string
   readonly nameSrvAddr: string
   readonly bornHost: string
   readonly unitMode: boolean
   readonly namespace: string | undefined
-  /** Told what hooks throw. */
+  /** Receives the exceptions of hooks. */
   readonly report: ErrorReporter
 }
 
-/** What the hooks of a producer are told of it. */
+/** The producer's fields for hook contexts. */
 export function hookOwner(config: ProducerConfig, instance: ClientInstance): HookOwner {
   return {
     producerGroup: config.producerGroup,
@@ -130,7 +130,7 @@ export function hookOwner(config: ProducerConfig, instance: ClientInstance): Hoo
 
 /** The hooks of a producer (`impl/producer/DefaultMQProducerImpl.java`, `#register…Hook`, `#execute…Hook`). */
 export class ProducerHooks {
-  /** Whether a send has anybody to tell. */
+  /** Whether any hook applies to sends. */
   any = false
   readonly #sendMessage: SendMessageHook[] = []
   readonly #checkForbidden: CheckForbiddenHook[] = []
@@ -150,13 +150,13 @@ export class ProducerHooks {
     this.any = true
   }
 
-  /** Adds a hook behind the ends of transactions. @throws InvalidArgumentError if its method is missing */
+  /** Adds a hook that runs when a transaction ends. @throws InvalidArgumentError if its method is missing */
   addEndTransactionHook(hook: EndTransactionHook): void {
     checkHook('EndTransactionHook', hook, ['endTransaction'])
     this.#endTransaction.push(hook)
   }
 
-  /** Whether the end of a transaction has anybody to tell. */
+  /** Whether any end-transaction hook is registered. */
   get anyEndTransaction(): boolean {
     return this.#endTransaction.length > 0
   }
@@ -217,7 +217,10 @@ function checkHook<Hook extends object>(kind: string, hook: Hook, methods: reado
   if (!methods.every(has)) throw new InvalidArgumentError(`a ${kind} must have the methods ${methods.join(' and ')}`)
 }
 
-/** Tells of what a hook threw; what the user's reporter throws in turn is an uncaught exception, and no send's business. */
+/**
+ * Reports a hook's exception. If the user's reporter throws too, that is an uncaught exception and does not affect the
+ * send.
+ */
 function reportTo(report: ErrorReporter, error: Error, doing: string): void {
   try {
     report(error, doing)

@@ -1,6 +1,6 @@
 /**
- * Tells `send(message, selector)` from `send(message, callback)`. Both forms are public, and the function must not be
- * called to find out, so its source decides. In doubt it is a callback.
+ * Distinguishes `send(message, selector)` from `send(message, callback)`. Both forms are public, and the function must
+ * not be called to find out, so its source decides. If in doubt, it is a callback.
  *
  * @packageDocumentation
  */

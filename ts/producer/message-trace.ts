@@ -10,16 +10,16 @@ import type { ProducerConfig, ProducerOptions } from './options.js'
 import type { Producer } from './producer.js'
 import { SendStatus } from './types.js'
 
-/** Time allowed for a trace message (`AsyncTraceDispatcher.java#getAndCreateTraceProducer`). */
+/** The send timeout of a trace message (`AsyncTraceDispatcher.java#getAndCreateTraceProducer`). */
 const SEND_TIMEOUT_MS = 5000
 const DEFAULT_REGION = 'DefaultRegion'
 
-/** Of the producers of trace messages, in this process (`AsyncTraceDispatcher.java#COUNTER`). */
+/** Counts the trace producers of this process (`AsyncTraceDispatcher.java#COUNTER`). */
 let traceProducers = 0
 
 /**
- * The options of the producer that sends the trace messages of another: the same cluster and account, a group and an
- * instance of its own, which all traced producers of these name servers share.
+ * The options of a producer's trace producer: the same cluster and account, with its own group and a client instance
+ * shared by all traced producers of these name servers.
  *
  * @param given the options of the traced producer, as the user gave them
  */
@@ -42,7 +42,7 @@ export function traceProducerOptions<Body>(
   }
 }
 
-/** Sends trace messages by a producer, as Java does: asynchronously, round robin. */
+/** Sends trace messages through a producer, as Java does: asynchronously, round robin. */
 export class ProducerTraceSender implements TraceSender {
   readonly #producer: Producer
 
@@ -74,7 +74,7 @@ export function producerTraceDispatcher(
   return new AsyncTraceDispatcher(config, new ProducerTraceSender(sender), report)
 }
 
-/** What is known when an attempt begins. */
+/** The trace data recorded at the start of an attempt. */
 class BegunTrace {
   constructor(
     readonly timeStamp: number,
@@ -84,7 +84,7 @@ class BegunTrace {
   ) {}
 }
 
-/** Traces what is sent (`client/trace/hook/SendMessageTraceHookImpl.java`). */
+/** Traces sends (`client/trace/hook/SendMessageTraceHookImpl.java`). */
 export class SendMessageTraceHook implements SendMessageHook {
   readonly hookName = 'SendMessageTraceHook'
   readonly #dispatcher: AsyncTraceDispatcher
@@ -100,7 +100,7 @@ export class SendMessageTraceHook implements SendMessageHook {
     context.mqTraceContext = new BegunTrace(Date.now(), topic, tags, keys)
   }
 
-  /** Attempts without an answer leave no record, as in Java. */
+  /** Attempts without a response leave no record, as in Java. */
   sendMessageAfter(context: SendMessageContext): void {
     const { sendResult, mqTraceContext: begun } = context
     if (!(begun instanceof BegunTrace) || sendResult === undefined || !sendResult.traceOn) return
@@ -140,7 +140,7 @@ export class EndTransactionTraceHook implements EndTransactionHook {
     this.#dispatcher.append({
       traceType: 'EndTransaction',
       timeStamp: Date.now(),
-      // Messages that the broker gives back have it.
+      // Set on messages that come from a transaction check.
       regionId: message.getProperty('MSG_REGION') ?? DEFAULT_REGION,
       groupName: plainName(this.#namespace, context.producerGroup),
       topic: plainName(this.#namespace, message.topic),

@@ -161,7 +161,7 @@ function ascendingMs(key: string, given: readonly number[]): readonly number[] {
 }
 
 /**
- * Checks what one option alone cannot tell, and puts the group into its namespace
+ * Validates combinations of options, and adds the namespace to the group
  * (`client/producer/DefaultMQProducer.java#start`).
  *
  * @throws ConfigError when options contradict each other

@@ -487,7 +487,10 @@ export class Producer<Body = MessageBody> {
     else this.send(message, limits, callback)
   }
 
-  /** `impl/producer/DefaultMQProducerImpl.java#initTopicRoute`: what is not there yet is found by the first send. */
+  /**
+   * `impl/producer/DefaultMQProducerImpl.java#initTopicRoute`: a topic that does not exist yet is looked up by the
+   * first send.
+   */
   async #findTopics(instance: ClientInstance, table: PublishTable): Promise<void> {
     const { topics } = this.#config
     await Promise.all(
@@ -497,7 +500,7 @@ export class Producer<Body = MessageBody> {
     )
   }
 
-  /** Tracing never keeps a producer from its work: what fails here is reported (`DefaultMQProducer.java#start`). */
+  /** A trace failure is reported, and never stops the producer (`DefaultMQProducer.java#start`). */
   async #startTrace(instance: ClientInstance): Promise<AsyncTraceDispatcher | undefined> {
     try {
       const options = traceProducerOptions(this.#given, instance.nameServerApi.nameServers.addresses)

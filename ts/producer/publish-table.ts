@@ -14,21 +14,21 @@ import { timers } from '../timers.js'
 
 const REFRESH_INTERVAL_MS = 1_000
 
-/** How many tables there were. */
+/** The number of tables created so far. */
 let tables = 0
 
 /**
- * The topics a producer sends to: their queues, and the header templates of its sends. It knows topics by their names on
- * the wire; queues have the names of topics that the user sees.
+ * The topics a producer sends to: their queues, and the header templates of its sends. Topics are keyed by their wire
+ * names; queues carry the topic name without the namespace.
  */
 export class PublishTable implements ProducerInner {
   readonly status: ClientStatus | undefined
-  /** What its templates are kept under, from 1. */
+  /** The key of its cached templates, from 1. */
   readonly #number = ++tables
   readonly #instance: ClientInstance
   readonly #config: ProducerConfig
   readonly #infos = new Map<string, TopicPublishInfo | undefined>()
-  /** What was asked for last: most sends are for one topic. */
+  /** The last lookup, cached because most sends go to one topic. */
   #lastTopic: string | undefined
   #lastInfo: TopicPublishInfo | undefined
   #refreshedMs = 0
@@ -42,7 +42,7 @@ export class PublishTable implements ProducerInner {
     this.#config = config
   }
 
-  /** Those that have a route: sends look for the others themselves, and tell how that fails. */
+  /** Only topics with a route: sends look up the others themselves, and report failures. */
   publishTopics(): Iterable<string> {
     return [...this.#infos.keys()].filter(topic => this.#infos.get(topic) !== undefined)
   }
@@ -82,13 +82,13 @@ export class PublishTable implements ProducerInner {
     return queueWithoutNamespace(this.#config.namespace, mq)
   }
 
-  /** The broker that has a queue; the logical queues of static topics do not have it in their name. */
+  /** The broker that hosts a queue; for logical queues of static topics it differs from their `brokerName`. */
   brokerNameOf(mq: MessageQueue): string {
     const { brokerName } = mq
     return isLogical(brokerName) ? this.#instance.routes.brokerNameOf(this.wireQueue(mq)) : brokerName
   }
 
-  /** What is known of a topic, if there is a queue to send to. */
+  /** The cached publish info of a topic, if it has a writable queue. */
   get(topic: string): TopicPublishInfo | undefined {
     if (topic === this.#lastTopic) return this.#lastInfo
     const info = this.#usable(this.wireTopic(topic))
@@ -98,7 +98,7 @@ export class PublishTable implements ProducerInner {
   }
 
   /**
-   * Asks the name server for a topic; for one that does not exist, for the topic new ones are made after
+   * Looks up a topic's route, or that of the template topic if it does not exist
    * (`impl/producer/DefaultMQProducerImpl.java#tryToFindTopicPublishInfo`).
    *
    * @throws RouteError when there is no queue to send to
@@ -108,7 +108,7 @@ export class PublishTable implements ProducerInner {
     if (!this.#infos.has(topic)) this.#infos.set(topic, undefined)
     const { createTopicKey, defaultTopicQueueNums } = this.#config
     const own = await this.#instance.updateTopicRoute(topic)
-    // The lookup was shared and had told everybody before this topic was one of ours.
+    // The lookup was shared, and notified its clients before this topic was added here.
     if (own !== undefined && this.#usable(topic) === undefined) this.updateTopicRoute(topic, own)
     if (own === undefined && this.#usable(topic) === undefined) {
       await this.#instance.updateTopicRoute(topic, { createTopicKey, defaultTopicQueueNums })
@@ -121,8 +121,8 @@ export class PublishTable implements ProducerInner {
   }
 
   /**
-   * Asks for the route of a topic anew, at most once in a second: a broker of it cannot be reached and may have moved. Java
-   * waits for the next regular look, up to `pollNameServerInterval`.
+   * Refreshes a topic's route, at most once a second, because one of its brokers is unreachable and may have moved.
+   * Java waits for the next periodic refresh, up to `pollNameServerInterval`.
    */
   refresh(topic: string): void {
     const nowMs = timers.now()
@@ -140,7 +140,7 @@ export class PublishTable implements ProducerInner {
     const kept = plain ? templateOf(mq, this.#number) : undefined
     if (kept !== undefined) return kept as SendTemplate
     const brokerName = this.brokerNameOf(mq)
-    // The broker of a logical queue may be another one the next time.
+    // A logical queue may move to another broker.
     const isMoving = brokerName !== mq.brokerName
     const key = isMoving ? `${mq.key}@${brokerName}` : mq.key
     const templates = batch ? this.#batchTemplates : reply ? this.#replyTemplates : this.#templates

@@ -15,7 +15,7 @@ export function selectMessageQueueByHash(
   _message: Message,
   arg: JavaHashable
 ): MessageQueue {
-  // The remainder is smaller than any number whose sign cannot be taken away.
+  // The remainder is never the minimum integer, whose absolute value overflows in Java.
   return queues[Math.abs(javaHashCode(arg) % queues.length)]!
 }
 

@@ -4,12 +4,12 @@ import { ResponseCode } from '../remoting/request-code.js'
 import type { Sender } from './send/pending-send.js'
 import { DEAD_LETTER_PREFIX, RETRY_PREFIX } from '../message/topics.js'
 
-/** What the handle of a delayed message says (`common/producer/RecallMessageHandle.java`). */
+/** The fields of a recall handle (`common/producer/RecallMessageHandle.java`). */
 export interface RecallMessageHandle {
   readonly topic: string
   /** The broker that has it. */
   readonly brokerName: string
-  /** When it is due, ms since 1970. */
+  /** When it is due, in epoch milliseconds. */
   readonly timestampMs: number
   /** Its unique id. */
   readonly messageId: string
@@ -33,8 +33,8 @@ export function decodeRecallHandle(handle: string): RecallMessageHandle {
 }
 
 /**
- * Takes a delayed message back (`impl/producer/DefaultMQProducerImpl.java#recallMessage`). An answer is no promise that it is
- * never delivered: the broker does not look whether the message is still there.
+ * Recalls a delayed message (`impl/producer/DefaultMQProducerImpl.java#recallMessage`). Success does not guarantee that
+ * it is never delivered: the broker does not check whether the message is still pending.
  */
 export async function recallMessage(
   { instance, config, table }: Sender,

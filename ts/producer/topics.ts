@@ -5,10 +5,10 @@ import type { MessageQueue } from '../message/message-queue.js'
 import { MASTER_ID, publishQueues } from '../route/topic-route-data.js'
 import type { Sender } from './send/pending-send.js'
 
-/** A broker that fails to create a topic is asked this often (`impl/MQAdminImpl.java#createTopic`). */
+/** The number of attempts to create a topic on each broker (`impl/MQAdminImpl.java#createTopic`). */
 const CREATE_TOPIC_TRIES = 5
 
-/** What a producer tells of the queues of a topic. @throws RouteError when there are none */
+/** Fetches the writable queues of a topic. @throws RouteError when there are none */
 export async function fetchPublishQueues(
   { instance, table }: Sender,
   topic: string,
@@ -26,7 +26,10 @@ export async function fetchPublishQueues(
   return queues
 }
 
-/** Creates a topic where the topic `key` is (`impl/MQAdminImpl.java#createTopic`); see `Producer#createTopic`. */
+/**
+ * Creates a topic on the brokers that have the topic `key` (`impl/MQAdminImpl.java#createTopic`); see
+ * `Producer#createTopic`.
+ */
 export async function createTopic(
   { instance, table }: Sender,
   key: string,

@@ -18,7 +18,7 @@ export const SendStatus = {
 /** One of {@link SendStatus}. */
 export type SendStatus = (typeof SendStatus)[keyof typeof SendStatus]
 
-/** Codes that say the message was stored (`impl/MQClientAPIImpl.java#processSendResponse`). */
+/** Maps the response codes that mean the message was stored (`impl/MQClientAPIImpl.java#processSendResponse`). */
 export function sendStatusOf(code: number): SendStatus | undefined {
   switch (code) {
     case ResponseCode.SUCCESS:

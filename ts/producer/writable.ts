@@ -40,10 +40,10 @@ export class MessageWritable<Body = MessageBody> extends Writable {
   readonly #serializer: Serializer<unknown> | undefined
   readonly #options: OptionsOf<typeof WRITABLE_OPTIONS>
   #written = 0
-  /** Positions in the stream of the messages that are on their way or have failed, the lowest first. */
+  /** The stream positions of messages that are in flight or have failed, ascending. */
   readonly #unacknowledged = new Set<number>()
   #bytes = 0
-  /** Ends the write that waits for room, or the stream that waits for its last messages. */
+  /** Callbacks that complete a write blocked by back-pressure, and the stream's final flush. */
   #resume: (() => void) | undefined
   #finish: (() => void) | undefined
 
@@ -124,7 +124,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     if (this.#unacknowledged.size === 0) this.#finish?.()
   }
 
-  /** What has a `body` is a message, everything else is a body alone. */
+  /** A chunk with a `body` is a message; anything else is a plain body. */
   #messageOf(chunk: WritableChunk<Body>): Message {
     if (chunk instanceof Message) return chunk
     const init = hasBody(chunk) ? chunk : { body: chunk as Body }

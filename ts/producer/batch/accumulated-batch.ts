@@ -11,14 +11,14 @@ type Resolve = (result: SendResult | Promise<never>) => void
 
 const nobody: Resolve = () => undefined
 let newResolve = nobody
-/** One function for all promises instead of a closure each; a promise calls it while it is made. */
+/** One executor for all promises instead of a closure each; the Promise constructor calls it synchronously. */
 const capture = (resolve: Resolve): void => {
   newResolve = resolve
 }
 
 /**
- * Messages that travel together, and who waits for them: promises or callbacks, never both. Thousands may wait, and each
- * collection of garbage copies what is kept for them: so no id is a text yet, and of a promise only one function is kept.
+ * The messages of a batch and their waiters: promises or callbacks, never both. Thousands may be pending, and each
+ * garbage collection copies their state, so ids are not yet strings and only one function is kept per promise.
  */
 export class AccumulatedBatch {
   readonly #idHeads: string[] = []
@@ -30,7 +30,7 @@ export class AccumulatedBatch {
 
   /**
    * @param startMs when its first message was sent
-   * @param encoder where its messages are
+   * @param encoder holds its encoded messages
    * @param orderingKey of its first message
    */
   constructor(
@@ -49,7 +49,7 @@ export class AccumulatedBatch {
     return this.#keys
   }
 
-  /** The most bytes that its keys may take with these added. */
+  /** An upper bound on the size of its keys in bytes, with these added. */
   keysBytesAtMost(keys: string): number {
     return (this.#keysLength + keys.length + 1) * 3
   }
@@ -62,7 +62,7 @@ export class AccumulatedBatch {
   }
 
   /**
-   * One more who waits: the callback, or the promise that is returned.
+   * Adds a waiter: the callback, or else the returned promise.
    *
    * @param idHead and `idCount`: the message's unique id (`uniqueIdHead`, `nextUniqueCount`)
    */
@@ -79,17 +79,17 @@ export class AccumulatedBatch {
     }
     const promise = new Promise<SendResult>(capture)
     this.#resolves.push(newResolve)
-    // It would keep the last promise, and through its error the producer.
+    // Otherwise it would retain the last promise, and through its error the producer.
     newResolve = nobody
     return promise
   }
 
   /**
    * Gives each message its part of the result (`ProduceAccumulator.java#splitSendResults`). A topic with queues of type
-   * BatchCQ stores the batch as one message: its messages share an offset id. Java gives them one result there; here they
-   * have their own msgId and queueOffset, those that a consumer sees.
+   * BatchCQ stores the batch as one message: its messages share an offset id. Java then returns one result for all;
+   * here each has its own msgId and queueOffset, as a consumer sees them.
    *
-   * @param result that of the batch; it has a msgId only when the broker gave one, which it does for BatchCQ
+   * @param result the batch's result; it has a msgId only if the broker returned one, as it does for BatchCQ
    */
   succeed(result: SendResult): void {
     const { count } = this
@@ -107,17 +107,17 @@ export class AccumulatedBatch {
     }
   }
 
-  /** Tells everybody that the batch was not sent. */
+  /** Fails all messages of the batch. */
   fail(reason: RocketMQError): void {
     for (let index = 0; index < this.count; index++) this.failAlone(index, reason)
   }
 
-  /** Gives one message the result it had by itself. */
+  /** Resolves one message that was resent individually. */
   succeedAlone(index: number, result: SendResult): void {
     this.#settle(index, partOf(result, 0, this.#msgId(index), result.offsetMsgId))
   }
 
-  /** Tells whoever waits for one message that it was not sent. */
+  /** Fails one message. */
   failAlone(index: number, reason: RocketMQError): void {
     if (this.#resolves.length > 0) this.#resolves[index]!(Promise.reject(reason))
     else this.#callbacks[index]!.tell(reason, undefined)

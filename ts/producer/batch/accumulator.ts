@@ -19,7 +19,7 @@ import type { SendResult } from '../types.js'
 import { RETRY_PREFIX } from '../../message/topics.js'
 import { timers } from '../../timers.js'
 
-/** Sends a batch; to a queue in turn when none is given. Returns a promise when there is no callback. */
+/** Sends a batch; round-robin if no queue is given. Returns a promise when there is no callback. */
 export type SendBatch = (
   content: SendContent,
   nowMs: number,
@@ -27,19 +27,22 @@ export type SendBatch = (
   callback: ResultListener<SendResult> | undefined
 ) => Promise<SendResult> | undefined
 
-/** So many batches of a kind may be on their way before a batch that is not full waits for one of them. */
+/** With this many batches of a lane in flight, a partial batch waits for one of them. */
 const MAX_UNDER_WAY = 4
-/** Kinds that are remembered although nothing of them is on its way. */
+/** The maximum number of idle lanes that are kept. */
 const MAX_IDLE_LANES = 1_024
 const SPARE_ENCODERS = 8
-/** The properties of a batch have the keys of all its messages; with this and its tags they stay what can be sent. */
+/**
+ * A batch's properties hold the keys of all its messages. This limit keeps them, with the tags, within the maximum
+ * size.
+ */
 const MAX_KEYS_BYTES = MAX_PROPERTIES_BYTES / 2
 /** Longer tags or ordering keys would leave too little room for the keys. */
 const MAX_LABEL_LENGTH = 1_024
 
 /**
- * Messages of one kind, which may travel together: those with equal topic, chosen queue, tags and waitStoreMsgOK, sent for
- * promises or with callbacks (`ProduceAccumulator.java#AggregateKey`). Equal tags, because a topic with queues of type
+ * Messages that can share a batch: those with the same topic, chosen queue, tags and waitStoreMsgOK, sent for promises
+ * or with callbacks (`ProduceAccumulator.java#AggregateKey`). Tags must match because a topic with queues of type
  * BatchCQ filters whole batches.
  */
 class Lane {
@@ -68,27 +71,27 @@ class Lane {
   }
 }
 
-/** Whether a broker says that a message is at fault, not the topic or itself. */
+/** Whether the broker rejected a message, as opposed to the topic or the request. */
 function isOfOneMessage(error: RocketMQError): boolean {
   return error instanceof SendError && error.responseCode === ResponseCode.MESSAGE_ILLEGAL
 }
 
 /**
- * Gathers messages into batches (`client/producer/ProduceAccumulator.java`). Where Apache's holds every message for up to
- * `batchMaxDelayMs`, here the work in progress is the window: what is sent in one tick travels together, and while
- * {@link MAX_UNDER_WAY} batches of a kind are on their way what is sent meanwhile does, until one of them is answered or
- * `batchMaxDelayMs` is over. A batch that is full leaves at once.
+ * Collects messages into batches (`client/producer/ProduceAccumulator.java`). Apache's holds every message for up to
+ * `batchMaxDelayMs`. Here the messages of one tick form a batch. While {@link MAX_UNDER_WAY} batches of a lane are in
+ * flight, further messages accumulate until one completes or `batchMaxDelayMs` elapses. A full batch is sent
+ * immediately.
  */
 export class Accumulator {
   readonly #config: ProducerConfig
-  /** What a batch may take; brokers hold it against their limit for one message. */
+  /** The maximum size of a batch; brokers apply their single-message limit to it. */
   readonly #maxBytes: number
-  /** Bodies from this size on go by themselves. */
+  /** Bodies of at least this size are sent individually. */
   readonly #maxBodyBytes: number
   readonly #sendBatch: SendBatch
   readonly #lanes = new Map<string, Lane>()
   readonly #encoders: BatchEncoder[] = []
-  /** Chosen queues, and where the last message for each of them is. */
+  /** For each explicitly chosen queue, the lane of its last message. */
   readonly #laneOfQueue = new Map<string, Lane>()
   #lastLane: Lane | undefined
   #scheduled: Lane[] = []
@@ -102,9 +105,9 @@ export class Accumulator {
   }
 
   /**
-   * Whether a message may travel with others (`DefaultMQProducer.java#canBatch`). By themselves go, besides: those that are
-   * large enough to be compressed, as batches are not, or to fill half a batch; those with a priority, which brokers look for
-   * in single messages only; replies, which are requests of another kind; those with a timeout of their own
+   * Whether a message can be batched (`DefaultMQProducer.java#canBatch`). Also sent individually are: messages large
+   * enough to be compressed (batches are not) or to fill half a batch; those with a priority, which brokers read only
+   * from single messages; replies, which use another request code; and those with their own timeout
    * (`DefaultMQProducer.java#send(Message, long)`).
    */
   accepts(message: Message, { timeoutMs }: SendArguments): boolean {
@@ -123,11 +126,11 @@ export class Accumulator {
   }
 
   /**
-   * Sends a message with others of its kind. Returns the promise of its result, undefined with a callback. A signal ends
-   * the wait for the result; the message goes its way.
+   * Adds a message to its lane's batch. Returns a promise of the result, or undefined with a callback. A signal aborts
+   * the wait, but the message is still sent.
    *
-   * @param mq undefined for a queue in turn
-   * @throws InvalidArgumentError when the message is not acceptable, AbortedError when the signal has fired before
+   * @param mq undefined for round-robin
+   * @throws InvalidArgumentError if the message is invalid, AbortedError if the signal has already fired
    */
   send(
     message: Message,
@@ -165,7 +168,7 @@ export class Accumulator {
     const lane = this.#lane(message, mq, callback !== undefined)
     const bytes = batchBytesAtMost(message, properties)
     const { keys, orderingKey } = message
-    // Apache's proxy takes the whole batch for FIFO or for normal messages.
+    // Apache's proxy treats the whole batch as either FIFO or normal messages.
     if (lane.open !== undefined && (lane.open.orderingKey === undefined) !== (orderingKey === undefined))
       this.#launch(lane)
     if (lane.open !== undefined && lane.open.encoder.used + bytes > this.#maxBytes) this.#launch(lane)
@@ -181,12 +184,12 @@ export class Accumulator {
     return promise
   }
 
-  /** Sends all that is held. */
+  /** Sends all open batches. */
   flush(): void {
     for (const lane of this.#lanes.values()) if (lane.open !== undefined) this.#launch(lane)
   }
 
-  /** Sends what is held for queues that were chosen, so that a message sent there by itself does not overtake it. */
+  /** Sends the open batches of explicitly chosen queues, so that an individual send does not overtake them. */
   flushChosenQueues(): void {
     for (const lane of this.#laneOfQueue.values()) if (lane.open !== undefined) this.#launch(lane)
   }
@@ -206,7 +209,7 @@ export class Accumulator {
     return lane
   }
 
-  /** Of the lanes to a chosen queue only one has an open batch, so that messages for it leave in the order of their sends. */
+  /** Only one lane per chosen queue has an open batch, so that its messages are sent in call order. */
   #keepOrder(queue: string, lane: Lane): void {
     const before = this.#laneOfQueue.get(queue)
     if (before === lane) return
@@ -218,7 +221,7 @@ export class Accumulator {
     return new AccumulatedBatch(nowMs, this.#encoders.pop() ?? new BatchEncoder(this.#maxBytes), orderingKey)
   }
 
-  /** Looks at the lane again when everything that is about to run has run. */
+  /** Rechecks the lane after the callbacks that are already queued have run. */
   #schedule(lane: Lane): void {
     lane.scheduled = true
     if (this.#scheduled.push(lane) === 1) void Promise.resolve().then(() => this.#launchScheduled())
@@ -250,7 +253,7 @@ export class Accumulator {
       if (result !== undefined) batch.succeed(result)
       else if (batch.count > 1 && isOfOneMessage(error!)) this.#sendApart(lane, batch, content)
       else batch.fail(error!)
-      // In a microtask: what the senders do next, now that they have their results, travels with what was held.
+      // In a microtask, so that sends triggered by these results join the open batch.
       if (lane.open !== undefined) this.#schedule(lane)
       else if (lane.underWay === 0 && this.#lanes.size > MAX_IDLE_LANES) this.#forget(lane)
     }
@@ -270,8 +273,8 @@ export class Accumulator {
   }
 
   /**
-   * A broker refuses a batch whole for one message that it does not take. The others did not ask to travel with it, so each
-   * goes by itself, in their order and within the time of the batch.
+   * A broker rejects a whole batch for one invalid message. The other messages must not fail with it, so each is resent
+   * individually, in order and within the batch's timeout.
    */
   #sendApart(lane: Lane, batch: AccumulatedBatch, content: SendContent): void {
     let count = 0

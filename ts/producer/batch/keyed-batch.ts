@@ -6,11 +6,11 @@ import { PartialBatchError } from './send-batch.js'
 import type { SendResult } from '../types.js'
 
 /**
- * Sends messages each to the queue of its ordering key; those without a key go together to any.
+ * Sends each message to the queue of its ordering key; those without a key go together to any queue.
  *
- * @param send sends some of them in their order, as {@link sendInParts} does
- * @returns the results of the messages, in their order
- * @throws PartialBatchError when a request fails behind one that succeeded; what the first request throws otherwise
+ * @param send sends a subset in order, as {@link sendInParts} does
+ * @returns the results, in input order
+ * @throws PartialBatchError if a request fails after another succeeded; otherwise the first request's error
  */
 export async function sendByKey(
   messages: readonly Message[],

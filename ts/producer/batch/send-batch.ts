@@ -41,11 +41,11 @@ export class PartialBatchError extends SendError {
 }
 
 /**
- * Sends messages in as few requests as `maxBytes` allows, one after the other.
+ * Sends messages in as few requests as `maxBytes` allows, sequentially.
  *
  * @param send sends one message, or several as one batch
- * @returns the results of the messages, in their order
- * @throws PartialBatchError when a request fails behind one that succeeded; what the first request throws otherwise
+ * @returns the results, in input order
+ * @throws PartialBatchError if a request fails after another succeeded; otherwise the first request's error
  */
 export async function sendInParts(
   messages: readonly Message[],
@@ -55,7 +55,7 @@ export async function sendInParts(
   const results: SendResult[] = []
   for (const part of splitBatch(messages, maxBytes)) {
     try {
-      // A message of its own needs no batch around it, and may be larger without.
+      // A single message is sent without the batch envelope, which lets it be larger.
       const result = await send(part.length === 1 ? part[0]! : part)
       for (const each of splitSendResult(result, part.length)) results.push(each)
     } catch (error) {
@@ -67,8 +67,8 @@ export async function sendInParts(
 }
 
 /**
- * The results of the messages of a batch (`client/producer/ProduceAccumulator.java#splitSendResults`): ids and queue
- * offsets of their own. In queues of inner batches the messages have but one place, and all get the same result.
+ * Splits a batch's result (`client/producer/ProduceAccumulator.java#splitSendResults`) into ids and queue offsets per
+ * message. In inner-batch queues the messages share one position, and all get the same result.
  */
 export function splitSendResult(result: SendResult, count: number): SendResult[] {
   const msgIds = result.msgId.split(',')
@@ -77,7 +77,7 @@ export function splitSendResult(result: SendResult, count: number): SendResult[]
   return msgIds.map((msgId, index) => partOf(result, index, msgId, offsetMsgIds[index]!))
 }
 
-/** The part of a batch's result that belongs to one of its messages; no batch has a handle to recall it by. */
+/** One message's part of a batch's result. Batches have no recall handle. */
 export function partOf(result: SendResult, index: number, msgId: string, offsetMsgId: string): SendResult {
   return {
     sendStatus: result.sendStatus,
@@ -92,7 +92,7 @@ export function partOf(result: SendResult, index: number, msgId: string, offsetM
   }
 }
 
-/** `offset + index`, for every message: a carry into the high half, and nothing of what `Long#add` does besides. */
+/** `offset + index`, computed per message: only the carry into the high half, without the overhead of `Long#add`. */
 function plus(offset: Long, index: number): Long {
   const low = (offset.low >>> 0) + index
   return new Long(low | 0, low > 0xffffffff ? offset.high + 1 : offset.high)

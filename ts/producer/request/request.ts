@@ -18,7 +18,7 @@ import { timers } from '../../timers.js'
 /** Called when a request completes, with an error or the reply (`client/producer/RequestCallback.java`). */
 export type RequestCallback = ResultCallback<MessageExt>
 
-/** Sends a message to where the arguments say, with these limits; tells the end, and nothing at once. */
+/** Sends a message with these arguments and limits, and reports the outcome asynchronously. */
 export type SendTo = (
   message: Message,
   to: Pick<SendArguments, 'mq' | 'selector' | 'arg'>,
@@ -35,7 +35,7 @@ export class PendingRequests {
   /**
    * Sends a request and waits for the reply (`impl/producer/DefaultMQProducerImpl.java#request`).
    *
-   * @param args their `timeoutMs` is for the send and the wait together
+   * @param args its `timeoutMs` covers both the send and the wait
    */
   start(
     context: Sender,
@@ -55,7 +55,7 @@ export class PendingRequests {
     void this.#send(context, send, message, args, request)
   }
 
-  /** Fails all that wait: no reply can come any more. */
+  /** Fails all pending requests, because no reply can arrive any more. */
   failAll(): void {
     for (const request of this.#all) {
       request.fail(new ClientStateError('the producer was shut down while a request waited for its reply'))
@@ -93,11 +93,14 @@ export class PendingRequests {
   }
 }
 
-/** One request (`client/producer/RequestResponseFuture.java`). It ends once, in time; what comes later is dropped. */
+/**
+ * One request (`client/producer/RequestResponseFuture.java`). It settles once, by its timeout at the latest; later
+ * replies are dropped.
+ */
 class PendingRequest implements ReplyWaiter, AbortListener {
   readonly correlationId = randomUUID()
   ended = false
-  /** How far it has come: what a request whose time is over has waited for. */
+  /** The current phase, which a timeout error reports. */
   progress: 'GREETING' | 'SENDING' | 'SENT' = 'GREETING'
   readonly #context: Sender
   readonly #topic: string
@@ -154,7 +157,7 @@ class PendingRequest implements ReplyWaiter, AbortListener {
     this.#callback!.tell(error, reply)
   }
 
-  /** Tells a reply that is missing from a request that did not get that far (`DefaultMQProducerImpl.java#waitResponse`). */
+  /** Distinguishes a missing reply from a request that was not sent (`DefaultMQProducerImpl.java#waitResponse`). */
   #timeoutError(): TimeoutError {
     const what = `the request to topic ${this.#topic}`
     const within = `within ${this.#timeoutMs} ms`
@@ -168,7 +171,7 @@ class PendingRequest implements ReplyWaiter, AbortListener {
     return new TimeoutError(`${what} ${this.#hindrance(within)}`, this.#timeoutMs)
   }
 
-  /** Why it is not known to be sent. */
+  /** Why the send was not confirmed. */
   #hindrance(within: string): string {
     const { table, instance } = this.#context
     if (table.get(this.#topic) === undefined) {

@@ -4,15 +4,15 @@ import { MessageQueue } from '../../message/message-queue.js'
 import type { RemotingCommand } from '../../remoting/types.js'
 import type { SendResult, SendStatus } from '../types.js'
 
-/** The region of a broker that tells none (`MixAll#DEFAULT_TRACE_REGION_ID`). */
+/** The region of a broker that reports none (`MixAll#DEFAULT_TRACE_REGION_ID`). */
 export const DEFAULT_REGION = 'DefaultRegion'
 
 /**
- * What a broker's answer to a send says (`impl/MQClientAPIImpl.java#processSendResponse`).
+ * Parses a send response (`impl/MQClientAPIImpl.java#processSendResponse`).
  *
  * @param mq where it was sent
  * @param sentId the id that the client gave it
- * @returns the error when the answer does not say where the message is
+ * @returns an error if the response lacks the message's position
  */
 export function readSendResult(
   fields: RemotingCommand['extFields'],

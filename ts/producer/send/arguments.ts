@@ -6,13 +6,13 @@ import type { ResultListener } from '../callback.js'
 import { isLoneSelector } from '../lone-selector.js'
 import type { MessageQueueSelector, SendOptions, SendResult } from '../types.js'
 
-/** What the arguments after the message say. */
+/** The parsed arguments after the message. */
 export interface SendArguments {
-  /** The queue, when the caller names it. */
+  /** The queue, if the caller passed one. */
   mq?: MessageQueue
   /** Chooses the queue. */
   selector?: MessageQueueSelector<unknown>
-  /** What the selector is given. */
+  /** The selector's argument. */
   arg?: unknown
   timeoutMs?: number
   signal?: AbortSignal
@@ -20,8 +20,7 @@ export interface SendArguments {
 }
 
 /**
- * Whether the last argument after the message is called back: every function but a selector that comes alone, behind which the
- * argument was left out.
+ * Whether the last argument is a callback. Any function is, except a lone selector whose argument was omitted.
  */
 export function hasCallback(args: readonly unknown[]): boolean {
   const last = args.at(-1)
@@ -29,11 +28,11 @@ export function hasCallback(args: readonly unknown[]): boolean {
 }
 
 /**
- * Reads the arguments after the message, but for a callback: `[queue | selector [, arg]] [, timeoutMs | options]`. What comes behind a
- * selector is its argument; limits there hold all the same, as for a program that left the argument out.
+ * Parses the arguments after the message, except a callback: `[queue | selector [, arg]] [, timeoutMs | options]`. The
+ * value after a selector is its argument; if it holds limits they still apply, in case the caller omitted the argument.
  *
- * @param count of them
- * @throws InvalidArgumentError when they fit none of the forms
+ * @param count the number of arguments
+ * @throws InvalidArgumentError if they match none of the forms
  */
 export function readSendArguments(args: readonly unknown[], count: number, into: SendArguments): void {
   const [first, arg] = args
@@ -57,7 +56,7 @@ export function readSendArguments(args: readonly unknown[], count: number, into:
   }
 }
 
-/** A selector is a function, or an object that has one, as Java's. */
+/** A selector is a function or, as in Java, an object with a `select` method. */
 function selectorOf(given: unknown): MessageQueueSelector<unknown> | undefined {
   if (typeof given === 'function') return given as MessageQueueSelector<unknown>
   const select = (given as { select?: unknown } | null | undefined)?.select
@@ -71,9 +70,10 @@ function isLimits(given: unknown): boolean {
 }
 
 /**
- * Reads a timeout in milliseconds, or options. A timeout above 24.8 days (Java has `Long.MAX_VALUE`) counts as that.
+ * Parses a timeout in milliseconds, or options. A timeout above 24.8 days (Java has `Long.MAX_VALUE`) is capped at
+ * that.
  *
- * @throws InvalidArgumentError when it is neither, or one of the options is unknown or wrong
+ * @throws InvalidArgumentError when it is neither, or one of the options is unknown or invalid
  */
 export function readLimits(given: unknown, into: Pick<SendArguments, 'timeoutMs' | 'signal'>): void {
   if (given === undefined) return

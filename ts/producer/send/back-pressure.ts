@@ -4,7 +4,7 @@ import type { ProducerConfig } from '../options.js'
 import type { ChooseQueue, PendingSend } from './pending-send.js'
 import { timers } from '../../timers.js'
 
-/** How a send begins when its turn has come. */
+/** The arguments of a queued send. */
 interface Waiting {
   readonly mq: MessageQueue | undefined
   readonly choose: ChooseQueue | undefined
@@ -13,13 +13,13 @@ interface Waiting {
 
 /**
  * Bounds what a producer has in flight, in sends and in bytes
- * (`impl/producer/DefaultMQProducerImpl.java#executeAsyncMessageSend`). A send that finds room costs a few comparisons.
+ * (`impl/producer/DefaultMQProducerImpl.java#executeAsyncMessageSend`). Below the limits the overhead is negligible.
  */
 export class BackPressure {
   readonly #maxSends: number
   readonly #maxBytes: number
   readonly #waits: boolean
-  /** In the order of their turns. */
+  /** In FIFO order. */
   readonly #waiting = new Map<PendingSend, Waiting>()
   #sends = 0
   #bytes = 0
@@ -37,7 +37,7 @@ export class BackPressure {
     return this.#waiting.size > 0 || this.#atLimit
   }
 
-  /** Begins a send, at once when there is room for it; its wait is part of `timeoutMs`. */
+  /** Starts a send, or queues it at the limits; the wait counts towards `timeoutMs`. */
   begin(send: PendingSend, timeoutMs: number, mq: MessageQueue | undefined, choose: ChooseQueue | undefined): void {
     if (this.full) {
       this.#refuseOrWait(send, timeoutMs, mq, choose)
@@ -48,7 +48,7 @@ export class BackPressure {
     else send.startTo(mq)
   }
 
-  /** A send has ended, wherever it was. */
+  /** Called when a send completes, whether it was queued or in flight. */
   ended(send: PendingSend): void {
     if (send.admittedBytes < 0) {
       timers.clearTimeout(this.#waiting.get(send)?.timer)
@@ -81,12 +81,12 @@ export class BackPressure {
       const fail = (): void => send.fail(this.#busy(`waited ${timeoutMs} ms under back-pressure`))
       this.#waiting.set(send, { mq, choose, timer: timers.setTimeout(fail, timeoutMs) })
     } else {
-      // Never during the call: a callback is called later, always.
+      // Callbacks are never called synchronously.
       void Promise.resolve().then(() => send.fail(this.#busy('was rejected')))
     }
   }
 
-  /** Ends of sends that fail while they begin are seen by the loop, which goes on with the room they leave. */
+  /** A send that fails while it starts frees its capacity for the next iteration of this loop. */
   #admitWaiting(): void {
     this.#admitting = true
     for (const [send, { mq, choose, timer }] of this.#waiting) {

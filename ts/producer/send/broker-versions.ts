@@ -39,8 +39,8 @@ export class VersionLookup {
 }
 
 /**
- * Finds out which brokers are older than 5.0. Those accept timers and batch headers but store something else than was
- * meant, so the producer has to know before it sends.
+ * Finds out which brokers are older than 5.0. Those accept timers and batch headers but store them incorrectly, so the
+ * producer has to know before it sends.
  */
 export class BrokerVersions {
   readonly #instance: ClientInstance

@@ -11,7 +11,7 @@ export function wrongTopic(mq: MessageQueue, topic: string): InvalidArgumentErro
   return new InvalidArgumentError(`a message for topic ${topic} cannot be sent to ${mq.toString()}`)
 }
 
-/** The queue whose turn it is, for a first attempt (`lastBrokerName` undefined) or a further one. */
+/** The next round-robin queue, for a first attempt (`lastBrokerName` undefined) or a retry. */
 export function nextQueue(
   { faults }: Sender,
   info: TopicPublishInfo,
@@ -23,8 +23,8 @@ export function nextQueue(
 }
 
 /**
- * Finds what chooses the queue when the caller does not name it: the selector of the call, checked, or the message's ordering key. Then there is one
- * attempt, on that queue (`DefaultMQProducerImpl.java#sendSelectImpl`).
+ * Returns the queue chooser if the caller named no queue: the call's selector, with its result validated, or the
+ * message's ordering key. The send then makes one attempt, on that queue (`DefaultMQProducerImpl.java#sendSelectImpl`).
  */
 export function chooser(
   { mq: given, selector, arg }: SendArguments,
@@ -50,7 +50,7 @@ export function chooser(
 }
 
 /**
- * Finds what chooses the queue of a batch: the ordering keys of its messages, if they have some and the caller names no queue.
+ * Returns the queue chooser of a batch, if its messages have ordering keys and the caller named no queue.
  *
  * @throws InvalidArgumentError when there is a selector; the chooser throws it for keys that belong to several queues
  */
@@ -59,7 +59,7 @@ export function batchChooser(
   messages: readonly Pick<MessageInit, 'orderingKey'>[]
 ): ChooseQueue | undefined {
   if (selector !== undefined) throw new InvalidArgumentError('a batch cannot be sent with a selector')
-  // What is missing in the list is refused later, with a word on it.
+  // Missing list entries are rejected later, with a clear error.
   const first = messages.find(message => message?.orderingKey !== undefined)?.orderingKey
   if (mq !== undefined || first === undefined) return undefined
   return queues => {

@@ -34,23 +34,23 @@ export interface MessageList<Body = MessageBody> extends ReadonlyArray<Sendable<
   readonly properties?: never
 }
 
-/** What is sent, and under which ids. */
+/** The payload of a send, and its ids. */
 export interface SendContent {
   readonly topic: string
   readonly sysFlag: number
   readonly flag: number
   readonly properties: string | SentProperties
   readonly body: Buffer
-  /** What `SendResult.msgId` will say. */
+  /** The value of `SendResult.msgId`. */
   readonly msgId: string
-  /** The unique id of the request: for one message its `msgId`, for a batch one of its own. */
+  /** The unique id of the request: for one message its `msgId`, for a batch a separate id. */
   readonly uniqueId: string
   readonly batch: boolean
   /** Whether it is delayed by a duration or until a time, not by a delay level. */
   readonly timer: boolean
-  /** Whether it answers a request; such a message goes to the client that waits for it. */
+  /** Whether it is a reply, which goes to the client that waits for it. */
   readonly reply: boolean
-  /** Whether the body is still to be compressed, as `sysFlag` says it is. */
+  /** Whether the body still has to be compressed; `sysFlag` already marks it as compressed. */
   readonly compress: boolean
 }
 
@@ -59,7 +59,7 @@ export function isList<Body>(given: Sendable<Body> | readonly Sendable<Body>[]):
   return Array.isArray(given)
 }
 
-/** @throws InvalidArgumentError when no message can be made from it */
+/** @throws InvalidArgumentError if it is not a valid message */
 export function toMessage<Body>(given: Sendable<Body>, serializer: Serializer<unknown> | undefined): Message {
   if (given instanceof Message) return given
   if (given instanceof MessageExt) return sendAgain(given)
@@ -70,7 +70,7 @@ export function toMessage<Body>(given: Sendable<Body>, serializer: Serializer<un
   return new Message(given as MessageInit, serialize(serializer, given.body, given.topic))
 }
 
-/** A received message, to be sent as a new one: not its ids and delays, nor what brokers noted on it. */
+/** Copies a received message for sending, without its ids, delays and broker-added properties. */
 function sendAgain(received: MessageExt): Message {
   const { topic, body, tags, keys, flag, waitStoreMsgOK } = received
   const message = new Message({ topic, body, tags, keys, flag, waitStoreMsgOK })
@@ -91,11 +91,11 @@ function serialize(serializer: Serializer<unknown>, value: unknown, topic: strin
 }
 
 /**
- * What is sent for one message: with a new unique id, to be compressed when it is large
- * (`impl/producer/DefaultMQProducerImpl.java#tryToCompressMessage`). The message stays as it is.
+ * The content of one message, with a new unique id, and marked for compression if it is large
+ * (`impl/producer/DefaultMQProducerImpl.java#tryToCompressMessage`). The message is not modified.
  *
- * @param isTopicChecked whether its topic is known to be one that may be sent to
- * @throws InvalidArgumentError when it is not acceptable
+ * @param isTopicChecked whether its topic was already validated
+ * @throws InvalidArgumentError if it is invalid
  */
 export function messageContent(
   message: Message,
@@ -133,11 +133,11 @@ export function messageContent(
 /**
  * The messages of a batch.
  *
- * @throws InvalidArgumentError when one is not acceptable, or they do not fit together
+ * @throws InvalidArgumentError if one is invalid, or they cannot be batched together
  */
 export function checkedMessages<Body>(given: readonly Sendable<Body>[], config: ProducerConfig): Message[] {
   const messages: Message[] = []
-  // By index, as what is missing in a list is to be refused, and calls from within `Array.from` cost a tenth of a send.
+  // An index loop, because holes must be rejected, and `Array.from` with a callback costs a tenth of a send.
   for (let i = 0; i < given.length; i++) messages.push(toMessage(given[i]!, config.serializer))
   checkBatch(messages)
   for (const message of messages) checkMessage(message, config.maxMessageSize)
@@ -145,9 +145,9 @@ export function checkedMessages<Body>(given: readonly Sendable<Body>[], config: 
 }
 
 /**
- * What is sent for several messages as one; never compressed, as in Java.
+ * The content of a batch; never compressed, as in Java.
  *
- * @throws InvalidArgumentError when one is not acceptable, they do not fit together, or are too large together
+ * @throws InvalidArgumentError if one is invalid, they cannot be batched together, or the batch is too large
  */
 export function batchContent<Body>(
   given: readonly Sendable<Body>[],
@@ -161,11 +161,11 @@ export function batchContent<Body>(
 }
 
 /**
- * What is sent for messages that are encoded.
+ * The content of an already encoded batch.
  *
  * @param outer the batch as one message: its body is the encoded messages. It has the ordering key of the first one,
  *   because Apache's proxy checks a FIFO topic against the header alone
- * @param msgId what `SendResult.msgId` will say
+ * @param msgId the value of `SendResult.msgId`
  */
 export function encodedBatchContent(outer: Message, msgId: string, config: ProducerConfig, nowMs: number): SendContent {
   const { topic, body } = outer
@@ -190,7 +190,7 @@ export function batchPropertiesFor4x(encoded: string): string {
   return properties.filter(each => !PER_MESSAGE_PROPERTIES.has(each.split('\u0001', 1)[0]!)).join('\u0002')
 }
 
-/** `DefaultMQProducerImpl.java#sendKernelImpl`: the property INSTANCE_ID tells the namespace. */
+/** `DefaultMQProducerImpl.java#sendKernelImpl`: the property INSTANCE_ID carries the namespace. */
 function inNamespace(content: SendContent, { namespace }: ProducerConfig): SendContent {
   if (namespace === undefined) return content
   checkSendTopic(wrapNamespace(namespace, content.topic))
@@ -200,7 +200,7 @@ function inNamespace(content: SendContent, { namespace }: ProducerConfig): SendC
   return { ...content, topic: withoutNamespace(namespace, content.topic), properties }
 }
 
-/** A batch as the one message that hooks are told of (`common/message/MessageBatch.java`). */
+/** A batch as the single message that hooks see (`common/message/MessageBatch.java`). */
 export function batchAsOne<Body>(given: readonly Sendable<Body>[], { topic, body }: SendContent): Message {
   return new Message({ topic, body, waitStoreMsgOK: given[0]?.waitStoreMsgOK })
 }

@@ -46,9 +46,9 @@ export interface SendEvent {
 export const sendTracing = new Tracing<SendEvent>('rocketmq-native:send')
 
 /**
- * What is known of a send when it starts.
+ * The event for the start of a send.
  *
- * @throws InvalidArgumentError when no message can be made from what is given
+ * @throws InvalidArgumentError if the input is not a valid message
  */
 export function newSendEvent<Body>(
   { instance, config }: Sender,
@@ -76,7 +76,7 @@ export function newSendEvent<Body>(
   }
 }
 
-/** Makes a send between the channels. */
+/** Runs a send, and publishes it on the tracing channel. */
 export function traceSend(
   event: SendEvent,
   args: SendArguments,
@@ -93,7 +93,7 @@ export function traceSend(
   return promise?.then(
     result => {
       event.result = result
-      // One that travelled in a batch did not see where that went.
+      // An auto-batched send learns its queue only from the result.
       event.messageQueue ??= result.messageQueue
       sendTracing.ended(event)
       return result
@@ -104,7 +104,7 @@ export function traceSend(
   )
 }
 
-/** Makes a oneway send between the channels. */
+/** Runs a one-way send, and publishes it on the tracing channel. */
 export async function traceOneway(event: SendEvent, send: (given: Message) => Promise<unknown>): Promise<void> {
   try {
     await sendTracing.run(event, () => send(withEventProperties(event)[0]!))
@@ -137,8 +137,8 @@ function toBeSent(event: SendEvent): Message | readonly Message[] {
 }
 
 /**
- * The messages with the properties that listeners want sent along, in copies. What cannot be sent is left out: a
- * listener must not make a send fail.
+ * Copies of the messages with the properties that subscribers added. Invalid ones are dropped: a subscriber must not
+ * fail a send.
  */
 function withEventProperties({ messages, properties }: SendEvent): readonly Message[] {
   const names = Object.keys(properties)

@@ -2,13 +2,13 @@ import type { RocketMQError } from '../../errors.js'
 import { BrokerError, ConnectionError, TimeoutError } from '../../errors.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 
-/** What a slave responds to a send, and a master with too few replicas. */
+/** The response codes of a send to a slave, or to a master with too few replicas. */
 const NOT_WRITABLE = new Set<number>([ResponseCode.SYSTEM_BUSY, ResponseCode.SERVICE_NOT_AVAILABLE])
 
 /** These are not marked as `outage`, which promises that the message was not stored. */
 const duringFailover = new WeakSet<RocketMQError>()
 
-/** Whether a send may have failed because the broker has another master. */
+/** Whether a send may have failed because the broker has a new master. */
 export function suggestsFailover(error: RocketMQError): boolean {
   if (error instanceof BrokerError) return NOT_WRITABLE.has(error.responseCode)
   return error instanceof ConnectionError || error instanceof TimeoutError

@@ -6,10 +6,10 @@ import { ResponseCode } from '../../remoting/request-code.js'
 import { waitsForBroker } from './failover.js'
 
 /**
- * Adds the attempt that failed last. Those that reached nobody at one broker are one together: it takes the time that the others
- * did not.
+ * Records the latest failed attempt. Attempts that could not reach the same broker are merged into one, which gets the
+ * time not spent in the others.
  *
- * @param costMs what the send has taken so far
+ * @param costMs the duration of the send so far
  */
 export function addAttempt(attempts: SendAttempt[], attempt: SendAttempt, costMs: number): void {
   const { brokerName, error } = attempt
@@ -22,7 +22,7 @@ export function addAttempt(attempts: SendAttempt[], attempt: SendAttempt, costMs
   )
   if (before >= 0) {
     const [earlier] = attempts.splice(before, 1)
-    // The last one is cut short by the end of the send's time, and says less of the cause.
+    // The last attempt is cut short by the send's timeout, so its error says less about the cause.
     if (error instanceof TimeoutError) attempt.error = earlier!.error
     attempt.durationMs = attempts.reduce((left, other) => left - other.durationMs, costMs)
   }
@@ -30,8 +30,8 @@ export function addAttempt(attempts: SendAttempt[], attempt: SendAttempt, costMs
 }
 
 /**
- * Why a send failed after these attempts. What a broker does not know at all is told apart: trying again, or elsewhere, is of
- * no use.
+ * The error of a send after these attempts. An unsupported request gets its own error, because retrying it here or
+ * elsewhere is useless.
  */
 export function sendError(
   topic: string,
@@ -53,7 +53,7 @@ export function sendError(
 }
 
 /**
- * The error of a send that was handed to no broker in its time: what it has waited for.
+ * The error of a send that timed out before it reached a broker; it names what the send waited for.
  *
  * @param mq undefined when not even the route is known
  */

@@ -7,8 +7,9 @@ import type { ProducerConfig } from '../options.js'
 import type { PublishTable } from '../publish-table.js'
 
 /**
- * The fault strategy of a producer, its detector running; undefined when `sendLatencyFaultEnable` is off. A broker is
- * there when it tells the end of some queue of some topic, as in `impl/producer/DefaultMQProducerImpl.java#<init>`.
+ * The fault strategy of a producer, with its detector started; undefined when `sendLatencyFaultEnable` is off. A broker
+ * counts as reachable if it returns the maximum offset of any queue, as in
+ * `impl/producer/DefaultMQProducerImpl.java#<init>`.
  */
 export function startFaultStrategy(
   config: ProducerConfig,
@@ -25,7 +26,7 @@ export function startFaultStrategy(
         await instance.brokerApi.maxOffset(address, new MessageQueue(topic, '', 0), { timeoutMs })
         return true
       } catch {
-        // That is the answer: it cannot be reached.
+        // A failed probe means that the broker is unreachable.
         return false
       }
     }
@@ -35,9 +36,10 @@ export function startFaultStrategy(
 }
 
 /**
- * Notes what a failed attempt says of its broker: for promises as `impl/producer/DefaultMQProducerImpl.java#sendDefaultImpl`
- * has it, for callbacks as `impl/MQClientAPIImpl.java#sendMessageAsync`, where no failure makes a broker unreachable. A
- * limit of our own, or our end, says nothing of a broker; Java's callbacks isolate it even then.
+ * Records a failed attempt against its broker: for promises as in
+ * `impl/producer/DefaultMQProducerImpl.java#sendDefaultImpl`, for callbacks as in
+ * `impl/MQClientAPIImpl.java#sendMessageAsync`, where no failure makes a broker unreachable. A local limit or shutdown
+ * says nothing about the broker; Java's callbacks isolate it even then.
  */
 export function noteFailure(
   faults: MQFaultStrategy,

@@ -10,11 +10,11 @@ import type { SendEvent } from './event.js'
 import type { SendResult } from '../types.js'
 
 /**
- * What one send tells hooks and listeners. Sends that nobody wants to hear of have none.
+ * Reports one send to hooks and tracing subscribers. Unobserved sends have no observer.
  *
- * As in Java, each attempt of a send with a promise is one pair of calls of the hooks, and a send with a callback is one
- * pair in all (`impl/MQClientAPIImpl.java#onExceptionImpl` keeps the context). Where Java calls `sendMessageAfter` of an
- * asynchronous send twice, the first time before anything is known, it is called once here, at the end.
+ * As in Java, hooks are called around each attempt of a send with a promise, and once around a whole send with a
+ * callback (`impl/MQClientAPIImpl.java#onExceptionImpl` keeps the context). Where Java calls `sendMessageAfter` of an
+ * asynchronous send twice, the first time before there is a result, it is called once here, at the end.
  */
 export class SendObserver {
   readonly #hooks: ProducerHooks
@@ -22,13 +22,13 @@ export class SendObserver {
   readonly #mode: CommunicationMode
   readonly #message: Message
   readonly #event: SendEvent | undefined
-  /** Of the attempt that has begun and has not ended. */
+  /** The context of the attempt in flight. */
   #open: SendMessageContext | undefined
-  /** All properties before any hook, as encoded; empty when there was none as the send began (one added later is too late). */
+  /** The encoded properties before any hook ran; empty if the send started without hooks (later ones do not apply). */
   readonly #encoded: string
   #properties: SendContent['properties']
 
-  /** @param message what is sent; for a batch, the batch as one */
+  /** @param message the message, or a batch as one message */
   constructor(
     hooks: ProducerHooks,
     owner: HookOwner,
@@ -40,7 +40,7 @@ export class SendObserver {
     this.#hooks = hooks
     this.#owner = owner
     this.#mode = mode
-    // The caller may use the message for something else before the last attempt is made.
+    // The caller may reuse the message before the last attempt.
     this.#message = hooks.any ? asSent(message, content, owner) : message
     this.#event = event
     this.#encoded = hooks.any ? this.#encode() : ''
@@ -48,11 +48,11 @@ export class SendObserver {
   }
 
   /**
-   * An attempt is about to be made.
+   * Called before each attempt.
    *
-   * @param bodyBytes as it is sent, compressed or not
+   * @param bodyBytes the size as sent, after any compression
    * @returns the properties to send: hooks may have added some
-   * @throws RocketMQError when a hook forbids it, or what it added cannot be sent
+   * @throws RocketMQError when a hook vetoes it, or adds an invalid property
    */
   attempt(mq: MessageQueue, brokerAddr: string, bodyBytes: number): SendContent['properties'] {
     if (this.#event !== undefined) {
@@ -111,7 +111,7 @@ export class SendObserver {
     this.#readProperties()
   }
 
-  /** Takes over what hooks have changed. */
+  /** Applies the hooks' changes to the properties. */
   #readProperties(): void {
     const encoded = this.#encode()
     if (encoded === this.#encoded) return
@@ -125,7 +125,10 @@ export class SendObserver {
   }
 }
 
-/** A copy that has what the send adds, as Java's hooks see it (`impl/producer/DefaultMQProducerImpl.java#sendKernelImpl`). */
+/**
+ * A copy with the properties that the send adds, as Java's hooks see it
+ * (`impl/producer/DefaultMQProducerImpl.java#sendKernelImpl`).
+ */
 function asSent(message: Message, { uniqueId }: SendContent, { namespace }: HookOwner): Message {
   return withProperties(message, {
     [MessageConst.UNIQ_KEY]: uniqueId,

@@ -1,16 +1,16 @@
 import type { MessageQueue } from '../../message/message-queue.js'
 
-/** A send that has its queue, and goes when those before it have gone. */
+/** A send that has chosen its queue, and waits for earlier sends to it. */
 export interface HeldSend {
-  /** Whether it may go as soon as it is the first. */
+  /** Whether it can start once it is first in line. */
   readonly ready: boolean
-  /** Lets it go; never throws. */
+  /** Starts it; never throws. */
   go(): void
 }
 
 /**
- * Keeps the sends of a producer to one queue in the order of their calls while bodies are compressed off the main thread:
- * what is called behind a large message waits for it, if it goes to the same queue. Empty as long as nothing is compressed.
+ * Keeps a producer's sends to each queue in call order while bodies are compressed off the main thread: later sends to
+ * the same queue wait for a large message. Empty while no send is held.
  */
 export class SendOrder {
   readonly #held = new Map<string, HeldSend[]>()
@@ -25,14 +25,14 @@ export class SendOrder {
     return this.#held.has(mq.key)
   }
 
-  /** Holds a send back, behind those that are held for its queue already. */
+  /** Queues a send behind those already held for its queue. */
   hold(mq: MessageQueue, send: HeldSend): void {
     const held = this.#held.get(mq.key)
     if (held === undefined) this.#held.set(mq.key, [send])
     else held.push(send)
   }
 
-  /** Lets those go that are ready and have nobody before them. */
+  /** Starts the ready sends at the head of the line. */
   release(mq: MessageQueue): void {
     const held = this.#held.get(mq.key)
     if (held === undefined) return

@@ -63,21 +63,22 @@ export interface Sender {
 export type ChooseQueue = (queues: readonly MessageQueue[]) => MessageQueue
 
 /**
- * One send on its way: the fields of its request, its promise or callback, and what is needed to try again. One object a
- * send, and nothing else: no closure, no timer, no list before something has failed.
+ * One send in flight: its request fields, its promise or callback, and its retry state. It is the only allocation per
+ * send: there is no closure, timer or list until something fails.
  *
- * An attempt that reached nobody counts as none: another broker is tried at once, one that was tried before when it, or the
- * route, may be back, as long as there is time. Java uses its attempts up within milliseconds then.
+ * An attempt that reaches no broker does not count. Another broker is tried immediately, and one that was already tried
+ * is retried when it or the route may be back, until the timeout. Java uses up its attempts within milliseconds in that
+ * case.
  *
  * Retries follow `impl/producer/DefaultMQProducerImpl.java#sendDefaultImpl` for promises and
- * `impl/MQClientAPIImpl.java#onExceptionImpl` for callbacks. Where Java repeats an asynchronous send on another broker
- * under the queue id first chosen, the queue id of the queue chosen anew is used here; where Java chooses again
- * among the queues it knew at first, those that are known by then are used; and where Java ends with
- * `RemotingTooMuchRequestException` because no time is left, the SendError here tells of the attempts that were made.
+ * `impl/MQClientAPIImpl.java#onExceptionImpl` for callbacks. There are three differences. Java retries an asynchronous
+ * send on another broker with the original queue id; this uses the id of the newly chosen queue. Java chooses among the
+ * queues it knew at first; this uses the current ones. Java throws `RemotingTooMuchRequestException` when time runs
+ * out; here the SendError lists the attempts.
  */
 export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSend, AbortListener {
   readonly serial = nextSerial++
-  /** Says that the body is compressed until it turns out that it is not. */
+  /** Marks the body as compressed in advance; cleared if it is sent uncompressed. */
   sysFlag: number
   readonly flag: number
   readonly bornTimestampMs: number
@@ -85,7 +86,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   properties: SendContent['properties']
   body: Buffer
   readonly reconsumeTimes = 0
-  /** Bytes that count as in flight, below 0 for a send that is not; for `BackPressure`. */
+  /** The bytes that `BackPressure` counts as in flight; negative if the send is not admitted. */
   admittedBytes = -1
   readonly #context: Sender
   readonly #topic: string
@@ -103,7 +104,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   #reject: ((error: RocketMQError) => void) | undefined
   #settled = false
   #compressing = false
-  /** Of the broker of this attempt; for batches and timers only. */
+  /** The version of this attempt's broker; for batches and timers only. */
   #version: VersionLookup | undefined
   #late = false
   #askedToGo = false
@@ -111,11 +112,11 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   #info: TopicPublishInfo | undefined
   #choose: ChooseQueue | undefined
   #mq: MessageQueue | undefined
-  /** By the monotonic clock, as all durations here. */
+  /** By the monotonic clock, like all durations here. */
   readonly #startMs: number
   #attemptStartMs: number
   #attempts: SendAttempt[] | undefined
-  /** Stored, but less safe than wanted: given back when no further attempt does better. */
+  /** A result that was stored but missed its durability requirement; returned if no retry does better. */
   #notStoreOk: SendResult | undefined
   #routeTimer: NodeJS.Timeout | undefined
 
@@ -152,7 +153,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     if (signal !== undefined) listenToAbort(signal, this)
   }
 
-  /** The promise of the result, of nothing for a oneway message; only for sends without a callback, and once. */
+  /** The promise of the result (undefined for a one-way send). Call it once, and only without a callback. */
   promise(): Promise<SendResult | undefined> {
     return new Promise((resolve, reject) => {
       this.#resolve = resolve
@@ -161,8 +162,9 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   }
 
   /**
-   * Compresses the body; to be called before the send is started. Never rejects. One that would not get shorter goes as it is,
-   * where Java's may get longer than brokers take (`DefaultMQProducerImpl.java#tryToCompressMessage`).
+   * Compresses the body; call it before starting the send. Never rejects. A body that would not shrink is sent
+   * uncompressed, whereas Java's may grow beyond the broker's limit
+   * (`DefaultMQProducerImpl.java#tryToCompressMessage`).
    */
   async compress(): Promise<void> {
     const { compressType, compressLevel } = this.#context.config
@@ -175,7 +177,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
       this.fail(asRocketMQError(error))
     }
     this.#compressing = false
-    // Not yet held when its route is still being looked for.
+    // It is not held yet while its route is being looked up.
     if (this.#mq !== undefined) this.#context.order.release(this.#mq)
   }
 
@@ -188,12 +190,12 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     return this.#attempts?.at(-1)?.error
   }
 
-  /** Its turn has come, after a wait for its own body or for those before it. */
+  /** Continues after waiting for its own compression or for earlier sends. */
   go(): void {
     if (!this.#settled) this.#startAttempt(this.#mq!)
   }
 
-  /** Sends to the queue that `choose` names, else to the one whose turn it is; a new topic's route is asked for first. */
+  /** Sends to the queue that `choose` returns, or else round-robin. A new topic's route is looked up first. */
   start(choose: ChooseQueue | undefined): void {
     this.#choose = choose
     const info = this.#context.table.get(this.#topic)
@@ -206,7 +208,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     this.#attempt(mq)
   }
 
-  /** Starts a send that had to wait for its turn: some of its time is over. */
+  /** Starts a send that was queued, and has used part of its timeout. */
   startLate(mq: MessageQueue | undefined, choose: ChooseQueue | undefined): void {
     this.#late = true
     if (mq === undefined) this.start(choose)
@@ -256,8 +258,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   }
 
   /**
-   * The broker is about to go and wants another connection, which the channel makes: sent there once more, as part of the
-   * same attempt. A second time it is a failure of the transport (`remoting/netty/NettyRemotingClient.java#invokeImpl`).
+   * The broker responded GO_AWAY, and the channel reconnects. The send is repeated there once, within the same attempt.
+   * A second GO_AWAY is a transport failure (`remoting/netty/NettyRemotingClient.java#invokeImpl`).
    */
   #onGoAway(): void {
     const mq = this.#mq!
@@ -295,7 +297,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     if (retries > 0 && instance.masters.failsOver(this.#brokerName)) awaitFailover(error)
   }
 
-  /** The master of the broker is not known, and name servers did not tell. */
+  /** The broker's master is unknown, and the name server lookup failed. */
   #lookupFailed(error: RocketMQError): void {
     if (this.#settled) return
     this.#noteEnd()
@@ -314,7 +316,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     else this.#giveUp()
   }
 
-  /** No attempt follows. */
+  /** Completes the send without another attempt. */
   #giveUp(): void {
     const error = this.lastError
     if (this.#notStoreOk !== undefined) this.#succeed(this.#notStoreOk)
@@ -405,7 +407,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     return outage !== undefined
   }
 
-  /** Any attempt but the first of a send that had to wait for nothing. */
+  /** Sends any attempt except the first one of a send that did not wait. */
   #send(mq: MessageQueue, address: string, nowMs: number): void {
     if (this.#settled) return
     timers.clearTimeout(this.#routeTimer)
@@ -443,14 +445,17 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     return this.#context.table.brokerNameOf(this.#mq!)
   }
 
-  /** An attempt ended, well or because nobody waits any more. */
+  /**
+   * Records the latency of an attempt that ended without a broker fault: it succeeded, was aborted, or its lookup
+   * failed.
+   */
   #noteEnd(): void {
     const { faults } = this.#context
     if (faults === undefined || this.#mq === undefined) return
     faults.updateFaultItem(this.#brokerName, timers.now() - this.#attemptStartMs, false, true)
   }
 
-  /** @param outage whether the last attempt reached nobody, so that the next is of use elsewhere, or later, only */
+  /** @param outage whether the last attempt reached no broker, so that a retry helps only elsewhere or later */
   #retry(nowMs: number, outage: boolean): void {
     this.#askedToGo = false
     const last = this.#mq!
@@ -490,7 +495,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     return error instanceof NotSupportedError || isRetryable(error, retryResponseCodes, this.#callback !== undefined)
   }
 
-  /** The attempts that may have reached somebody. */
+  /** The number of attempts that may have reached a broker. */
   get #counted(): number {
     return this.#attempts?.filter(({ error }) => !waitsForBroker(error)).length ?? 0
   }
@@ -552,13 +557,13 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     timers.clearTimeout(this.#routeTimer)
     const { waiting } = this.#context
     const start = (): void => this.#startAmong(info)
-    // It takes its place among those that wait for the route.
+    // It keeps its position among the sends that wait for the route.
     if (waiting.any) waiting.add(this.#topic, this, start, start)
     else start()
     waiting.back(this.#topic)
   }
 
-  /** Lookups of routes and compression take their own time; the send ends in time even so. */
+  /** Enforces the send's timeout while it waits for a route lookup or compression. */
   #limitWait(): void {
     timers.clearTimeout(this.#routeTimer)
     const nowMs = timers.now()
@@ -599,7 +604,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     this.#context.sendEnded(this)
   }
 
-  /** Others wait: where this one got through they do too. */
+  /** Leaves the waiting sends, and releases the others if this one got through. */
   #leave(waiting: WaitingSends, result: SendResult | undefined): void {
     waiting.ended(this)
     if (result === undefined) return
@@ -608,7 +613,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   }
 }
 
-/** What sends wait for that can go to one broker only; no topic has such a name. */
+/** The wait key of sends that are bound to one broker; it cannot collide with a topic name. */
 function brokerKey(brokerName: string): string {
   return `broker ${brokerName}`
 }

@@ -17,8 +17,8 @@ import { SendObserver } from './observer.js'
 import type { SendResult } from '../types.js'
 
 /**
- * The sends of a running producer, from what the caller gave to a {@link PendingSend}: alone, as the batch that it is, or with
- * others in a batch that the {@link Accumulator} makes.
+ * Turns a running producer's input into a {@link PendingSend}: a single message, an explicit batch, or a batch built by
+ * the {@link Accumulator}.
  */
 export class Sending<Body> {
   readonly #backPressure: BackPressure
@@ -35,32 +35,32 @@ export class Sending<Body> {
     if (context.config.autoBatch) this.#accumulator = this.#newAccumulator()
   }
 
-  /** Sends one message, or several as one batch. Without a callback there is a promise. */
+  /** Sends one message, or several as one batch. Returns a promise if there is no callback. */
   send(given: Sendable<Body> | readonly Sendable<Body>[], args: SendArguments): Promise<SendResult> | undefined {
     if (sendTracing.active) return this.#tracedSend(given, args)
     return this.#send(given, args, false, undefined) as Promise<SendResult> | undefined
   }
 
-  /** Sends one message without an answer. */
+  /** Sends one message without waiting for a response. */
   sendOneway(given: Sendable<Body>, args: SendArguments): Promise<unknown> {
     return sendTracing.active ? this.#tracedOneway(given, args) : this.#send(given, args, true, undefined)!
   }
 
-  /** A send has ended, well or not. */
+  /** Called when a send succeeds or fails. */
   ended(send: PendingSend): void {
     this.#underWay--
     this.#backPressure.ended(send)
     if (this.#underWay === 0) this.#onIdle?.()
   }
 
-  /** Lets everything go that waits for company, nothing wait for a broker, and resolves when no send is in flight any more. */
+  /** Flushes open batches, stops waiting for unavailable brokers, and resolves once no send is in flight. */
   async drained(): Promise<void> {
     this.#accumulator?.flush()
     this.context.waiting.end()
     if (this.#underWay > 0) await new Promise<void>(resolve => (this.#onIdle = resolve))
   }
 
-  /** The promise of a oneway message is one of nothing, that of any other message one of its result. */
+  /** The promise resolves to the result, or to undefined for a one-way send. */
   #send(
     given: Sendable<Body> | readonly Sendable<Body>[],
     args: SendArguments,
@@ -77,9 +77,9 @@ export class Sending<Body> {
     const choose =
       message === undefined ? batchChooser(args, given as readonly Sendable<Body>[]) : chooser(args, message, topic)
     const accumulator = this.#accumulator
-    // Hooks are told of each message that is sent, so where there are some each goes by itself.
+    // Hooks see each message, so auto-batching is off when there are any.
     if (accumulator !== undefined && message !== undefined && !oneway && !hooks.any) {
-      // The queue has to be known to find those who go there too; an unknown route is found by a send of its own.
+      // Batching needs the queue. If the route is unknown, an individual send looks it up.
       const info = choose === undefined ? undefined : context.table.get(message.topic)
       if (accumulator.accepts(message, args) && (choose === undefined || info !== undefined)) {
         const chosen = info === undefined ? mq : choose!(info.messageQueues)
@@ -104,7 +104,7 @@ export class Sending<Body> {
     return this.#begin(pending, timeoutMs, callback, mq, choose)
   }
 
-  /** The name of a topic that was sent to before is not checked again: where there are many, each lookup of one is dear. */
+  /** A topic that was sent to before is not validated again: with many topics, each lookup is expensive. */
   #messageContent(message: Message, nowMs: number): SendContent {
     const { config, table } = this.context
     const info = table.get(message.topic)

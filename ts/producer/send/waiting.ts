@@ -5,25 +5,25 @@ import { waitsForBroker } from './failover.js'
 
 /** A send that may have to wait. */
 export interface WaitingSend {
-  /** Grows with each call. Sends fail in any order, and go on in this one. */
+  /** Increases with each call. Sends fail in any order, and resume in this one. */
   readonly serial: number
   /** Why its last attempt failed. */
   readonly lastError: RocketMQError | undefined
 }
 
-/** What a send that waits does next. */
+/** The continuations of a waiting send. */
 interface Waiter {
   readonly send: WaitingSend
   readonly tryAgain: () => void
   readonly giveUp: () => void
-  /** It is on its way, and has kept its place for the case that it comes back. */
+  /** Its retry is in flight, and it keeps its position in case that fails. */
   looking: boolean
 }
 
 /**
- * The sends of a producer that found nobody to take them: they wait for a broker, or the route of a topic, to come back. Of those
- * that wait for the same one looks again every 100 ms, and when it gets through all go: an outage costs the same whatever
- * the number of sends.
+ * A producer's sends that wait for a broker or a topic's route to come back. Of those that wait for the same one, one
+ * retries every 100 ms, and all resume when it gets through. The cost of an outage is therefore independent of the
+ * number of sends.
  */
 export class WaitingSends {
   readonly #waiters = new Map<string, Map<WaitingSend, Waiter>>()
@@ -38,9 +38,9 @@ export class WaitingSends {
   }
 
   /**
-   * Lets a send wait for `what`; it looks after its own time.
+   * Makes a send wait for `what`. The send enforces its own timeout.
    *
-   * @param giveUp called when nobody waits any more, maybe at once
+   * @param giveUp called when waiting is disabled, possibly immediately
    */
   add(what: string, send: WaitingSend, tryAgain: () => void, giveUp: () => void): void {
     if (this.#over) {
@@ -65,7 +65,7 @@ export class WaitingSends {
     return undefined
   }
 
-  /** What they waited for is there: all go. */
+  /** `what` is available again: resumes all its waiters. */
   back(what: string): void {
     const waiters = this.#waiters.get(what)
     if (waiters === undefined) return
@@ -74,7 +74,7 @@ export class WaitingSends {
     for (const waiter of resting(waiters)) waiter.tryAgain()
   }
 
-  /** A send has ended, and waits for nothing more. */
+  /** Removes a completed send. */
   ended(send: WaitingSend): void {
     for (const [what, waiters] of this.#waiters) {
       if (!waiters.delete(send)) continue
@@ -84,7 +84,7 @@ export class WaitingSends {
     this.#stopWhenEmpty()
   }
 
-  /** Nobody waits any more, from now on. */
+  /** Disables waiting, for current and future sends. */
   end(): void {
     this.#over = true
     const all = [...this.#waiters.values()].flatMap(waiters => [...waiters.values()])
@@ -109,7 +109,7 @@ export class WaitingSends {
   }
 }
 
-/** The waiters that are not on their way, in the order of the calls. */
+/** The waiters without a retry in flight, in call order. */
 function resting(waiters: ReadonlyMap<WaitingSend, Waiter>): Waiter[] {
   return [...waiters.values()].filter(({ looking }) => !looking).sort((a, b) => a.send.serial - b.send.serial)
 }

@@ -2,7 +2,7 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { BusyError, toError } from '../../errors.js'
 import type { TransactionCheck } from '../../client/transaction-check.js'
 
-/** How many checks run and wait; see the options of the same names. */
+/** Limits on running and queued checks; see the options of the same names. */
 export interface CheckLimits {
   readonly checkThreadPoolMinSize: number
   readonly checkThreadPoolMaxSize: number
@@ -10,9 +10,9 @@ export interface CheckLimits {
 }
 
 /**
- * The checks of a producer that run and wait, by the rules of Java's `ThreadPoolExecutor` with a bounded queue
- * (`impl/producer/DefaultMQProducerImpl.java#initTransactionEnv`): up to the minimum they run at once, then they wait, and
- * only when no more may wait they run beyond it, up to the maximum.
+ * A producer's running and queued checks, by the rules of Java's `ThreadPoolExecutor` with a bounded queue
+ * (`impl/producer/DefaultMQProducerImpl.java#initTransactionEnv`): checks run immediately up to the minimum, then
+ * queue, and run up to the maximum only once the queue is full.
  */
 export class TransactionChecks {
   readonly #limits: CheckLimits
@@ -22,14 +22,14 @@ export class TransactionChecks {
   readonly #workers = new Set<Promise<unknown>>()
   #running = 0
 
-  /** @param perform answers one check */
+  /** @param perform responds to one check */
   constructor(limits: CheckLimits, perform: (check: TransactionCheck) => Promise<void>, report: ErrorReporter) {
     this.#limits = limits
     this.#perform = perform
     this.#report = report
   }
 
-  /** Takes a check; one too many is reported and forgotten. */
+  /** Runs or queues a check; beyond the limits it is reported and dropped. */
   add(check: TransactionCheck): void {
     const { checkThreadPoolMinSize, checkThreadPoolMaxSize, checkRequestHoldMax } = this.#limits
     if (this.#running < checkThreadPoolMinSize) this.#start(check)
@@ -43,7 +43,7 @@ export class TransactionChecks {
     }
   }
 
-  /** Forgets those that wait and settles when none runs any more. */
+  /** Drops the queued checks, and waits for the running ones. */
   async end(): Promise<void> {
     this.#waiting.length = 0
     await Promise.all(this.#workers)
@@ -55,7 +55,7 @@ export class TransactionChecks {
     this.#workers.add(worker)
   }
 
-  /** Performs this check and then those that wait. */
+  /** Runs this check, then the queued ones. */
   async #work(first: TransactionCheck): Promise<void> {
     for (let check: TransactionCheck | undefined = first; check !== undefined; check = this.#waiting.shift()) {
       try {

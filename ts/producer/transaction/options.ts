@@ -13,7 +13,7 @@ export const TRANSACTION_OPTIONS = {
     if (typeof given?.checkLocalTransaction !== 'function') {
       throw new ConfigError(`option ${key} must be an object with a function checkLocalTransaction`)
     }
-    // What its local transactions take is what the caller gives with each message.
+    // The argument type of its local transactions is whatever the caller passes with each message.
     return given as TransactionListener
   }),
   /** How many transaction checks run concurrently. @default 1 */

@@ -150,7 +150,7 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
     instance.transactionChecks.set(config.producerGroup, check => this.#checks!.add(check))
   }
 
-  /** Brokers must hear of the transactions that were begun while there is still a connection. */
+  /** Transactions in progress must send their outcome before the connections close. */
   protected override async onEnd({ instance, config }: Sender, signal: AbortSignal | undefined): Promise<void> {
     instance.transactionChecks.delete(config.producerGroup)
     const ended = Promise.all([this.#checks!.end(), ...this.#running])
@@ -172,7 +172,7 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
     if (message.delayed) throw new InvalidArgumentError('transactional messages cannot be delayed')
     const half = withProperties(message, {
       [MessageConst.TRANSACTION_PREPARED]: 'true',
-      // As it is on the wire, in its namespace.
+      // The wire name, including the namespace.
       [MessageConst.PRODUCER_GROUP]: super.options.producerGroup
     })
     const sent = await this.send(half)
@@ -231,9 +231,9 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
   }
 
   /**
-   * `impl/producer/DefaultMQProducerImpl.java#checkTransactionState`. Java gives back the topic that the check names, which is that
-   * of all half messages: a broker with authorization ignores the end then, unless one may send to that. This names the
-   * message's own, as an end without a check does.
+   * `impl/producer/DefaultMQProducerImpl.java#checkTransactionState`. Java echoes the topic in the check, which is the
+   * half-message topic, so a broker with authorization ignores the outcome unless the client may send to that topic.
+   * This sends the message's own topic, as it does without a check.
    */
   async #check(context: Sender, check: TransactionCheck): Promise<void> {
     const { instance, config } = context
@@ -312,7 +312,7 @@ function readConfig<Body>(options: TransactionProducerOptions<Body>): Transactio
   return readOptions('TransactionProducer', TRANSACTION_PRODUCER_OPTIONS, options)
 }
 
-/** The part that every producer has, once the whole was found good: an error should name the class that was made. */
+/** Validates all options first, so that errors name this class, then returns those of a plain producer. */
 function withoutTransactionOptions<Body>(options: TransactionProducerOptions<Body>): ProducerOptions<Body> {
   readConfig(options)
   const rest: Record<string, unknown> = { ...options }

@@ -68,7 +68,7 @@ export interface TransactionSendResult extends SendResult {
   readonly localTransactionError: Error | undefined
 }
 
-/** The number that END_TRANSACTION has for a state (`common/sysflag/MessageSysFlag.java`). */
+/** The END_TRANSACTION code of a state (`common/sysflag/MessageSysFlag.java`). */
 export function commitOrRollback(state: LocalTransactionState): number {
   switch (state) {
     case LocalTransactionState.COMMIT_MESSAGE:
