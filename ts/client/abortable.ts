@@ -2,10 +2,10 @@ import { checkedSignal, listenToAbort, stopListening } from '../abort-listeners.
 import { AbortedError } from '../errors.js'
 
 /**
- * Waits for a promise until a signal fires; what the promise stands for goes on all the same.
+ * Waits for a promise until a signal fires. The underlying operation is not cancelled.
  *
  * @param what for the error text
- * @param given the signal, as a user gave it
+ * @param given the user's signal, not yet validated
  * @throws AbortedError when the signal fires first, InvalidArgumentError if it is not an AbortSignal
  */
 export async function abortable<T>(
@@ -14,7 +14,7 @@ export async function abortable<T>(
   given: AbortSignal | null | undefined
 ): Promise<T> {
   if (given === undefined || given === null) return promise
-  // Nobody may be waiting for it any more, and then nobody is to be told how it fails.
+  // After an abort nothing awaits it, so its rejection must not be unhandled.
   promise.catch(() => undefined)
   const signal = checkedSignal(given)!
   if (signal.aborted) throw new AbortedError(what, signal)

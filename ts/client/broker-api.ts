@@ -11,7 +11,7 @@ import type { SubscriptionData } from './heartbeat.js'
 import type { WaitOptions } from './name-server-api.js'
 import type { Remoting } from './remoting.js'
 
-/** A topic to be made or changed. */
+/** A topic to create or update. */
 export interface TopicSettings {
   readonly topic: string
   readonly readQueueNums: number
@@ -20,26 +20,26 @@ export interface TopicSettings {
   readonly perm?: number
   /** @default 0 */
   readonly topicSysFlag?: number
-  /** The topic it is made after. */
+  /** The template topic. */
   readonly defaultTopic: string
 }
 
-/** What a broker says to a heartbeat. */
+/** A broker's response to a heartbeat. */
 export interface HeartbeatResponse {
-  /** Whether it understands heartbeats that leave out what it knows. */
+  /** Whether it supports heartbeats that omit unchanged subscriptions. */
   readonly supportsV2: boolean
-  /** Whether it wants all of it the next time. */
+  /** Whether it needs a full heartbeat next time. */
   readonly subChanged: boolean
 }
 
-/** What a group subscribes to, as the last heartbeat of any of its members says. */
+/** A group's subscriptions, from the latest heartbeat of any member. */
 export interface GroupSubscriptions {
   /** One of `MessageModel`. */
   readonly messageModel: string
   readonly subscriptions: readonly Pick<SubscriptionData, 'topic' | 'subString' | 'tagsSet'>[]
 }
 
-/** Locks that a member of a group wants, or gives up (`remoting/protocol/body/LockBatchRequestBody.java`). */
+/** The queues that a member locks or unlocks (`remoting/protocol/body/LockBatchRequestBody.java`). */
 export interface QueueLockSet {
   readonly consumerGroup: string
   readonly clientId: string
@@ -50,13 +50,13 @@ export interface QueueLockSet {
 export interface EndTransactionHeader {
   readonly topic: string | undefined
   readonly producerGroup: string
-  /** Where the half message is among the half messages. */
+  /** The queue offset of the half message. */
   readonly tranStateTableOffset: LongLike | string
-  /** Where it lies in the commit log. */
+  /** Its commit log offset. */
   readonly commitLogOffset: LongLike | string
-  /** `TRANSACTION_COMMIT`, `TRANSACTION_ROLLBACK` of `MessageSysFlag`, or 0 when nobody knows. */
+  /** `TRANSACTION_COMMIT`, `TRANSACTION_ROLLBACK` of `MessageSysFlag`, or 0 if the outcome is unknown. */
   readonly commitOrRollback: number
-  /** Whether the broker had asked. */
+  /** Whether this responds to a transaction check. */
   readonly fromTransactionCheck: boolean
   /** The unique id of the message. */
   readonly msgId: string
@@ -70,8 +70,8 @@ const VERSION_5 = 413
 type ExtFields = Record<string, ExtField>
 
 /**
- * Requests to brokers, one method each. All reject with BrokerError when the broker answers with an error, with
- * ConnectionError or TimeoutError when it does not answer, with AbortedError when the signal fires.
+ * Requests to brokers, one method each. All reject with BrokerError when the broker responds with an error, with
+ * ConnectionError or TimeoutError when it does not respond, with AbortedError when the signal fires.
  */
 export class BrokerApi {
   readonly #remoting: Remoting
@@ -199,7 +199,9 @@ export class BrokerApi {
     return list
   }
 
-  /** LOCK_BATCH_MQ (41): takes or renews the locks on queues; the keys of those that this client has then. */
+  /**
+   * LOCK_BATCH_MQ (41): acquires or renews queue locks, and returns the keys of the queues that this client now holds.
+   */
   async lockBatchMQ(address: string, locks: QueueLockSet, options: WaitOptions): Promise<ReadonlySet<string>> {
     const code = RequestCode.LOCK_BATCH_MQ
     const { body } = await this.invoke(address, code, {}, options, Buffer.from(JSON.stringify(locks)))
@@ -219,7 +221,7 @@ export class BrokerApi {
     await this.invoke(address, RequestCode.UNLOCK_BATCH_MQ, {}, options, Buffer.from(JSON.stringify(locks)))
   }
 
-  /** CHECK_CLIENT_CONFIG (46): rejects with the broker's reason when it cannot filter as a subscription wants. */
+  /** CHECK_CLIENT_CONFIG (46): rejects with the broker's reason if it does not accept the subscription's filter. */
   async checkSubscription(
     address: string,
     client: { clientId: string; group: string },
@@ -230,7 +232,7 @@ export class BrokerApi {
     await this.invoke(address, RequestCode.CHECK_CLIENT_CONFIG, {}, options, body)
   }
 
-  /** GET_CONSUMER_CONNECTION_LIST (203), the subscriptions in it. */
+  /** GET_CONSUMER_CONNECTION_LIST (203): returns the group's subscriptions. */
   async getGroupSubscriptions(
     address: string,
     consumerGroup: string,
@@ -290,7 +292,7 @@ export class BrokerApi {
     this.#remoting.invokeOneway(address, { code: RequestCode.END_TRANSACTION, extFields: { ...header }, remark })
   }
 
-  /** RECALL_MESSAGE (370): what was delayed is not delivered. The unique id of the message comes back. */
+  /** RECALL_MESSAGE (370): cancels a delayed message, and returns its unique id. */
   async recallMessage(
     address: string,
     header: { producerGroup: string; topic: string; recallHandle: string; bname: string },
@@ -308,7 +310,7 @@ export class BrokerApi {
     return offsetOf(await this.invoke(address, code, fields, options), address, code)
   }
 
-  /** Any request. @throws BrokerError for every response that is no success */
+  /** Sends any request. @throws BrokerError for any unsuccessful response */
   async invoke(
     address: string,
     code: number,

@@ -139,10 +139,10 @@ export const CLIENT_OPTIONS = {
 export type ClientConfig = OptionsOf<typeof CLIENT_OPTIONS>
 
 /**
- * Where the name servers of a client are found: the option, else the environment, else the address server
+ * The source of a client's name servers: the option, else the environment, else the address server
  * (`impl/factory/MQClientInstance.java#start`).
  *
- * @throws ConfigError when NAMESRV_ADDR is no list of name servers, or the address server is to be asked with a password
+ * @throws ConfigError if NAMESRV_ADDR is not a list of name servers, or the address server has credentials in it
  */
 export function nameServerSource(config: ClientConfig): NameServerSource {
   const { namesrvAddr, namesrvDomain, namesrvDomainSubgroup, unitName, tls, logger } = config
@@ -161,8 +161,7 @@ export function nameServerSource(config: ClientConfig): NameServerSource {
 }
 
 /**
- * The namespace of a client that was given none: that of the instance whose endpoint its name server is
- * (`client/ClientConfig.java#getNamespace`).
+ * The default namespace: the instance id in the name server's endpoint (`client/ClientConfig.java#getNamespace`).
  */
 export function impliedNamespace({ namesrvAddr }: Pick<ClientConfig, 'namesrvAddr'>): string | undefined {
   if (typeof namesrvAddr === 'function') return undefined
@@ -172,8 +171,8 @@ export function impliedNamespace({ namesrvAddr }: Pick<ClientConfig, 'namesrvAdd
 /**
  * `ip@instanceName[@unitName]` (`client/ClientConfig.java#buildMQClientId`).
  *
- * @param ownInstance whether `DEFAULT` becomes `pid#number` (`#changeInstanceNameToPID`). Java's number is the time since the
- *   machine was started; containers that share an address all have pid 1 and may start together, so here it is random
+ * @param ownInstance whether `DEFAULT` becomes `pid#number` (`#changeInstanceNameToPID`). Java's number is the time
+ * since boot; containers that share an address all have pid 1 and may start together, so here it is random
  */
 export function buildClientId(config: ClientConfig, ownInstance: boolean): string {
   const instanceName =
@@ -182,7 +181,7 @@ export function buildClientId(config: ClientConfig, ownInstance: boolean): strin
   return `${config.clientIP ?? localAddress()}@${instanceName}${unit}`
 }
 
-/** A number as long as those of Java's `System.nanoTime()`. */
+/** A random number with as many digits as Java's `System.nanoTime()`. */
 function randomNumber(): bigint {
   return randomBytes(8).readBigUInt64BE() >> 1n
 }

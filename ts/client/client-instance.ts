@@ -28,47 +28,47 @@ import type { TransactionCheckHandler } from './transaction-check.js'
 import { TopicRouteService } from './topic-route-service.js'
 import { DuplicateIdDetector } from './duplicate-id-detector.js'
 
-/** What a client instance asks of its producers (`impl/producer/MQProducerInner.java`). */
+/** The interface through which a client instance calls its producers (`impl/producer/MQProducerInner.java`). */
 export interface ProducerInner {
   /** The topics it has sent to. */
   publishTopics(): Iterable<string>
   /** Whether it waits for the route of this topic. */
   isPublishTopicNeedUpdate(topic: string): boolean
-  /** The route of a topic is known, or has changed. */
+  /** A topic's route was discovered or changed. */
   updateTopicRoute(topic: string, route: TopicRouteData): void
   /** Receives the events of the instance. */
   readonly status?: ClientStatus | undefined
 }
 
-/** What a client instance asks of its consumers (`impl/consumer/MQConsumerInner.java`). */
+/** The interface through which a client instance calls its consumers (`impl/consumer/MQConsumerInner.java`). */
 export interface ConsumerInner {
-  /** What heartbeats say of it. */
+  /** Its heartbeat data. */
   consumerData(): ConsumerData
-  /** The topics it wants. */
+  /** The topics it subscribes to. */
   subscribedTopics(): Iterable<string>
-  /** The route of a topic is known, or has changed. */
+  /** A topic's route was discovered or changed. */
   updateTopicRoute(topic: string, route: TopicRouteData): void
-  /** Rebalances; returns whether everything settled. Never rejects. */
+  /** Rebalances; returns whether the assignment is complete. Never rejects. */
   doRebalance(): Promise<boolean>
   /** The connection to a broker has closed. */
   disconnected?(address: string): void
-  /** A broker that had lost the connection knows this client again. */
+  /** A broker has accepted a heartbeat after a lost connection. */
   reconnected?(): void
   /** Stores the offsets of all its queues. */
   persistConsumerOffset(): void
-  /** Goes on from these offsets in the queues of a topic that are its own (request 220); never rejects. */
+  /** Resets its assigned queues of a topic to these offsets (request 220); never rejects. */
   resetOffset(topic: string, offsets: readonly QueueOffset[]): Promise<void>
   /** The offsets of the queues of a topic (request 221). */
   offsetsOf(topic: string): readonly QueueOffset[]
-  /** What it is doing (request 307). */
+  /** Its runtime state (request 307). */
   runningInfo(): Promise<ConsumerRunningInfo>
-  /** Has its listener consume this stored message now (request 309). */
+  /** Passes this stored message to its listener now (request 309). */
   consumeMessageDirectly(record: Buffer, brokerName: string): Promise<ConsumeMessageDirectlyResult>
   /** Receives the events of the instance. */
   readonly status?: ClientStatus | undefined
 }
 
-/** The topic whose route stands in for that of a topic to be created, and how many queues to take. */
+/** The template whose route is used for a topic that does not exist yet, and how many of its queues to use. */
 export interface TopicTemplate {
   readonly createTopicKey: string
   readonly defaultTopicQueueNums: number
@@ -80,15 +80,15 @@ export interface ClientGroup {
   readonly consumerGroup?: string
 }
 
-/** When each task begins, and how often the source of the name servers is asked (`#startScheduledTask`). */
+/** The initial delay of each task, and the refresh interval of the name server list (`#startScheduledTask`). */
 const FIRST_NAME_SERVERS_MS = 10_000
 const NAME_SERVERS_INTERVAL_MS = 120_000
 const FIRST_ROUTES_MS = 10
 const FIRST_HEARTBEAT_MS = 1_000
 const FIRST_OFFSETS_MS = 10_000
-/** How often a producer with a name that was given asks whether another has it too; nothing that Java does. */
+/** How often a producer with an explicit instance name checks for a duplicate client id. Java has no such check. */
 const DUPLICATE_ID_INTERVAL_MS = 60_000
-/** How often it looks at all clients of a broker, and not only at those of its own group. */
+/** How many checks cover all clients of a broker, instead of only the producer's own group. */
 const FULL_DUPLICATE_ID_CHECKS = 3
 
 /**
@@ -98,7 +98,7 @@ const FULL_DUPLICATE_ID_CHECKS = 3
 export class ClientInstance {
   /** `ip@instanceName[@unitName]`. */
   readonly clientId: string
-  /** Options of the client that made it. */
+  /** Options of the client that created it. */
   readonly config: ClientConfig
   /** The connections. */
   readonly remoting: Remoting
@@ -110,26 +110,26 @@ export class ClientInstance {
   readonly routes = new RouteTable()
   /** Follows failovers. */
   readonly masters: MasterWatch
-  /** Sends what consumers give back and brokers do not take. */
+  /** Sends the retry copies of consumers when a broker refuses a send-back. */
   readonly innerProducer: InnerProducer
-  /** The producers that answer for transactions, by group. */
+  /** The handlers of transaction checks, by producer group. */
   readonly transactionChecks = new Map<string, TransactionCheckHandler>()
   /** Requests that wait for a reply, by correlation id. */
   readonly awaitedReplies = new Map<string, ReplyWaiter>()
-  /** Notified of failures in the background; tells all members. */
+  /** Reports a background failure to all members. */
   readonly report: ErrorReporter = (error, doing) => this.emit({ type: 'fault', error, doing })
   readonly #producers = new Map<string, ProducerInner>()
   readonly #consumers = new Map<string, ConsumerInner>()
-  /** Admin clients, by what is notified of each. They are in no group, and brokers do not hear of them. */
+  /** The status objects of admin clients. They belong to no group, and send no heartbeats. */
   readonly #admins = new Set<ClientStatus>()
   readonly #rebalanceService = new RebalanceService(() => this.#doRebalance())
   readonly #heartbeats: HeartbeatService
-  /** Notified when no member is there to be told. */
+  /** Receives events while the instance has no members. */
   readonly #ownStatus: ClientStatus
   readonly #onEnd: () => void
   readonly #tasks = new ScheduledTasks()
   readonly #topicRoutes: TopicRouteService
-  /** Name servers that have answered on the connection there is. */
+  /** Name servers that have responded on their current connection. */
   readonly #nameServersConnected = new Set<string>()
   #duplicateIdChecks = 0
   #starting: Promise<void> | undefined
@@ -171,14 +171,17 @@ export class ClientInstance {
     return this.#state
   }
 
-  /** The usual limits of a request that is neither a send nor a pull. @throws InvalidArgumentError if the signal is not an AbortSignal */
+  /**
+   * The default timeout and signal for a request that is neither a send nor a pull. @throws InvalidArgumentError if the
+   * signal is not an AbortSignal
+   */
   waitOptions(signal?: AbortSignal): WaitOptions {
     return { timeoutMs: this.config.mqClientApiTimeout, signal: checkedSignal(signal) }
   }
 
   /**
-   * Finds the name servers and begins the scheduled tasks (`#start`): once, whoever asks; later callers wait for the
-   * same, or for nothing when it runs. After a failure it is of no use any more, and no longer in the registry.
+   * Resolves the name servers and starts the scheduled tasks (`#start`). It runs once; later callers share the result.
+   * After a failure the instance is unusable, and is removed from the registry.
    *
    * @throws RouteError when no name server can be found
    */
@@ -205,13 +208,15 @@ export class ClientInstance {
     return true
   }
 
-  /** Removes a producer, tells the brokers (unless the signal fires), and shuts down with the last. */
+  /**
+   * Removes a producer, and unregisters it from the brokers unless the signal fires. Shuts down after the last member.
+   */
   async unregisterProducer(group: string, signal?: AbortSignal): Promise<void> {
     this.#producers.delete(group)
     await this.#leave({ producerGroup: group }, signal)
   }
 
-  /** Removes a consumer, tells the brokers, and shuts down with the last. */
+  /** Removes a consumer, and unregisters it from the brokers. Shuts down after the last member. */
   async unregisterConsumer(group: string): Promise<void> {
     this.#consumers.delete(group)
     if (this.#consumers.size === 0) await this.#rebalanceService.stop()
@@ -229,7 +234,7 @@ export class ClientInstance {
     await this.shutdownIfUnused()
   }
 
-  /** Undoes a registration that led to nothing: no broker has heard of it. */
+  /** Undoes a registration that no broker has seen. */
   async discard({ producerGroup, consumerGroup }: ClientGroup): Promise<void> {
     if (producerGroup !== undefined) this.#producers.delete(producerGroup)
     if (consumerGroup !== undefined) this.#consumers.delete(consumerGroup)
@@ -238,7 +243,7 @@ export class ClientInstance {
   }
 
   /**
-   * Asks for the route of a topic and tells those who wait for it. Calls for one topic share one lookup.
+   * Fetches a topic's route and notifies the members that need it. Calls for one topic share one lookup.
    *
    * @param template used when the topic does not exist
    * @returns undefined when neither the topic nor the template exists
@@ -248,13 +253,13 @@ export class ClientInstance {
     return this.#topicRoutes.update(topic, template)
   }
 
-  /** A name server says that it knows this topic now; who wants it gets its route. */
+  /** A name server announced this topic; fetches its route if a member needs it. */
   topicAppeared(topic: string): void {
     void this.#topicRoutes.appeared(topic)
   }
 
   /**
-   * The master of the broker that has this queue; asks for the route when it is not known.
+   * The master of the broker that has this queue; fetches the route if it is unknown.
    *
    * @throws RouteError when there is none
    */
@@ -268,7 +273,7 @@ export class ClientInstance {
     return found
   }
 
-  /** Where sends to a broker go: to its VIP channel, if that is wanted (`common/MixAll.java#brokerVIPChannel`). */
+  /** The address for sends to a broker: its VIP channel, if enabled (`common/MixAll.java#brokerVIPChannel`). */
   sendAddress(address: string): string {
     if (!this.config.vipChannelEnabled) return address
     const colon = address.lastIndexOf(':')
@@ -285,9 +290,9 @@ export class ClientInstance {
   }
 
   /**
-   * Tells all brokers who we are; see {@link HeartbeatService.toAll}.
+   * Sends a heartbeat to all brokers; see {@link HeartbeatService.toAll}.
    *
-   * @returns false when there was nobody to tell or nothing to say
+   * @returns false if there was no broker or no group
    */
   sendHeartbeatToAllBrokers(): Promise<boolean> {
     return this.#heartbeats.toAll()
@@ -298,12 +303,12 @@ export class ClientInstance {
     this.#rebalanceService.wakeup()
   }
 
-  /** Tells the brokers that a group is not here any more, and with the last that the inner producer's is not either. */
+  /** Unregisters a group from the brokers, and with the last one also the inner producer's group. */
   async #leave(group: ClientGroup, signal?: AbortSignal): Promise<void> {
     const last = this.#unused && this.#state === ServiceState.RUNNING
     const groups = last ? [group, { producerGroup: CLIENT_INNER_PRODUCER_GROUP }] : [group]
     await Promise.all(groups.map(each => this.#unregister(each, signal)))
-    // Somebody may have joined meanwhile.
+    // Another client may have joined meanwhile.
     await this.shutdownIfUnused()
   }
 
@@ -311,11 +316,11 @@ export class ClientInstance {
     const requests = this.routes
       .addresses(false)
       .map(address => this.brokerApi.unregisterClient(address, this.clientId, group, this.waitOptions(signal)))
-    // A broker that cannot be told finds out by itself when the connection ends.
+    // An unreachable broker notices when the connection closes.
     await Promise.allSettled(requests)
   }
 
-  /** Ends the instance when it has no member. */
+  /** Shuts the instance down if it has no members. */
   async shutdownIfUnused(): Promise<void> {
     if (this.#unused && !this.#ended) await this.#end(ServiceState.SHUTDOWN_ALREADY)
   }
@@ -325,7 +330,7 @@ export class ClientInstance {
     return this.#consumers.get(group)
   }
 
-  /** Tells every member of an event. */
+  /** Emits an event to every member. */
   emit(event: ClientEvent): void {
     const told = new Set(this.#admins)
     for (const member of [...this.#producers.values(), ...this.#consumers.values()]) {
@@ -355,7 +360,7 @@ export class ClientInstance {
     this.#state = ServiceState.RUNNING
   }
 
-  /** Leaves nothing behind, whatever there was. */
+  /** Releases all resources, in any state. */
   async #end(state: ServiceState): Promise<void> {
     this.#state = state
     this.#onEnd()
@@ -380,7 +385,7 @@ export class ClientInstance {
       void this.#heartbeats.toAll()
     })
     this.#tasks.every(FIRST_OFFSETS_MS, persistConsumerOffsetInterval, () => this.#persistAllConsumerOffsets())
-    // A name of our own making is nobody else's. Consumers detect duplicate ids at each rebalance.
+    // A generated name is unique. Consumers detect duplicate ids at each rebalance.
     if (this.config.instanceName !== 'DEFAULT') {
       const consequence = 'replies and transaction checks may reach the wrong one'
       const duplicateIds = new DuplicateIdDetector(this.clientId, consequence, this.report)
@@ -393,8 +398,8 @@ export class ClientInstance {
   }
 
   async #checkDuplicateIds(duplicateIds: DuplicateIdDetector): Promise<void> {
-    // All clients are in the inner producer's group, which makes that list long: it is asked for at the beginning only. A duplicate
-    // that comes later looks there itself.
+    // All clients are in the inner producer's group, so that list is long and is fetched only at first. A duplicate
+    // that starts later checks it itself.
     const isNew = this.#duplicateIdChecks++ < FULL_DUPLICATE_ID_CHECKS
     const own = [...this.#producers.keys()].find(name => name !== CLIENT_INNER_PRODUCER_GROUP)
     const group = isNew ? CLIENT_INNER_PRODUCER_GROUP : own
@@ -403,7 +408,7 @@ export class ClientInstance {
     try {
       duplicateIds.check(group, await this.brokerApi.getProducerIdList(address, group, this.waitOptions()))
     } catch {
-      // A broker that does not tell, or not us, is no fault: nothing depends on it.
+      // A failed or refused request is ignored: nothing depends on it.
     }
   }
 
@@ -441,7 +446,7 @@ export class ClientInstance {
         this.rebalanceImmediately()
         for (const consumer of this.#consumers.values()) consumer.reconnected?.()
       },
-      // At the first, second, fourth, eighth ... attempt: it may be gone, or be elsewhere by now.
+      // At the first, second, fourth, eighth ... attempt: the broker may have been removed or moved.
       unreachable: tries => {
         if ((tries & (tries - 1)) === 0) void this.#topicRoutes.refreshAll()
       }

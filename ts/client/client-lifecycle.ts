@@ -6,19 +6,19 @@ import type { StatusOptions } from './client-status.js'
 import { ClientStatus } from './client-status.js'
 import { ServiceState, notRunning, notStartable } from './service-state.js'
 
-/** What a kind of client does at each step of its lifecycle; each is called once at most, in this order. */
+/** The lifecycle steps of a kind of client. Each is called at most once, in this order. */
 export interface LifecycleSteps {
-  /** Enters its client instance ({@link ClientLifecycle.enter}). Leaves nothing behind when it fails. */
+  /** Registers with its client instance ({@link ClientLifecycle.enter}). Cleans up on failure. */
   open(signal: AbortSignal | undefined): Promise<void>
-  /** Does what has to be done before the client is of use. When it fails, or the signal fires, the client is closed. */
+  /** Finishes initialization. If it fails, or the signal fires, the client is closed. */
   prepare(signal: AbortSignal | undefined): Promise<void>
-  /** Ends all that it does and leaves the client instance. The signal ends the waits in it, not the rest. */
+  /** Stops all work and leaves the client instance. The signal aborts only the waits. */
   close(signal: AbortSignal | undefined): Promise<void>
 }
 
-/** The lifecycle of a producer or consumer: it is started once, and shut down once, whoever asks for it and when. */
+/** The lifecycle of a producer or consumer: it is started once, and shut down once, even with concurrent calls. */
 export class ClientLifecycle {
-  /** What happens to the client; its readers' loops end with it, and after a start that failed. */
+  /** The client's events. Its iterators end at shutdown, and after a failed start. */
   readonly status: ClientStatus
   readonly #what: string
   readonly #steps: LifecycleSteps
@@ -33,12 +33,12 @@ export class ClientLifecycle {
     this.#steps = steps
   }
 
-  /** Where it is. */
+  /** The current state. */
   get state(): ServiceState {
     return this.#state
   }
 
-  /** The error for who calls what needs a running client. */
+  /** The error for a call that needs a running client. */
   notRunning(): ClientStateError {
     return notRunning(this.#what, this.#state)
   }
@@ -51,7 +51,7 @@ export class ClientLifecycle {
   /**
    * Starts the client.
    *
-   * @param given a signal that gives the start up
+   * @param given a signal that aborts the start
    * @throws ClientStateError when it was started before, AbortedError, and what {@link LifecycleSteps} throw
    */
   async start(given: AbortSignal | undefined): Promise<void> {
@@ -63,9 +63,10 @@ export class ClientLifecycle {
   }
 
   /**
-   * Registers the client with its instance and starts that, as a part of {@link LifecycleSteps.open}. Leaves nothing behind when it fails.
+   * Registers the client with its instance and starts the instance, as part of {@link LifecycleSteps.open}. Cleans up
+   * on failure.
    *
-   * @param registered false when the group is taken there; the client may be started again then
+   * @param registered false if the group is already registered there; the client can then be started again
    */
   async enter(
     instance: ClientInstance,
@@ -90,9 +91,9 @@ export class ClientLifecycle {
   }
 
   /**
-   * Shuts the client down; one that is starting when its start has ended. Does nothing while it does not run.
+   * Shuts the client down, after any start in progress. Does nothing if it is not running.
    *
-   * @param given a signal that ends the waits in it
+   * @param given a signal that aborts the waits
    */
   async shutdown(given: AbortSignal | undefined): Promise<void> {
     const signal = checkedSignal(given)

@@ -11,7 +11,7 @@ export class ClientRegistry {
   readonly #instances = new Map<string, ClientInstance>()
   readonly #createRemoting: (config: ClientConfig) => Remoting
 
-  /** @param createRemoting makes the connections of a new instance */
+  /** @param createRemoting creates the connections of a new instance */
   constructor(createRemoting: (config: ClientConfig) => Remoting) {
     this.#createRemoting = createRemoting
   }
@@ -24,8 +24,8 @@ export class ClientRegistry {
   /**
    * The instance for these options.
    *
-   * @param ownInstance whether the instance name `DEFAULT` stands for a name of its own
-   * @throws ConfigError when the instance there has its name servers from elsewhere, or other TLS settings or credentials
+   * @param ownInstance whether the instance name `DEFAULT` is replaced with a unique name
+   * @throws ConfigError if the existing instance has a different name server source, TLS settings or credentials
    */
   getOrCreate(config: ClientConfig, ownInstance: boolean): ClientInstance {
     const clientId = buildClientId(config, ownInstance)
@@ -49,7 +49,7 @@ export class ClientRegistry {
       source,
       () => this.#createRemoting(config),
       () => {
-        // After a failed start another may have its place already.
+        // After a failed start, another instance may already have replaced it.
         if (this.#instances.get(clientId) === instance) this.#instances.delete(clientId)
       }
     )
@@ -62,7 +62,7 @@ function describeSource({ description, identity }: NameServerSource): string {
   return typeof identity === 'string' && !description.includes(identity) ? `${description} (${identity})` : description
 }
 
-/** Clients that share connections cannot connect, or sign, differently. */
+/** Clients that share connections must have the same connection and signing settings. */
 function checkSame<T extends { equals(other: T): boolean }>(
   clientId: string,
   option: string,

@@ -10,7 +10,7 @@ import { receiveTransactionCheck } from './transaction-check.js'
 /** How Java names the version this client reports in its requests (`common/MQVersion.java`). */
 const CLIENT_VERSION = 'V5_5_0'
 
-/** Answers what brokers, and our name server, ask of a client (`impl/ClientRemotingProcessor.java`). */
+/** Handles requests from brokers and from our name server (`impl/ClientRemotingProcessor.java`). */
 export class ClientRemotingProcessor {
   readonly #instance: ClientInstance
 
@@ -19,7 +19,7 @@ export class ClientRemotingProcessor {
   }
 
   /**
-   * Answers one request; undefined for codes that are not known here, which the broker is told.
+   * Handles one request. Returns undefined for an unknown code, which the broker gets as unsupported.
    *
    * @throws what a consumer throws; the broker gets it as SYSTEM_ERROR
    */
@@ -48,7 +48,7 @@ export class ClientRemotingProcessor {
     }
   }
 
-  /** Oneway: what fails is reported here, the broker does not wait. */
+  /** One-way: the broker does not wait, so failures are reported here. */
   async #resetOffset(address: string, { extFields, body }: RemotingCommand): Promise<RemotingResponse> {
     const { topic = '', group = '' } = extFields
     try {
@@ -60,7 +60,7 @@ export class ClientRemotingProcessor {
     return { code: ResponseCode.SUCCESS }
   }
 
-  /** A group that is not here has no offsets, as in Java. */
+  /** An unknown group has no offsets, as in Java. */
   #consumerStatus({ extFields }: RemotingCommand): RemotingResponse {
     const { topic = '', group = '' } = extFields
     const offsets = this.#instance.selectConsumer(group)?.offsetsOf(topic) ?? []
@@ -87,7 +87,7 @@ export class ClientRemotingProcessor {
   }
 }
 
-/** The offsets of a `ResetOffsetBody`. @throws ProtocolError when it has no table of them; one may be empty */
+/** The offsets of a `ResetOffsetBody`. @throws ProtocolError if it has no offset table; an empty one is valid */
 function readOffsets(body: string): QueueOffset[] {
   const offsets = parseOffsetTable(body)
   if (offsets !== undefined) return offsets.map(([mq, offset]) => ({ mq, offset }))
@@ -101,7 +101,10 @@ function noSuchGroup(group: string): RemotingResponse {
   return { code: ResponseCode.SYSTEM_ERROR, remark: `The Consumer Group <${group}> not exist in this consumer` }
 }
 
-/** In the place of the stacks of Java's threads: JavaScript has one thread, and it is here; what it waits for says more. */
+/**
+ * Replaces Java's thread dump. JavaScript's only thread is running this code, so its active resources are more
+ * informative.
+ */
 function processSummary(): string {
   const counts = new Map<string, number>()
   for (const resource of process.getActiveResourcesInfo()) counts.set(resource, (counts.get(resource) ?? 0) + 1)

@@ -5,28 +5,29 @@ import { describeFault, guarded, warningReporter } from '../diagnostics.js'
 import type { Outage } from './outages.js'
 import { Outages } from './outages.js'
 
-/** Events kept for a reader that is slow. */
+/** The number of events buffered for a slow reader. */
 const MAX_EVENTS = 256
 
-/** One for the process: what several clients share would be printed by each of them otherwise. */
+/** One per process, so that clients that share a failure do not each print it. */
 const warn = warningReporter()
 
-/** Functions that hear of events, besides the loops over `status()`. */
+/** Event callbacks, in addition to the iterators of `status()`. */
 export interface StatusOptions {
   readonly onError: ErrorReporter | undefined
   readonly logger: Logger | undefined
 }
 
-/** An event that tells of no failure. */
+/** Any event other than a failure. */
 type Change = Exclude<ClientEvent, { type: 'fault' }>
 
 /**
- * What happens to one producer or consumer, for whoever wants to know: `status()` gives all events to any number of
- * readers; the option `logger` is notified of all of them; the option `onError` of the faults. With neither, faults are
- * warnings of the process. Costs nothing while nothing happens.
+ * Distributes the events of one producer or consumer. `status()` delivers all events to any number of readers, the
+ * `logger` option gets all of them, and `onError` gets the faults. With neither option, faults become process warnings.
+ * It has no overhead while idle.
  *
- * What fails because a broker or a name server is gone would fill every log: loggers and warnings tell once that it is gone, and once
- * that it is back, with the number of failures; `onError` and `status()` have its first, second, fourth, eighth ... failure.
+ * Failures caused by an unreachable broker or name server would flood the logs. Loggers and warnings therefore report
+ * an outage once at its start, and once at its end with the number of failures. `onError` and `status()` get its first,
+ * second, fourth, eighth ... failure.
  */
 export class ClientStatus {
   readonly #options: StatusOptions
@@ -42,7 +43,7 @@ export class ClientStatus {
   readonly report: ErrorReporter = (error, doing, failed) =>
     this.emit({ type: 'fault', error, doing, ...(failed && { failed }) })
 
-  /** Reports an event. What `logger` or `onError` throws is the user's uncaught exception, and stops nothing here. */
+  /** Reports an event. An exception from `logger` or `onError` is rethrown as uncaught, and interrupts nothing here. */
   emit(event: ClientEvent): void {
     if (event.type === 'fault') {
       this.#fault(event)
@@ -70,7 +71,7 @@ export class ClientStatus {
     this.#push(event)
   }
 
-  /** Notes which peers are there. The outage that is over. */
+  /** Tracks which peers are reachable. Returns the outage that this event ends, if any. */
   #follow(event: Change, known: boolean): Outage | undefined {
     if (event.type === 'connect') return this.#outages.end(event.address)
     if (event.type === 'disconnect') this.#outages.begin(event.address, known)
@@ -97,7 +98,7 @@ export class ClientStatus {
     return stream
   }
 
-  /** Nothing happens any more: readers get what is left, and their loops end. */
+  /** Ends the iterators once they have read their buffered events. */
   end(): void {
     this.#ended = true
     for (const stream of this.#streams) stream.end()

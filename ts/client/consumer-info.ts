@@ -26,7 +26,10 @@ export interface ProcessQueueInfo {
   readonly lastConsumeTimestamp: number
 }
 
-/** How a consumer gets on with a topic (`remoting/protocol/body/ConsumeStatus.java`): milliseconds, messages a second. */
+/**
+ * A consumer's statistics for a topic (`remoting/protocol/body/ConsumeStatus.java`), in milliseconds and messages per
+ * second.
+ */
 export interface ConsumeStatus {
   readonly pullRT: number
   readonly pullTPS: number
@@ -37,13 +40,13 @@ export interface ConsumeStatus {
   readonly consumeFailedMsgs: number
 }
 
-/** What a consumer tells of itself (`remoting/protocol/body/ConsumerRunningInfo.java`). */
+/** The runtime state that a consumer reports (`remoting/protocol/body/ConsumerRunningInfo.java`). */
 export interface ConsumerRunningInfo {
-  /** Its options, as texts, besides what the instance adds. */
+  /** Its options as strings; the instance adds more. */
   readonly properties: Readonly<Record<string, string>>
   readonly consumeType: ConsumeType
   readonly consumeOrderly: boolean
-  /** Calls of the listener that may be in flight at once. */
+  /** The maximum number of concurrent listener calls. */
   readonly threadPoolCoreSize: number
   readonly startTimestampMs: number
   readonly subscriptions: readonly SubscriptionData[]
@@ -62,7 +65,7 @@ export const CM_RESULTS = [
   'CR_RETURN_NULL'
 ] as const
 
-/** How a message was consumed that a broker asked to have consumed (`remoting/protocol/body/CMResult.java`). */
+/** The result of consuming a message directly at a broker's request (`remoting/protocol/body/CMResult.java`). */
 export type CMResult = (typeof CM_RESULTS)[number]
 
 /** `remoting/protocol/body/ConsumeMessageDirectlyResult.java` */
@@ -78,7 +81,7 @@ export interface ConsumeMessageDirectlyResult {
 /**
  * The body of the response to 307 (`impl/factory/MQClientInstance.java#consumerRunningInfo`).
  *
- * @param jstack what stands in for Java's stacks of threads, if that was asked for
+ * @param jstack the substitute for Java's thread dump, if requested
  */
 export function encodeConsumerRunningInfo(
   info: ConsumerRunningInfo,

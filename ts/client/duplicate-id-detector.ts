@@ -2,13 +2,13 @@ import type { ErrorReporter } from '../diagnostics.js'
 import { ConfigError } from '../errors.js'
 import { timers } from '../timers.js'
 
-/** A connection that broke may be in the list until its broker notices; what is there longer than this lives. */
+/** A broken connection stays listed until its broker notices; an entry that lasts longer than this is live. */
 const VALID_MS = 60_000
 
 /**
- * Notices that another process calls itself by our client id. Brokers list the members of a group by connection
- * (`broker/client/ConsumerGroupInfo.java#getAllClientId`, `broker/processor/AdminBrokerProcessor.java#getProducerConnectionList`),
- * so an id that two have is there twice.
+ * Detects another process that uses our client id. Brokers list the members of a group by connection
+ * (`broker/client/ConsumerGroupInfo.java#getAllClientId`,
+ * `broker/processor/AdminBrokerProcessor.java#getProducerConnectionList`), so a shared id is listed twice.
  */
 export class DuplicateIdDetector {
   readonly #clientId: string
@@ -17,14 +17,14 @@ export class DuplicateIdDetector {
   #sinceMs: number | undefined
   #reported = false
 
-  /** @param consequence what is wrong then, for the error text */
+  /** @param consequence the effect of a duplicate id, for the error text */
   constructor(clientId: string, consequence: string, report: ErrorReporter) {
     this.#clientId = clientId
     this.#consequence = consequence
     this.#report = report
   }
 
-  /** Looks at the members of a group, as a broker lists them. */
+  /** Checks a broker's member list of a group. */
   check(group: string, members: readonly string[]): void {
     if (members.indexOf(this.#clientId) === members.lastIndexOf(this.#clientId)) {
       this.#sinceMs = undefined

@@ -8,20 +8,20 @@ import type { WaitOptions } from './name-server-api.js'
 import type { RouteTable } from './route-table.js'
 import { timers } from '../timers.js'
 
-/** A broker whose connection broke gets another heartbeat after this long, and so on until it answers. */
+/** The heartbeat interval for a disconnected broker, until it responds. */
 const RECONNECT_INTERVAL_MS = 1_000
 /**
- * A broker that ends an idle connection is still there, so the first heartbeat comes after this. The pause doubles while
- * connections keep ending.
+ * A broker that closes an idle connection is still up, so the first heartbeat follows after this. The delay doubles
+ * while connections keep closing.
  */
 const FIRST_RECONNECT_MS = 5
 
-/** What heartbeats say, and where they go. */
+/** The contents and destinations of heartbeats. */
 export interface HeartbeatContext {
   readonly clientId: string
   readonly routes: RouteTable
   readonly brokerApi: BrokerApi
-  /** `useHeartbeatV2`: what brokers know already is not said again. */
+  /** `useHeartbeatV2`: omits subscriptions that a broker already has. */
   readonly v2: boolean
   readonly report: ErrorReporter
   /** Groups of producers. */
@@ -29,29 +29,31 @@ export interface HeartbeatContext {
   /** Groups of consumers. */
   consumers(): readonly ConsumerData[]
   waitOptions(): WaitOptions
-  /** False before the start and after the end: no heartbeat is sent then except by {@link HeartbeatService.toAll}. */
+  /**
+   * False before the start and after the shutdown: no heartbeat is sent then except by {@link HeartbeatService.toAll}.
+   */
   isRunning(): boolean
   emit(event: ClientEvent): void
-  /** A broker that had lost us knows us again. */
+  /** A broker has accepted a heartbeat after a lost connection. */
   reconnected(): void
-  /** A broker has not answered for so many seconds since its connection broke. */
+  /** A broker has failed this many heartbeats, about one per second, since its connection broke. */
   unreachable(tries: number): void
 }
 
 /**
- * Keeps brokers aware of who is here: all of them in rounds, a new one as soon as a route names it, one whose connection
- * broke until it answers again (`impl/factory/MQClientInstance.java#sendHeartbeatToAllBrokerWithLock`,
- * `#sendHeartbeatToBroker`). Java sends one when a channel becomes active (`ChannelEventListener#onChannelActive`); here it is
- * the heartbeat that makes the connection.
+ * Sends heartbeats: to all brokers periodically, to a new one as soon as a route lists it, and to a disconnected one
+ * until it responds (`impl/factory/MQClientInstance.java#sendHeartbeatToAllBrokerWithLock`, `#sendHeartbeatToBroker`).
+ * Java sends one when a channel becomes active (`ChannelEventListener#onChannelActive`); here the heartbeat opens the
+ * connection.
  */
 export class HeartbeatService {
   readonly #context: HeartbeatContext
-  /** Brokers that have answered on the connection there is. */
+  /** Brokers that have responded on their current connection. */
   readonly #connected = new Set<string>()
-  /** Those whose connection broke and how many heartbeats failed since. */
+  /** Disconnected brokers, with the number of failed heartbeats since. */
   readonly #lost = new Map<string, number>()
   readonly #reconnectTimers = new Set<NodeJS.Timeout>()
-  /** What a broker knows of us, by address, where it understands the second version. */
+  /** The data that each broker with heartbeat V2 already has, by address. */
   readonly #known = new Map<string, string>()
   #firstPauseMs = FIRST_RECONNECT_MS
   #lastLossMs = -Infinity
@@ -63,10 +65,10 @@ export class HeartbeatService {
   }
 
   /**
-   * Tells all brokers: masters only, and slaves too when there are consumers. Rounds do not overlap; each says what is true
-   * when it begins, and all who ask while one goes on share the next.
+   * Sends a heartbeat to all masters, and to slaves too if there are consumers. Rounds do not overlap. Each sends the
+   * state at its start, and calls during a round share the next one.
    *
-   * @returns false when there was nobody to tell or nothing to say
+   * @returns false if there was no broker or no group
    */
   toAll(): Promise<boolean> {
     if (this.#waitingRound === undefined) {
@@ -80,7 +82,7 @@ export class HeartbeatService {
     return this.#waitingRound
   }
 
-  /** A route has changed: brokers that have not heard of us do so now. */
+  /** Sends a heartbeat to brokers that are new after a route change. */
   toNew(): void {
     if (!this.#context.isRunning()) return
     for (const address of this.#wanted()) {
@@ -88,12 +90,15 @@ export class HeartbeatService {
     }
   }
 
-  /** A broker has become a master: what failed at the former one is retried as soon as this one knows the client. */
+  /**
+   * A broker has become a master: requests that failed at the former one are retried as soon as this one knows the
+   * client.
+   */
   async promoted(address: string): Promise<void> {
     if ((await this.#to(address)) && this.#context.isRunning()) this.#context.reconnected()
   }
 
-  /** A connection has ended: that broker has forgotten us. */
+  /** A connection has closed, so its broker has unregistered this client. */
   closed(address: string, reason: string): void {
     this.#known.delete(address)
     if (this.#connected.delete(address)) this.#context.emit({ type: 'disconnect', peer: 'broker', address, reason })
@@ -128,7 +133,7 @@ export class HeartbeatService {
     const { clientId, brokerApi, v2, emit, report, isRunning } = this.#context
     const consumers = this.#context.consumers()
     const groups = this.#context.producerGroups()
-    // Versions of subscriptions are no part of the fingerprint, but brokers must hear of them.
+    // Subscription versions are not part of the fingerprint, but brokers must receive them.
     const said = v2 ? JSON.stringify([groups, consumers]) : ''
     const known = v2 && this.#known.get(address) === said
     const body = encodeHeartbeat(clientId, groups, known ? consumers.map(withoutSubscriptions) : consumers, {
@@ -183,8 +188,8 @@ function withoutSubscriptions(data: ConsumerData): ConsumerData {
 }
 
 /**
- * A number that changes with what is said; brokers keep it and compare (`HeartbeatData.java#computeHeartbeatFingerprint`:
- * the hash of it all without client id and versions of subscriptions). Never 0, which means the first version.
+ * A hash of the heartbeat, which brokers store and compare (`HeartbeatData.java#computeHeartbeatFingerprint`:
+ * everything except the client id and subscription versions). Never 0, which means heartbeat V1.
  */
 function fingerprintOf(groups: readonly string[], consumers: readonly ConsumerData[]): number {
   const said = consumers.map(data => ({

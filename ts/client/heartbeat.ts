@@ -6,9 +6,9 @@ export const MessageModel = { CLUSTERING: 'CLUSTERING', BROADCASTING: 'BROADCAST
 /** One of {@link MessageModel}. */
 export type MessageModel = (typeof MessageModel)[keyof typeof MessageModel]
 
-/** Where a group begins in a queue it has no offset for (`common/consumer/ConsumeFromWhere.java`). */
+/** Where a group starts in a queue without a committed offset (`common/consumer/ConsumeFromWhere.java`). */
 export const ConsumeFromWhere = {
-  /** After the last message there is. */
+  /** At the end of the queue. */
   CONSUME_FROM_LAST_OFFSET: 'CONSUME_FROM_LAST_OFFSET',
   /** At the oldest message. */
   CONSUME_FROM_FIRST_OFFSET: 'CONSUME_FROM_FIRST_OFFSET',
@@ -18,7 +18,7 @@ export const ConsumeFromWhere = {
 /** One of {@link ConsumeFromWhere}. */
 export type ConsumeFromWhere = (typeof ConsumeFromWhere)[keyof typeof ConsumeFromWhere]
 
-/** What a group wants of a topic (`remoting/protocol/heartbeat/SubscriptionData.java`). */
+/** A group's subscription to a topic (`remoting/protocol/heartbeat/SubscriptionData.java`). */
 export interface SubscriptionData {
   readonly classFilterMode: boolean
   readonly topic: string
@@ -32,7 +32,7 @@ export interface SubscriptionData {
   readonly expressionType: 'TAG' | 'SQL92'
 }
 
-/** What a heartbeat says of one consumer group. */
+/** The heartbeat data of one consumer group. */
 export interface ConsumerData {
   readonly groupName: string
   readonly consumeType: ConsumeType
@@ -42,11 +42,11 @@ export interface ConsumerData {
   readonly unitMode: boolean
 }
 
-/** What the second version of the protocol adds to a heartbeat. */
+/** The fields that heartbeat V2 adds. */
 export interface HeartbeatV2 {
-  /** A number that stands for all of it; 0 for the first version. */
+  /** A hash of the heartbeat; 0 for V1. */
   readonly heartbeatFingerprint: number
-  /** Whether subscriptions are left out, because the broker has had them with this fingerprint. */
+  /** Whether subscriptions are omitted, because the broker already has them under this fingerprint. */
   readonly withoutSub: boolean
 }
 

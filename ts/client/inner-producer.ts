@@ -20,10 +20,10 @@ import {
   isReadable
 } from '../message/sys-flag.js'
 
-/** The group of it (`common/MixAll.java#CLIENT_INNER_PRODUCER_GROUP`). */
+/** The inner producer's group (`common/MixAll.java#CLIENT_INNER_PRODUCER_GROUP`). */
 export const CLIENT_INNER_PRODUCER_GROUP = 'CLIENT_INNER_PRODUCER'
 
-/** What Java's inner producer has by default (`client/producer/DefaultMQProducer.java`). */
+/** The defaults of Java's inner producer (`client/producer/DefaultMQProducer.java`). */
 const DEFAULT_TOPIC_QUEUE_NUMS = 4
 const SEND_TIMEOUT_MS = 3_000
 const ATTEMPTS = 3
@@ -37,12 +37,12 @@ const STORED: ReadonlySet<number> = new Set([
 ])
 
 /**
- * The producer each client instance has of its own (`impl/factory/MQClientInstance.java#defaultMQProducer`): its group is in
- * every heartbeat, and consumers send through it what a broker does not take back, and their trace records.
+ * The internal producer of each client instance (`impl/factory/MQClientInstance.java#defaultMQProducer`): its group is
+ * in every heartbeat, and consumers use it for retry copies that a broker refuses to send back, and for trace records.
  */
 export class InnerProducer implements ProducerInner {
   readonly #instance: ClientInstance
-  /** Of the topics it sends to, while sends to them succeed. */
+  /** The publish info of its topics, cached while sends succeed. */
   readonly #topics = new Map<string, TopicPublishInfo>()
 
   constructor(instance: ClientInstance) {
@@ -62,10 +62,11 @@ export class InnerProducer implements ProducerInner {
   }
 
   /**
-   * Sends a message, trying up to three queues (`impl/producer/DefaultMQProducerImpl.java#sendDefaultImpl`). Where nobody is there
-   * it waits, as every producer does.
+   * Sends a message, trying up to three queues (`impl/producer/DefaultMQProducerImpl.java#sendDefaultImpl`). Like any
+   * producer, it waits while no broker is reachable.
    *
-   * @param maxReconsumeTimes after so many deliveries the broker puts it into the dead letter queue; undefined for the group's limit
+   * @param maxReconsumeTimes after this many deliveries the broker puts it into the dead letter queue; undefined for
+   * the group's limit
    * @param orderingKey keeps all attempts to the queue of this key
    * @returns the `offsetMsgId` of the stored message
    * @throws the failure of the last attempt; RouteError when the topic has no queue

@@ -38,7 +38,7 @@ export interface MasterWatchContext {
   isUsed(brokerName: string): boolean
   /** A master was elected; {@link MasterWatch.correct} puts it into routes from now on. */
   elected(brokerName: string): void
-  /** A name server has another master than the routes. */
+  /** A name server has a different master from the routes. */
   outdated(): void
 }
 

@@ -18,30 +18,30 @@ import { parseTopicRouteData } from '../route/topic-route-data.js'
 import type { NameServers } from './name-servers.js'
 import type { Remoting } from './remoting.js'
 
-/** How long to wait, and who may end the wait. */
+/** A timeout and an abort signal. */
 export interface WaitOptions {
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
 }
 
-/** An answer, and who gave it. */
+/** A response, and the server that sent it. */
 interface Answered {
   readonly address: string
   readonly response: RemotingCommand
 }
 
 /**
- * Requests to name servers. One server is asked until it cannot be reached, or turns out to be a broker, then the next of the
- * list; the time there is is shared among those that are left, so that one that hangs does not cost it all, and the send that
- * waits for the answer.
+ * Requests to name servers. One server is used until it is unreachable or turns out to be a broker, then the next in
+ * the list. The timeout is divided among the remaining servers, so that one that hangs does not use it up and fail the
+ * waiting send.
  */
 export class NameServerApi {
-  /** The servers, and which of them is asked. */
+  /** The servers, and the one in use. */
   readonly nameServers: NameServers
   readonly #remoting: Remoting
   readonly #onAnswer: (address: string) => void
 
-  /** @param onAnswer told which server has answered */
+  /** @param onAnswer called with the address of the server that responded */
   constructor(remoting: Remoting, nameServers: NameServers, onAnswer: (address: string) => void = () => undefined) {
     this.#remoting = remoting
     this.nameServers = nameServers
@@ -51,13 +51,14 @@ export class NameServerApi {
   /**
    * The route of a topic; undefined when the name server does not know the topic.
    *
-   * @throws RouteError when no name server answers, or one refuses access
-   * @throws BrokerError when one answers with another error
-   * @throws ProtocolError when the route one gives cannot be read
+   * @throws RouteError when no name server responds, or one refuses access
+   * @throws BrokerError when one responds with another error
+   * @throws ProtocolError if the route is malformed
    */
   async getTopicRoute(topic: string, options: WaitOptions): Promise<TopicRouteData | undefined> {
     const code = RequestCode.GET_ROUTEINFO_BY_TOPIC
-    // Ours tells when a topic that it does not know appears (`TopicRouteService.appeared`); Apache's passes over the field.
+    // Our name server sends a notification when an unknown topic appears (`TopicRouteService.appeared`); Apache's
+    // ignores the field.
     const { address, response } = await this.#invoke(code, { topic, tellWhenKnown: 'true' }, options)
     if (response.code === ResponseCode.TOPIC_NOT_EXIST) return undefined
     if (response.code === ResponseCode.SUCCESS) return readRoute(topic, address, response.body)
@@ -70,10 +71,10 @@ export class NameServerApi {
     )
   }
 
-  /** That no server answered when all were asked last; undefined when one did. */
+  /** Set if no server responded in the last round. */
   #outage: RouteError | undefined
 
-  /** Whether no broker is registered; false when the name server does not say. Never rejects. */
+  /** Whether no broker is registered; false when the name server gives no result. Never rejects. */
   async knowsNoBroker(options: WaitOptions): Promise<boolean> {
     try {
       const { response } = await this.#invoke(RequestCode.GET_BROKER_CLUSTER_INFO, {}, options)
@@ -84,12 +85,12 @@ export class NameServerApi {
     }
   }
 
-  /** That no server answers, with the reasons; undefined when the last one that was asked did. */
+  /** The error, with its causes, while no server responds; undefined if the last one queried did. */
   get outage(): RouteError | undefined {
     return this.#outage
   }
 
-  /** Which answer somebody waits for, and what to do about it: for an error when the time is over before it came. */
+  /** Describes the pending request and a remedy, for the message of a timeout error. */
   get awaited(): string {
     if (this.#outage !== undefined) return this.#outage.message
     const { addresses, chosen } = this.nameServers
@@ -98,9 +99,9 @@ export class NameServerApi {
   }
 
   /**
-   * Any request that one server can answer for all.
+   * Sends a request that any one server can serve.
    *
-   * @throws RouteError when no name server answers, BrokerError for every answer that is no success
+   * @throws RouteError when no name server responds, BrokerError for any unsuccessful response
    */
   async invoke(code: number, extFields: Record<string, string>, options: WaitOptions): Promise<RemotingCommand> {
     const { address, response } = await this.#invoke(code, extFields, options)
@@ -114,7 +115,7 @@ export class NameServerApi {
     return (await this.#remoting.invoke(address, request, options)).code !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED
   }
 
-  /** Asks one server after the other; when none answers, those the source knows by then and was not asked. */
+  /** Tries each server in turn. If none responds, refreshes the list and tries any new ones. */
   async #invoke(code: number, extFields: Record<string, string>, options: WaitOptions): Promise<Answered> {
     const failures = new Map<string, Error>()
     const answered = await this.#ask(code, extFields, options, failures)
@@ -183,7 +184,7 @@ export class NameServerApi {
   }
 }
 
-/** A server that does not know the request for a route is not a name server. */
+/** A server that does not support route requests is not a name server. */
 function reasonOf(error: Error): string {
   return error instanceof BrokerError
     ? 'this is a broker, not a name server; give the address of the name server that it registers with, which is ' +

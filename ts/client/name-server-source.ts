@@ -6,30 +6,30 @@ import { ClientErrorCode, ConfigError, RouteError, quoted, toError } from '../er
 import { isError } from '../realm.js'
 import { timers } from '../timers.js'
 
-/** What the option namesrvAddr may be. */
+/** A list of name servers for the `namesrvAddr` option. */
 export type NameServerList = string | readonly string[]
-/** Gives the name servers each time it is asked, within 10 s; `;` separates several in one text. */
+/** Returns the name servers on each call, within 10 s. A string may list several, separated by `;`. */
 export type NameServerFunction = () => NameServerList | Promise<NameServerList>
 
-/** Time allowed for the HTTP address server (`common/namesrv/DefaultTopAddressing.java#fetchNSAddr`). */
+/** The timeout of the HTTP address server (`common/namesrv/DefaultTopAddressing.java#fetchNSAddr`). */
 const HTTP_TIMEOUT_MS = 3_000
-/** Time allowed for a function of the user's, which may ask a registry. */
+/** The timeout of a user function, which may query a registry. */
 const FUNCTION_TIMEOUT_MS = 10_000
-/** Time allowed for a lookup of names; what is slower is left to the connection that needs the name. */
+/** The timeout of a DNS lookup; a slower name is left for the connection to resolve. */
 const LOOKUP_TIMEOUT_MS = 3_000
 
 /** Where a client gets its name servers from. */
 export interface NameServerSource {
-  /** What it is, for errors. */
+  /** A description for error messages. */
   readonly description: string
-  /** Equal for sources that give the same servers. */
+  /** Equal for sources that return the same servers. */
   readonly identity: unknown
-  /** Whether a later answer may be another one. */
+  /** Whether a later result may differ. */
   readonly mayChange: boolean
   /**
    * The name servers, `host:port`.
    *
-   * @throws RouteError, saying where it looked, when there are none
+   * @throws RouteError that names the source, if there are none
    */
   fetch(): Promise<readonly string[]>
 }
@@ -37,21 +37,21 @@ export interface NameServerSource {
 /** Finds all addresses of a host name. */
 export type Lookup = (host: string) => Promise<readonly string[]>
 
-/** Asks the resolver of the system, in its order. */
+/** Uses the system resolver, and keeps its order. */
 export async function systemLookup(host: string): Promise<readonly string[]> {
   return (await lookup(host, { all: true })).map(found => found.address)
 }
 
-/** Finds nothing: names stay names, as certificates have them. For clients that connect with TLS. */
+/** Leaves the name unresolved, so that it matches the certificate. For TLS clients. */
 export async function keepName(host: string): Promise<readonly string[]> {
   return [host]
 }
 
 /**
- * Checks a list of name servers. A text may hold several, with `;` between them; of an endpoint (`http://host:port`) the
- * last part counts (`common/utils/NameServerAddressUtils.java#getNameSrvAddrFromNamesrvEndpoint`).
+ * Validates a list of name servers. A string may hold several, separated by `;`. For an endpoint (`http://host:port`)
+ * the last part is used (`common/utils/NameServerAddressUtils.java#getNameSrvAddrFromNamesrvEndpoint`).
  *
- * @param what whose list it is, for the error text
+ * @param what the origin of the list, for the error text
  * @throws ConfigError when it names none, or one that is not `host:port`
  */
 export function parseNameServerList(what: string, given: NameServerList): readonly string[] {
@@ -63,7 +63,7 @@ export function parseNameServerList(what: string, given: NameServerList): readon
   const addresses = parts.map(part => part.trim().replace(/^\w+:\/\/(?:.*\/)?/, '')).filter(part => part !== '')
   for (const address of addresses) {
     if (!/^(?:\[[0-9a-fA-F:.]+\]|[^:@\s]+):\d{1,5}$/.test(address)) {
-      // A password in a URL may have separators in it: then no part of the text can be told.
+      // A password in a URL may contain separators, so no fragment of such a string is safe to print.
       const part = typeof given === 'string' && given.includes('@') ? given : address
       throw new ConfigError(`${what} must name servers as host:port, not ${quoted(part)}`)
     }
@@ -72,7 +72,7 @@ export function parseNameServerList(what: string, given: NameServerList): readon
   return addresses
 }
 
-/** Name servers that were listed. A name that stands for several addresses means all of them, now and whenever asked. */
+/** A fixed list of name servers. A host name expands to all its addresses, on every fetch. */
 export class ListedNameServers implements NameServerSource {
   readonly description: string
   readonly identity: string
@@ -93,7 +93,7 @@ export class ListedNameServers implements NameServerSource {
   }
 }
 
-/** Name servers that a function of the user's knows. */
+/** Name servers returned by a user function. */
 export class ComputedNameServers implements NameServerSource {
   readonly description = 'the function namesrvAddr'
   readonly identity: NameServerFunction
@@ -120,8 +120,8 @@ export class ComputedNameServers implements NameServerSource {
 }
 
 /**
- * The HTTP address server, which a client asks that was told no name server
- * (`common/namesrv/DefaultTopAddressing.java`, `common/MixAll.java#getWSAddr`): the first line of its answer is the list.
+ * The HTTP address server, used when no name server is configured (`common/namesrv/DefaultTopAddressing.java`,
+ * `common/MixAll.java#getWSAddr`): the first line of its response is the list.
  */
 export class HttpNameServers implements NameServerSource {
   readonly description: string
@@ -133,7 +133,7 @@ export class HttpNameServers implements NameServerSource {
 
   /**
    * @param domain its name; port 8080 unless it has one
-   * @param logger told who is asked, once: nobody may know of a server that is a default
+   * @param logger logs the server once, because users may not know about the default
    */
   constructor(
     domain: string,
@@ -191,8 +191,8 @@ function hostOf(address: string): string {
 }
 
 /**
- * Puts all addresses in the place of a name that has several. A name that has one, or that cannot be resolved, stays: the
- * connection resolves it again each time it is made, and says what is wrong with it.
+ * Expands a name with several addresses into all of them. A name with one address, or none, is kept: each connection
+ * attempt resolves it again, and reports any failure.
  */
 async function resolveAll(addresses: readonly string[], lookupHost: Lookup): Promise<readonly string[]> {
   const resolved = await Promise.all(addresses.map(address => resolve(address, lookupHost)))
@@ -212,7 +212,7 @@ async function resolve(address: string, lookupHost: Lookup): Promise<readonly st
   return [...new Set(found)].map(ip => (ip.includes(':') ? `[${ip}]${port}` : ip + port))
 }
 
-/** What the promise gives, or, when it takes longer, what `late` gives or throws. */
+/** The promise's result or, after the timeout, the outcome of `late`. */
 async function inTime<T>(promise: Promise<T>, timeoutMs: number, late: () => T): Promise<T> {
   let timer: NodeJS.Timeout | undefined
   const tooSlow = new Promise<void>(fire => (timer = timers.setTimeout(fire, timeoutMs))).then(late)

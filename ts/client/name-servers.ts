@@ -1,9 +1,9 @@
 import type { NameServerSource } from './name-server-source.js'
 
-/** How soon after a question to the source the next is worth while, when no name server answers. */
+/** The minimum interval between refreshes of the list while no name server responds. */
 const RETRY_MS = 1_000
 
-/** The name servers a client knows at the moment, and which of them it asks. */
+/** A client's current name servers, and the one in use. */
 export class NameServers {
   readonly source: NameServerSource
   readonly #onChange: (addresses: readonly string[], before: readonly string[]) => void
@@ -13,7 +13,7 @@ export class NameServers {
   #refreshing: Promise<boolean> | undefined
   #askedMs = -Infinity
 
-  /** @param onChange told of each list after the first */
+  /** @param onChange called with each list after the first */
   constructor(
     source: NameServerSource,
     onChange: (addresses: readonly string[], before: readonly string[]) => void = () => undefined
@@ -27,25 +27,25 @@ export class NameServers {
     return this.#addresses
   }
 
-  /** The one that is asked; undefined before the first question, and when the last one asked has failed. */
+  /** The server in use; undefined before the first request, and after it has failed. */
   get chosen(): string | undefined {
     return this.#chosen
   }
 
   /**
-   * Asks the source for the list. A list that is another one holds from the next request on; the server that was chosen
-   * stays chosen if it is in the new list too (`remoting/netty/NettyRemotingClient.java#updateNameServerAddressList`).
-   * Requests in flight to a server that is not in it any more end there, and its connection with them.
+   * Refreshes the list from its source. A changed list applies from the next request; the chosen server stays chosen if
+   * it is still listed (`remoting/netty/NettyRemotingClient.java#updateNameServerAddressList`). Requests in flight to a
+   * removed server complete, and then its connection closes.
    *
    * @returns whether the list has changed
-   * @throws RouteError, ConfigError when the source gives none; the list stays as it is
+   * @throws RouteError, ConfigError when the source returns none; the list is then unchanged
    */
   refresh(): Promise<boolean> {
     this.#refreshing ??= this.#refresh().finally(() => (this.#refreshing = undefined))
     return this.#refreshing
   }
 
-  /** For when no server answers: asks the source if its answer may be another by now; never rejects. */
+  /** Called when no server responds: refreshes the list if it may have changed. Never rejects. */
   async refreshAfterFailure(): Promise<boolean> {
     if (!this.source.mayChange) return false
     if (this.#refreshing === undefined && Date.now() - this.#askedMs < RETRY_MS) return false
@@ -53,7 +53,7 @@ export class NameServers {
   }
 
   /**
-   * The server to ask: the one that was asked before, until it fails, then the next of the list
+   * The server to use: the current one until it fails, then the next in the list
    * (`remoting/netty/NettyRemotingClient.java#getAndCreateNameserverChannelAsync`).
    */
   choose(): string | undefined {
@@ -69,7 +69,7 @@ export class NameServers {
     if (this.#addresses.includes(address)) this.#chosen = address
   }
 
-  /** This server could not be asked: the next is chosen, unless that has happened already. */
+  /** Marks a server as failed, so that the next is chosen, unless that has already happened. */
   failed(address: string): void {
     if (this.#chosen === address) this.#chosen = undefined
   }

@@ -14,8 +14,8 @@ const PREFIXES = [RETRY_PREFIX, DEAD_LETTER_PREFIX]
 const SYSTEM_GROUP_PREFIX = 'CID_RMQ_SYS_'
 
 /**
- * The name on the wire. System topics and groups belong to no namespace, what has the namespace already keeps it, and that
- * of a retry or dead-letter topic stands behind its prefix (`#wrapNamespace`).
+ * The name on the wire. System topics and groups have no namespace. An existing namespace is not added twice, and in a
+ * retry or dead-letter topic it follows the prefix (`#wrapNamespace`).
  */
 export function wrapNamespace(namespace: string | undefined, name: string): string {
   if (namespace === undefined) return name
@@ -25,7 +25,7 @@ export function wrapNamespace(namespace: string | undefined, name: string): stri
   return prefix + namespace + SEPARATOR + plain
 }
 
-/** The name for the user; a name of another namespace, or of none, stays as it is (`#withoutNamespace`). */
+/** The name for the user; a name of another namespace, or of none, is unchanged (`#withoutNamespace`). */
 export function withoutNamespace(namespace: string | undefined, name: string): string {
   if (namespace === undefined) return name
   const prefix = prefixOf(name)
@@ -34,20 +34,20 @@ export function withoutNamespace(namespace: string | undefined, name: string): s
   return prefix + plain.slice(namespace.length + SEPARATOR.length)
 }
 
-/** The queue as it is called on the wire (`client/ClientConfig.java#queueWithNamespace`). */
+/** The queue with its wire name (`client/ClientConfig.java#queueWithNamespace`). */
 export function queueWithNamespace(namespace: string | undefined, mq: MessageQueue): MessageQueue {
   const topic = wrapNamespace(namespace, mq.topic)
   return topic === mq.topic ? mq : new MessageQueue(topic, mq.brokerName, mq.queueId)
 }
 
-/** The queue for the user (`client/ClientConfig.java#queueWithNamespace` the other way round). */
+/** The queue without its namespace (the inverse of `client/ClientConfig.java#queueWithNamespace`). */
 export function queueWithoutNamespace(namespace: string | undefined, mq: MessageQueue): MessageQueue {
   const topic = withoutNamespace(namespace, mq.topic)
   return topic === mq.topic ? mq : new MessageQueue(topic, mq.brokerName, mq.queueId)
 }
 
 /**
- * The namespace that the endpoint of an instance has in its name: `MQ_INST_1_abc` of `http://MQ_INST_1_abc.region.example.com:80`
+ * The namespace in an instance's endpoint: `MQ_INST_1_abc` for `http://MQ_INST_1_abc.region.example.com:80`
  * (`common/utils/NameServerAddressUtils.java#parseInstanceIdFromEndpoint`); undefined for every other address.
  *
  * @param address `host:port`, or the whole endpoint

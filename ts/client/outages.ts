@@ -1,28 +1,28 @@
 import { BrokerError, ConnectionError, RouteError, SendError, TimeoutError } from '../errors.js'
 import { ResponseCode } from '../remoting/request-code.js'
 
-/** Outages remembered: some peers never come back. */
+/** The maximum number of tracked outages, since some peers never come back. */
 const MAX_OUTAGES = 256
-/** For so long after its return a broker may not have heard of all who ask it. */
+/** For this long after it returns, a broker may not have heartbeats from all its clients. */
 const RECOVERY_MS = 5_000
 
-/** The time in which a peer cannot be reached. */
+/** A period in which a peer is unreachable. */
 export interface Outage {
   readonly sinceMs: number
-  /** Whether the user was told that the connection has ended. */
+  /** Whether the disconnect was already reported. */
   readonly known: boolean
-  /** What has failed because of it. */
+  /** The number of failures that it caused. */
   failures: number
 }
 
 /**
- * Which brokers and name servers a client cannot reach, and what fails because of it: heartbeats, pulls, offsets and routes, of each
- * queue and topic, every second. That is one thing to tell, not hundreds.
+ * Tracks unreachable brokers and name servers, and the failures they cause: heartbeats, pulls, offsets and routes, for
+ * each queue and topic, every second. These are reported as one outage instead of hundreds of errors.
  */
 export class Outages {
   /** By `host:port`. */
   readonly #outages = new Map<string, Outage>()
-  /** Brokers that are in no route, by what errors say of them. */
+  /** Brokers that are in no route, keyed by error message. */
   readonly #unrouted = new Map<string, Outage>()
   #last: Outage | undefined
   #lastEndMs = -Infinity
@@ -32,12 +32,12 @@ export class Outages {
     begin(this.#outages, address, known)
   }
 
-  /** Routes have changed: who was missing in them may be there. */
+  /** Routes have changed, so missing brokers may be back. */
   routed(): void {
     this.#unrouted.clear()
   }
 
-  /** A peer answers. The outage that is over, if there was one. */
+  /** A peer has responded. Returns the outage that this ends, if any. */
   end(address: string): Outage | undefined {
     const outage = this.#outages.get(address)
     if (outage === undefined) return undefined
@@ -48,8 +48,8 @@ export class Outages {
   }
 
   /**
-   * Counts a failure. The outage that it comes from; undefined when it has other causes. Code of the user's may fail at peers of other
-   * clients, whose return is not heard of here: so an outage begins only with what names a peer of ours.
+   * Counts a failure. Returns the outage that caused it, or undefined. User code may fail on peers of other clients,
+   * whose recovery is not seen here, so only an error that names one of our peers starts an outage.
    */
   recordFailure(error: Error, doing: string): Outage | undefined {
     const outage = this.#outageOf(error, doing)
@@ -59,7 +59,7 @@ export class Outages {
 
   #outageOf(error: unknown, doing: string): Outage | undefined {
     if (error instanceof BrokerError) {
-      // A broker that is back knows no consumer before its heartbeat. Errors of pulls have the name of the broker.
+      // A restarted broker does not know a consumer until its heartbeat. Pull errors contain the broker's name.
       const forgotten = error.responseCode === ResponseCode.SUBSCRIPTION_NOT_EXIST
       const over = forgotten && Date.now() - this.#lastEndMs < RECOVERY_MS ? this.#last : undefined
       return this.#outages.get(error.brokerAddr) ?? over
@@ -69,7 +69,7 @@ export class Outages {
     if (failure instanceof RouteError) return failure.outage ? begin(this.#unrouted, failure.message, false) : undefined
     const address = addressOf(failure)
     if (address === undefined) return undefined
-    // One late response is no outage yet.
+    // A single late response is not an outage.
     const isGone = failure instanceof ConnectionError || (failure as TimeoutError).outage
     const isOurs = failure !== error || doing.endsWith(address)
     return this.#outages.get(address) ?? (isGone && isOurs ? begin(this.#outages, address, false) : undefined)
@@ -85,7 +85,7 @@ function begin(outages: Map<string, Outage>, peer: string, known: boolean): Outa
   return outage
 }
 
-/** The peer that did not take a request, or did not answer it. */
+/** The peer that did not accept or respond to a request. */
 function addressOf(error: unknown): string | undefined {
   if (error instanceof ConnectionError) return error.address
   return error instanceof TimeoutError ? /(\S+:\d+) within/.exec(error.message)?.[1] : undefined

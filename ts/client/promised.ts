@@ -1,8 +1,8 @@
 /**
- * What a function of the user's returns, in the first of two overloads; the second one takes `T | Promise<T>`.
+ * The return type of a user function in the first of two overloads; the second one takes `T | Promise<T>`.
  *
- * With the second alone an `async` function that returns one text would not compile: TypeScript takes that for any text
- * unless every member of the union has a `then`, as here. What is synchronous never fits this type, but finds its texts in
- * it and fits the second overload with them.
+ * With only the second, an `async` function that returns a string literal would not compile: TypeScript widens it to
+ * `string` unless every member of the union has a `then`, as here. A synchronous function never matches this type, but
+ * takes its literal types from it and then matches the second overload.
  */
 export type Promised<T> = Promise<T> | (Extract<T, string> & Promise<T>)

@@ -5,8 +5,8 @@ import { subscribeQueues } from '../route/topic-route-data.js'
 import type { ClientInstance } from './client-instance.js'
 
 /**
- * What brokers say of a queue, which has its name on the wire here. All reject with RouteError when no broker has it, with BrokerError,
- * ConnectionError, TimeoutError and AbortedError.
+ * Broker queries about a queue, given by its wire name. All reject with RouteError when no broker has it, with
+ * BrokerError, ConnectionError, TimeoutError and AbortedError.
  *
  * @packageDocumentation
  */
@@ -62,7 +62,7 @@ export function toTimestamp(time: Date | number): number {
   throw new InvalidArgumentError(`the time must be a Date or whole milliseconds, not ${quoted(time)}`)
 }
 
-/** @throws InvalidArgumentError for what is no queue */
+/** @throws InvalidArgumentError if the argument is not a queue */
 export function checkQueue(given: MessageQueue): MessageQueue {
   if (given instanceof MessageQueue) return given
   throw new InvalidArgumentError(

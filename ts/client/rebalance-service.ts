@@ -1,22 +1,22 @@
 import { timers } from '../timers.js'
 
-/** How often queues are shared out when nothing happens. */
+/** The rebalance interval when nothing changes. */
 const LONGEST_WAIT_MS = 20_000
 /**
- * When they are shared out again after a round that did not settle, or that something had called for; then the waits double.
- * Brokers may be set not to tell of changes, and one that was asked may have heard of a member later than the one that told.
+ * The delay after an incomplete or triggered round; it then doubles. Brokers may have change notifications disabled,
+ * and the queried broker may learn of a member later than the one that sent the notification.
  */
 const SHORTEST_WAIT_MS = 1_000
 /**
- * Two rounds are at least so far apart: twice as far while they follow each other so closely. The longest must be well below the
- * time that a member has to let its queues go (`consumer/queues/hand-over.ts`).
+ * The minimum gap between rounds, which doubles while they run back to back. The maximum must be well below the time
+ * that a member has to release its queues (`consumer/queues/hand-over.ts`).
  */
 const SHORTEST_REST_MS = 5
 const LONGEST_REST_MS = 160
 
 /**
- * Repeats a rebalance round: every 20 s, and at once after `wakeup()` (`impl/consumer/RebalanceService.java#run`). Java lets a
- * second pass between two rounds, so that a member hears too late of one that joins soon after it.
+ * Repeats a rebalance round: every 20 s, and at once after `wakeup()` (`impl/consumer/RebalanceService.java#run`). Java
+ * waits a second between rounds, so a member is late to notice another that joins soon after it.
  */
 export class RebalanceService {
   readonly #round: () => Promise<boolean>
@@ -28,12 +28,12 @@ export class RebalanceService {
   #restMs = SHORTEST_REST_MS
   #waitMs = LONGEST_WAIT_MS
 
-  /** @param round does one round, returns whether everything settled, and never rejects */
+  /** @param round runs one round, returns whether the assignment is complete, and never rejects */
   constructor(round: () => Promise<boolean>) {
     this.#round = round
   }
 
-  /** Begins to wait; from now on the process stays alive. */
+  /** Starts the timer, which keeps the process alive. */
   start(): void {
     if (!this.#stopped) return
     this.#stopped = false
@@ -41,7 +41,7 @@ export class RebalanceService {
     this.#wait(LONGEST_WAIT_MS)
   }
 
-  /** A round is wanted now; it comes at once, or a moment after the last. */
+  /** Triggers a round, immediately or shortly after the last one. */
   wakeup(): void {
     if (this.#stopped) return
     this.#waitMs = SHORTEST_WAIT_MS
@@ -52,7 +52,7 @@ export class RebalanceService {
     this.#waitForRest()
   }
 
-  /** No more rounds; settles when the one that is going on has ended. */
+  /** Stops rebalancing, and waits for the round in progress. */
   async stop(): Promise<void> {
     this.#stopped = true
     timers.clearTimeout(this.#timer)

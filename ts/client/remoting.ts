@@ -1,6 +1,6 @@
 import type { RemotingClient } from '../remoting/remoting-client.js'
 
-/** What clients need of a {@link RemotingClient}; tests put their own in its place. */
+/** What clients need of a {@link RemotingClient}; tests substitute their own. */
 export type Remoting = Pick<
   RemotingClient,
   | 'invoke'

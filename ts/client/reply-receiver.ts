@@ -13,11 +13,11 @@ export interface ReplyWaiter {
 
 /**
  * PUSH_REPLY_MESSAGE_TO_CLIENT (326): gives the reply to the request that waits for it
- * (`impl/ClientRemotingProcessor.java#receiveReplyMessage`). One that nobody waits for any more is dropped, and counts as
- * received all the same.
+ * (`impl/ClientRemotingProcessor.java#receiveReplyMessage`). A reply with no waiting request is dropped, but still
+ * acknowledged.
  *
  * @param waiting requests by correlation id
- * @throws ProtocolError, InvalidArgumentError when the request holds no message; the replier hears of it
+ * @throws ProtocolError, InvalidArgumentError when the request holds no message; the replier gets the error
  */
 export function receiveReply(waiting: ReadonlyMap<string, ReplyWaiter>, request: RemotingCommand): RemotingResponse {
   const reply = decodeReply(request, Date.now())
@@ -25,7 +25,7 @@ export function receiveReply(waiting: ReadonlyMap<string, ReplyWaiter>, request:
   return { code: 0 }
 }
 
-/** `remoting/protocol/header/ReplyMessageRequestHeader.java` with its body, as the record that a pull would have brought. */
+/** `remoting/protocol/header/ReplyMessageRequestHeader.java` with its body, as the record that a pull would return. */
 function decodeReply({ extFields, body }: RemotingCommand, nowMs: number): MessageExt {
   const { topic, properties = '', bname = '' } = extFields
   if (topic === undefined) throw new ProtocolError('a reply came without its topic')
@@ -54,7 +54,8 @@ function decodeReply({ extFields, body }: RemotingCommand, nowMs: number): Messa
   try {
     return view(sysFlag)
   } catch (error) {
-    // Go's client marks a large reply as compressed, names no method, and sends the plain body. Java takes it as it is.
+    // Go's client marks a large reply as compressed, names no algorithm, and sends the plain body. Java takes it as it
+    // is.
     if ((sysFlag & COMPRESSION_FLAGS) !== MessageSysFlag.COMPRESSED) throw error
     return view(sysFlag & ~COMPRESSION_FLAGS)
   }
@@ -65,7 +66,7 @@ function withArrival(properties: string, nowMs: number): string {
   return separated + encodeProperty(MessageConst.REPLY_MESSAGE_ARRIVE_TIME, String(nowMs))
 }
 
-/** `ip:port`; of an IPv6 address too Java writes no brackets. */
+/** `ip:port`; Java writes no brackets, even for IPv6. */
 function splitAddress(address = '0.0.0.0:0'): [host: string, port: number] {
   const colon = address.lastIndexOf(':')
   return [address.slice(0, colon), Number(address.slice(colon + 1))]

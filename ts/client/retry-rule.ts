@@ -1,14 +1,14 @@
 import type { RocketMQError } from '../errors.js'
 import { BrokerError, BusyError, ConnectionError, ProtocolError, RouteError, TimeoutError } from '../errors.js'
 
-/** How often those who send look whether a broker, or a route, that was gone is back: as long as there is time. */
+/** How often waiting sends check whether a broker or a route is back, until their timeout. */
 export const LOOK_AGAIN_MS = 100
 
-/** Answers of a broker after which another is tried (`client/producer/DefaultMQProducer.java#retryResponseCodes`). */
+/** Response codes after which another broker is tried (`client/producer/DefaultMQProducer.java#retryResponseCodes`). */
 export const RETRY_RESPONSE_CODES: ReadonlySet<number> = new Set([1, 2, 14, 16, 17, 204, 205, 1500])
 
 /**
- * Whether another attempt to send may do better. One with a callback is only repeated when the transport failed
+ * Whether a send is worth retrying. One with a callback is retried only after a transport failure
  * (`impl/producer/DefaultMQProducerImpl.java#sendDefaultImpl`, `impl/MQClientAPIImpl.java#onExceptionImpl`).
  */
 export function isRetryable(error: RocketMQError, responseCodes: ReadonlySet<number>, withCallback: boolean): boolean {

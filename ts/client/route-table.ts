@@ -33,7 +33,7 @@ export class RouteTable {
   }
 
   /**
-   * The broker that has a queue, with the name of its topic on the wire: the one in its name, unless it is a logical queue
+   * The broker that hosts a queue, given by its wire name: its `brokerName`, unless it is a logical queue
    * (`impl/factory/MQClientInstance.java#getBrokerNameFromMessageQueue`).
    */
   brokerNameOf(mq: MessageQueue): string {
@@ -47,7 +47,7 @@ export class RouteTable {
   }
 
   /**
-   * Address of a broker for reading: that with `brokerId`; for a slave that is absent the one with the next id; else any
+   * A broker address for reading: the one with `brokerId`, or the next id if that slave is absent, or else any
    * (`impl/factory/MQClientInstance.java#findBrokerAddressInSubscribe`).
    */
   findBroker(brokerName: string, brokerId: number): FoundBroker | undefined {

@@ -4,7 +4,7 @@ import { timers } from '../timers.js'
 export class ScheduledTasks {
   readonly #timers = new Set<NodeJS.Timeout>()
 
-  /** Does something `firstMs` from now and then every `intervalMs`. It must not throw. */
+  /** Runs a task after `firstMs` and then every `intervalMs`. It must not throw. */
   every(firstMs: number, intervalMs: number, task: () => void): void {
     const first = timers
       .setTimeout(() => {

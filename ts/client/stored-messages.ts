@@ -6,27 +6,28 @@ import { viewRecord } from '../message/view-record.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { ClientInstance } from './client-instance.js'
 
-/** Unique ids are looked for so far back (`impl/MQAdminImpl.java#queryMessageByUniqKey`). */
+/** How far back a lookup by unique id searches (`impl/MQAdminImpl.java#queryMessageByUniqKey`). */
 const UNIQUE_ID_DAYS = 3
 const MS_PER_DAY = 24 * 60 * 60 * 1_000
-/** What a broker may look at for one unique id: others may have the same hash. */
+/** The maximum number of index matches for one unique id, since hashes may collide. */
 const UNIQUE_ID_MATCHES = 32
-/** Where a search ends that has no end (Java's `Long.MAX_VALUE`, as far as a number goes). */
+/** The end of an unbounded search (Java's `Long.MAX_VALUE`, limited to a safe integer). */
 const FOREVER_MS = Number.MAX_SAFE_INTEGER
 
-/** Which messages are looked for. */
+/** A query by key. */
 export interface KeyQuery {
   readonly key: string
-  /** Most messages of each broker. */
+  /** The maximum number of messages from each broker. */
   readonly maxNum: number
-  /** Stored at or after this time, and before or at the other, ms since 1970. */
+  /** The inclusive range of store times, in epoch milliseconds. */
   readonly beginTimestamp: number
   readonly endTimestamp: number
 }
 
 /**
- * The message with this id, an offset id or a unique one; undefined when there is none (`client/consumer/DefaultMQPushConsumer.java#viewMessage`).
- * An offset id has an address in it: it is asked only when it is that of a broker of the topic.
+ * The message with this id, an offset id or a unique one; undefined when there is none
+ * (`client/consumer/DefaultMQPushConsumer.java#viewMessage`). The address in an offset id is contacted only if it
+ * belongs to a broker of the topic.
  *
  * @param topic its name on the wire
  * @throws RouteError when the topic is not known, BrokerError, ConnectionError, TimeoutError, AbortedError
@@ -60,7 +61,7 @@ export async function findMessage(
 }
 
 /**
- * Messages with this key among theirs, from all brokers of the topic, in the order in which they were stored; none when there are none
+ * Messages that have this key, from all brokers of the topic, in store order; possibly none
  * (`impl/MQAdminImpl.java#queryMessage`).
  *
  * @throws as {@link findMessage}
@@ -72,12 +73,12 @@ export async function findMessagesByKey(
   signal: AbortSignal | undefined
 ): Promise<MessageExt[]> {
   const found = await queryBrokers(instance, topic, query, false, signal)
-  // Brokers look for hashes, which others may share.
+  // Brokers match hashes, which may collide.
   const matching = found.filter(message => message.keys?.split(KEY_SEPARATOR).includes(query.key) === true)
   return matching.sort((a, b) => a.storeTimestamp - b.storeTimestamp)
 }
 
-/** Asks all brokers; a failure counts when none of them answers. */
+/** Queries all brokers; fails only if all of them fail. */
 async function queryBrokers(
   instance: ClientInstance,
   topic: string,
@@ -118,7 +119,7 @@ async function brokersOf(
   return brokers
 }
 
-/** The messages of an answer, one record behind the other. */
+/** The messages of a response, whose records are concatenated. */
 export function messagesIn(records: Buffer, brokerName: string): MessageExt[] {
   const messages: MessageExt[] = []
   for (let at = 0; at < records.length; at += records.readInt32BE(at)) {

@@ -5,7 +5,7 @@ import type { MasterWatch } from './master-watch.js'
 import type { NameServerApi, WaitOptions } from './name-server-api.js'
 import type { RouteTable } from './route-table.js'
 
-/** Whom routes are for, and who is told. */
+/** The clients that use routes, and the callbacks for changes. */
 export interface TopicRouteContext {
   readonly nameServerApi: NameServerApi
   readonly routes: RouteTable
@@ -13,13 +13,16 @@ export interface TopicRouteContext {
   waitOptions(): WaitOptions
   producers(): Iterable<ProducerInner>
   consumers(): Iterable<ConsumerInner>
-  /** A route is known now, or another one. */
+  /** A route was discovered or changed. */
   changed(topic: string, route: TopicRouteData): void
   /** A regular refresh failed. */
   failed(error: unknown, doing: string): void
 }
 
-/** Asks for routes and gives them to those who want them (`impl/factory/MQClientInstance.java#updateTopicRouteInfoFromNameServer`). */
+/**
+ * Fetches routes and passes them to the clients that need them
+ * (`impl/factory/MQClientInstance.java#updateTopicRouteInfoFromNameServer`).
+ */
 export class TopicRouteService {
   readonly #context: TopicRouteContext
   readonly #lookups = new Map<string, Promise<TopicRouteData | undefined>>()
@@ -39,13 +42,13 @@ export class TopicRouteService {
     return lookup
   }
 
-  /** Asks for all topics of all members; those that are being asked for are left to who asked. Never rejects. */
+  /** Refreshes the topics of all members, except those with a lookup in flight. Never rejects. */
   async refreshAll(): Promise<void> {
     const wanted = [...this.#wanted()].filter(topic => !this.#lookups.has(topic))
     await Promise.all(wanted.map(topic => this.#refresh(topic)))
   }
 
-  /** A name server knows a topic that it did not know when it was asked. Never rejects. */
+  /** A name server announced a previously unknown topic. Never rejects. */
   async appeared(topic: string): Promise<void> {
     if (this.#wanted().has(topic)) await this.#refresh(topic)
   }

@@ -5,9 +5,12 @@ import { MessageConst } from '../message/properties.js'
 import { viewRecord } from '../message/view-record.js'
 import type { RemotingCommand, RemotingResponse } from '../remoting/types.js'
 
-/** A broker asks how a transaction ended (`remoting/protocol/header/CheckTransactionStateRequestHeader.java`). */
+/**
+ * A broker's request for the outcome of a transaction
+ * (`remoting/protocol/header/CheckTransactionStateRequestHeader.java`).
+ */
 export interface TransactionCheck {
-  /** The broker that asks, `host:port`. */
+  /** The requesting broker, `host:port`. */
   readonly address: string
   /** The half message. */
   readonly message: MessageExt
@@ -18,13 +21,13 @@ export interface TransactionCheck {
   readonly bname: string | undefined
 }
 
-/** Looks after the checks of one producer group; returns at once. */
+/** Handles the checks of one producer group; returns immediately. */
 export type TransactionCheckHandler = (check: TransactionCheck) => void
 
 /**
  * CHECK_TRANSACTION_STATE (39): hands the check to the producer of the group that is named in the half message
- * (`impl/ClientRemotingProcessor.java#checkTransactionState`). The broker waits for no answer; it hears of the state by
- * END_TRANSACTION, or asks again.
+ * (`impl/ClientRemotingProcessor.java#checkTransactionState`). The broker expects no response; it gets the state
+ * through END_TRANSACTION, or checks again.
  *
  * @param handlers by producer group
  */
@@ -36,7 +39,7 @@ export function receiveTransactionCheck(
 ): RemotingResponse {
   try {
     const check = decodeCheck(address, request)
-    // A group that is not here (any more) is answered for by another of its members.
+    // If this client has no producer of the group, another member responds to a later check.
     handlers.get(check.message.getProperty(MessageConst.PRODUCER_GROUP) ?? '')?.(check)
   } catch (error) {
     report(toError(error), `the check of a transaction by ${address}`)

@@ -39,7 +39,7 @@ const SYSTEM_TOPICS: ReadonlySet<string> = new Set([
   'RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC'
 ])
 
-/** The last topics found good: the check is made for every message. */
+/** A cache of valid topics, because the check runs for every message. */
 const sendableTopics = new Set<string>()
 const MAX_REMEMBERED_TOPICS = 65_536
 let lastSendableTopic: string | undefined
@@ -92,7 +92,7 @@ export function checkNotSystemTopic(topic: string): void {
   }
 }
 
-/** @throws InvalidArgumentError when nobody may send to this topic */
+/** @throws InvalidArgumentError if sends to this topic are forbidden */
 export function checkSendTopic(topic: string): void {
   if (topic === lastSendableTopic) return
   if (!sendableTopics.has(topic)) {
