@@ -2,11 +2,11 @@ import Long from 'long'
 import { OffsetIdText } from './offset-id-text.js'
 import type { PulledBatch, RemotingCommand } from './types.js'
 
-/** "None" where a length, an index or a count stands. */
+/** The sentinel for an absent length, index or count. */
 const NONE = 0xffffffff
 const EMPTY = Buffer.alloc(0)
 
-/** Why a request ended without an answer; the numbers of `crates/node/src/completions.rs`. */
+/** Why a request ended without a response; the values match `crates/node/src/completions.rs`. */
 export const enum FailureKind {
   ConnectFailed = 0,
   ConnectionLost = 1,
@@ -17,7 +17,7 @@ export const enum FailureKind {
   Unsendable = 6
 }
 
-/** Where completions go, one call each. */
+/** Receives one call per completion. */
 export interface CompletionSink {
   sent(
     token: number,
@@ -37,7 +37,7 @@ export interface CompletionSink {
   closed(address: string, reason: string): void
 }
 
-/** Reads packed completions. The layout, little endian, is drawn in `crates/node/src/completions.rs`. */
+/** Reads packed completions. The layout, little endian, is documented in `crates/node/src/completions.rs`. */
 export class CompletionReader {
   readonly #sink: CompletionSink
   readonly #takeBody: (index: number) => Buffer | null
@@ -56,7 +56,7 @@ export class CompletionReader {
     this.#view = new DataView(buffer.buffer)
   }
 
-  /** Tells the sink of every record among the first `bytes`. */
+  /** Passes each record in the first `bytes` to the sink. */
   read(bytes: number): void {
     const view = this.#view
     for (let start = 0; start < bytes;) {

@@ -1,24 +1,24 @@
-/** Digits of an offset message id with an IPv4 address: all but the last eight are mostly those of the one before. */
+/** The length of an IPv4 offset message id. All but the last eight digits usually match the previous id. */
 const ID_BYTES = 32
 const HEAD_WORDS = 6
 const HEAD_BYTES = HEAD_WORDS * 4
 
-/** Reads the offset message ids of answers, which come one after the other from few brokers. */
+/** Decodes the offset message ids of responses, which mostly come from the same few brokers. */
 export class OffsetIdText {
   readonly #headWords = new Int32Array(HEAD_WORDS)
   #head = ''
 
   /**
-   * The id of one message, or those of several, as a text.
+   * The id of one message, or those of several, as a string.
    *
-   * @param view of the same bytes
+   * @param view a view of the same bytes
    */
   read(buffer: Buffer, view: DataView, start: number, end: number): string {
-    // Those of several, or with an IPv6 address.
+    // Several ids, or an IPv6 address.
     if (end - start !== ID_BYTES) return buffer.toString('latin1', start, end)
     if (!this.#hasHead(view, start)) this.#takeHead(buffer, view, start)
     const at = start + HEAD_BYTES
-    // Put together from bytes in a third of the time that a call for the text takes.
+    // Building the string from bytes takes a third of the time of `toString()`.
     return (
       this.#head +
       String.fromCharCode(

@@ -3,7 +3,7 @@ import { listenToAbort, stopListening } from '../abort-listeners.js'
 import { AbortedError, ProtocolError, type RocketMQError } from '../errors.js'
 import type { SendWaiter, PulledBatch, RemotingCommand } from './types.js'
 
-/** A call that waits for its end; exactly one of its methods is called, once. */
+/** A call in flight; exactly one of its methods is called, once. */
 export interface PendingCall extends SendWaiter {
   onPulled(batch: PulledBatch): void
 }
@@ -33,7 +33,7 @@ export class PendingPromise<T> implements PendingCall, AbortListener {
 
   onResponse(response: RemotingCommand): void {
     this.#end()
-    // `invoke` makes one of these for a command, `pull` for a batch, and each is answered in kind.
+    // `invoke` creates one for a command and `pull` for a batch, and each gets a response of that type.
     this.#resolve(response as T)
   }
 

@@ -40,11 +40,11 @@ const ACTIONS: Readonly<Record<string, readonly number[]>> = {
 }
 
 /**
- * What to do about an answer with code NO_PERMISSION (16), judged by the words of Apache's broker: those of ACL 2.0
- * (`auth/authentication/chain/DefaultAuthenticationHandler.java`, `auth/authorization/chain/AclAuthorizationHandler.java`) and of
- * ACL 1.0 (`acl/plain/PlainPermissionManager.java`).
+ * Advice for a response with code NO_PERMISSION (16), based on the remarks of Apache's broker: those of ACL 2.0
+ * (`auth/authentication/chain/DefaultAuthenticationHandler.java`,
+ * `auth/authorization/chain/AclAuthorizationHandler.java`) and of ACL 1.0 (`acl/plain/PlainPermissionManager.java`).
  *
- * @param accessKey whom the request was signed for; undefined when it was not signed
+ * @param accessKey the user that signed the request; undefined when it was not signed
  * @param requestCode of the refused request
  * @returns undefined when the refusal has nothing to do with credentials
  */

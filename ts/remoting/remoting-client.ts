@@ -38,17 +38,17 @@ import type {
 } from './types.js'
 import { timers } from '../timers.js'
 
-/** Answers a request that came from a broker; `undefined` says that the code is not known here. */
+/** Handles a request from a broker; `undefined` means that the code is unknown. */
 export type RequestHandler = (
   address: string,
   request: RemotingCommand
 ) => RemotingResponse | undefined | Promise<RemotingResponse | undefined>
 
-/** Response code for a request whose code is not known here. */
+/** Response code for an unknown request code. */
 const REQUEST_CODE_NOT_SUPPORTED = 3
 /** Response code for a handler that threw. */
 const SYSTEM_ERROR = 1
-/** Codes of answers to pulls that say where to go on; all others are errors (`MQClientAPIImpl.java#processPullResponse`). */
+/** Pull response codes that carry a next offset; all others are errors (`MQClientAPIImpl.java#processPullResponse`). */
 const PULL_RESULTS: ReadonlySet<number> = new Set([
   ResponseCode.SUCCESS,
   ResponseCode.PULL_NOT_FOUND,
@@ -56,34 +56,34 @@ const PULL_RESULTS: ReadonlySet<number> = new Set([
   ResponseCode.PULL_OFFSET_MOVED
 ])
 /**
- * Answers that are handed out in one turn of the event loop, in bytes; those of 14 sends take 1 KiB. A callback that sends again may be answered before
- * all others have run, so without an end a fast producer would leave nothing to the timers and sockets of its process.
+ * The bytes of responses dispatched per event loop iteration; 14 sends take 1 KiB. A callback that sends again may get
+ * its response before the other callbacks have run, so without a limit a fast producer would starve the timers and
+ * sockets of its process.
  */
 const COMPLETION_BYTES = 256 * 1024
-/** The same while somebody in this process pulls, who gets one answer a queue in each turn. */
+/** The limit while this process has pulls in flight, which get only one response per queue and iteration. */
 const BYTES_BESIDE_PULLS = 16 * 1024
 /**
- * The first requests of a tick are handed over when there are so many, and what follows in parts of so many bytes: sockets
- * and broker work on them while the rest of the tick's requests is still being written. More parts cost more than they
- * gain.
+ * The first requests of a tick are submitted at this count, and the rest in chunks of this many bytes, so that sockets
+ * and broker work while the remaining requests are being written. Smaller chunks cost more than they gain.
  */
 const FIRST_RECORDS = 24
 const PART_BYTES = 64 * 1024
-/** How long an unused client may keep the process alive after its last answer, when it was not closed. */
+/** How long an unclosed, idle client may keep the process alive after its last response. */
 const KEEP_ALIVE_MS = 200
 
-/** Pulls that wait for their answer, of all clients of this process. */
+/** Pulls in flight, across all clients of this process. */
 let pulls = 0
 
-/** What follows it runs as a microtask. `queueMicrotask()` takes longer, as it makes an async resource each time. */
+/** Schedules microtasks. `queueMicrotask()` is slower, because it creates an async resource each time. */
 const SOON = Promise.resolve()
 
-/** The way to one address. */
+/** The channel to one address. */
 class Channel {
   readonly writer = new SubmissionWriter()
   /** The microtask that submits is queued already. */
   scheduled = false
-  /** Some of this tick's requests were handed over. */
+  /** Some of this tick's requests were already submitted. */
   begun = false
 
   constructor(
@@ -93,9 +93,9 @@ class Channel {
 }
 
 /**
- * Calls brokers and name servers over native channels, one TCP connection an address, made when first used and again
- * when it was lost. Requests of one tick travel together; answers come back in batches. Nothing here waits for a timer:
- * deadlines are kept beside the sockets.
+ * Calls brokers and name servers over native channels: one TCP connection per address, opened on first use and again
+ * after it is lost. The requests of one tick are submitted together, and responses come back in batches. Requests use
+ * no JavaScript timers: the addon tracks their deadlines.
  */
 export class RemotingClient {
   readonly #native: NativeChannels
@@ -103,7 +103,7 @@ export class RemotingClient {
   readonly #channels = new Map<string, Channel>()
   readonly #byIndex: Channel[] = []
   #completions = Buffer.allocUnsafeSlow(COMPLETION_BYTES)
-  /** The beginning of it. */
+  /** Its first part, used while pulls are in flight. */
   #part = this.#completions.subarray(0, BYTES_BESIDE_PULLS)
   #turnBytes = 0
   readonly #calls: (PendingCall | SendWaiter | undefined)[] = []
@@ -156,7 +156,7 @@ export class RemotingClient {
   }
 
   /**
-   * Sends a message. `pending` learns the end, exactly once, never during this call.
+   * Sends a message. `pending` gets the outcome exactly once, never synchronously.
    * @throws ClientStateError when closed
    */
   send(address: string, template: SendTemplate, fields: SendFields, timeoutMs: number, pending: SendWaiter): void {
@@ -171,7 +171,7 @@ export class RemotingClient {
     this.#submitSoon(channel)
   }
 
-  /** Sends a message that nobody answers. */
+  /** Sends a one-way message. */
   sendOneway(address: string, template: SendTemplate, fields: SendFields): void {
     if (this.#hooks !== undefined) {
       this.invokeOneway(address, this.#sendRequest(template, fields))
@@ -183,7 +183,7 @@ export class RemotingClient {
   }
 
   /**
-   * Sends a request and waits for the answer, whatever its code.
+   * Sends a request and waits for the response, whatever its code.
    * @throws ConnectionError, TimeoutError, BusyError, AbortedError, ClientStateError
    */
   invoke(address: string, request: RemotingRequest, options: InvokeOptions): Promise<RemotingCommand> {
@@ -215,7 +215,7 @@ export class RemotingClient {
     )
   }
 
-  /** Sends a request that nobody answers. */
+  /** Sends a one-way request. */
   invokeOneway(address: string, request: RemotingRequest): void {
     const channel = this.#channel(address)
     const { code, extFields, body, remark } = this.#hooks?.before(address, request) ?? request
@@ -224,9 +224,9 @@ export class RemotingClient {
   }
 
   /**
-   * Pulls (PULL_MESSAGE 11) and decodes the answer off the main thread; messages whose tags are not among `tags` are left
-   * out (no tags: none is). An error comes as an empty batch with its code.
-   * @throws as `invoke`, and ProtocolError when an answer that is no error lacks its offsets
+   * Pulls (PULL_MESSAGE 11) and decodes the response off the main thread; messages whose tags are not among `tags` are
+   * dropped (an empty list keeps all). An error is returned as an empty batch with its code.
+   * @throws as `invoke`, and ProtocolError when a successful response lacks its offsets
    */
   async pull(
     address: string,
@@ -265,7 +265,7 @@ export class RemotingClient {
     }
   }
 
-  /** Answers the requests of brokers (39, 40, 220, ...). */
+  /** Sets the handler for requests from brokers (39, 40, 220, ...). */
   setRequestHandler(handler: RequestHandler): void {
     this.#requestHandler = handler
   }
@@ -275,7 +275,7 @@ export class RemotingClient {
     this.#closeHandler = handler
   }
 
-  /** Closes the connection to an address nobody asks any more, when it has answered what it was asked. */
+  /** Closes the connection to an unused address, once its requests in flight have completed. */
   leave(address: string): void {
     const channel = this.#channels.get(address)
     if (channel === undefined) return
@@ -291,7 +291,7 @@ export class RemotingClient {
     this.#native.disconnect(channel.index, reason)
   }
 
-  /** Closes every connection. What waits is rejected with a ClientStateError; later calls throw one. */
+  /** Closes every connection. Pending requests reject with a ClientStateError; later calls throw one. */
   async close(): Promise<void> {
     if (this.#closed) return
     this.#closed = true
@@ -348,7 +348,7 @@ export class RemotingClient {
     const token = this.#freeTokens.pop() ?? this.#calls.length
     this.#calls[token] = pending
     this.#pendingCount++
-    // Sockets of the addon do not hold the process; who waits for an answer does.
+    // The addon's sockets do not keep the process alive, but a pending request must.
     this.#keepAlive ??= timers.setInterval(() => this.#releaseProcess(), KEEP_ALIVE_MS)
     return token
   }
@@ -394,7 +394,7 @@ export class RemotingClient {
     writer.reset()
   }
 
-  /** Has the addon sign with the keys of now. */
+  /** Passes the current keys to the addon. */
   #renewCredentials(credentials: SessionCredentials): void {
     const version = credentialsVersion(credentials)
     if (version === this.#credentialsVersion) return
@@ -402,7 +402,7 @@ export class RemotingClient {
     this.#native.setCredentials(revealCredentials(credentials))
   }
 
-  /** A refusal for want of permission, its remark followed by what to do about it. */
+  /** Appends advice to the remark of a permission error. */
   #advised(response: RemotingCommand, pending: SendWaiter): RemotingCommand {
     const code = pending instanceof PendingPromise ? pending.requestCode : RequestCode.SEND_MESSAGE_V2
     const remark = response.remark ?? ''
@@ -410,7 +410,7 @@ export class RemotingClient {
     return advice === undefined ? response : { ...response, remark: `${remark} (${advice})` }
   }
 
-  /** Fetches and hands out completions until there are none, or others must have their turn. */
+  /** Fetches and dispatches completions until none are left, or it must yield to the event loop. */
   #drain(): void {
     let into = pulls > 0 ? this.#part : this.#completions
     for (;;) {
@@ -429,7 +429,7 @@ export class RemotingClient {
       this.#turnBytes += bytes
       if (this.#turnBytes >= into.length && !this.#closed) {
         this.#turnBytes = 0
-        // The addon wakes nobody until it has been asked in vain.
+        // The addon does not signal again until a fetch has returned nothing.
         timers.setImmediate(() => this.#drain())
         return
       }
@@ -482,10 +482,10 @@ export class RemotingClient {
 }
 
 /**
- * Asks again when the peer answers that it is about to go (GO_AWAY); the channel has left that connection then and makes
- * another (`remoting/netty/NettyRemotingClient.java#invokeImpl`). Both times together take at most `timeoutMs`.
+ * Retries once if the peer responds GO_AWAY; the channel has then dropped that connection and opens another
+ * (`remoting/netty/NettyRemotingClient.java#invokeImpl`). Both attempts together take at most `timeoutMs`.
  *
- * @throws ConnectionError when it answers so twice
+ * @throws ConnectionError after a second GO_AWAY
  */
 async function onceMore<T extends { readonly code: number }>(
   address: string,
@@ -523,8 +523,8 @@ function failure(kind: FailureKind, message: string): RocketMQError {
 }
 
 /**
- * An error as a batch. A malformed answer came without offsets that can be read, and to guess one would move the consumer
- * (`PullMessageResponseHeader.java#decode`).
+ * An error response as an empty batch. A malformed response has no readable offsets, and guessing one would move the
+ * consumer (`PullMessageResponseHeader.java#decode`).
  */
 function emptyBatch(address: string, answer: RemotingCommand): PulledBatch {
   if (PULL_RESULTS.has(answer.code)) {

@@ -33,7 +33,7 @@ export const requestTracing = new Tracing<RequestEvent>('rocketmq-native:request
 /** `rocketmq-native:connection:closed` */
 export const connectionClosed = channel('rocketmq-native:connection:closed')
 
-/** Makes a request between the channels. */
+/** Runs a request, and publishes it on the tracing channel. */
 export async function traceRequest(
   address: string,
   { code, body }: RemotingRequest,

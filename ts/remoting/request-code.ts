@@ -1,4 +1,4 @@
-/** What is asked for: the codes of `remoting/protocol/RequestCode.java` that this package sends or answers by name. */
+/** The request codes of `remoting/protocol/RequestCode.java` that this package sends or handles by name. */
 export const RequestCode = {
   SEND_MESSAGE: 10,
   PULL_MESSAGE: 11,
@@ -98,7 +98,7 @@ export const RequestCode = {
   BATCH_ACK_MESSAGE: 200151
 } as const
 
-/** The request that sends this: one message, a batch, or the reply to a request. */
+/** The request code for a single message, a batch, or a reply. */
 export function sendCodeOf({ batch, reply = false }: { readonly batch: boolean; readonly reply?: boolean }): number {
   if (reply) return RequestCode.SEND_REPLY_MESSAGE_V2
   return batch ? RequestCode.SEND_BATCH_MESSAGE : RequestCode.SEND_MESSAGE_V2

@@ -12,19 +12,19 @@ export class RPCHooks {
     this.#hooks = hooks
   }
 
-  /** Shows a request; what is to be sent is given back. */
+  /** Passes a request to the hooks, and returns the request to send. */
   before(address: string, request: RemotingRequest): HookedRequest {
     const seen: HookedRequest = { ...request, extFields: { ...request.extFields } }
     for (const hook of this.#hooks) hook.doBeforeRequest(address, seen)
     return seen
   }
 
-  /** Shows the answer to it. */
+  /** Passes its response to the hooks. */
   after(address: string, request: HookedRequest, response: RemotingCommand): void {
     for (const hook of this.#hooks) hook.doAfterResponse(address, request, response)
   }
 
-  /** Shows the answer to a pull, without its messages. */
+  /** Passes a pull response to the hooks, without its messages. */
   afterPull(address: string, request: HookedRequest, batch: PulledBatch): void {
     const extFields = {
       nextBeginOffset: batch.nextBeginOffset.toString(),
@@ -35,7 +35,7 @@ export class RPCHooks {
     this.after(address, request, { code: batch.code, version: 0, remark: batch.remark, extFields, body: EMPTY })
   }
 
-  /** Shows a request and its answer. */
+  /** Runs the hooks around a request. */
   async around(
     address: string,
     request: RemotingRequest,
@@ -48,7 +48,7 @@ export class RPCHooks {
   }
 }
 
-/** A send whose answer hooks see first. */
+/** A send whose response goes to the hooks first. */
 export class HookedSend implements SendWaiter {
   readonly #pending: SendWaiter
   readonly #hooks: RPCHooks

@@ -1,8 +1,8 @@
 import type { ExtField, SendFields, SendTemplateFields } from './types.js'
 
 /**
- * The header of a send as fields, for the ways that do not encode it in Rust: with hooks, and for the client's own messages
- * (`remoting/protocol/header/SendMessageRequestHeaderV2.java`).
+ * The header of a send as fields, for the paths that do not encode it in Rust: with hooks, and for the client's own
+ * messages (`remoting/protocol/header/SendMessageRequestHeaderV2.java`).
  */
 export function sendMessageV2Fields(template: SendTemplateFields, fields: SendFields): Record<string, ExtField> {
   return {

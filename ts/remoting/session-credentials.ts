@@ -13,7 +13,7 @@ export interface SessionCredentialsInit {
   readonly securityToken?: string | undefined
 }
 
-/** The keys themselves, for the addon alone. */
+/** Exposes the keys, for the addon only. */
 export let revealCredentials: (credentials: SessionCredentials) => NativeCredentials
 /** A number that changes with every `update()`. */
 export let credentialsVersion: (credentials: SessionCredentials) => number
@@ -73,7 +73,7 @@ function isText(value: unknown): boolean {
   return typeof value === 'string' && value !== ''
 }
 
-/** No text of these errors has a value in it: it might be a secret in the wrong place. */
+/** These errors never include a value, which might be a misplaced secret. */
 function checked(init: SessionCredentialsInit): NativeCredentials {
   const { accessKey, secretKey, securityToken } = init
   if (!isText(accessKey)) throw new ConfigError('credentials.accessKey must be a non-empty string')
@@ -84,7 +84,7 @@ function checked(init: SessionCredentialsInit): NativeCredentials {
 }
 
 /**
- * The credentials that an option stands for.
+ * Parses the `credentials` option.
  *
  * @throws ConfigError if the credentials are malformed
  */

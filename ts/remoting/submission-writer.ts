@@ -1,6 +1,6 @@
 import type { ExtField, RemotingResponse, SendFields, SendTemplate } from './types.js'
 
-/** A token that stands for nobody: the request is oneway. */
+/** The token of a one-way request. */
 export const NO_TOKEN = 0xffffffff
 
 const enum Kind {
@@ -11,7 +11,7 @@ const enum Kind {
 }
 
 const INITIAL_BYTES = 64 * 1024
-/** A buffer that one large request made grow beyond this is given back. */
+/** A buffer that a large request grew beyond this is released. */
 const KEEP_BYTES = 1024 * 1024
 /** kind, record bytes, token, timeout. */
 const HEAD_BYTES = 16
@@ -20,8 +20,8 @@ const SHORT_TEXT = 48
 const EMPTY = new Uint8Array(0)
 
 /**
- * Writes requests one after the other into one buffer that is kept and reused, so that all requests of a tick cross into
- * Rust by one call. The layout, little endian, is drawn in `crates/node/src/submission.rs`.
+ * Appends requests to one reused buffer, so that all requests of a tick cross into Rust in one call. The layout, little
+ * endian, is documented in `crates/node/src/submission.rs`.
  */
 export class SubmissionWriter {
   #buffer = Buffer.allocUnsafeSlow(INITIAL_BYTES)
@@ -44,7 +44,7 @@ export class SubmissionWriter {
     return this.#buffer
   }
 
-  /** Forgets what was written. */
+  /** Discards what was written. */
   reset(): void {
     this.#used = 0
     this.#records = 0
@@ -100,7 +100,7 @@ export class SubmissionWriter {
     this.#end(start)
   }
 
-  /** The answer to the broker's request `opaque`. */
+  /** The response to the broker's request `opaque`. */
   respond(opaque: number, response: RemotingResponse): void {
     const body = response.body ?? EMPTY
     const start = this.#begin(Kind.Respond, opaque, 0)
@@ -115,7 +115,7 @@ export class SubmissionWriter {
     this.#end(start)
   }
 
-  /** A pull; messages with other tags than `tags` (none: all pass) are left out of the answer. */
+  /** A pull. Messages whose tags are not in `tags` are dropped from the response; an empty list keeps all. */
   pull(
     token: number,
     timeoutMs: number,

@@ -26,7 +26,7 @@ export const TLS_OPTIONS = {
   key: custom<PemSource | undefined>(undefined, (_, given) => given),
   /** The passphrase of `key`. @default none */
   passphrase: custom<string | undefined>(undefined, (_, given) => {
-    // The value is not told: it is a secret.
+    // The value is a secret, so the error omits it.
     if (typeof given !== 'string') throw new ConfigError('option tls.passphrase must be a string')
     return given
   }),
@@ -50,7 +50,7 @@ export const TLS_OPTIONS = {
 /** The object form of the `tls` option. @interface */
 export type TlsOptions = OptionsInput<typeof TLS_OPTIONS>
 
-/** The settings themselves, for the addon alone. */
+/** Exposes the settings, for the addon only. */
 export let revealTls: (settings: TlsSettings) => NativeTls
 
 /** Validated TLS settings. The private key is omitted from their inspected form and their JSON. */
@@ -96,7 +96,7 @@ export class TlsSettings {
 }
 
 /**
- * The settings that the option `tls` stands for.
+ * Parses the `tls` option.
  *
  * @throws ConfigError
  */
@@ -111,7 +111,10 @@ function formOf({ privateKey, ...rest }: NativeTls): string {
   return JSON.stringify([rest, privateKey?.toString('base64')])
 }
 
-/** What Node.js trusts. Before 22.15 it does not tell, so that its own list and NODE_EXTRA_CA_CERTS are put together here. */
+/**
+ * The CAs that Node.js trusts. Before 22.15 it does not expose them, so its bundled list and NODE_EXTRA_CA_CERTS are
+ * combined here.
+ */
 function defaultAuthorities(): readonly string[] {
   const { getCACertificates } = nodeTls as { getCACertificates?: (type: 'default') => readonly string[] }
   if (getCACertificates !== undefined) return getCACertificates('default')
@@ -138,7 +141,7 @@ function ownCertificate(
   return { certificate: chain.join('\n'), privateKey: privateKey.export({ type: 'pkcs8', format: 'der' }) }
 }
 
-/** Every form of key that OpenSSL reads, encrypted ones too. */
+/** Accepts every key format that OpenSSL reads, including encrypted ones. */
 function readKey(key: PemSource, passphrase: string | undefined): KeyObject {
   const { pem } = readPem('option tls.key', key)
   try {
@@ -170,7 +173,7 @@ function certificates(name: string, source: PemSource): string[] {
   return found
 }
 
-/** @returns `file` for error texts: the file that was read, and nothing of what was given as PEM */
+/** @returns `file` for error messages: the file that was read, never any PEM data */
 function readPem(name: string, source: PemSource): { pem: string; file: string } {
   if (isUint8Array(source)) {
     const text = Buffer.from(source.buffer, source.byteOffset, source.length).toString()
@@ -183,12 +186,12 @@ function readPem(name: string, source: PemSource): { pem: string; file: string }
     const text = readFileSync(source, 'utf8')
     return { pem: pemIn(text) ?? text, file: ` (${source})` }
   } catch (error) {
-    // Not as its cause: that has all that was taken for a name, which may be a key.
+    // No `cause`: it contains the whole presumed file name, which may be a key.
     throw new ConfigError(`${name} is neither PEM nor a file that can be read: ${unreadable(source, error)}`)
   }
 }
 
-/** The PEM that a text is, or is in base64. */
+/** The PEM data in a string, directly or base64-encoded. */
 function pemIn(text: string): string | undefined {
   const pem = [text, Buffer.from(text, 'base64').toString()].find(each => each.includes('-----BEGIN'))
   return pem?.replaceAll('\\n', '\n')

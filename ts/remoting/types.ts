@@ -31,7 +31,7 @@ export interface RemotingRequest {
   readonly body?: Uint8Array
 }
 
-/** An answer to a request that came from the broker. */
+/** A response to a request from the broker. */
 export interface RemotingResponse {
   readonly code: number
   readonly remark?: string
@@ -39,7 +39,7 @@ export interface RemotingResponse {
   readonly body?: Uint8Array
 }
 
-/** What limits one call. */
+/** The timeout and signal of one call. */
 export interface InvokeOptions {
   /** Milliseconds from now until the call fails with `RMQ_TIMEOUT`, connecting included. */
   readonly timeoutMs: number
@@ -47,9 +47,9 @@ export interface InvokeOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** How a pull is made. */
+/** The options of a pull. */
 export interface PullOptions extends InvokeOptions {
-  /** Receives the responses before the last, of a pull that lets the broker stream. */
+  /** Receives all but the last response of a streaming pull. */
   readonly onPart?: ((batch: PulledBatch) => void) | undefined
 }
 
@@ -69,7 +69,7 @@ export interface SendTemplateFields {
   readonly maxReconsumeTimes?: number
 }
 
-/** A header registered with `RemotingClient.sendTemplate()`; only meaningful to the client that gave it. */
+/** A header registered with `RemotingClient.sendTemplate()`; only meaningful to the client that returned it. */
 export type SendTemplate = number & { readonly __sendTemplate: unique symbol }
 
 /** The parts of a send request that change from message to message. */
@@ -101,15 +101,15 @@ export interface SendWaiter {
     regionId: string | undefined
   ): void
   /**
-   * Any other answer: an error code, or a success with header fields beyond those of `onSent`, or with a transaction id that is
-   * not the unique id that was sent.
+   * Any other response: an error code, or a success with header fields beyond those of `onSent`, or with a transaction
+   * id that is not the unique id that was sent.
    */
   onResponse(response: RemotingCommand): void
-  /** No answer: no connection, connection lost, or no time left. */
+  /** No response: the connection failed or was lost, or the request timed out. */
   onFailed(error: RocketMQError): void
 }
 
-/** The answer to a pull, decoded off the main thread. */
+/** The response to a pull, decoded off the main thread. */
 export interface PulledBatch {
   /** Response code: 0 found, 19 not found, 20 retry immediately, 21 offset moved; others are errors, see `remark`. */
   readonly code: number
@@ -118,37 +118,40 @@ export interface PulledBatch {
   readonly minOffset: Long
   readonly maxOffset: Long
   readonly suggestWhichBrokerId: number
-  /** Added to each message's queue offset; 0 but for static topics. */
+  /** Added to each message's queue offset; 0 except for static topics. */
   readonly offsetDelta: Long
   /** Messages in `messages`, after the tag filter. */
   readonly messageCount: number
   /**
-   * The stored records one after the other (Apache's layout; each begins with its own length as int32 BE), bodies
-   * already inflated but for `unreadable` ones, messages that the tags exclude left out. Walk it with `start += buffer.readInt32BE(start)`.
+   * The concatenated stored records (Apache's layout; each begins with its own length as int32 BE). Bodies are
+   * decompressed, except `unreadable` ones, and messages excluded by the tags are omitted. Walk it with
+   * `start += buffer.readInt32BE(start)`.
    */
   readonly messages: Buffer
   /**
-   * Which of the messages come as stored, with the COMPRESSED flag still in their sysFlag, because their body does not
-   * inflate: `queueOffset: cause`, several with `; ` between; undefined when there are none.
+   * The messages whose body could not be decompressed, and whose sysFlag still has COMPRESSED: `queueOffset: cause`,
+   * separated by `; `. Undefined if there are none.
    */
   readonly unreadable: string | undefined
 }
 
-/** How a RemotingClient behaves. */
+/** The options of a RemotingClient. */
 export interface RemotingClientOptions {
   /** @default 3000 */
   readonly connectTimeoutMs?: number
-  /** Header encoding of requests; answers are read in both. @default 'ROCKETMQ' */
+  /** Header encoding of requests; responses may use either. @default 'ROCKETMQ' */
   readonly serializeType?: 'JSON' | 'ROCKETMQ'
-  /** See every request and answer. @default none */
+  /** Hooks that see every request and response. @default none */
   readonly rpcHooks?: readonly RPCHook[]
-  /** Told with every request, in the fields `nsd` and `ns` (`client/rpchook/NamespaceRpcHook.java`). @default none */
+  /** Sent with every request, in the fields `nsd` and `ns` (`client/rpchook/NamespaceRpcHook.java`). @default none */
   readonly namespaceV2?: string | undefined
-  /** Frames larger than this end their connection. @default 16777216 */
+  /** Frames larger than this close their connection. @default 16777216 */
   readonly maxFrameBytes?: number
-  /** Requests waiting for an answer, in all; one more fails at once with a retryable error. @default 65535 */
+  /** The maximum total of requests in flight; further ones fail immediately with a retryable error. @default 65535 */
   readonly maxPendingRequests?: number
-  /** Bytes waiting for a socket; more fails at once with a retryable error. @default 134217728 */
+  /**
+   * The maximum bytes queued for a socket; further requests fail immediately with a retryable error. @default 134217728
+   */
   readonly maxPendingBytes?: number
   /** Connect with TLS. @default plain TCP */
   readonly tls?: TlsSettings | undefined
