@@ -9,16 +9,16 @@ import { RETRY_PREFIX } from './topics.js'
 /** Length, magic, CRC, flag, body length, properties length. */
 const FIXED_BYTES = 4 + 4 + 4 + 4 + 4 + 2
 
-/** The body of a SEND_BATCH_MESSAGE request and what it is known by. */
+/** The body of a SEND_BATCH_MESSAGE request and its message ids. */
 export interface EncodedBatch {
-  /** The encoded messages one after the other. */
+  /** The concatenated encoded messages. */
   body: Buffer
   /** The unique ids of the messages, in order, separated by commas. */
   uniqueIds: string
 }
 
 /**
- * Checks that messages may travel as one batch: one topic, one `waitStoreMsgOK`, no delay, no retry topic
+ * Checks that messages can be sent as one batch: one topic, one `waitStoreMsgOK`, no delay, no retry topic
  * (`common/message/MessageBatch.java#generateFromList`).
  *
  * @throws InvalidArgumentError naming the rule that is broken
@@ -28,7 +28,7 @@ export function checkBatch(messages: readonly Message[]): Message {
   if (first === undefined) throw new InvalidArgumentError('a batch needs at least one message')
   for (const message of messages) {
     if (message.delayed) throw new InvalidArgumentError('delayed messages cannot be sent in a batch')
-    // The batch would be stored like any other, and nobody would get the reply.
+    // The batch would be stored like any other, and the reply would never be delivered.
     if (message.getProperty(MessageConst.MESSAGE_TYPE) === REPLY_MESSAGE_FLAG) {
       throw new InvalidArgumentError('replies cannot be sent in a batch')
     }
@@ -48,8 +48,8 @@ export function checkBatch(messages: readonly Message[]): Message {
 }
 
 /**
- * Parts of a list, in order, whose encoded batches have at most `maxBytes` each; a message that is larger by itself is a
- * part of its own (as in the `ListSplitter` of Apache's batch example).
+ * Splits a list, in order, into parts whose encoded batches have at most `maxBytes` each; a larger message forms its
+ * own part (as in the `ListSplitter` of Apache's batch example).
  */
 export function* splitBatch(messages: readonly Message[], maxBytes: number): Generator<readonly Message[]> {
   let start = 0
@@ -81,7 +81,7 @@ export function encodeBatch(messages: readonly Message[], nowMs: number, maxByte
   const encoder = (idleEncoder ??= new BatchEncoder(SLAB_BYTES))
   const idHead = uniqueIdHead(nowMs)
   const nextIdHead = `,${idHead}`
-  // Grown piece by piece it is a tree of strings, which nobody pays for who does not look at it.
+  // Concatenation builds a rope, which is flattened only if it is read.
   let uniqueIds = ''
   encoder.reset()
   for (const message of messages) {
@@ -108,20 +108,20 @@ export function* messagesOf(batch: Buffer): Generator<Buffer> {
   }
 }
 
-/** Batches one after the other share a buffer of this size: to get memory for each took a tenth of a send. */
+/** Consecutive batches share a slab of this size; allocating for each took a tenth of a send. */
 const SLAB_BYTES = 256 * 1024
-/** A buffer that one large batch made grow beyond this is given back. */
+/** A buffer that a large batch grew beyond this is released. */
 const KEEP_BYTES = 1024 * 1024
 
-/** Used by one batch after the other: a batch is encoded at a stretch. */
+/** Shared by all batches, since each is encoded synchronously. */
 let idleEncoder: BatchEncoder | undefined
 
-/** The most bytes that a message may take in a batch; UTF-8 needs at most three for a UTF-16 unit. */
+/** An upper bound on a message's bytes in a batch; UTF-8 needs at most three for a UTF-16 unit. */
 export function batchBytesAtMost(message: Message, rest: string): number {
   return FIXED_BYTES + message.body.length + propertiesUnitsAtMost(message.tags, rest) * 3
 }
 
-/** Writes the messages of a batch one after the other into a buffer that is kept and reused. */
+/** Appends the messages of a batch to a reused buffer. */
 export class BatchEncoder {
   readonly #slabBytes: number
   #buffer: Buffer
@@ -143,20 +143,20 @@ export class BatchEncoder {
     return this.#end - this.#start
   }
 
-  /** Forgets what was written. */
+  /** Discards what was written. */
   reset(): void {
     this.#end = this.#start
     if (this.#buffer.length > Math.max(KEEP_BYTES, this.#slabBytes)) this.#replace(this.#slabBytes)
   }
 
-  /** What was written, in memory of its own. */
+  /** A copy of what was written. */
   copy(): Buffer {
     const copy = Buffer.allocUnsafe(this.used)
     copy.set(this.#buffer.subarray(this.#start, this.#end))
     return copy
   }
 
-  /** What was written, which this does not touch any more: the next batch begins behind it. It keeps the buffer in memory. */
+  /** Returns what was written without copying; the next batch starts after it. The result retains the whole buffer. */
   take(): Buffer {
     const taken = this.#buffer.subarray(this.#start, this.#end)
     this.#start = this.#end

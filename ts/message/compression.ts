@@ -3,13 +3,13 @@ import { compress, compressAsync, crc32, decompress } from '../native.js'
 import { isUint8Array } from '../realm.js'
 import { COMPRESSION_TYPE_FLAGS, type CompressionType } from './sys-flag.js'
 
-/** Largest body that is inflated unless told otherwise: what a broker takes by default, sixteen times. */
+/** The default limit of a decompressed body: sixteen times a broker's default maximum message size. */
 const MAX_INFLATED_BYTES = 64 * 1024 * 1024
 
 /**
  * Compresses a body as producers do (`common/compression`): zlib with its header, LZ4 and ZSTD as frames.
  *
- * @param level how hard; LZ4 has no levels @default 5
+ * @param level the compression level; LZ4 has no levels @default 5
  * @throws InvalidArgumentError if the algorithm does not have the level, or the type or the body is malformed
  */
 export function compressBody(type: CompressionType, body: Uint8Array, level = 5): Buffer {
@@ -23,7 +23,7 @@ export function compressBody(type: CompressionType, body: Uint8Array, level = 5)
 }
 
 /**
- * The same off the main thread. The body is read there: leave it alone until the promise has settled.
+ * Like `compressBody`, but off the main thread. Do not modify the body until the promise settles.
  *
  * @throws InvalidArgumentError for a level the algorithm does not have
  */
@@ -38,7 +38,7 @@ export async function compressBodyAsync(type: CompressionType, body: Buffer, lev
 /**
  * Decompresses a body, to at most `maxBytes`.
  * @throws InvalidArgumentError if the type or the body is malformed
- * @throws ProtocolError if the bytes are of another type, are cut short, or become larger than `maxBytes`
+ * @throws ProtocolError if the bytes are of another type, are truncated, or become larger than `maxBytes`
  */
 export function decompressBody(type: CompressionType, body: Uint8Array, maxBytes = MAX_INFLATED_BYTES): Buffer {
   checkType(type)

@@ -2,7 +2,7 @@ import { InvalidArgumentError } from '../errors.js'
 import { editDistance, nearest } from '../options.js'
 import { isPlainObject } from '../realm.js'
 
-/** What other clients call fields of a message, and what people write for them; in small letters. */
+/** Other clients' names for message fields, and common guesses, in lower case. */
 const OTHER_WORDS: Readonly<Record<string, string>> = {
   key: 'keys',
   tag: 'tags',
@@ -24,30 +24,30 @@ const OTHER_WORDS: Readonly<Record<string, string>> = {
   startdelivertime: 'deliverAt'
 }
 
-/** Names from here on are no other word by chance when two letters differ. */
+/** From this length on, a name within two letters of a field is unlikely to be a different word. */
 const LONG_NAME = 8
 const MAX_INNOCENT = 1_024
 
 /**
- * The fields that an object of the caller's may have. What is surely one of them misspelt would be dropped without a word, and is
- * refused; what is not may be the caller's own, as all that instances of classes have.
+ * Checks the field names of a caller's object. An obvious misspelling is rejected, because it would be dropped
+ * silently. Other names may be the caller's own, as are all fields of class instances.
  */
 export class Fields {
   readonly #what: string
   readonly #names: ReadonlySet<string>
-  /** Names that were found to be no misspelt ones. */
+  /** Names already found not to be misspellings. */
   readonly #innocent = new Set<string>()
 
-  /** @param what whose they are, for the error */
+  /** @param what the kind of object, for the error */
   constructor(what: string, names: readonly string[]) {
     this.#what = what
     this.#names = new Set(names)
   }
 
-  /** @throws InvalidArgumentError that names the field which is meant */
+  /** @throws InvalidArgumentError that names the intended field */
   check(given: object): void {
     for (const name in given) {
-      // Most messages have no others, and to compare costs next to nothing.
+      // Fast path: most messages have only these fields.
       if (name === 'topic' || name === 'body' || name === 'tags' || name === 'keys') continue
       if (!this.#names.has(name) && !this.#innocent.has(name)) this.#judge(given as Record<string, unknown>, name)
     }
@@ -76,7 +76,7 @@ export class Fields {
   }
 }
 
-/** `kyes` has those of `keys`. */
+/** The sorted set of letters, so that `kyes` matches `keys`. */
 function lettersOf(name: string): string {
   return [...new Set(name)].sort().join('')
 }

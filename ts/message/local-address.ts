@@ -1,20 +1,20 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os'
 
-/** Interfaces with their addresses, as `os.networkInterfaces()` has them. */
+/** Interfaces with their addresses, as `os.networkInterfaces()` returns them. */
 export type Interfaces = Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>
 
 /**
- * The address by which this machine is known (`common/utils/NetworkUtil.java#getLocalInetAddress`): of an interface that is no bridge,
- * as Docker's, which has the same address on every host, and no tunnel; public before private ones, IPv4 before IPv6.
+ * This machine's address (`common/utils/NetworkUtil.java#getLocalInetAddress`). It skips tunnels and bridges (Docker's
+ * has the same address on every host), and prefers public to private addresses, and IPv4 to IPv6.
  *
- * @param interfaces and `isLeftOut`, which tells bridges and tunnels: for tests
+ * @param interfaces and `isLeftOut`, which detects bridges and tunnels: for tests
  */
 export function localAddress(interfaces: Interfaces = networkInterfaces(), isLeftOut = knownBridgeOrTunnel): string {
-  // Java has them the other way round.
+  // Java lists them in reverse order.
   const names = Object.keys(interfaces).toReversed()
   const own = names.filter(name => !isLeftOut(name.split(':', 1)[0]!))
-  // Where there are no others Java takes that of the host's name, which is one of them as a rule.
+  // If there are no others, Java uses the host name's address, which is usually one of these.
   return chosen(interfaces, own) ?? chosen(interfaces, names) ?? '127.0.0.1'
 }
 
@@ -33,7 +33,7 @@ const LOCAL_V6 = /^fe[89a-f]/i
 
 const IFF_POINTOPOINT = 0x10
 
-/** What {@link isBridgeOrTunnel} said: some services make a client for each job, and an interface does not change its kind. */
+/** Caches {@link isBridgeOrTunnel}: some services create a client per job, and an interface's kind does not change. */
 const bridgesAndTunnels = new Map<string, boolean>()
 
 function knownBridgeOrTunnel(name: string): boolean {
@@ -43,7 +43,7 @@ function knownBridgeOrTunnel(name: string): boolean {
 }
 
 function isBridgeOrTunnel(name: string): boolean {
-  // Docker's by their names too: not every system, and not every sandbox, has /sys.
+  // Docker's are also matched by name, because some systems and sandboxes have no /sys.
   if (/^(?:docker|br-)/.test(name) || existsSync(`/sys/class/net/${name}/bridge`)) return true
   try {
     return (Number(readFileSync(`/sys/class/net/${name}/flags`, 'utf8')) & IFF_POINTOPOINT) !== 0

@@ -7,22 +7,22 @@ import { encodeOffsetMessageId } from './message-id.js'
 import { ipText } from './local-address.js'
 import { MessageSysFlag } from './sys-flag.js'
 
-/** What the messages of one answer have in common. One object per answer, shared by its messages. */
+/** Metadata shared by all messages of one response. */
 export interface ReceivedFrom {
-  /** The broker that answered. */
+  /** The broker that responded. */
   readonly brokerName: string
-  /** Number of the queue that was read, where the record may have another: that of a static topic. */
+  /** The id of the queue that was read; for a static topic it may differ from the record's. */
   readonly queueId?: number
-  /** Added to the stored queue offset; 0 but for static topics. */
+  /** Added to the stored queue offset; 0 except for static topics. */
   readonly offsetDelta: number
-  /** Oldest and next offset of the queue when the broker answered; undefined where that is not known. */
+  /** The queue's minimum and maximum offsets at the time of the response; undefined if unknown. */
   readonly minOffset: Long | undefined
   readonly maxOffset: Long | undefined
-  /** Set when the queue is the group's retry queue: then `topic` is the one the message had before. */
+  /** Set when the queue is the group's retry queue: `topic` is then the message's original topic. */
   readonly retryTopic: string | undefined
-  /** Set when the program knows the topic by another name than the record: without its namespace. */
+  /** Overrides the record's topic with the name that the application uses, without the namespace. */
   readonly topic?: string
-  /** Set when a broker asks for the state of its transaction: the record itself does not say so any more. */
+  /** Set for a transaction check, whose record is no longer flagged as a half message. */
   readonly transactionCheck?: boolean
 }
 
@@ -42,7 +42,7 @@ export class MessageExt {
   readonly #view: DataView
   readonly #start: number
   readonly #from: ReceivedFrom
-  /** Where the i32 body length lies, found once: it depends on the address families of the two hosts. */
+  /** The position of the i32 body length, computed once: it depends on the address families of the two hosts. */
   readonly #bodyLengthAt: number
   #topic: string | undefined
   #body: Buffer | undefined
@@ -50,9 +50,9 @@ export class MessageExt {
   #redeliveries = 0
 
   /**
-   * @param buffer holds the record, in Apache's layout, its body already inflated
+   * @param buffer holds the record, in Apache's layout, with its body decompressed
    * @param start where the record begins
-   * @param view of the same bytes, for its numbers: the messages of an answer share one
+   * @param view a view of the same bytes, for reading numbers; the messages of a response share one
    */
   constructor(buffer: Buffer, start: number, from: ReceivedFrom, view = viewOf(buffer)) {
     this.#buffer = buffer
@@ -306,7 +306,7 @@ export class MessageExt {
     return `MessageExt ${inspect(this.toJSON(), options)}`
   }
 
-  /** One property that is only ever that of the record; cheaper than all of them. */
+  /** Reads one property that only the record can set; cheaper than decoding all of them. */
   #property(name: string): string | undefined {
     if (this.#properties !== undefined) return this.#properties.get(name)
     const { start, end } = this.#propertiesPlace()
@@ -377,10 +377,10 @@ export class MessageExt {
 }
 
 /**
- * Views of all records in a buffer, one after the other.
+ * Views of all concatenated records in a buffer.
  *
- * @param view of the buffer; whoever has one saves the making of another
- * @param start and `end`: where the records lie in it
+ * @param view an existing view of the buffer, to avoid creating another
+ * @param start and `end`: the range of the records
  */
 export function viewRecords(
   buffer: Buffer,
@@ -395,12 +395,12 @@ export function viewRecords(
 }
 
 /**
- * What `new` makes a Buffer over a part of memory: the constructor that `subarray()` of typed arrays asks for. Buffer's own
- * `subarray()` makes the same in three times the time, as it asks for the memory by a call into the runtime.
+ * The constructor of a Buffer over a range of memory, as typed arrays' `subarray()` uses it. Buffer's own `subarray()`
+ * takes three times as long, because it calls into the runtime to get the memory.
  */
 const BufferOf: new (memory: ArrayBufferLike, at: number, length: number) => Buffer = Reflect.get(
   Buffer,
-  // Every constructor of typed arrays has it (ECMA-262); Node's types do not say so of Buffer.
+  // Every constructor of typed arrays has it (ECMA-262); Node's types do not declare it for Buffer.
   Symbol.species
 )
 
@@ -416,7 +416,7 @@ export function viewOf(buffer: Buffer): DataView {
 let lastTopic = ''
 let lastTopicBytes = new Uint8Array(0)
 
-/** A topic as text. Neighbours have the same: to compare costs less than to make another text. */
+/** Decodes a topic. Consecutive messages usually share it, and comparing is cheaper than creating a string. */
 function topicText(buffer: Buffer, start: number, length: number): string {
   if (length === lastTopicBytes.length) {
     let same = 0
@@ -426,7 +426,7 @@ function topicText(buffer: Buffer, start: number, length: number): string {
   lastTopicBytes = new Uint8Array(length)
   let allBits = 0
   for (let i = 0; i < length; i++) allBits |= lastTopicBytes[i] = buffer[start + i]!
-  // Java writes topics as UTF-8; ASCII, what nearly all of them are, is read faster as Latin-1.
+  // Java writes topics as UTF-8; nearly all are ASCII, which decodes faster as Latin-1.
   lastTopic = buffer.toString(allBits < 0x80 ? 'latin1' : 'utf8', start, start + length)
   return lastTopic
 }

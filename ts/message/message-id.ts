@@ -4,8 +4,8 @@ import { InvalidArgumentError, quoted } from '../errors.js'
 import { ipBytes, ipText, localAddress } from './local-address.js'
 
 /**
- * The two kinds of message ids. The unique id is given by the sender and travels as property `UNIQ_KEY`; the offset id is
- * given by the broker and says where the message lies.
+ * The two kinds of message ids. The sender assigns the unique id, which is sent as the property `UNIQ_KEY`. The broker
+ * assigns the offset id, which encodes where the message is stored.
  *
  * @packageDocumentation
  */
@@ -26,9 +26,9 @@ function uniqueIdPrefix(): string {
 const PREFIX = uniqueIdPrefix()
 let monthStartMs = 0
 let nextMonthStartMs = 0
-/** The millisecond that `currentHead` was made for. */
+/** The millisecond that `currentHead` was computed for. */
 let currentMs = -1
-/** Prefix and time part, made once a millisecond. */
+/** Prefix and time part, computed once per millisecond. */
 let currentHead = ''
 let counter = 0
 
@@ -47,13 +47,13 @@ function newHead(nowMs: number): string {
  * (4), milliseconds since the start of the month in local time (4), a counter (2)
  * (`common/message/MessageClientIDSetter.java#createUniqID`).
  *
- * @param nowMs the wall clock, ms since 1970
+ * @param nowMs the wall clock, in epoch milliseconds
  */
 export function createUniqueId(nowMs: number): string {
   return uniqueIdHead(nowMs) + uniqueIdTail(nextUniqueCount())
 }
 
-/** All of a unique id but its counter: the same text for all ids of a millisecond. */
+/** A unique id without its counter; the same string for all ids of a millisecond. */
 export function uniqueIdHead(nowMs: number): string {
   if (nowMs !== currentMs) {
     currentHead = newHead(nowMs)
@@ -69,7 +69,7 @@ export function nextUniqueCount(): number {
   return count
 }
 
-/** The counter as it stands in a unique id: {@link UNIQUE_ID_TAIL_LENGTH} digits. */
+/** The counter as encoded in a unique id: {@link UNIQUE_ID_TAIL_LENGTH} digits. */
 export function uniqueIdTail(count: number): string {
   return HEX_BYTES[count >> 8]! + HEX_BYTES[count & 0xff]!
 }
@@ -84,10 +84,10 @@ export function writeUniqueIdTail(bytes: Uint8Array, at: number, count: number):
 
 /** Length of the part of a unique id that differs within a millisecond. */
 export const UNIQUE_ID_TAIL_LENGTH = 4
-/** No id, but as long as all of this process. */
+/** A placeholder with the length of this process's unique ids. */
 export const SOME_UNIQUE_ID = '0'.repeat(PREFIX.length + 8 + UNIQUE_ID_TAIL_LENGTH)
 
-/** Where a message lies. */
+/** Where a message is stored. */
 export interface OffsetMessageId {
   /** IP address of the broker that stored it. */
   host: string

@@ -1,10 +1,13 @@
 /**
- * The header template that the sender with this number has kept with a queue. Where there are many queues it is found without
- * looking into more memory than that of the queue.
+ * The header template that this sender has cached on a queue. With many queues, this avoids touching memory outside the
+ * queue object.
  */
 export let templateOf: (mq: MessageQueue, sender: number) => number | undefined
 
-/** Keeps a template with a queue, in place of another sender's. A number, as a queue that is kept must not keep its sender. */
+/**
+ * Caches a template on a queue, replacing another sender's. The sender is a number, so that a retained queue does not
+ * retain it.
+ */
 export let keepTemplate: (mq: MessageQueue, sender: number, template: number) => void
 
 /** One queue of a topic on one broker (`common/message/MessageQueue.java`). */
@@ -43,7 +46,7 @@ export class MessageQueue {
     return `MessageQueue [topic=${this.topic}, brokerName=${this.brokerName}, queueId=${this.queueId}]`
   }
 
-  /** The members Apache writes in JSON bodies. */
+  /** The fields Apache writes in JSON bodies. */
   toJSON(): { brokerName: string; queueId: number; topic: string } {
     return { brokerName: this.brokerName, queueId: this.queueId, topic: this.topic }
   }

@@ -75,7 +75,7 @@ const FIELDS = new Fields('a message', [
   'deliverAt'
 ] satisfies (keyof MessageInit)[])
 
-/** The properties that delay a message; brokers look at them in this order (`store/hook/HookUtils.java`). */
+/** The properties that delay a message; brokers check them in this order (`store/hook/HookUtils.java`). */
 const DELAYS = [
   MessageConst.DELAY,
   MessageConst.TIMER_DELAY_SEC,
@@ -293,7 +293,7 @@ export class Message {
     return checkPropertiesLength(head + this.encodePropertiesRest())
   }
 
-  /** What stands in the encoded properties behind the beginning that all messages share: often nothing. */
+  /** The encoded properties after the head that all messages share; often empty. */
   encodePropertiesRest(): string {
     let encoded = this.#keys === undefined ? '' : KEYS_HEAD + this.#keys + '\u0002'
     if (this.#properties !== undefined) {
@@ -323,7 +323,7 @@ export class Message {
     return Number(this.#properties?.get(name) ?? 0)
   }
 
-  /** Of two delays brokers would obey one and say nothing of the other. */
+  /** With two delays, brokers would apply one and silently ignore the other. */
   #putDelay(name: (typeof DELAYS)[number], what: string, value: number): void {
     checkNumber(what, value)
     const other = DELAYS.find(delay => delay !== name && this.#properties?.has(delay) === true)
@@ -365,14 +365,14 @@ function checkNumber(what: string, value: number): void {
 }
 
 /**
- * A message with further properties, reserved ones too (`common/message/MessageAccessor.java#putProperty`). The given
- * message stays as it is; the two share the body.
+ * A copy with additional properties, including reserved ones (`common/message/MessageAccessor.java#putProperty`). The
+ * given message is not modified; the two share the body.
  */
 export function withProperties(message: Message, properties: Readonly<Record<string, string | undefined>>): Message {
   return copyWith(message, properties)
 }
 
-/** The beginning of the encoded properties of every message: what messages of one kind share, but for the id. */
+/** The head of every message's encoded properties. Similar messages share it, except for the id. */
 export function encodePropertiesHead(uniqueId: string, waitStoreMsgOK: boolean, tags: string | undefined): string {
   const encoded = UNIQ_KEY_HEAD + uniqueId + (waitStoreMsgOK ? WAIT_TRUE_TAIL : WAIT_FALSE_TAIL)
   return tags === undefined ? encoded : encoded + TAGS_HEAD + tags + '\u0002'

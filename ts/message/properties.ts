@@ -26,7 +26,7 @@ export const MessageConst = {
   TRANSACTION_PREPARED: 'TRAN_MSG',
   PRODUCER_GROUP: 'PGROUP',
   CLUSTER: 'CLUSTER',
-  /** `reply` for the answer to a request. */
+  /** `reply` for the reply to a request. */
   MESSAGE_TYPE: 'MSG_TYPE',
   CORRELATION_ID: 'CORRELATION_ID',
   MESSAGE_REPLY_TO_CLIENT: 'REPLY_TO_CLIENT',
@@ -39,13 +39,13 @@ export const MessageConst = {
   FAILURE: '__FAILURE'
 } as const
 
-/** What `MSG_TYPE` says of an answer to a request (`common/MixAll.java`). */
+/** The `MSG_TYPE` of a reply (`common/MixAll.java`). */
 export const REPLY_MESSAGE_FLAG = 'reply'
 
 /** Between keys in the property `KEYS` (`MessageConst#KEY_SEPARATOR`). */
 export const KEY_SEPARATOR = ' '
 
-/** Names a user property may not have (`common/message/MessageConst.java#STRING_HASH_SET`). */
+/** Reserved property names (`common/message/MessageConst.java#STRING_HASH_SET`). */
 export const RESERVED_PROPERTIES: ReadonlySet<string> = new Set(
   [
     'TRACE_ON MSG_REGION KEYS TAGS WAIT DELAY RETRY_TOPIC ORIGIN_GROUP REAL_TOPIC REAL_QID TRAN_MSG PGROUP MIN_OFFSET',
@@ -72,7 +72,7 @@ export interface Place {
   readonly end: number
 }
 
-/** Largest encoded form, in bytes of UTF-8: its length travels as a signed 16-bit number. */
+/** Largest encoded form, in bytes of UTF-8: its length is sent as a signed 16-bit number. */
 export const MAX_PROPERTIES_BYTES = 32767
 
 /** UTF-8 needs at most three bytes for a UTF-16 unit, so shorter strings need no counting. */
@@ -84,8 +84,9 @@ export function encodeProperty(name: string, value: string): string {
 }
 
 /**
- * Decodes `name 0x01 value 0x02` repeated. As in `common/message/MessageDecoder.java#string2messageProperties`, an entry
- * below three characters, without a name or with an empty value is passed over, and the last separator may be missing.
+ * Decodes `name 0x01 value 0x02` repeated. As in `common/message/MessageDecoder.java#string2messageProperties`, an
+ * entry below three characters, without a name or with an empty value is skipped, and the last separator may be
+ * missing.
  */
 export function decodeProperties(encoded: string): Map<string, string> {
   const properties = new Map<string, string>()
@@ -105,19 +106,19 @@ export function decodeProperties(encoded: string): Map<string, string> {
 }
 
 /**
- * Where the value lies that {@link decodeProperties} has under that name: `[start, end)`, undefined if there is none. Looked
- * for among the bytes, as to ask the runtime for a text costs more than to look through them.
+ * The range `[start, end)` of the value that {@link decodeProperties} would return for this name, or undefined. It
+ * scans the bytes, which is cheaper than decoding a string.
  *
  * @param encoded holds the properties, UTF-8, from `start` to `end`
- * @param name of ASCII only
+ * @param name ASCII only
  */
 export function findProperty(encoded: Uint8Array, start: number, end: number, name: string): Place | undefined {
-  // From the back: of several the last counts.
+  // Scans backwards, because the last duplicate wins.
   for (let stop = end; stop > start;) {
     let from = stop
     while (from > start && encoded[from - 1] !== PROPERTY_SEPARATOR_BYTE) from--
     const nameEnd = from + name.length
-    // One without a value is passed over.
+    // An entry without a value is skipped.
     if (nameEnd < stop - 1 && encoded[nameEnd] === NAME_VALUE_SEPARATOR_BYTE && hasName(encoded, from, name)) {
       return { start: nameEnd + 1, end: stop }
     }
@@ -131,16 +132,16 @@ function hasName(encoded: Uint8Array, from: number, name: string): boolean {
   return true
 }
 
-/** Whether nothing is left of a text after Java's `trim()`, which takes away all up to U+0020 and no other blanks. */
+/** Whether a string is empty after Java's `trim()`, which strips characters up to U+0020 and no other whitespace. */
 export function isBlank(text: string): boolean {
   for (let at = 0; at < text.length; at++) if (text.charCodeAt(at) > 0x20) return false
   return true
 }
 
 /**
- * Refuses what would break the encoded form for every reader.
+ * Rejects text that would corrupt the encoded properties.
  *
- * @throws InvalidArgumentError if `text` is not a text, or contains one of the two separators
+ * @throws InvalidArgumentError if `text` is not a string, or contains one of the two separators
  */
 export function checkPropertyText(what: string, text: string): string {
   if (text === lastGoodText) return text
@@ -152,16 +153,16 @@ export function checkPropertyText(what: string, text: string): string {
   return text
 }
 
-/** Most messages have the tags of the one before. */
+/** Most messages have the same tags as the previous one. */
 let lastGoodText = ''
 
-/** Whether encoded properties of so many UTF-16 units are short enough in any case. */
+/** Whether encoded properties of this many UTF-16 units are certainly within the limit. */
 export function isSurelyShort(units: number): boolean {
   return units <= SURELY_SHORT_UNITS
 }
 
 /**
- * Refuses properties that no broker would take (it answers MESSAGE_ILLEGAL above 32767 bytes).
+ * Rejects properties that no broker would accept (it responds MESSAGE_ILLEGAL above 32767 bytes).
  *
  * @throws InvalidArgumentError when the encoded form is too large
  */

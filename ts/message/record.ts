@@ -7,7 +7,7 @@ import { isUint8Array } from '../realm.js'
 /** A 64-bit number, as an argument. */
 export type LongLike = Long | bigint | number
 
-/** A message in the commit log, or in the answer to a pull (`common/message/MessageDecoder.java`). */
+/** A message in the commit log, or in a pull response (`common/message/MessageDecoder.java`). */
 export interface MessageRecord {
   /** Above 127 bytes the record is of version 2. */
   readonly topic: string
@@ -17,7 +17,7 @@ export interface MessageRecord {
   readonly queueOffset: LongLike
   /** Where the record begins in the commit log. */
   readonly physicalOffset: LongLike
-  /** Bits of `MessageSysFlag`; those of the hosts follow from the hosts. */
+  /** Bits of `MessageSysFlag`; the IPv6 bits are derived from the hosts. */
   readonly sysFlag: number
   /** Milliseconds since 1970 at the producer. */
   readonly bornTimestamp: number
@@ -76,7 +76,7 @@ export function encodeRecord(record: MessageRecord): Buffer {
 
 /**
  * Decodes the record at the start of `bytes` and checks the CRC of its body.
- * @throws ProtocolError if the record is cut short or damaged
+ * @throws ProtocolError if the record is truncated or corrupt
  */
 export function decodeRecord(bytes: Uint8Array): DecodedMessageRecord {
   try {
@@ -100,7 +100,7 @@ function toBigInt(what: string, value: LongLike): bigint {
  * Any 64-bit number as a Long.
  *
  * @param what its name, for the error
- * @throws InvalidArgumentError if the value is no such number, or a `number` above 2^53, which has lost its last digits
+ * @throws InvalidArgumentError if the value is not a 64-bit integer, or a `number` above 2^53, which has lost precision
  */
 export function toLong(what: string, value: LongLike): Long {
   if (typeof value === 'number' && Number.isSafeInteger(value)) return Long.fromNumber(value)

@@ -5,8 +5,8 @@ import { isSurelyShort } from './properties.js'
 import { SharedHead } from './shared-head.js'
 
 /**
- * The encoded properties of a message with the unique id of one send, as the message was when this was made. They become a text
- * only for who asks for one: to write them as bytes, most of which are those of the message before, takes a third of the time.
+ * A snapshot of a message's encoded properties, with the unique id of one send. The string is built only on demand:
+ * writing them as bytes, mostly reused from the previous message, takes a third of the time.
  */
 export class SentProperties {
   readonly waitStoreMsgOK: boolean
@@ -27,41 +27,41 @@ export class SentProperties {
     this.#rest = checkedPropertiesRest(message)
   }
 
-  /** As {@link Message.encodeProperties} has them. */
+  /** The same as {@link Message.encodeProperties}. */
   toString(): string {
     return encodePropertiesHead(this.#idHead + uniqueIdTail(this.#count), this.waitStoreMsgOK, this.tags) + this.#rest
   }
 
-  /** UTF-16 units, or a few more; none takes more than three bytes. */
+  /** An upper bound in UTF-16 units, each of which takes at most three bytes. */
   get unitsAtMost(): number {
     return propertiesUnitsAtMost(this.tags, this.#rest)
   }
 
-  /** Writes them into a buffer that has the room, and returns their bytes. */
+  /** Writes them into a buffer with enough space, and returns the number of bytes. */
   writeTo(buffer: Buffer, at: number): number {
     return sharedHead.write(buffer, at, this, this.#idHead, this.#count, this.#rest)
   }
 }
 
-/** Used at a stretch by one after the other. */
+/** Shared by all instances, since each write is synchronous. */
 const sharedHead = new SharedHead()
 
-/** The head of the properties, its tags aside. */
+/** The maximum length of the head, excluding tags. */
 const MAX_HEAD_UNITS = encodePropertiesHead(SOME_UNIQUE_ID, false, '').length
 
 /**
- * What a message has behind the head of its properties.
+ * A message's encoded properties after the head.
  *
  * @throws InvalidArgumentError when all its properties together are too long
  */
 export function checkedPropertiesRest(message: Message): string {
   const rest = message.encodePropertiesRest()
-  // Only where they may be too long the properties are put together as a whole.
+  // The full string is built only if it might be too long.
   if (!isSurelyShort(propertiesUnitsAtMost(message.tags, rest))) message.encodeProperties(SOME_UNIQUE_ID)
   return rest
 }
 
-/** UTF-16 units of all properties with these tags and this rest, or a few more. */
+/** An upper bound, in UTF-16 units, on the properties with these tags and this rest. */
 export function propertiesUnitsAtMost(tags: string | undefined, rest: string): number {
   return MAX_HEAD_UNITS + (tags === undefined ? 0 : tags.length) + rest.length
 }

@@ -51,13 +51,13 @@ export function bodyBytes(body: MessageBody): Buffer {
 }
 
 /**
- * What lies in a buffer that was transferred, as to another thread, has no bytes any more; that is not an empty body.
+ * A buffer that was transferred, for example to another thread, has no bytes, but must not pass as an empty body.
  *
  * @throws InvalidArgumentError for such a buffer
  */
 export function checkAttached(buffer: ArrayBufferLike): void {
   try {
-    // Node 20 has no other way to ask.
+    // Node 20 has no other way to detect it.
     Buffer.from(buffer)
   } catch (error) {
     throw new InvalidArgumentError('the message body is in an ArrayBuffer that was transferred, and is now detached', {

@@ -2,27 +2,27 @@ import { UNIQ_KEY_HEAD, encodePropertiesHead } from './message.js'
 import type { Message } from './message.js'
 import { UNIQUE_ID_TAIL_LENGTH, writeUniqueIdTail } from './message-id.js'
 
-/** Room for tags of some length; longer ones get more. */
+/** The initial capacity; it grows for long tags. */
 const ROOM_BYTES = 512
 const NO_ID_TAIL = '0'.repeat(UNIQUE_ID_TAIL_LENGTH)
 
 /**
- * The head of encoded properties for one message after the other: made once for all of a kind and a millisecond, which differ in
- * the counter of their unique ids only.
+ * Caches the encoded head of the properties for consecutive similar messages in one millisecond, which differ only in
+ * the counter of their unique ids.
  */
 export class SharedHead {
   #room = Buffer.allocUnsafeSlow(ROOM_BYTES)
-  /** The part of it that is written, for messages with the following. */
+  /** The encoded part, valid for messages that match the fields below. */
   #bytes = this.#room.subarray(0, 0)
   #idHead = ''
   #tags: string | undefined
   #waitStoreMsgOK = true
 
   /**
-   * Writes all properties of a message into a buffer that has the room, and returns their bytes.
+   * Writes all properties of a message into a buffer with enough space, and returns the number of bytes.
    *
    * @param idHead and `count`: its unique id (`uniqueIdHead`, `nextUniqueCount`)
-   * @param rest what is behind the head
+   * @param rest the properties after the head
    */
   write(
     buffer: Buffer,
@@ -37,7 +37,7 @@ export class SharedHead {
     return rest === '' ? head.length : head.length + buffer.write(rest, at + head.length, 'utf8')
   }
 
-  /** Bytes that the next call writes over. */
+  /** The next call overwrites the returned bytes. */
   #of({ waitStoreMsgOK, tags }: Pick<Message, 'waitStoreMsgOK' | 'tags'>, idHead: string, count: number): Buffer {
     if (idHead !== this.#idHead || tags !== this.#tags || waitStoreMsgOK !== this.#waitStoreMsgOK) {
       const text = encodePropertiesHead(idHead + NO_ID_TAIL, waitStoreMsgOK, tags)

@@ -1,11 +1,11 @@
 /** Bits of a message's system flag (`common/sysflag/MessageSysFlag.java`). */
 export const MessageSysFlag = {
-  /** The body is compressed; bits 8 to 10 tell how: 1 LZ4, 2 Zstandard, else zlib. */
+  /** The body is compressed; bits 8 to 10 give the algorithm: 1 LZ4, 2 Zstandard, else zlib. */
   COMPRESSED: 0x1,
   MULTI_TAGS: 0x2,
   TRANSACTION_PREPARED: 0x4,
   TRANSACTION_COMMIT: 0x8,
-  /** Both transaction bits; equal to them it is a rollback. */
+  /** Both transaction bits: the mask, and the value for a rollback. */
   TRANSACTION_ROLLBACK: 0xc,
   /** The born host is an IPv6 address. */
   BORNHOST_V6: 0x10,
@@ -26,12 +26,12 @@ export const COMPRESSION_TYPE_FLAGS: Readonly<Record<CompressionType, number>> =
 /** All bits that say whether and how a body is compressed. */
 export const COMPRESSION_FLAGS = MessageSysFlag.COMPRESSED | 0x700
 
-/** Whether the body of a received message is the sender's: one that does not inflate comes as stored, its flag still set. */
+/** Whether a received body is the original. One that cannot be decompressed arrives as stored, with its flag still set. */
 export function isReadable(message: { readonly sysFlag: number }): boolean {
   return (message.sysFlag & MessageSysFlag.COMPRESSED) === 0
 }
 
-/** How a body with these flags is compressed; no type at all is zlib (`common/sysflag/MessageSysFlag.java#getCompressionType`). */
+/** How a body with these flags is compressed; the default is zlib (`common/sysflag/MessageSysFlag.java#getCompressionType`). */
 export function compressionTypeOf(sysFlag: number): CompressionType {
   switch (sysFlag & 0x700) {
     case COMPRESSION_TYPE_FLAGS.LZ4:

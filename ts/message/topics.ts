@@ -1,27 +1,27 @@
 /**
- * Names that brokers give to topics, to the letter (`common/topic/TopicValidator.java`, `common/MixAll.java`).
+ * The exact topic names that brokers use (`common/topic/TopicValidator.java`, `common/MixAll.java`).
  *
  * @packageDocumentation
  */
 
-/** A topic that a broker creates by itself takes over the settings of this one. */
+/** Automatically created topics inherit the settings of this one. */
 export const DEFAULT_TOPIC = 'TBW102'
 
-/** Where messages of delay levels wait: those of level n in queue n − 1. The X are part of Apache's name for it. */
+/** Holds messages with a delay level: level n in queue n − 1. The `XXXX` is part of Apache's name. */
 export const SCHEDULE_TOPIC = 'SCHEDULE_TOPIC_XXXX'
 
-/** How the names of topics begin through which groups get messages again. */
+/** The prefix of retry topics. */
 export const RETRY_PREFIX = '%RETRY%'
 
-/** How the names of topics begin that have what groups gave up. */
+/** The prefix of dead-letter topics. */
 export const DEAD_LETTER_PREFIX = '%DLQ%'
 
-/** The topic through which a group gets again what it failed to consume. */
+/** A group's retry topic. */
 export function retryTopicOf(group: string): string {
   return RETRY_PREFIX + group
 }
 
-/** The topic of the messages that a group gave up. */
+/** A group's dead-letter topic. */
 export function deadLetterTopicOf(group: string): string {
   return DEAD_LETTER_PREFIX + group
 }

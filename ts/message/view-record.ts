@@ -3,11 +3,11 @@ import { decodePulledBody } from '../native.js'
 import type { ReceivedFrom } from './message-ext.js'
 import { MessageExt } from './message-ext.js'
 
-/** Largest body that is inflated: what a broker takes by default, sixteen times. */
+/** The limit of a decompressed body: sixteen times a broker's default maximum message size. */
 const MAX_BODY_BYTES = 64 * 1024 * 1024
 
 /**
- * A message that came alone and not by a pull, its body inflated.
+ * A single message that did not come from a pull, with its body decompressed.
  *
  * @param record one record in the layout of the commit log
  * @throws ProtocolError if the record is malformed
