@@ -14,7 +14,7 @@ const NO_REASON = 'no reason recorded'
 /** An ASCII word with its inner punctuation, such as a UUID, an address or a date; after a label that marks a status code. */
 const TOKEN = /(\b(?:status[ _]?code|status|code|HTTP)[ :=]+)?(\w+(?:[-.:@+]\w+)*)/gi
 
-/** What groups a failure with others of its kind. */
+/** The key that groups similar failures. */
 export function reasonOf(failure: MessageFailure | undefined): string {
   if (failure === undefined) return NO_REASON
   const message = failure.message.replaceAll(TOKEN, (match, label: string | undefined, word: string) => {

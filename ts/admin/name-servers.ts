@@ -18,7 +18,7 @@ export class NameServerAdmin {
     this.#requests = requests
   }
 
-  /** Their addresses, `host:port`. @throws ClientStateError while the client does not run */
+  /** Their addresses, `host:port`. @throws ClientStateError if the client is not running */
   get addresses(): readonly string[] {
     return this.#requests.nameServers
   }

@@ -23,7 +23,7 @@ import type { AdminCallOptions, AdminRequests } from './requests.js'
 
 /** The brokers' default. */
 const MAX_RECONSUME_TIMES = 16
-/** The shortest delay, and no limit that the dead letter has reached already. */
+/** The shortest delay, and a retry limit that the dead letter cannot have reached. */
 const SEND_BACK = { delayLevel: 1, maxReconsumeTimes: 2 ** 31 - 1 }
 
 /** @throws InvalidArgumentError if the message does not name its original topic */

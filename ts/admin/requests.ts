@@ -49,7 +49,7 @@ export class AdminRequests {
   /** The version in the last response of each server, by address. */
   readonly #versions = new Map<string, number>()
 
-  /** @param running throws while the client does not run */
+  /** @param running throws if the client is not running */
   constructor(running: () => ClientInstance, timeoutMs: number) {
     this.#running = running
     this.#timeoutMs = timeoutMs

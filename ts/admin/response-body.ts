@@ -20,7 +20,7 @@ export class ResponseBody {
     this.#members = (value ?? {}) as Record<string, unknown>
   }
 
-  /** @throws ProtocolError when it is no JSON object */
+  /** @throws ProtocolError if it is not a JSON object */
   static parse(what: string, body: Buffer): ResponseBody {
     return new ResponseBody(what, parseFastJson(body, what))
   }
@@ -71,7 +71,7 @@ export class ResponseBody {
     return Object.entries(members).map(([key, value]) => [key, new ResponseBody(`${name} of ${this.#what}`, value)])
   }
 
-  /** The members of a map of texts. */
+  /** The entries of a map of strings. */
   textEntries(name: string): Record<string, string> {
     const { members } = this.object(name)
     return Object.fromEntries(Object.entries(members).map(([key, value]) => [key, String(value)]))

@@ -18,7 +18,7 @@ interface BrokerMapping {
 }
 
 const MAX_QUEUES = 65_535
-/** Between two versions of a mapping (`TopicQueueMappingUtils.java#createTopicConfigMapping`). */
+/** The epoch increment between two versions of a mapping (`TopicQueueMappingUtils.java#createTopicConfigMapping`). */
 const EPOCH_STEP = 1_000
 
 /**
