@@ -7,7 +7,7 @@ import { printError } from './terminal.js'
 /**
  * The text of a broker.conf.
  * @throws Error when there is no such file
- * @throws ServerError, with file and line, for what cannot be read or honoured
+ * @throws ServerError, with file and line, for a malformed or unsupported setting
  */
 export async function readConf(file: string): Promise<string> {
   let bytes: Buffer
@@ -23,8 +23,8 @@ export async function readConf(file: string): Promise<string> {
 }
 
 /**
- * Text as editors save it: in the encoding that its mark tells; without one in UTF-16 if there is a zero beside its first
- * character, in UTF-8, or else in ISO-8859-1, which `java.util.Properties` reads.
+ * Decodes a file by its byte-order mark. Without one it is UTF-16 if the first character has a zero byte, else UTF-8 if
+ * valid, else ISO-8859-1, which `java.util.Properties` reads.
  */
 function decode(bytes: Buffer): string {
   const unmarked = bytes[1] === 0 ? 'utf-16le' : bytes[0] === 0 ? 'utf-16be' : undefined

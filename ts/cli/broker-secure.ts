@@ -81,7 +81,7 @@ export class SecureSetup {
     await writePrivate(join(this.#directory, 'client.env'), lines.join(''))
   }
 
-  /** Continues the greeting. The password is shown once, and only on a terminal: other output ends up in logs. */
+  /** Continues the startup banner. The password is shown once, and only on a terminal: other output ends up in logs. */
   printClientOptions(): void {
     const { accessKey, secretKey } = this.admin
     const password = this.#isNew && process.stdout.isTTY ? `'${secretKey}'` : 'process.env.ROCKETMQ_SECRET_KEY'

@@ -34,7 +34,7 @@ interface Options extends ConsoleCommandOptions, TlsFlags, LogFlags {
   readonly nameServerCa?: string
 }
 
-/** What Apache has on these ports too; a file given with `-c` may say otherwise. */
+/** The same port as Apache's; a file given with `-c` can override these. */
 const DEFAULTS = 'listenPort=10911\nstorePathRootDir=rocketmq-data\n'
 
 const SECURITY_FLAGS = {
@@ -145,7 +145,7 @@ async function serveConsole(
   return startConsole([server.nameServerAddress], options, consoleConnection(server, options, secure))
 }
 
-/** What the environment says, else what reaches this broker. */
+/** The connection settings from the environment, or else those that reach this broker. */
 function consoleConnection(
   { security, hasNameServer }: Server,
   options: Options,
@@ -167,7 +167,7 @@ function consoleConnection(
   }
 }
 
-/** Apache's broker registers where NAMESRV_ADDR says. Here clients on the same machine set it too, so only -n does that. */
+/** Apache's broker registers with NAMESRV_ADDR. Here clients on the same machine set it too, so only -n does that. */
 function ignoredNameServer({ hasNameServer, nameServerAddress }: Server, forOthers: string): string[] {
   const named = process.env['NAMESRV_ADDR']?.replace('localhost:', '127.0.0.1:')
   if (!hasNameServer || !named || [nameServerAddress, forOthers].includes(named)) return []

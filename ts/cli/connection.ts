@@ -50,7 +50,7 @@ export function clientCommand(name: string): Command {
 /**
  * Credentials and TLS by the flags, else by the environment. An empty variable counts as unset.
  *
- * @throws Error when a flag gives half of the credentials, or ROCKETMQ_TLS is no boolean
+ * @throws Error when a flag gives half of the credentials, or ROCKETMQ_TLS is not a boolean
  */
 export function connectionOf(flags: Partial<ConnectionFlags>, env: NodeJS.ProcessEnv = process.env): Connection {
   const variable = (name: string): string | undefined => env[`ROCKETMQ_${name}`] || undefined

@@ -49,7 +49,7 @@ export function addConsoleOptions(command: Command, portText: string): Command {
 /**
  * Starts a console for these name servers, and warns if it is unprotected on the network.
  *
- * @param connection how it connects to the cluster; by default as the environment says
+ * @param connection how it connects to the cluster; by default from the environment
  */
 export async function startConsole(
   nameServers: readonly string[],

@@ -60,7 +60,7 @@ export function inFlagTerms(text: string): string {
     .replaceAll('without onlyGroup', 'without --only-group')
 }
 
-/** Commander repeats values whole, which may be secrets in the wrong place. */
+/** Commander echoes whole values, which may be misplaced secrets. */
 function withoutValues(text: string): string {
   return text
     .replace(

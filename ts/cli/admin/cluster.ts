@@ -15,7 +15,7 @@ interface BrokerLine {
   readonly getTps?: number
   readonly diskRatio?: number
   readonly bootTimestamp?: number
-  /** Of a slave: how far it is behind its master. */
+  /** For a slave: its replication lag. */
   readonly lagBytes?: number | undefined
   /** Why its figures are missing. */
   readonly error?: string

@@ -163,7 +163,7 @@ export async function forEachBroker(
   }
 }
 
-/** Longs as text, as JSON numbers lose digits; maps as objects. */
+/** Serializes Longs as strings, because JSON numbers lose precision, and maps as objects. */
 export function toJson(value: unknown): string {
   return JSON.stringify(value, (_key, each: unknown) => {
     if (Long.isLong(each)) return each.toString()

@@ -212,7 +212,7 @@ async function preview(admin: Admin, group: string, options: Options): Promise<{
 }
 
 async function confirmRepublish(admin: Admin, total: number, topics: string[], options: Options): Promise<void> {
-  // The list only informs the question, and needs a permission that the replay does not.
+  // The list only adds detail to the prompt, and needs a permission that the replay does not.
   const groups = await Promise.all(topics.map(topic => admin.topics.groups(topic).catch(() => [])))
   const others = [...new Set(groups.flat())].filter(group => group !== options.group)
   const including = others.length > 0 ? `, including ${others.join(', ')}` : ''
@@ -225,7 +225,7 @@ async function replay(options: Options): Promise<void> {
   const { all = false, onlyGroup = false, reason, id, yes } = options
   const group = options.group!
   const isSelective = reason !== undefined || id !== undefined
-  // Scripts are not asked.
+  // Scripts are not prompted.
   const asks = !onlyGroup && !yes && process.stdin.isTTY
   await withAdmin(options, async admin => {
     const { total, topics } =

@@ -107,7 +107,7 @@ async function passwordOf({ generatePassword, passwordStdin }: Options): Promise
   if (generatePassword) {
     const { randomBytes } = await import('node:crypto')
     const generated = randomBytes(PASSWORD_BYTES).toString('hex')
-    // Before the request: if only some brokers take it, it must not be lost.
+    // Printed before the request, so that it is not lost if only some brokers accept it.
     print(generated)
     return generated
   }

@@ -61,7 +61,7 @@ function newMultiBar(): MultiBar {
   return new MultiBar(options, Presets.shades_classic)
 }
 
-/** The rate over the last second or so; what is complete keeps the last one. */
+/** The rate over the last second or so; a finished counter keeps its last rate. */
 class Meter {
   readonly #total: number
   readonly #samples: { at: number; value: number }[] = [{ at: performance.now(), value: 0 }]

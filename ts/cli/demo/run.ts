@@ -21,7 +21,7 @@ export interface DemoOptions {
   readonly nameServer?: readonly string[]
 }
 
-/** Queues of the topic, so that several consumers have something each. */
+/** The minimum number of queues, so that each of several consumers gets some. */
 const MIN_QUEUES = 8
 /** Time for the consumers to share the queues. */
 const SHARE_TIMEOUT_MS = 30_000
@@ -104,7 +104,7 @@ async function untilShared(
 ): Promise<void> {
   const end = performance.now() + SHARE_TIMEOUT_MS
   for (;;) {
-    // Besides, one of them gets the group's retry topic, sooner or later.
+    // One of them also gets the group's retry topic eventually.
     const shares = consumers.map(consumer => {
       return consumer.assignedMessageQueues.filter(queue => queue.topic === topic).map(queue => queue.key)
     })

@@ -33,7 +33,7 @@ export class SendLoad {
   firstError: RocketMQError | undefined
   /** From call to acknowledgement. */
   readonly latencies = new Latencies()
-  /** Duration of the whole in milliseconds, once it has ended. */
+  /** The total duration in milliseconds, once finished. */
   elapsedMs = 0
   readonly options: SendLoadOptions
   #nextIndex = 0

@@ -32,7 +32,7 @@ export async function cat(directory: string, options: Options): Promise<void> {
   let looked = 0
   let printed = 0
   for await (const message of messagesOf(store, options)) {
-    // Only where nothing is printed for long.
+    // Progress is shown only during long stretches without output.
     if (++looked % SILENT_MESSAGES === 0) {
       const { minOffset, maxOffset } = (log ??= (await store.stats()).commitLog)
       bar.update(message.commitLogOffset.sub(minOffset).toNumber(), maxOffset.sub(minOffset).toNumber())

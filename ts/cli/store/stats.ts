@@ -8,7 +8,7 @@ export async function stats(directory: string, options: { json?: boolean }): Pro
   await using store = await openToRead(directory)
   const found = await store.stats()
   if (options.json === true) {
-    // Longs as text: JSON numbers lose digits.
+    // Longs as strings, because JSON numbers lose precision.
     return print(JSON.stringify(found, (_, value: unknown) => (isLong(value) ? String(value) : value)))
   }
   const { commitLog, consumeQueue, index, topics, queues, depth } = found
