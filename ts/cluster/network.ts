@@ -45,7 +45,7 @@ export class Network {
     return this.nodes.map(({ nameServerPort }) => `${LOOPBACK}:${nameServerPort}`).join(';')
   }
 
-  /** Replaces the rule that says between which nodes, by index, no bytes travel. */
+  /** Sets the rule that decides which links between nodes, by index, are cut. */
   cut(isCut: (from: number, to: number) => boolean): void {
     this.#isCut = isCut
     for (const relay of this.#relays) relay.release()
