@@ -36,7 +36,7 @@ interface Part {
   readonly name: string
   readonly min: number
   readonly from: number
-  /** All before it are not shown yet. */
+  /** Messages before this offset are not shown yet. */
   to: number
   /** Those from `from` to `to`, the newest last. */
   readonly rows: MessageRow[]

@@ -49,7 +49,7 @@ export interface BrokerRow {
   readonly brokerId: number
   readonly address: string
   readonly runtime: BrokerRuntime | Failed
-  /** Of a slave: how far it is behind its master. */
+  /** For a slave: its replication lag. */
   readonly lagBytes?: number | undefined
 }
 

@@ -9,7 +9,7 @@ import { useApi } from './use-api.js'
 /** Brokers delete old messages from here on (`diskMaxUsedSpaceRatio`). */
 const FULL = 0.75
 
-/** What a broker tells, or nothing where it did not data. */
+/** Renders a cell from a broker's runtime data, or `–` if it could not be read. */
 function ifReported(cell: (runtime: BrokerRuntime) => JSX.Element | string): (row: BrokerRow) => JSX.Element | string {
   return ({ runtime }) => ('error' in runtime ? '–' : cell(runtime))
 }

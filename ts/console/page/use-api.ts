@@ -1,10 +1,10 @@
 import { useEffect, useState } from 'preact/hooks'
 import { get } from './server.js'
 
-/** What the server said last. */
+/** The server's last response. */
 export interface ApiResult<T> {
   readonly data?: T
-  /** Why there is no newer one. */
+  /** Why the last refresh failed. */
   readonly error?: string
 }
 
