@@ -1,10 +1,10 @@
 import { ProtocolError } from '../errors.js'
 
 /**
- * Reads JSON as fastjson writes it: keys of maps may be numbers without quotes (`{0:"10.0.0.1:10911"}`), and whole objects
- * (`{{"brokerName":"b","queueId":0,"topic":"T"}:10}`), which come out as their JSON text.
+ * Reads JSON as fastjson writes it: map keys may be unquoted numbers (`{0:"10.0.0.1:10911"}`), or objects
+ * (`{{"brokerName":"b","queueId":0,"topic":"T"}:10}`), which are returned as their JSON text.
  *
- * @throws ProtocolError when it is no such JSON
+ * @throws ProtocolError if it is malformed
  */
 export function parseFastJson(body: Buffer, what: string): unknown {
   const text = body.toString()
@@ -14,7 +14,7 @@ export function parseFastJson(body: Buffer, what: string): unknown {
     try {
       return JSON.parse(text.replace(QUEUE_KEY, QUOTED_QUEUE_KEY))
     } catch {
-      // It has other keys.
+      // It has other kinds of unquoted keys.
     }
     try {
       return JSON.parse(quoteKeys(text))
@@ -25,13 +25,13 @@ export function parseFastJson(body: Buffer, what: string): unknown {
 }
 
 /**
- * A queue that is a key, as brokers write it. Maps by queue are long, and this is a tenth of the work of {@link quoteKeys}. In a string the quotes
- * would have backslashes.
+ * A queue used as a map key, as brokers write it. Such maps are long, and this takes a tenth of the time of
+ * {@link quoteKeys}. It cannot match inside a string, where quotes are escaped.
  */
 const QUEUE_KEY = /(?<=[{,])\{"brokerName":"([^"\\]*)","queueId":(\d+),"topic":"([^"\\]*)"\}(?=:)/g
 const QUOTED_QUEUE_KEY = String.raw`"{\"brokerName\":\"$1\",\"queueId\":$2,\"topic\":\"$3\"}"`
 
-/** A string as a whole (kept as it is), or a bare number or object that is a key. */
+/** Matches a whole string (left unchanged), or an unquoted number or object used as a key. */
 const STRING_OR_BARE_KEY = /"(?:[^"\\]|\\.)*"|([{,]\s*)(-?\d+|\{(?:[^{}"]|"(?:[^"\\]|\\.)*")*\})(\s*:)/g
 
 function quoteKeys(text: string): string {

@@ -18,11 +18,11 @@ export interface FaultStrategyOptions {
 }
 
 /**
- * Chooses queues so that brokers that were slow or failed are left alone for a while
- * (`client/latency/MQFaultStrategy.java`). Only made when `sendLatencyFaultEnable` is on.
+ * Selects queues, temporarily avoiding brokers that were slow or failed (`client/latency/MQFaultStrategy.java`).
+ * Created only when `sendLatencyFaultEnable` is on.
  */
 export class MQFaultStrategy {
-  /** Whether brokers that cannot be reached are watched until they can. */
+  /** Whether unreachable brokers are probed until they respond. */
   readonly detectorEnabled: boolean
   readonly #tolerance: LatencyFaultTolerance
   readonly #latencyMax: readonly number[]
@@ -45,16 +45,16 @@ export class MQFaultStrategy {
     if (this.detectorEnabled) this.#tolerance.startDetector()
   }
 
-  /** Ends the detector. */
+  /** Stops the detector. */
   shutdown(): void {
     this.#tolerance.shutdown()
   }
 
   /**
-   * The next queue in turn, of a broker that is available and not `lastBrokerName`; else of one that can be reached and is
-   * not `lastBrokerName`; else whichever is next (`#selectOneMessageQueue`).
+   * The next round-robin queue on an available broker other than `lastBrokerName`; else on a reachable one other than
+   * `lastBrokerName`; else the next queue (`#selectOneMessageQueue`).
    *
-   * @param resetIndex whether turns begin anew at a place by chance, as further attempts want it
+   * @param resetIndex whether to restart the rotation at a random position, as retries do
    */
   selectOneMessageQueue(info: TopicPublishInfo, lastBrokerName: string | undefined, resetIndex: boolean): MessageQueue {
     if (resetIndex) info.resetIndex()
@@ -66,10 +66,10 @@ export class MQFaultStrategy {
   }
 
   /**
-   * Notes the end of an attempt (`#updateFaultItem`).
+   * Records the outcome of an attempt (`#updateFaultItem`).
    *
-   * @param isolation whether the attempt failed, whatever time it took
-   * @param reachable false when the broker is not to be used before the detector, or another send, has reached it
+   * @param isolation whether the attempt failed, regardless of its latency
+   * @param reachable false to avoid the broker until the detector or another send reaches it
    */
   updateFaultItem(brokerName: string, latencyMs: number, isolation: boolean, reachable: boolean): void {
     const durationMs = this.#notAvailableMs(isolation ? FAILED_LATENCY_MS : latencyMs)

@@ -3,25 +3,25 @@ import { timers } from '../timers.js'
 /** The period of the detector, and how long it waits before the first round (`LatencyFaultToleranceImpl.java#startDetector`). */
 const DETECTOR_PERIOD_MS = 3_000
 
-/** What the detector needs to know of the world. */
+/** How the detector finds and probes brokers. */
 export interface ServiceDetector {
   /** The address of a broker's master; undefined when it is in no route any more. */
   resolve(brokerName: string): string | undefined
-  /** Whether the broker at this address answers within that time. Never rejects. */
+  /** Whether the broker at this address responds within the timeout. Never rejects. */
   detect(address: string, timeoutMs: number): Promise<boolean>
 }
 
-/** What is known of one broker. */
+/** The fault state of one broker. */
 interface FaultItem {
   /** When it may be used again. */
   startTimestamp: number
-  /** When it is to be looked at again. */
+  /** When it is next probed. */
   checkStamp: number
   reachable: boolean
 }
 
 /**
- * Remembers by name which brokers were slow or failed, and until when they are to be left alone
+ * Tracks by name which brokers were slow or failed, and until when they are avoided
  * (`client/latency/LatencyFaultToleranceImpl.java`).
  */
 export class LatencyFaultTolerance {
@@ -37,7 +37,7 @@ export class LatencyFaultTolerance {
     this.#detectIntervalMs = detectIntervalMs
   }
 
-  /** Notes the end of an attempt: leave the broker alone for that long (an earlier, longer isolation stays). */
+  /** Records the outcome of an attempt, and isolates the broker for this long. An existing longer isolation is kept. */
   updateFaultItem(brokerName: string, notAvailableMs: number, reachable: boolean): void {
     let item = this.#items.get(brokerName)
     if (item === undefined) {
@@ -48,31 +48,31 @@ export class LatencyFaultTolerance {
     if (notAvailableMs > 0) item.startTimestamp = Math.max(item.startTimestamp, timers.now() + notAvailableMs)
   }
 
-  /** Whether a broker is isolated no longer, or never was. */
+  /** Whether a broker is not currently isolated. */
   isAvailable(brokerName: string): boolean {
     const item = this.#items.get(brokerName)
     return item === undefined || timers.now() >= item.startTimestamp
   }
 
-  /** Whether the last that was heard of a broker is that it answers. */
+  /** Whether a broker was reachable when last contacted. */
   isReachable(brokerName: string): boolean {
     return this.#items.get(brokerName)?.reachable ?? true
   }
 
-  /** Looks every 3 s at brokers that cannot be reached, until {@link shutdown}. */
+  /** Probes unreachable brokers every 3 s, until {@link shutdown}. */
   startDetector(): void {
     this.#timer ??= timers.setInterval(() => void this.detectByOneRound(), DETECTOR_PERIOD_MS).unref()
   }
 
-  /** Ends the detector. */
+  /** Stops the detector. */
   shutdown(): void {
     timers.clearInterval(this.#timer)
     this.#timer = undefined
   }
 
   /**
-   * Looks once at the brokers whose turn it is, and forgets those that are in no route. Java also asks brokers that are
-   * known to be reachable and does nothing with the answer; here they are not asked.
+   * Probes the brokers that are due, and removes those that are in no route. Java also probes reachable brokers and
+   * ignores the result; this skips them.
    */
   async detectByOneRound(): Promise<void> {
     const nowMs = timers.now()

@@ -1,26 +1,26 @@
 /**
- * Static topics: their queues are logical ones with numbers of their own, each on whichever broker it is at the moment
+ * Static topics have logical queues with their own ids, which can move between brokers
  * (`remoting/protocol/statictopic/`).
  *
  * @packageDocumentation
  */
 
-/** How the broker names of logical queues begin (`common/MixAll.java#LOGICAL_QUEUE_MOCK_BROKER_PREFIX`). */
+/** The prefix of the broker names of logical queues (`common/MixAll.java#LOGICAL_QUEUE_MOCK_BROKER_PREFIX`). */
 const PREFIX = '__syslo__'
 /** The scope of a topic that names none (`MixAll.java#METADATA_SCOPE_GLOBAL`). */
 export const GLOBAL_SCOPE = '__global__'
-/** The broker of a logical queue that no broker tells of (`MixAll.java#LOGICAL_QUEUE_MOCK_BROKER_NAME_NOT_EXIST`). */
+/** The broker of a logical queue that no broker reports (`MixAll.java#LOGICAL_QUEUE_MOCK_BROKER_NAME_NOT_EXIST`). */
 export const NO_BROKER = `${PREFIX}none__`
 
-/** What one broker tells of its part of a static topic (`TopicQueueMappingInfo.java`). */
+/** One broker's part of a static topic (`TopicQueueMappingInfo.java`). */
 export interface QueueMapping {
   /** The real name of the broker. */
   readonly bname: string
   readonly scope: string
   readonly totalQueues: number
-  /** Of two brokers that claim a queue the one with the higher epoch has it. */
+  /** If two brokers claim a queue, the higher epoch wins. */
   readonly epoch: number
-  /** The numbers of the logical queues that it has. */
+  /** The ids of the logical queues that it hosts. */
   readonly queueIds: readonly number[]
 }
 
@@ -38,7 +38,7 @@ export function isLogical(brokerName: string): boolean {
   return brokerName.startsWith(PREFIX)
 }
 
-/** Puts together what the brokers tell (`remoting/rpc/ClientMetadata.java#topicRouteData2EndpointsForStaticTopic`). */
+/** Merges the brokers' mappings (`remoting/rpc/ClientMetadata.java#topicRouteData2EndpointsForStaticTopic`). */
 export function joinMappings(mappings: readonly QueueMapping[]): LogicalQueues[] {
   const scopes = [...new Set(mappings.map(mapping => mapping.scope))].sort()
   return scopes.map(scope => {
@@ -50,7 +50,7 @@ export function joinMappings(mappings: readonly QueueMapping[]): LogicalQueues[]
   })
 }
 
-/** The real broker of a logical queue; {@link NO_BROKER} when none tells of the queue. */
+/** The real broker of a logical queue; {@link NO_BROKER} if none reports the queue. */
 export function realBroker(
   logical: readonly LogicalQueues[] | undefined,
   mq: { readonly brokerName: string; readonly queueId: number }

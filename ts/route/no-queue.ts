@@ -3,10 +3,10 @@ import { MASTER_ID, PermName } from './topic-route-data.js'
 import type { QueueData, TopicRouteData } from './topic-route-data.js'
 
 /**
- * Why there is no queue of a topic to send to, and what to do about it.
+ * The error for a topic without a writable queue, with advice.
  *
- * @param route that of the topic; undefined when name servers do not know it
- * @param createTopicKey the topic new ones are made after, which name servers do not know either
+ * @param route the topic's route; undefined if the name servers do not know it
+ * @param createTopicKey the template topic, which the name servers do not know either
  * @param noBroker whether no broker is registered at all
  */
 export function noQueueToWriteTo(

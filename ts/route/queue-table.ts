@@ -1,8 +1,9 @@
 import { MessageQueue } from '../message/message-queue.js'
 
 /**
- * An entry of a map by queue as fastjson writes it, which has objects for keys: `{"brokerName":"b","queueId":0,"topic":"T"}:10`.
- * Other versions quote the object; settings of it leave out the quotes of names, and mark longs.
+ * An entry of a map keyed by queue, which fastjson writes with object keys:
+ * `{"brokerName":"b","queueId":0,"topic":"T"}:10`. Other versions quote the object; some settings omit the quotes
+ * around names, and add a suffix to longs.
  */
 const ENTRY = /(?:"((?:[^"\\]|\\.)*)"|(\{[^{}]*\}))\s*:\s*(-?\d+)L?/g
 /** A key as brokers write it. */
@@ -13,18 +14,18 @@ const WHOLE_TABLE = /^\s*\{\s*"?offsetTable"?\s*:\s*\{\s*(?:@\s*(?:,\s*@\s*)*)?\
 
 type Entry = [mq: MessageQueue, value: number]
 
-/** The entries, numbers by queue, of the maps in a text. */
+/** The queue-to-number entries of all maps in a string. */
 export function parseQueueTable(text: string): Entry[] {
   return readEntries(text).entries
 }
 
-/** The entries of `{"offsetTable":{...}}`, none of an empty one; `undefined` of a text that is not one, or ends in the middle. */
+/** The entries of `{"offsetTable":{...}}`, possibly none; `undefined` if the text is not such a table or is truncated. */
 export function parseOffsetTable(text: string): Entry[] | undefined {
   const { entries, rest } = readEntries(text)
   return WHOLE_TABLE.test(rest) ? entries : undefined
 }
 
-/** The entries, and the text with an @ in the place of each. */
+/** The entries, and the text with each replaced by an @. */
 function readEntries(text: string): { entries: Entry[]; rest: string } {
   const entries: Entry[] = []
   const rest = text.replace(ENTRY, (whole, quoted: string | undefined, raw: string | undefined, value: string) => {
@@ -44,7 +45,7 @@ function parseQueue(quoted: string | undefined, raw: string | undefined): Messag
   }
 }
 
-/** The queue that a key of such a map stands for, as `parseFastJson` has it; undefined when it is no queue. */
+/** Parses a map key, as `parseFastJson` returns it, into a queue; undefined if it is not a queue. */
 export function queueOfKey(key: string): MessageQueue | undefined {
   const [, usualBroker, usualId, usualTopic] = USUAL_KEY.exec(key) ?? []
   if (usualBroker !== undefined) return new MessageQueue(usualTopic!, usualBroker, Number(usualId))
@@ -57,7 +58,7 @@ export function queueOfKey(key: string): MessageQueue | undefined {
   }
 }
 
-/** Such a map, with whatever for values. */
+/** Encodes a map keyed by queue, with values of any type. */
 export function encodeQueueTable(entries: readonly (readonly [mq: MessageQueue, value: unknown])[]): string {
   return `{${entries.map(([mq, value]) => `${JSON.stringify(mq)}:${JSON.stringify(value)}`).join(',')}}`
 }

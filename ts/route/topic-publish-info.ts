@@ -4,17 +4,17 @@ import { NO_BROKER, realBroker } from './logical-queues.js'
 import type { TopicRouteData } from './topic-route-data.js'
 import { publishQueues } from './topic-route-data.js'
 
-/** What a producer knows of a topic: the queues it may write to and whose turn it is. */
+/** A producer's view of a topic: its writable queues and the round-robin position. */
 export class TopicPublishInfo {
   /** The topic. */
   readonly topic: string
   /** The queues, sorted by broker name and queue id. */
   readonly messageQueues: readonly MessageQueue[]
-  /** Whether somebody has found that the topic may be sent to. */
+  /** Whether the topic name was validated for sending. */
   isChecked = false
-  /** Of a static topic. */
+  /** Set for a static topic. */
   readonly #logical: readonly LogicalQueues[] | undefined
-  /** The last index given out; starts anywhere, so that producers do not all begin with the same queue. */
+  /** The last index used. It starts at random, so that producers do not all begin with the same queue. */
   #index = Math.floor(Math.random() * 0x1_0000_0000) | 0
 
   constructor(topic: string, route: TopicRouteData) {
@@ -29,8 +29,8 @@ export class TopicPublishInfo {
   }
 
   /**
-   * The next queue in turn; one of another broker than `lastBrokerName` if there is one
-   * (`latency/MQFaultStrategy.java#selectOneMessageQueue` without fault tolerance). Only to be called while {@link ok}.
+   * The next round-robin queue, on a broker other than `lastBrokerName` if possible
+   * (`latency/MQFaultStrategy.java#selectOneMessageQueue` without fault tolerance). Call it only while {@link ok}.
    */
   selectOneMessageQueue(lastBrokerName?: string): MessageQueue {
     const queues = this.messageQueues
@@ -39,8 +39,8 @@ export class TopicPublishInfo {
   }
 
   /**
-   * The next queue in turn of a broker that is not `lastBrokerName` and passes the filter; undefined when there is none
-   * (`impl/producer/TopicPublishInfo.java#selectOneMessageQueue` with filters).
+   * The next round-robin queue on a broker that is not `lastBrokerName` and passes the filter; undefined when there is
+   * none (`impl/producer/TopicPublishInfo.java#selectOneMessageQueue` with filters).
    */
   selectAmong(lastBrokerName: string | undefined, passes?: (brokerName: string) => boolean): MessageQueue | undefined {
     const queues = this.messageQueues
@@ -53,7 +53,7 @@ export class TopicPublishInfo {
     return undefined
   }
 
-  /** Turns begin anew at a place by chance (`#resetIndex`). */
+  /** Restarts the rotation at a random position (`#resetIndex`). */
   resetIndex(): void {
     this.#index = Math.floor(Math.random() * 0x7fffffff)
   }

@@ -38,10 +38,10 @@ export interface TopicRouteData {
 }
 
 /**
- * Reads the body of a GET_ROUTEINFO_BY_TOPIC answer. Queues and brokers are sorted by broker name, so that equal routes
- * give equal values.
+ * Parses the body of a GET_ROUTEINFO_BY_TOPIC response. Queues and brokers are sorted by broker name, so that equal
+ * routes give equal values.
  *
- * @throws ProtocolError when it is not such a body
+ * @throws ProtocolError if it is malformed
  */
 export function parseTopicRouteData(body: Buffer): TopicRouteData {
   const route = record(parseFastJson(body, 'the topic route'), 'the topic route')
@@ -56,9 +56,9 @@ export function parseTopicRouteData(body: Buffer): TopicRouteData {
 }
 
 /**
- * Reads the body of a GET_BROKER_CLUSTER_INFO answer: every broker, sorted by name.
+ * Parses the body of a GET_BROKER_CLUSTER_INFO response: every broker, sorted by name.
  *
- * @throws ProtocolError when it is not such a body
+ * @throws ProtocolError if it is malformed
  */
 export function parseClusterInfo(body: Buffer): BrokerData[] {
   const info = record(parseFastJson(body, 'the cluster info'), 'the cluster info')
@@ -66,12 +66,12 @@ export function parseClusterInfo(body: Buffer): BrokerData[] {
   return brokers.map(parseBrokerData).sort(byBrokerName)
 }
 
-/** Reads the body of a GET_BROKER_MEMBER_GROUP response. @throws ProtocolError when it is not such a body */
+/** Parses the body of a GET_BROKER_MEMBER_GROUP response. @throws ProtocolError if it is malformed */
 export function parseMemberGroup(body: Buffer): BrokerData {
   return parseBrokerData(record(parseFastJson(body, 'the member group'), 'the member group')['brokerMemberGroup'])
 }
 
-/** Names of brokers, one text for all routes: each lookup by such a name is then of a text that was just used. */
+/** Interns broker names across routes, so that lookups by name use a string that is already in the CPU cache. */
 const brokerNames = new Map<string, string>()
 const MAX_BROKER_NAMES = 1_024
 
@@ -158,7 +158,7 @@ function comparable(route: TopicRouteData): string {
   return JSON.stringify([route.orderTopicConf, route.queueDatas, brokers, logical])
 }
 
-/** The most queues of a topic a client lists: far above what brokers are given, far below what would take the process with it. */
+/** The maximum number of queues in a topic: far above real configurations, far below what would crash the process. */
 export const MAX_TOPIC_QUEUES = 100_000
 
 /**
@@ -166,8 +166,8 @@ export const MAX_TOPIC_QUEUES = 100_000
  * topic, else queues 0..writeQueueNums−1 of every broker that allows writing and has a master
  * (`impl/factory/MQClientInstance.java#topicRouteData2TopicPublishInfo`).
  *
- * @throws RouteError when they are more than {@link MAX_TOPIC_QUEUES}
- * @throws ProtocolError when the order configuration is not readable
+ * @throws RouteError if there are more than {@link MAX_TOPIC_QUEUES}
+ * @throws ProtocolError if the order configuration is malformed
  */
 export function publishQueues(topic: string, route: TopicRouteData): MessageQueue[] {
   if (route.orderTopicConf !== undefined) return listQueues(topic, orderedCounts(topic, route.orderTopicConf))
@@ -194,7 +194,7 @@ function orderedCounts(topic: string, orderTopicConf: string): QueueCount[] {
  * The queues a consumer may read from: the logical ones of a static topic, else 0..readQueueNums−1 of every broker that allows reading
  * (`impl/factory/MQClientInstance.java#topicRouteData2TopicSubscribeInfo`).
  *
- * @throws RouteError when they are more than {@link MAX_TOPIC_QUEUES}
+ * @throws RouteError if there are more than {@link MAX_TOPIC_QUEUES}
  */
 export function subscribeQueues(topic: string, route: TopicRouteData): MessageQueue[] {
   if (route.logicalQueues !== undefined) return listQueues(topic, logicalCounts(route.logicalQueues))
@@ -205,7 +205,7 @@ export function subscribeQueues(topic: string, route: TopicRouteData): MessageQu
   )
 }
 
-/** How many queues a broker has of a topic; below 0 means none. */
+/** A topic's queue count on one broker; negative means none. */
 type QueueCount = readonly [brokerName: string, count: number]
 
 function logicalCounts(logical: readonly LogicalQueues[]): QueueCount[] {
@@ -227,7 +227,7 @@ function listQueues(topic: string, counts: readonly QueueCount[]): MessageQueue[
 }
 
 /**
- * The route a topic gets that does not exist yet: that of the template topic, with at most `maxQueueNums` queues per
+ * The route of a topic that does not exist yet: that of the template topic, with at most `maxQueueNums` queues per
  * broker (`impl/factory/MQClientInstance.java#updateTopicRouteInfoFromNameServer`).
  */
 export function clipQueueNums(route: TopicRouteData, maxQueueNums: number): TopicRouteData {
