@@ -112,7 +112,10 @@ export class Broker {
   }
 }
 
-/** Lines that are no settings are told by warnings, and addresses of name servers with all that happens to them. */
+/**
+ * Rejects secrets that would be logged: warnings quote lines that are not settings, and events quote name server
+ * addresses.
+ */
 function checkSecrets(conf: string): void {
   if (conf.includes('-----BEGIN ')) throw new ConfigError('the configuration of a broker must be settings, not PEM')
   const wrong = readBrokerConf(conf).namesrvAddrs.find(address => address.includes('@'))
@@ -123,7 +126,7 @@ function checkSecrets(conf: string): void {
 /** Settings as lines of a broker.conf; those that are undefined are left out. */
 export function brokerConf(config: Readonly<Record<string, ConfigValue | undefined>>): string {
   const given = Object.entries(config).filter(([, value]) => value !== undefined)
-  // Two line ends first: a last line that ends with a backslash would continue on the next.
+  // Starts with two newlines: a last line that ends with a backslash would continue on the next.
   return `\n\n${given.map(([key, value]) => `${key}=${escape(String(value))}\n`).join('')}`
 }
 

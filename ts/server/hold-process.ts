@@ -1,9 +1,9 @@
-/** The longest interval a timer takes. */
+/** The maximum interval of a timer. */
 const MAX_INTERVAL_MS = 2 ** 31 - 1
 
 /**
- * Keeps the process alive, as a listening socket of Node's own does, until the timer is cleared; and the server, which would stop when it is
- * collected as garbage, since programs need not keep what `startServer()` gives them.
+ * Keeps the process alive until the timer is cleared, as a listening Node.js socket does. It also retains the server,
+ * which would stop if garbage-collected, since applications need not keep the result of `startServer()`.
  */
 export function holdProcess(server: object): NodeJS.Timeout {
   return setInterval((_held: object) => undefined, MAX_INTERVAL_MS, server)

@@ -27,7 +27,7 @@ const clock = custom<VirtualClock | undefined, VirtualClock>(undefined, (key, gi
 
 /** A directory for data. */
 function directory(key: string, given: string): string {
-  // That of a broker passes through a broker.conf, whose values have no blanks around them.
+  // A broker's directory passes through a broker.conf, whose values are trimmed.
   if (typeof given !== 'string' || given === '' || given !== given.trim() || given.includes('\n')) {
     throw new ConfigError(`option ${key} must be a directory, with no blanks around it, not ${quoted(given)}`)
   }
@@ -170,8 +170,8 @@ export const SERVER_OPTIONS = {
 export type ServerOptions = OptionsInput<typeof SERVER_OPTIONS>
 
 /**
- * Reads a broker.conf alone, so that an error can say in which line of it.
- * @throws ServerError for what cannot be read or honoured
+ * Validates a broker.conf on its own, so that errors have its line numbers.
+ * @throws ServerError for a malformed or unsupported setting
  */
 export function checkConf(conf: string, file: string): void {
   try {

@@ -138,7 +138,7 @@ export class Server {
   }
 }
 
-/** Defaults, the user's text, and the user's options; of equal keys the last one counts. */
+/** The defaults, the user's text, and the user's options; the last duplicate key wins. */
 function mergedConf(options: OptionsOf<typeof SERVER_OPTIONS>, temporaryDir: string): string {
   const { host, port, grpcPort, metricsPort, dataDir, advertise, nameServers, config, configText } = options
   const defaults = { listenPort: 0, storePathRootDir: temporaryDir }
@@ -166,7 +166,7 @@ function read(configText: string): NativeBrokerConf {
   }
 }
 
-/** An address to connect to for one to listen on: all interfaces include the loopback one. */
+/** Converts a listen address to one to connect to: a wildcard becomes loopback. */
 function reachable(address: string): string {
   return address.replace(/^0\.0\.0\.0:/, '127.0.0.1:').replace(/^\[::\]:/, '[::1]:')
 }

@@ -1,17 +1,17 @@
 import { rmSync } from 'node:fs'
 import { mkdir, rm } from 'node:fs/promises'
 
-/** Those that are there. One listener for all of them, as Node warns of more than ten. */
+/** The existing directories. They share one exit listener, because Node warns above ten. */
 const directories = new Set<string>()
 
-/** Makes a directory that goes with the process at the latest: also when that ends by an error that nobody caught. */
+/** Creates a directory that is removed on process exit at the latest, even after an uncaught exception. */
 export async function makeTemporaryDirectory(directory: string): Promise<void> {
   await mkdir(directory, { mode: 0o700 })
   if (directories.size === 0) process.on('exit', removeAll)
   directories.add(directory)
 }
 
-/** Removes it with all that is in it. */
+/** Removes it recursively. */
 export async function removeTemporaryDirectory(directory: string): Promise<void> {
   await rm(directory, { recursive: true, force: true })
   directories.delete(directory)
@@ -21,7 +21,7 @@ export async function removeTemporaryDirectory(directory: string): Promise<void>
 function removeAll(): void {
   for (const directory of directories) {
     try {
-      // A broker may still be writing: a directory that got a file meanwhile is tried again.
+      // A broker may still be writing, so removal is retried if new files appear.
       rmSync(directory, { recursive: true, force: true, maxRetries: 5 })
     } catch (error) {
       process.stderr.write(
