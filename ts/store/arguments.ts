@@ -2,13 +2,14 @@ import { InvalidArgumentError, quoted } from '../errors.js'
 import { isMap } from '../realm.js'
 
 /**
- * What a program in JavaScript may hand over to a store is checked here. Each throws an InvalidArgumentError that names the
- * argument. Those of {@link checkQueue} and {@link int32} are passed by each message of a put: they compare, and make nothing.
+ * Validates the arguments that JavaScript callers pass to a store. Each check throws an InvalidArgumentError that names
+ * the argument. {@link checkQueue} and {@link int32} run for every message of a put, so they only compare and never
+ * allocate.
  *
  * @packageDocumentation
  */
 
-/** Says what an argument must be, and what it is. */
+/** Throws an error with the expected and the actual value. */
 export function refuse(what: string, expected: string, given: unknown): never {
   throw new InvalidArgumentError(`${what} must be ${expected}, not ${quoted(given)}`)
 }
@@ -18,12 +19,12 @@ export function checkObject(what: string, value: unknown): void {
   if (typeof value !== 'object' || value === null) refuse(what, 'an object', value)
 }
 
-/** A text. */
+/** A string. */
 export function checkText(what: string, value: unknown): void {
   if (typeof value !== 'string') refuse(what, 'a string', value)
 }
 
-/** A text or several. */
+/** A string or an array of strings. */
 export function checkTexts(what: string, value: unknown): void {
   if (typeof value === 'string') return
   if (!Array.isArray(value)) refuse(what, 'a string or an array of strings', value)
@@ -38,7 +39,7 @@ export function checkProperties(value: unknown): void {
   }
 }
 
-/** What names a queue. */
+/** A topic and a queue id. */
 export function checkQueue(topic: string, queueId: number): void {
   if (typeof topic !== 'string') refuse('topic', 'a string', topic)
   if (typeof queueId !== 'number' || (queueId | 0) !== queueId || queueId < 0) {
@@ -46,18 +47,18 @@ export function checkQueue(topic: string, queueId: number): void {
   }
 }
 
-/** A topic that has a form in UTF-8: half a surrogate pair would be stored as another text. */
+/** A topic must be encodable as UTF-8: a lone surrogate would be stored as a different string. */
 export function checkWellFormed(topic: string): void {
   if (/\p{Surrogate}/u.test(topic)) refuse('topic', 'a string without lone surrogates', topic)
 }
 
-/** A whole number of 32 bits. */
+/** A 32-bit integer. */
 export function int32(what: string, value: number): number {
   if (typeof value !== 'number' || (value | 0) !== value) refuse(what, 'a 32-bit integer', value)
   return value
 }
 
-/** A limit, 1 or more; one beyond 32 bits is as good as none. */
+/** A limit of at least 1; values beyond 32 bits are effectively unlimited. */
 export function limit(what: string, value: number): number {
   if (typeof value !== 'number' || !(value >= 1)) refuse(what, 'a number of at least 1', value)
   return Math.min(Math.floor(value), 0xffffffff)

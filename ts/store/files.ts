@@ -4,14 +4,14 @@ import { StoreError } from '../errors.js'
 
 /** A file of a store. */
 export interface StoreFile {
-  /** Relative to where it was looked for. */
+  /** Relative to the listed directory. */
   readonly path: string
   readonly bytes: number
 }
 
 /**
- * All files under a directory, by path. What is gone when it is looked at (files are deleted while a store runs), or not for
- * this user, as `lost+found`, is left out: what the store needs it has read itself.
+ * All files under a directory, by path. It skips files that vanish meanwhile (a running store deletes files) and
+ * inaccessible ones such as `lost+found`; the store has already read the files it needs.
  *
  * @throws StoreError when the disk cannot be read
  */

@@ -7,12 +7,12 @@ export class FlushWaiter {
   #position = 0
   #running = false
 
-  /** @param wait resolves once everything below a position of the commit log is on disk, or that took too long */
+  /** @param wait resolves once everything below a position of the commit log is on disk, or on timeout */
   constructor(wait: (position: number) => Promise<PutMessageStatus>) {
     this.#wait = wait
   }
 
-  /** Resolves once everything below `position` is on disk, or that took too long. */
+  /** Resolves once everything below `position` is on disk, or on timeout. */
   until(position: number): Promise<PutMessageStatus> {
     this.#position = Math.max(this.#position, position)
     return new Promise((resolve, reject) => {
@@ -23,7 +23,7 @@ export class FlushWaiter {
 
   async #run(): Promise<void> {
     this.#running = true
-    // What is put in the rest of this tick shares the fdatasync.
+    // Puts in the rest of this tick share the fdatasync.
     await undefined
     while (this.#waiting.length > 0) {
       const served = this.#waiting

@@ -13,8 +13,8 @@ const HOST = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/
 const MAX_PORT = 65_535
 
 /**
- * `ip:port` or `[ip]:port` as text and number. A record with a port above 65535 is malformed for Apache's readers
- * (`common/message/MessageDecoder.java#decode` returns null).
+ * Splits `ip:port` or `[ip]:port` into address and port. A record with a port above 65535 is malformed for Apache's
+ * readers (`common/message/MessageDecoder.java#decode` returns null).
  *
  * @param what its name, for the error
  * @throws InvalidArgumentError

@@ -78,11 +78,14 @@ export class MessageStore {
   #writer: PutWriter | undefined = new PutWriter()
   readonly #reader = new RecordReader()
   readonly #flush: FlushWaiter
-  /** Numbers of topics. Those of queues would be one object more on the way: with many topics each is an access to memory. */
+  /**
+   * Topic handles. Per-queue handles would add an indirection, which is an extra memory access when there are many
+   * topics.
+   */
   readonly #topics = new Map<string, number>()
   /** End of the last put. */
   #end = 0
-  /** Whether the last put is waited for until it is on disk. */
+  /** Whether the last put waits for the flush. */
   #waits = false
   #closed: Promise<void> | undefined
 
@@ -191,7 +194,7 @@ export class MessageStore {
     }
   }
 
-  /** The writer, empty; for a put within a put another one. */
+  /** The empty writer, or a new one for a re-entrant put. */
   #takeWriter(): PutWriter {
     const writer = this.#writer ?? new PutWriter()
     this.#writer = undefined
@@ -274,7 +277,7 @@ export class MessageStore {
     const count = limit('maxCount', maxCount)
     const found = attempt(() => this.#native.query(topic, key, count, begin, end))
     return {
-      // One that is missing was deleted just now.
+      // A missing message was just deleted.
       messages: found.offsets.flatMap(offset => this.messageAt(offset) ?? []),
       indexLastUpdateTimestamp: found.lastUpdateTimestamp,
       indexLastUpdatePhyOffset: toLongOf(found.lastUpdateOffset)
@@ -309,7 +312,7 @@ export class MessageStore {
   /** Lists all queues that have ever had a message, by topic and queue id. */
   queues(): StoredQueue[] {
     this.#open()
-    // One at 0 was made for a message that was refused, or that no queue has: a prepared one.
+    // A queue at offset 0 was created for a rejected message, or for a prepared one, which is in no queue.
     return this.#native.queues().flatMap(queue => (queue.maxOffset === 0n ? [] : storedQueue(queue)))
   }
 
@@ -431,7 +434,7 @@ export class MessageStore {
     return attempt(() => this.#reader.answer(read, (into, at) => this.#native.take(into, at)), isGiven)
   }
 
-  /** The number of a message's topic; its queue is there, or is made by the put. */
+  /** The handle of a message's topic. The put creates its queue if necessary. */
   #topicFor(message: StoreMessage): number {
     checkObject('message', message)
     const { topic, queueId = 0 } = message
@@ -445,7 +448,7 @@ export class MessageStore {
     )
   }
 
-  /** The number of a topic, whether it has this queue or not, or `NO_TOPIC`. */
+  /** The handle of a topic, whether or not it has this queue, or `NO_TOPIC`. */
   #find(topic: string, queueId: number): number {
     checkQueue(topic, queueId)
     const known = this.#topics.get(topic)
@@ -468,7 +471,7 @@ export class MessageStore {
   }
 }
 
-/** Whether a message is to be found by a key: one of its keys, or its unique key. */
+/** Whether a key is one of a message's keys, or its unique key. */
 export function hasKey(message: MessageExt, key: string): boolean {
   return message.msgId === key || (message.keys?.split(KEY_SEPARATOR).includes(key) ?? false)
 }
@@ -485,7 +488,7 @@ function toLongOf(value: bigint): Long {
   return toLong('offset', value)
 }
 
-/** What the addon threw, as an error of this package; `isGiven` if what it was asked for is an argument of the caller's. */
+/** Wraps an addon exception in an error of this package. `isGiven` means that the requested value came from the caller. */
 export function storeError(thrown: unknown, isGiven = true): Error {
   const error = toError(thrown) as NodeJS.ErrnoException
   const Class = isGiven && error.code === 'InvalidArg' ? InvalidArgumentError : StoreError

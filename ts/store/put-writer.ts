@@ -40,32 +40,32 @@ const FIELDS = new Fields('a stored message', [
 ] satisfies (keyof StoreMessage)[])
 
 const INITIAL_BYTES = 64 * 1024
-/** A buffer that one large put made grow beyond this is given back. */
+/** A buffer that a large put grew beyond this is released. */
 const KEEP_BYTES = 1024 * 1024
 const HEAD_BYTES = 52
 const MAX_HOST_BYTES = 20
 const TAGS_HEAD = '\u0002TAGS\u0001'
 const KEYS_HEAD = '\u0002KEYS\u0001'
 const WAIT_FALSE = '\u0002WAIT\u0001false'
-/** Texts up to here are written a unit at a time: to call the runtime takes as long as 50 of those. */
+/** Strings up to this length are written unit by unit: a call into the runtime costs as much as 50 units. */
 const SHORT_TEXT_UNITS = 64
 
 /**
- * Writes messages one after the other into one buffer that is kept and reused, so that a put crosses into Rust by one
- * call. The layout, little endian, is drawn in `crates/node/src/store_put.rs`.
+ * Appends messages to one reused buffer, so that a put crosses into Rust in one call. The layout, little endian, is
+ * documented in `crates/node/src/store_put.rs`.
  */
 export class PutWriter {
   #buffer = Buffer.allocUnsafeSlow(INITIAL_BYTES)
   #view = new DataView(this.#buffer.buffer)
-  /** The same memory, kept, as making a view takes longer than reading through it. */
+  /** A cached view of the same memory, because creating a view takes longer than reading through it. */
   #numbers = new Int32Array(this.#buffer.buffer)
   #used = 0
   #waits = false
-  /** What the bytes of the property were made for. */
+  /** The id head for which the cached property bytes were encoded. */
   #idHead = ''
   #uniqueKey = Buffer.alloc(0)
 
-  /** The buffer; its first `used` bytes are the messages, and after the put where they went. */
+  /** The buffer; its first `used` bytes are the messages, and after the put their positions. */
   get bytes(): Buffer {
     return this.#buffer
   }
@@ -75,14 +75,14 @@ export class PutWriter {
   }
 
   /**
-   * Whether any of the messages is to be waited for until it is on disk: all that do not say WAIT=false
+   * Whether any message waits for the flush, as all do unless they have WAIT=false
    * (`common/message/Message.java#isWaitStoreMsgOK`).
    */
   get waits(): boolean {
     return this.#waits
   }
 
-  /** Forgets what was written. */
+  /** Discards what was written. */
   reset(): void {
     this.#used = 0
     this.#waits = false
@@ -94,13 +94,13 @@ export class PutWriter {
     return this.#view.getInt32(12, true) * 0x1_0000_0000 + this.#view.getUint32(8, true)
   }
 
-  /** What became of message `index` of the put, whose unique key is given. */
+  /** The result of message `index` of the put, given its unique key. */
   result(index: number, msgId: string, host: string | Host): PutResult {
     return new PutResult(this.#numbers, 4 + index * 4, this.#view.getFloat64(0, true), msgId, host)
   }
 
   /**
-   * Adds a message for a queue of the topic with that number.
+   * Adds a message for a queue of the topic with that handle.
    *
    * @returns its unique key
    * @throws InvalidArgumentError for a message that cannot be stored
@@ -156,7 +156,7 @@ export class PutWriter {
     view.setFloat64(start + 36, bornTimestamp === undefined ? nowMs : time('bornTimestamp', bornTimestamp), true)
   }
 
-  /** A unique key that is made here: the same bytes for all of a millisecond, but for the count. */
+  /** Writes a generated unique key. Within a millisecond only the counter differs. */
   #newUniqueKey(at: number, idHead: string, count: number): number {
     if (idHead !== this.#idHead) {
       this.#idHead = idHead
@@ -167,7 +167,7 @@ export class PutWriter {
     return end
   }
 
-  /** All but the unique key, and the separator behind that. */
+  /** Writes all properties except the unique key and its separator. */
   #properties(start: number, { tags, keys, waitStoreMsgOK, properties }: StoreMessage): number {
     let at = start
     let waits = true
@@ -194,7 +194,7 @@ export class PutWriter {
         if (typeof value !== 'string' || value === '') refuse(`property ${name}`, 'a non-empty string', value)
         const one = encodeProperty(checkPropertyText('the name of a property', name), checkPropertyText(name, value))
         at = this.#text(at, one)
-        // Of two the last counts for every reader.
+        // For every reader the last duplicate wins.
         if (name === MessageConst.WAIT) waits = value.toLowerCase() === 'true'
       }
     }
@@ -202,7 +202,7 @@ export class PutWriter {
     return at
   }
 
-  /** Each of these writes at a position, and returns that behind it. */
+  /** Each of these writes at a position, and returns the position after it. */
   #text(at: number, text: string): number {
     this.#reserve(at, text.length * 3)
     const buffer = this.#buffer
@@ -231,7 +231,7 @@ export class PutWriter {
     return at + address.length + 4
   }
 
-  /** Makes room behind what is written up to `at`. */
+  /** Ensures capacity after position `at`. */
   #reserve(at: number, bytes: number): void {
     const needed = at + bytes
     if (needed <= this.#buffer.length) return

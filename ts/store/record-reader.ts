@@ -1,11 +1,11 @@
 import Long from 'long'
 import { type MessageExt, type ReceivedFrom, viewOf, viewRecords } from '../message/message-ext.js'
 
-/** Records of several reads share a buffer of this size; a message that is kept keeps it. */
+/** Records of several reads share a buffer of this size; a retained message retains it. */
 const SLAB_BYTES = 256 * 1024
 const HEAD_BYTES = 32
 
-/** There is no broker, and nothing is added to what is stored. */
+/** There is no broker, so no metadata is added to the stored records. */
 export const FROM_STORE: ReceivedFrom = {
   brokerName: '',
   offsetDelta: 0,
@@ -14,7 +14,7 @@ export const FROM_STORE: ReceivedFrom = {
   retryTopic: undefined
 }
 
-/** One read's answer. */
+/** The result of one read. */
 export interface Answer {
   readonly status: number
   readonly messages: MessageExt[]
@@ -23,15 +23,15 @@ export interface Answer {
   readonly max: Long
 }
 
-/** Gives room for the answers of reads, and reads them. */
+/** Provides buffer space for reads, and decodes their results. */
 export class RecordReader {
   #slab = Buffer.allocUnsafeSlow(SLAB_BYTES)
   #view = viewOf(this.#slab)
   #used = 0
 
   /**
-   * @param read writes head and records behind one another into the buffer at the position, and returns their bytes; if they
-   * do not fit, `take` is asked once there is room
+   * @param read writes the header and records into the buffer at the position, and returns their length; if they do not
+   * fit, `take` is called with enough space
    */
   answer(read: (into: Buffer, at: number) => number, take: (into: Buffer, at: number) => number): Answer {
     let bytes = read(this.#slab, this.#used)
