@@ -9,8 +9,8 @@ import type { ProcessEvent } from '../consumer/listener/process-event.js'
 import type { SendEvent } from '../producer/send/event.js'
 
 /**
- * Sends in the words of OpenTelemetry's semantic conventions for messaging and for RocketMQ (`messaging.rocketmq.*`, which
- * the newest draft calls `rocketmq.*`).
+ * Attributes that follow OpenTelemetry's semantic conventions for messaging and for RocketMQ (`messaging.rocketmq.*`,
+ * which the newest draft calls `rocketmq.*`).
  *
  * @packageDocumentation
  */
@@ -19,7 +19,7 @@ import type { SendEvent } from '../producer/send/event.js'
 export const SEND = 'send'
 export const PROCESS = 'process'
 
-/** Of histograms of durations, in seconds, as the conventions advise. */
+/** The buckets of duration histograms, in seconds, as the conventions advise. */
 export const DURATION_BUCKETS = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10]
 
 const MESSAGE_TYPES: Readonly<Record<string, string>> = {
@@ -28,7 +28,7 @@ const MESSAGE_TYPES: Readonly<Record<string, string>> = {
   Trans_Msg_Half: 'transaction'
 }
 
-/** What is known when a send starts: samplers decide by it. */
+/** The attributes known at the start of a send, which samplers use. */
 export function startAttributes(event: SendEvent): Attributes {
   const attributes: Attributes = {
     'messaging.system': 'rocketmq',
@@ -53,14 +53,14 @@ function messageAttributes(message: Message, attributes: Attributes): void {
   if (deliverTimeMs > 0) attributes['messaging.rocketmq.message.delivery_timestamp'] = deliverTimeMs
 }
 
-/** What is known besides when it has ended. */
+/** The attributes added on completion. */
 export function endAttributes(event: SendEvent): Attributes {
   const attributes = placeAttributes(event)
   if (event.result !== undefined && !event.batch) attributes['messaging.message.id'] = event.result.msgId
   return attributes
 }
 
-/** By what metrics of sends are told apart. */
+/** The dimensions of send metrics. */
 export function metricAttributes(event: SendEvent): Attributes {
   return {
     'messaging.system': 'rocketmq',
@@ -85,14 +85,14 @@ function placeAttributes({ messageQueue, brokerAddr, result, error }: SendEvent)
   return attributes
 }
 
-/** The code of the answer when a broker refused, else the code of the error that ended the last attempt. */
+/** The response code if a broker rejected the send, else the error code of the last attempt. */
 function errorType(error: RocketMQError): string {
   if (!(error instanceof SendError)) return error.code
   if (error.responseCode !== undefined) return String(error.responseCode)
   return error.attempts.at(-1)?.error.code ?? error.code
 }
 
-/** By what metrics of listeners are told apart; their spans have the same and more. */
+/** The dimensions of listener metrics; their spans have these and more. */
 export function processAttributes({ topic, consumerGroup, messageQueue }: ProcessEvent): Attributes {
   return {
     'messaging.system': 'rocketmq',
@@ -102,7 +102,7 @@ export function processAttributes({ topic, consumerGroup, messageQueue }: Proces
   }
 }
 
-/** What spans of listeners have besides. */
+/** The additional attributes of listener spans. */
 export function processSpanAttributes({ clientId, messages }: ProcessEvent): Attributes {
   const attributes: Attributes = {
     'messaging.client.id': clientId,
@@ -119,7 +119,7 @@ export function processSpanAttributes({ clientId, messages }: ProcessEvent): Att
   return attributes
 }
 
-/** Which queue of which group. */
+/** Identifies a group's queue. */
 export function queueAttributes(topic: string, consumerGroup: string, mq: MessageQueue): Attributes {
   return {
     'messaging.destination.name': topic,

@@ -7,7 +7,7 @@ interface Carrier {
   getProperty(name: string): string | undefined
 }
 
-/** Finds in the properties of a message what a propagator has put there. */
+/** Reads a propagator's fields from a message's properties. */
 export const PROPERTIES: TextMapGetter<Carrier> = {
   get: (message, key) => message.getProperty(key),
   keys: message => [...message.properties.keys()]

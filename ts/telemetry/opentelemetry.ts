@@ -77,7 +77,7 @@ interface Follower<Event> {
   afterLast(callback: () => void): void
 }
 
-/** Returns what ends it. */
+/** Returns a function that unsubscribes. */
 function follow<Event>(name: string, follower: Follower<Event>): () => void {
   const { start, asyncEnd } = tracingChannel(name)
   const onStart = (event: unknown): void => guarded(() => follower.start(event as Event))
@@ -86,7 +86,7 @@ function follow<Event>(name: string, follower: Follower<Event>): () => void {
   asyncEnd.subscribe(onEnd)
   return () => {
     start.unsubscribe(onStart)
-    // Ends of what has begun are still to be told; of later work nothing is known here.
+    // Work in flight still reports its end; later work is not tracked.
     follower.afterLast(() => void asyncEnd.unsubscribe(onEnd))
   }
 }
@@ -99,7 +99,7 @@ function guarded(work: () => void): void {
   }
 }
 
-/** A send on its way. */
+/** A send in flight. */
 interface Begun {
   readonly span: Span
   readonly startMs: number
@@ -127,7 +127,7 @@ class SendTelemetry {
   }
 
   start(event: SendEvent): void {
-    // Message trace watches as well; it is not watched.
+    // The sends of message trace are not instrumented.
     if (event.producerGroup.startsWith(TRACE_GROUP_PREFIX)) return
     const parent = context.active()
     const span = this.#tracer.startSpan(
@@ -158,12 +158,12 @@ class SendTelemetry {
       span.end()
     }
     const attributes = metricAttributes(event)
-    // Messages that travelled in a batch of others have a result and no attempts of their own.
+    // Auto-batched messages have a result, but no attempts of their own.
     if (event.attempts > 0 || event.result !== undefined) this.#sentMessages.add(event.messages.length, attributes)
     this.#duration.record((performance.now() - startMs) / 1000, attributes)
   }
 
-  /** Calls back once no send is on its way. */
+  /** Calls back once no send is in flight. */
   afterLast(callback: () => void): void {
     if (this.#begun.size === 0) callback()
     else this.#onEmpty = callback

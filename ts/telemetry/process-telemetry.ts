@@ -5,7 +5,7 @@ import { toError } from '../errors.js'
 import { DURATION_BUCKETS, PROCESS, processAttributes, processSpanAttributes } from './attributes.js'
 import { PROPERTIES, creationLinks } from './creation-context.js'
 
-/** A call of a listener that has not ended. */
+/** A listener call in flight. */
 interface Begun {
   readonly span: Span
   readonly startMs: number
@@ -34,7 +34,7 @@ export class ProcessTelemetry {
     })
   }
 
-  /** A span of its own, linked to those of the senders; what the listener does is within it. */
+  /** Starts a span that links to the send spans, and is active while the listener runs. */
   start(event: ProcessEvent): void {
     const { messages, topic } = event
     const attributes = { ...processAttributes(event), ...processSpanAttributes(event) }
