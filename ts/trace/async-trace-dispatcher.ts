@@ -5,30 +5,32 @@ import { RMQ_SYS_TRACE_TOPIC, TRACE_TOPIC_PREFIX } from './trace-context.js'
 import { encodeTraceContext } from './trace-data-encoder.js'
 import { timers } from '../timers.js'
 
-/** Records that wait; more are dropped (`traceContextQueue`). */
+/** The maximum number of queued records; more are dropped (`traceContextQueue`). */
 const MAX_WAITING = 2048
-/** Records in one message at most, whatever is asked for. */
+/** The maximum number of records per message, regardless of the options. */
 const MAX_BATCH_NUM = 20
-/** Bytes of one trace message (`maxMsgSize`). */
+/** The maximum bytes of one trace message (`maxMsgSize`). */
 export const MAX_TRACE_BYTES = 128_000
-/** UTF-8 needs at most three bytes for a UTF-16 unit: 20 records below this fit in any case and need no counting. */
+/** UTF-8 needs at most three bytes for a UTF-16 unit: 20 records below this always fit and need no counting. */
 const SURELY_FITTING_UNITS = 2_000
-/** Records wait at most so long for others (`flushTraceInterval`). */
+/** The maximum time that a record waits for a batch (`flushTraceInterval`). */
 const FLUSH_INTERVAL_MS = 5000
-/** Trace messages on their way; while there are so many, records wait. Java's bound is the queue of its executor. */
+/**
+ * The maximum number of trace messages in flight; beyond it records wait. Java's bound is the queue of its executor.
+ */
 const MAX_SENDING = 128
 
-/** Sends trace messages: a producer of the dispatcher's own. */
+/** The producer through which a dispatcher sends trace messages. */
 export interface TraceSender {
-  /** Makes it ready. */
+  /** Starts it. */
   start(): Promise<void>
   /** Sends one trace message. */
   send(topic: string, body: Buffer, keys: readonly string[]): Promise<void>
-  /** Waits for what is on its way, until the signal fires, and leaves nothing behind. */
+  /** Waits for sends in flight until the signal fires, then releases its resources. */
   shutdown(signal: AbortSignal | undefined): Promise<void>
 }
 
-/** How records are gathered and where they go. */
+/** How records are batched, and their destination. */
 export interface TraceDispatcherOptions {
   readonly traceTopic: string | undefined
   readonly traceMsgBatchNum: number
@@ -42,10 +44,10 @@ interface Group {
 }
 
 /**
- * Gathers trace records and sends them in batches (`client/trace/AsyncTraceDispatcher.java`): as soon as there are
- * `traceMsgBatchNum`, else when the last batch was more than five seconds ago. Records that find no place are dropped, and
- * failures are reported: tracing neither delays nor fails what is traced. While records wait for their batch, the process
- * stays alive, so that none is lost at its end (Java has a shutdown hook for that).
+ * Collects trace records and sends them in batches (`client/trace/AsyncTraceDispatcher.java`): as soon as there are
+ * `traceMsgBatchNum`, else when the last batch was more than five seconds ago. Records are dropped if the queue is
+ * full, and failures are reported: tracing neither delays nor fails the traced operation. While records wait for their
+ * batch, the process stays alive, so that none is lost on exit (Java has a shutdown hook for that).
  */
 export class AsyncTraceDispatcher {
   /** Messages to this topic, and those whose name begins with it, are not traced. */
@@ -70,13 +72,13 @@ export class AsyncTraceDispatcher {
     this.#report = report
   }
 
-  /** Starts the sender; fails as it does. Before that, records are dropped. */
+  /** Starts the sender, and rejects if that fails. Until then, records are dropped. */
   async start(): Promise<void> {
     await this.#sender.start()
     this.#running = true
   }
 
-  /** Takes a record; false when it is dropped. */
+  /** Queues a record; false if it is dropped. */
   append(context: TraceContext): boolean {
     if (!this.#running) return false
     if (this.#waiting.length >= MAX_WAITING) {
@@ -88,14 +90,14 @@ export class AsyncTraceDispatcher {
     return true
   }
 
-  /** Sends all that waits. */
+  /** Sends all queued records. */
   flush(): void {
     timers.clearTimeout(this.#timer)
     this.#timer = undefined
     while (this.#waiting.length > 0) this.#sendBatch()
   }
 
-  /** Sends all that waits, waits until it is sent or the signal fires, and leaves nothing behind. */
+  /** Sends all queued records, waits until they are sent or the signal fires, and releases its resources. */
   async shutdown(signal?: AbortSignal): Promise<void> {
     if (!this.#running) return
     this.#running = false
@@ -158,7 +160,7 @@ export class AsyncTraceDispatcher {
     return groups.values()
   }
 
-  /** `#flushData`; where Java sends what has outgrown the limit already, it is sent before it does. */
+  /** `#flushData`. Java sends a message after it exceeds the limit; this sends it before. */
   #flushData(traceTopic: string, contexts: readonly TraceContext[]): void {
     let data = ''
     let bytes = 0

@@ -6,9 +6,9 @@ import type { MessageType } from '../message/message-type.js'
  */
 export type TraceContext = PubTraceContext | EndTransactionTraceContext | SubBeforeTraceContext | SubAfterTraceContext
 
-/** What records of producers say. */
+/** The common fields of producer records. */
 interface TraceRecord {
-  /** When it began, ms since 1970. */
+  /** The start time, in epoch milliseconds. */
   readonly timeStamp: number
   /** The broker's region. */
   readonly regionId: string
@@ -17,7 +17,7 @@ interface TraceRecord {
   /** The unique id; for a batch those of all messages, separated by commas. */
   readonly msgId: string
   readonly tags: string | undefined
-  /** Separated by blanks. */
+  /** Separated by spaces. */
   readonly keys: string | undefined
   /** `host:port` of the broker. */
   readonly storeHost: string
@@ -31,7 +31,7 @@ export interface PubTraceContext extends TraceRecord {
   readonly bodyLength: number
   /** How long it took, in milliseconds. */
   readonly costTime: number
-  /** The broker's id; undefined in records of old clients. */
+  /** The id that the broker assigned; undefined in records of old clients. */
   readonly offsetMsgId: string | undefined
   /** Whether the status was SEND_OK. */
   readonly success: boolean
@@ -42,18 +42,18 @@ export interface EndTransactionTraceContext extends TraceRecord {
   readonly traceType: 'EndTransaction'
   readonly transactionId: string | undefined
   readonly transactionState: 'COMMIT_MESSAGE' | 'ROLLBACK_MESSAGE' | 'UNKNOW'
-  /** Whether the broker had asked. */
+  /** Whether it responded to a transaction check. */
   readonly fromTransactionCheck: boolean
 }
 
-/** What both records of a call of a listener say. */
+/** The fields shared by both records of a listener call. */
 interface SubTraceRecord {
-  /** When it was made, ms since 1970. */
+  /** The creation time, in epoch milliseconds. */
   readonly timeStamp: number
   readonly regionId: string | undefined
   readonly groupName: string
   readonly topic: string
-  /** The same in the records before and after a call, and nowhere else. */
+  /** Unique to a call, and the same in its before and after records. */
   readonly requestId: string
   readonly messages: readonly TracedMessage[]
 }
@@ -61,9 +61,9 @@ interface SubTraceRecord {
 /** A message that a listener gets. */
 export interface TracedMessage {
   readonly msgId: string
-  /** Separated by blanks. */
+  /** Separated by spaces. */
   readonly keys: string | undefined
-  /** How often it came before. */
+  /** The number of earlier deliveries. */
   readonly retryTimes: number
 }
 
@@ -78,7 +78,7 @@ export interface SubAfterTraceContext extends SubTraceRecord {
   /** How long a message took on average, in whole milliseconds. */
   readonly costTime: number
   readonly success: boolean
-  /** The place in {@link CONSUME_RETURN_TYPES} of how the call ended. */
+  /** The call's outcome, as an index into {@link CONSUME_RETURN_TYPES}. */
   readonly contextCode: number
   readonly accessChannel: 'LOCAL' | 'CLOUD'
 }
@@ -86,9 +86,9 @@ export interface SubAfterTraceContext extends SubTraceRecord {
 /** `client/consumer/listener/ConsumeReturnType.java` */
 export const CONSUME_RETURN_TYPES = ['SUCCESS', 'TIME_OUT', 'EXCEPTION', 'RETURNNULL', 'FAILED'] as const
 
-/** Where records go when nothing else is said (`common/topic/TopicValidator.java`). */
+/** The default trace topic (`common/topic/TopicValidator.java`). */
 export const RMQ_SYS_TRACE_TOPIC = 'RMQ_SYS_TRACE_TOPIC'
-/** Of the trace topics of regions (`client/trace/TraceConstants.java`). */
+/** The prefix of regional trace topics (`client/trace/TraceConstants.java`). */
 export const TRACE_TOPIC_PREFIX = 'rmq_sys_TRACE_DATA_'
-/** Of the groups of producers that send trace messages (`client/trace/TraceConstants.java#GROUP_NAME_PREFIX`). */
+/** The group prefix of trace producers (`client/trace/TraceConstants.java#GROUP_NAME_PREFIX`). */
 export const TRACE_GROUP_PREFIX = '_INNER_TRACE_PRODUCER'

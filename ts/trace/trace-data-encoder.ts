@@ -11,8 +11,8 @@ import type {
 } from './trace-context.js'
 
 /**
- * The text form of trace records (`client/trace/TraceDataEncoder.java`): fields with U+0001 between them, U+0002 behind
- * each record. Types of messages are numbers, the place in `MessageType`.
+ * The text form of trace records (`client/trace/TraceDataEncoder.java`): U+0001 separates fields, and U+0002 ends each
+ * record. A message type is its index in `MessageType`.
  *
  * @packageDocumentation
  */
@@ -23,13 +23,13 @@ const FIELD_SPLITOR = '\u0002'
 const NULL = 'null'
 const MESSAGE_TYPES = Object.values(MessageType)
 
-/** A record as text, and the keys the trace message is found by (`client/trace/TraceTransferBean.java`). */
+/** A record as text, and the lookup keys of the trace message (`client/trace/TraceTransferBean.java`). */
 export interface TraceTransferBean {
   readonly transData: string
   readonly transKey: readonly string[]
 }
 
-/** `#encoderFromContextBean`. By concatenation: it is done for every message that is traced. */
+/** `#encoderFromContextBean`. Uses concatenation, because it runs for every traced message. */
 export function encodeTraceContext(context: TraceContext): TraceTransferBean {
   if (context.traceType === 'SubBefore') return encodeMessages(context.messages, each => subBefore(context, each))
   if (context.traceType === 'SubAfter') return encodeMessages(context.messages, each => subAfter(context, each))
@@ -41,7 +41,7 @@ export function encodeTraceContext(context: TraceContext): TraceTransferBean {
   return { transData, transKey: [msgId, ...keysOf(keys)] }
 }
 
-/** Records of consumers are one for each message. */
+/** Consumer traces have one record per message. */
 function encodeMessages(
   messages: readonly TracedMessage[],
   encode: (message: TracedMessage) => string
@@ -84,8 +84,8 @@ function keysOf(keys: string | undefined): string[] {
 }
 
 /**
- * The records of producers in a trace message (`#decoderFromTraceDataString`). Other types than `Pub` and `EndTransaction` are
- * passed over; the text `null` of tags, keys and ids is read as undefined.
+ * The records of producers in a trace message (`#decoderFromTraceDataString`). Types other than `Pub` and
+ * `EndTransaction` are skipped; the text `null` of tags, keys and ids is read as undefined.
  *
  * @throws ProtocolError for a record with missing fields or malformed numbers
  */
@@ -121,7 +121,7 @@ function readHead(fields: readonly string[], least: number, typeAt: number) {
 
 function readPub(fields: readonly string[]): PubTraceContext {
   const head = readHead(fields, 13, 11)
-  // Old clients send no offsetMsgId; older than that of 5.x add a client host at the end.
+  // Old clients send no offsetMsgId; those before 5.x add a client host at the end.
   const hasOffsetMsgId = fields.length > 13
   return {
     traceType: 'Pub',
