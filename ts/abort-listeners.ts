@@ -1,13 +1,13 @@
 import { InvalidArgumentError, quoted } from './errors.js'
 
-/** Hears when a signal fires. */
+/** Notified when a signal fires. */
 export interface AbortListener {
   handleAbort(): void
 }
 
 /**
- * Those who listen to one signal, behind one listener of its own: a signal shared by a thousand sends would warn of a leak
- * (`MaxListenersExceededWarning`) otherwise.
+ * Multiplexes the listeners of one signal behind a single event listener. Otherwise a signal shared by a thousand sends
+ * would cause a `MaxListenersExceededWarning`.
  */
 class AbortListeners {
   readonly #signal: AbortSignal
@@ -30,7 +30,7 @@ class AbortListeners {
 
   /** The signal fired (an AbortSignal calls this). */
   handleEvent(): void {
-    // Whoever is taken out by one that is told before is not told.
+    // A listener that an earlier one removes is not called.
     for (const listener of this.#listeners) {
       this.#listeners.delete(listener)
       listener.handleAbort()
@@ -41,7 +41,7 @@ class AbortListeners {
 
 const bySignal = new WeakMap<AbortSignal, AbortListeners>()
 
-/** Has the listener told, once, when the signal fires. One that has fired already tells nobody. */
+/** Calls the listener once when the signal fires. A signal that has already fired calls nothing. */
 export function listenToAbort(signal: AbortSignal, listener: AbortListener): void {
   let listeners = bySignal.get(signal)
   if (listeners === undefined) {
@@ -51,19 +51,19 @@ export function listenToAbort(signal: AbortSignal, listener: AbortListener): voi
   listeners.add(listener)
 }
 
-/** The listener is not told any more. */
+/** Removes the listener. */
 export function stopListening(signal: AbortSignal, listener: AbortListener): void {
   bySignal.get(signal)?.remove(listener)
 }
 
 /**
- * A signal as a user gave it; null is none, as for `fetch()`.
+ * Validates a user's signal; null means none, as for `fetch()`.
  *
  * @throws InvalidArgumentError if the value is not a signal
  */
 export function checkedSignal(given: AbortSignal | null | undefined): AbortSignal | undefined {
   if (given === undefined || given === null) return undefined
-  // By its members: a signal may come from another realm.
+  // Duck-typed, because a signal may come from another realm.
   if (typeof given === 'object' && typeof given.aborted === 'boolean' && typeof given.addEventListener === 'function') {
     return given
   }

@@ -64,15 +64,15 @@ export type ClientEvent =
 /** The kind of server that a connection leads to. */
 export type Peer = 'broker' | 'nameServer'
 
-/** The same kind of failure is not printed again before this many milliseconds are over. */
+/** The minimum interval between warnings about the same kind of failure, in milliseconds. */
 const REPEAT_AFTER_MS = 30_000
 
-/** Kinds remembered; texts may name single messages. */
+/** Bounds the tracked kinds, since descriptions may name individual messages. */
 const MAX_KINDS = 256
 
 /**
- * The reporter used when the user gave none: a warning of the process (printed on standard error unless the process
- * handles `warning`), at most one in 30 seconds for each kind of work.
+ * The default reporter. It emits a process warning (printed on standard error unless the process handles `warning`), at
+ * most one every 30 seconds per operation.
  */
 export function warningReporter(): ErrorReporter {
   const lastMs = new Map<string, number>()
@@ -89,7 +89,7 @@ function detailOf(error: Error): string {
   return isError(error.cause) ? `because: ${error.cause.message}` : ''
 }
 
-/** Calls what the user gave to be told. What that throws is an uncaught exception of the user's, and stops nothing here. */
+/** Calls a user callback. Its exception is rethrown as uncaught, and interrupts nothing here. */
 export function guarded(tell: () => void): void {
   try {
     tell()
@@ -100,15 +100,15 @@ export function guarded(tell: () => void): void {
   }
 }
 
-/** What a {@link Tracing} channel says at the end, besides what it said at the start. */
+/** The fields that a {@link Tracing} event gains on completion. */
 interface Ended {
   error?: unknown
 }
 
 /**
- * A tracing channel of `node:diagnostics_channel` around work that ends later. Its five channels are told one object,
- * as by `TracingChannel#tracePromise`: `start` and `end` around the part that is done at once, `error` after a failure,
- * `asyncStart` and `asyncEnd` when all is over. Nothing is built while nobody listens: ask {@link active} first.
+ * A tracing channel of `node:diagnostics_channel` for asynchronous work. As with `TracingChannel#tracePromise`, its
+ * five channels get the same object: `start` and `end` around the synchronous part, `error` after a failure,
+ * `asyncStart` and `asyncEnd` on completion. Check {@link active} first, so that no event is built without subscribers.
  */
 export class Tracing<Event extends Ended> {
   readonly #start: Channel
@@ -118,7 +118,7 @@ export class Tracing<Event extends Ended> {
   readonly #error: Channel
 
   constructor(name: string) {
-    // Kept one by one: a look at each costs less than `TracingChannel#hasSubscribers`, which Node.js 20.3 does not have.
+    // Kept separately: checking each is cheaper than `TracingChannel#hasSubscribers`, which Node.js 20.3 does not have.
     const { start, end, asyncStart, asyncEnd, error } = tracingChannel(name)
     this.#start = start
     this.#end = end
@@ -127,7 +127,7 @@ export class Tracing<Event extends Ended> {
     this.#error = error
   }
 
-  /** Whether anybody listens. */
+  /** Whether there are subscribers. */
   get active(): boolean {
     return (
       this.#start.hasSubscribers ||
@@ -138,7 +138,7 @@ export class Tracing<Event extends Ended> {
     )
   }
 
-  /** Does the part that is done at once, with stores bound to the channel in place. Call {@link ended} when all is over. */
+  /** Runs the synchronous part, with the channel's bound stores active. Call {@link ended} on completion. */
   run<T>(event: Event, work: () => T): T {
     return this.#start.runStores(event, () => {
       try {
@@ -149,7 +149,7 @@ export class Tracing<Event extends Ended> {
     })
   }
 
-  /** All is over. */
+  /** Publishes the completion. */
   ended(event: Event): void {
     if (event.error !== undefined) this.#error.publish(event)
     this.#asyncStart.publish(event)

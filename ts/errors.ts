@@ -262,8 +262,8 @@ export function toError(thrown: unknown): Error {
 }
 
 /**
- * What the addon threw, as an error of this package. The addon repeats a value that it cannot convert, the body of a message for
- * example: of such an error, whose stack has the value too, only the rest of the text is kept.
+ * Wraps an addon exception in an error of this package. The addon quotes a value that it cannot convert, such as a
+ * message body, in the error's text and stack, so only the rest of the text is kept.
  */
 export function addonError<E extends RocketMQError>(
   Class: new (message: string, details?: ErrorDetails) => E,
@@ -274,22 +274,25 @@ export function addonError<E extends RocketMQError>(
   return message === cause.message ? new Class(message, { cause }) : new Class(message)
 }
 
-/** Errors of this package as they are, others (which would be mistakes of ours) wrapped. */
+/** Returns errors of this package unchanged, and wraps others, which would be bugs here. */
 export function asRocketMQError(thrown: unknown): RocketMQError {
   if (thrown instanceof RocketMQError) return thrown
   return new ProtocolError(`unexpected failure: ${toError(thrown).message}`, { cause: thrown })
 }
 
-/** The end of an error text whose cause can only be seen by looking at the servers. */
+/** A suffix that suggests `doctor`, for errors whose cause is visible only on the servers. */
 export function doctorLooks(topic?: string): string {
   const options = `-n <name server>${topic === undefined ? '' : ` -t ${topic}`}`
   return `; npx rocketmq-native doctor ${options} can diagnose it`
 }
 
-/** Of a longer text errors show the beginning alone: it may be a key, a body or a whole file in the wrong place. */
+/** Errors show only the start of a longer string, which may be a misplaced key, body or file. */
 const MAX_QUOTED_CHARACTERS = 12
 
-/** What was given, for the text of an error: enough to find it by, no password of an address, and of an object its kind. */
+/**
+ * Describes a value for an error message: enough to identify it, without an address's password, and only the type of an
+ * object.
+ */
 export function quoted(given: unknown): string {
   switch (typeof given) {
     case 'string':
@@ -310,16 +313,17 @@ function quotedText(given: string): string {
   return given.length <= MAX_QUOTED_CHARACTERS ? text : `${text} (${given.length} characters)`
 }
 
-/** A text as {@link quoted} has it, without quotes and length. */
+/** A string as {@link quoted} shows it, without quotes and length. */
 export function shortened(given: string): string {
   const text = withoutUserInfo(given)
   return text.length <= MAX_QUOTED_CHARACTERS ? text : `${text.slice(0, MAX_QUOTED_CHARACTERS)}…`
 }
 
 /**
- * Why a file cannot be read. The name is told whole if it ends as those of files do: what was given for one may be what is in it.
+ * Why a file cannot be read. The name is shown in full only if it ends like a file name, because it may be the file's
+ * contents passed by mistake.
  *
- * @param thrown by a function of node:fs; its own text has the name
+ * @param thrown an error from node:fs, whose own message contains the name
  */
 export function unreadable(name: string, thrown: unknown): string {
   const reason = /^E\w+: [^,]+/.exec(toError(thrown).message)?.[0] ?? 'not a file name'

@@ -1,7 +1,7 @@
-// TypeScript takes no types of Node.js by itself, and the declarations of this package need them.
+// TypeScript does not load Node.js types automatically, and the declarations of this package need them.
 /// <reference types="node" preserve="true" />
 /**
- * Apache RocketMQ for Node.js. The public names, one by one.
+ * Apache RocketMQ for Node.js. The public exports.
  *
  * @packageDocumentation
  */

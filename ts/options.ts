@@ -57,7 +57,7 @@ export function optionalInt(min: number, max: number): Option<number | undefined
   const whole = int(min, min, max)
   return {
     default: undefined,
-    parse: (key, given) => whole.parse(key, given as number) // what is no number is refused there
+    parse: (key, given) => whole.parse(key, given as number) // rejects non-numbers
   }
 }
 
