@@ -1,4 +1,4 @@
-/** Makes the page of the console, dist/console/page.html, with its script and style in it, and the notices of the packages in them. */
+/** Builds the console page, dist/console/page.html, with its script and style inlined, and the notices of the bundled packages. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { build } from 'esbuild'
 import { notices } from './third-party.mjs'
@@ -18,7 +18,7 @@ const { metafile, outputFiles } = await build({
 })
 const textOf = extension => outputFiles.find(({ path }) => path.endsWith(extension)).text.trim()
 const page = readFileSync(`${source}/page.html`, 'utf8')
-// Functions, as the texts have `$&` in them, which a replacement text would obey.
+// Replacer functions, because the contents include `$&`, which a replacement string would expand.
 writeFileSync(
   'dist/console/page.html',
   page.replace('%STYLE%', () => textOf('.css')).replace('%SCRIPT%', () => textOf('.js'))

@@ -1,6 +1,6 @@
 /**
- * The declarations in dist/ name the addon's by their path: TypeScript with `moduleResolution: node10`, which many projects
- * still have, knows no `imports` of package.json.
+ * Makes the declarations in dist/ import the addon's by path. With `moduleResolution: node10`, which many projects
+ * still use, TypeScript ignores the `imports` of package.json.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 

@@ -1,5 +1,5 @@
 /**
- * The tables of options and settings in docs/ are made from the docstrings in the code.
+ * The tables of options and settings in docs/ are generated from the docstrings in the code.
  *
  * `node scripts/option-tables.mjs` checks them, `--write` writes them.
  */
@@ -21,7 +21,7 @@ function options(name) {
   return { head: HEAD, rows }
 }
 
-/** Values as code, all else as text. */
+/** Formats literal values as code, and everything else as text. */
 function literal(value) {
   return /^(?:'.*'|[[{].*[\]}]|-?\d+|true|false)$/.test(value) ? `\`${value}\`` : value
 }

@@ -52,7 +52,7 @@ for (const { target, name } of built) {
   pack(directory)
 }
 
-// Only here does the manifest name the platform packages: a lock file cannot hold what no registry has yet.
+// Only the packed manifest lists the platform packages: a lock file cannot hold unpublished versions.
 const files = manifest.files.filter(name => name !== '*.node')
 const optionalDependencies = Object.fromEntries(
   platforms.map(({ name }) => [`${napi.packageName}-${name}`, manifest.version])

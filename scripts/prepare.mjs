@@ -1,6 +1,6 @@
 /**
- * Builds the addon and dist/ where they are missing, when npm makes a package of a git repository (`prepare`) or of a clone
- * (`prepack`). Whoever sets up a clone with `npm install` or `npm ci` calls `npm run build` there, so nothing is built then.
+ * Builds the addon and dist/ if they are missing, when npm packs a git repository (`prepare`) or a clone (`prepack`).
+ * Nothing is built for `npm install` or `npm ci` in a clone, where the developer runs `npm run build`.
  */
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, readdirSync, realpathSync } from 'node:fs'
@@ -12,7 +12,7 @@ function fail(text) {
   process.exit(1)
 }
 
-/** What a tool says of its version, or nothing if it does not run. */
+/** A tool's version output, or nothing if it does not run. */
 function version(tool) {
   const { status, stdout } = spawnSync(tool, ['--version'], { encoding: 'utf8' })
   return status === 0 ? stdout : undefined
@@ -34,7 +34,7 @@ function run(script) {
   if (status !== 0) process.exit(status ?? 1)
 }
 
-/** Whether npm works for the project in this directory, not for one that depends on it. */
+/** Whether npm is running for the project in this directory, not for one that depends on it. */
 function isProject() {
   const project = process.env.npm_config_local_prefix ?? process.env.INIT_CWD
   return project !== undefined && realpathSync(project) === realpathSync('.')

@@ -1,6 +1,7 @@
 /**
- * Publishes the packages in packages/, with the given options of `npm publish`: `node scripts/publish.mjs --dry-run`. The main
- * package goes last, when those that it names are there. What an interrupted run has published already is left out.
+ * Publishes the packages in packages/, with the given options of `npm publish`: `node scripts/publish.mjs --dry-run`.
+ * The main package goes last, after the packages it depends on. Packages that an interrupted run already published are
+ * skipped.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { readFileSync, readdirSync } from 'node:fs'

@@ -1,7 +1,7 @@
 /**
- * Builds the addon as releases have it, into npm/addons: `node scripts/release-addon.mjs [TARGET]`. TARGET is one of
- * `napi.targets` in package.json, by default this machine's. Zig links those for Linux: they run with glibc 2.17, and one
- * machine makes all four of them. It comes from PyPI into .cache/, which needs Python 3 with venv.
+ * Builds the release addon into npm/addons: `node scripts/release-addon.mjs [TARGET]`. TARGET is one of `napi.targets`
+ * in package.json, by default this machine's. Zig links the Linux targets: they run with glibc 2.17, and one machine
+ * builds all four. Zig is installed from PyPI into .cache/, which needs Python 3 with venv.
  */
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -26,7 +26,7 @@ const options = ['--platform', '--release', '--no-js', '--manifest-path', 'crate
 if (process.platform === 'linux') {
   bringZig()
   const versioned = target.endsWith('-gnu') ? `${target}.2.17` : target
-  // A directory of its own: with another linker cargo would build everything anew at each change between the two.
+  // A separate target directory, or cargo would rebuild everything whenever the linker changes.
   options.push('--cross-compile', '--target', versioned, '--target-dir', 'target/zig')
 } else options.push('--target', target)
 run(process.execPath, 'node_modules/@napi-rs/cli/dist/cli.js', 'build', ...options, '--output-dir', 'npm/addons')

@@ -1,7 +1,8 @@
 /**
- * Codes are written down in the codec crate; this checks the other places that have them:
+ * The codec crate defines the codes; this checks the other places that list them:
  * - ts/remoting/request-code.ts must have the same numbers under the same names;
- * - the table in docs/compatibility.md must list what client, broker and name server handle, as their sources say.
+ * - the table in docs/compatibility.md must list what client, broker and name server handle, according to their
+ *   sources.
  *
  * `node scripts/request-codes.mjs` checks, `--write` writes the table.
  */
@@ -44,7 +45,7 @@ function dispatched(...files) {
   )
 }
 
-/** The sides that send, answer or take each request. */
+/** The components that send or handle each request. */
 function table() {
   const codes = rustCodes('request_code')
   const sources = readdirSync(new URL('../ts/', import.meta.url), { recursive: true }).filter(name =>

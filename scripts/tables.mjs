@@ -1,4 +1,4 @@
-/** Tables in the documentation that are made from the code. A table stands behind a comment that names it: `<!-- NAME -->`. */
+/** Documentation tables that are generated from the code. Each follows a comment that names it: `<!-- NAME -->`. */
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs'
 
 const root = new URL('../', import.meta.url)
@@ -8,18 +8,18 @@ export const read = path => readFileSync(new URL(path, root), 'utf8')
 
 const line = cells => `| ${cells.map(cell => cell.replaceAll('|', '\\|')).join(' | ')} |\n`
 
-/** A table in Markdown. Prettier would fill every row up to the longest one. */
+/** A table in Markdown. Prettier would pad every row to the longest one. */
 function tableOf(head, rows) {
   return `<!-- prettier-ignore -->\n${line(head)}${line(head.map(() => '---'))}${rows.map(line).join('')}`
 }
 
 /**
- * Compares the tables on all pages with the code, or with `--write` writes them. Ends the process: with exit code 1 when something is
- * wrong.
+ * Compares the tables on all pages with the code, or with `--write` writes them. Exits the process, with code 1 on
+ * failure.
  *
  * @param kind the first word of the names of the tables
- * @param make gives `{ head, rows }` for the rest of a name
- * @param failures what is wrong besides
+ * @param make returns `{ head, rows }` for the rest of a name
+ * @param failures other failures to report
  */
 export function checkTables(kind, make, failures = []) {
   let found = 0

@@ -1,4 +1,7 @@
-/** What is published beside the code of this repository: crates in the addon and npm packages in a page, with their licences. */
+/**
+ * Third-party code that is published with this repository's: crates in the addon and npm packages in a page, with their
+ * licences.
+ */
 import { execFileSync } from 'node:child_process'
 import { readFileSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -23,8 +26,8 @@ export function linkedCrates(target) {
 }
 
 /**
- * Also those of C libraries that a crate brings, in folders of their own. `COPYING` is not looked for: zstd has the GPL there,
- * and is here under its other licence.
+ * Includes the licences of bundled C libraries, in their subfolders. `COPYING` is skipped: zstd has the GPL there, and
+ * is used under its other licence.
  */
 function licenceTexts(crate) {
   const entries = readdirSync(dirname(crate.manifest_path), { recursive: true, withFileTypes: true })
@@ -33,9 +36,10 @@ function licenceTexts(crate) {
 }
 
 /**
- * The notices that the licences of these crates or npm packages ask for: each text once, under those that have it.
+ * The notices that the licences of these crates or npm packages require: each text once, under the packages that use
+ * it.
  *
- * @param title says what contains them
+ * @param title names the artifact that contains them
  */
 export function notices(title, crates) {
   const users = new Map()
