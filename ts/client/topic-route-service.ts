@@ -3,6 +3,7 @@ import { clipQueueNums } from '../route/topic-route-data.js'
 import type { ConsumerInner, ProducerInner, TopicTemplate } from './client-instance.js'
 import type { MasterWatch } from './master-watch.js'
 import type { NameServerApi, WaitOptions } from './name-server-api.js'
+import { mapPaced } from './paced.js'
 import type { RouteTable } from './route-table.js'
 
 /** The clients that use routes, and the callbacks for changes. */
@@ -45,7 +46,7 @@ export class TopicRouteService {
   /** Refreshes the topics of all members, except those with a lookup in flight. Never rejects. */
   async refreshAll(): Promise<void> {
     const wanted = [...this.#wanted()].filter(topic => !this.#lookups.has(topic))
-    await Promise.all(wanted.map(topic => this.#refresh(topic)))
+    await mapPaced(wanted, topic => this.#refresh(topic))
   }
 
   /** A name server announced a previously unknown topic. Never rejects. */

@@ -1,4 +1,5 @@
 import type { ClientInstance } from '../../client/client-instance.js'
+import { mapPaced } from '../../client/paced.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { TimeoutError, firstOf } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -46,10 +47,8 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
 
   async commit(queueKeys: ReadonlySet<string>): Promise<MessageQueue[]> {
     const queues = this.entriesOf(queueKeys).filter(entry => this.#needsWrite(entry) || this.#writes.has(entry.mq.key))
-    const writes = queues.map(async ({ mq }) => ((await this.#enqueue(mq)) ? [] : [mq]))
-    // One broker's failure must not cut off the writes to the others at shutdown.
-    await Promise.allSettled(writes)
-    return (await Promise.all(writes)).flat()
+    // It waits for all: one broker's failure must not cut off the writes to the others at shutdown.
+    return (await mapPaced(queues, async ({ mq }) => ((await this.#enqueue(mq)) ? [] : [mq]))).flat()
   }
 
   override persistAll(queueKeys: ReadonlySet<string>): void {

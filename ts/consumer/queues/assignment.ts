@@ -50,7 +50,8 @@ export class Assignment {
   readonly #leaving = new Map<string, { readonly reader: QueueReader; readonly left: Promise<void> }>()
   /** Writes of offsets that a seek or a reset has moved. */
   readonly #moves = new Set<Promise<void>>()
-  readonly #assignedTopics = new Set<string>()
+  /** The keys of each topic's assigned queues. Every reader and pending queue is among them. */
+  readonly #shares = new Map<string, ReadonlySet<string>>()
   #closed = false
 
   constructor(context: AssignmentContext) {
@@ -94,7 +95,7 @@ export class Assignment {
 
   /** Whether this member's share of a topic has been computed. */
   knowsShareOf(topic: string): boolean {
-    return this.#assignedTopics.has(topic)
+    return this.#shares.has(topic)
   }
 
   /**
@@ -104,18 +105,17 @@ export class Assignment {
    * @returns whether they changed
    */
   assign(topic: string, queues: readonly MessageQueue[], others: boolean): boolean {
-    this.#assignedTopics.add(topic)
     const wanted = new Set(queues.map(mq => mq.key))
     let changed = false
-    for (const [key, reader] of this.#readers) {
-      if (reader.messageQueue.topic !== topic || (wanted.has(key) && !reader.processQueue.pullExpired)) continue
-      this.#revoke(reader)
-      changed = true
+    for (const key of this.#shares.get(topic) ?? []) {
+      const reader = this.#readers.get(key)
+      if (reader !== undefined && (!wanted.has(key) || reader.processQueue.pullExpired)) {
+        this.#revoke(reader)
+        changed = true
+      }
+      if (!wanted.has(key) && this.#pending.delete(key)) changed = true
     }
-    for (const [key, { mq }] of this.#pending) {
-      if (mq.topic !== topic || wanted.has(key)) continue
-      changed = this.#pending.delete(key)
-    }
+    this.#shares.set(topic, wanted)
     // A member that shuts down only releases queues.
     if (this.#closed || !this.#context.isRunning()) return changed
     for (const mq of queues) {

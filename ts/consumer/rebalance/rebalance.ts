@@ -2,6 +2,7 @@ import type { ClientInstance } from '../../client/client-instance.js'
 import { MessageModel } from '../../client/heartbeat.js'
 import { queueWithNamespace, queueWithoutNamespace, withoutNamespace } from '../../client/namespace.js'
 import { DuplicateIdDetector } from '../../client/duplicate-id-detector.js'
+import { mapPaced } from '../../client/paced.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -89,13 +90,11 @@ export class Rebalance {
     const { current } = this.#subscriptions
     const topics = [...current.keys()].filter(topic => this.#queues.has(topic))
     const members: MembersByBroker = new Map()
-    const settled = await Promise.all(
-      topics.map(topic =>
-        this.#rebalanceByTopic(topic, members).catch((error: unknown) => {
-          this.#report(toError(error), `rebalancing topic ${topic}`)
-          return topic === retryTopicOf(this.#config.consumerGroup)
-        })
-      )
+    const settled = await mapPaced(topics, topic =>
+      this.#rebalanceByTopic(topic, members).catch((error: unknown) => {
+        this.#report(toError(error), `rebalancing topic ${topic}`)
+        return topic === retryTopicOf(this.#config.consumerGroup)
+      })
     )
     for (const topic of this.#queues.keys()) {
       if (current.has(topic)) continue
