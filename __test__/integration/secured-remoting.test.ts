@@ -118,7 +118,12 @@ async function requestOfEveryKind(client: Client, server: EchoServer): Promise<N
     code: RequestCode.UPDATE_CONSUMER_OFFSET,
     extFields: { consumerGroup: 'g', topic: 't', queueId: 3 }
   })
-  const pulled = client.pull(server.address, { consumerGroup: 'g', topic: 't', bname: 'b' }, ['tag'], LONG)
+  const pulled = new Promise((onPulled, onFailed) =>
+    client.pull(
+      { address: server.address, extFields: { consumerGroup: 'g', topic: 't', bname: 'b' }, tags: ['tag'], ...LONG },
+      { onPulled, onFailed }
+    )
+  )
   const answered = client.invoke(
     server.address,
     { code: RequestCode.HEART_BEAT, body: Buffer.from('{"clientID":"x"}') },

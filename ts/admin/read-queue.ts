@@ -1,4 +1,5 @@
 import Long from 'long'
+import { pullOnce } from '../client/pull-once.js'
 import { BrokerError } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { viewRecords } from '../message/message-ext.js'
@@ -37,7 +38,7 @@ export async function* readQueue(
       expressionType: 'TAG',
       bname: brokerName
     }
-    const batch = await requests.instance.remoting.pull(address, fields, undefined, requests.limits(options))
+    const batch = await pullOnce(requests.instance.remoting, address, fields, requests.limits(options))
     const expectedCodes = [
       ResponseCode.SUCCESS,
       ResponseCode.PULL_NOT_FOUND,

@@ -1,4 +1,3 @@
-import Long from 'long'
 import {
   AbortedError,
   BusyError,
@@ -12,7 +11,9 @@ import {
 } from '../errors.js'
 import { NativeChannels } from '../native.js'
 import { type CompletionSink, CompletionReader, FailureKind } from './completion-reader.js'
-import { type PendingCall, PendingPromise } from './pending-call.js'
+import { retryAfterGoAway } from './go-away.js'
+import { PendingPromise } from './pending-promise.js'
+import { PendingPull } from './pending-pull.js'
 import { permissionAdvice } from './permission-advice.js'
 import { RequestCode, ResponseCode, sendCodeOf } from './request-code.js'
 import { HookedSend, RPCHooks } from './rpc-hooks.js'
@@ -26,8 +27,8 @@ import type {
   ExtField,
   InvokeOptions,
   SendWaiter,
-  PullOptions,
-  PulledBatch,
+  PullListener,
+  PullRequest,
   RemotingClientOptions,
   RemotingCommand,
   RemotingRequest,
@@ -48,13 +49,6 @@ export type RequestHandler = (
 const REQUEST_CODE_NOT_SUPPORTED = 3
 /** Response code for a handler that threw. */
 const SYSTEM_ERROR = 1
-/** Pull response codes that carry a next offset; all others are errors (`MQClientAPIImpl.java#processPullResponse`). */
-const PULL_RESULTS: ReadonlySet<number> = new Set([
-  ResponseCode.SUCCESS,
-  ResponseCode.PULL_NOT_FOUND,
-  ResponseCode.PULL_RETRY_IMMEDIATELY,
-  ResponseCode.PULL_OFFSET_MOVED
-])
 /**
  * The bytes of responses dispatched per event loop iteration; 14 sends take 1 KiB. A callback that sends again may get
  * its response before the other callbacks have run, so without a limit a fast producer would starve the timers and
@@ -71,9 +65,6 @@ const FIRST_RECORDS = 24
 const PART_BYTES = 64 * 1024
 /** How long an unclosed, idle client may keep the process alive after its last response. */
 const KEEP_ALIVE_MS = 200
-
-/** Pulls in flight, across all clients of this process. */
-let pulls = 0
 
 /** Schedules microtasks. `queueMicrotask()` is slower, because it creates an async resource each time. */
 const SOON = Promise.resolve()
@@ -106,7 +97,7 @@ export class RemotingClient {
   /** Its first part, used while pulls are in flight. */
   #part = this.#completions.subarray(0, BYTES_BESIDE_PULLS)
   #turnBytes = 0
-  readonly #calls: (PendingCall | SendWaiter | undefined)[] = []
+  readonly #calls: (SendWaiter | undefined)[] = []
   readonly #freeTokens: number[] = []
   #pendingCount = 0
   /** Fields of every request. */
@@ -193,26 +184,20 @@ export class RemotingClient {
 
   #hooked(address: string, request: RemotingRequest, options: InvokeOptions): Promise<RemotingCommand> {
     const invoke = (seen: RemotingRequest): Promise<RemotingCommand> =>
-      onceMore(address, options.timeoutMs, timeoutMs => this.#invoke(address, seen, { ...options, timeoutMs }))
+      retryAfterGoAway(address, options.timeoutMs, timeoutMs => this.#invoke(address, seen, { ...options, timeoutMs }))
     return this.#hooks === undefined ? invoke(request) : this.#hooks.around(address, request, invoke)
   }
 
-  #invoke(address: string, request: RemotingRequest, options: InvokeOptions): Promise<RemotingCommand> {
-    return this.#call<RemotingCommand>(
-      address,
-      request.code,
-      `request ${request.code} to ${address}`,
-      options,
-      (writer, token) =>
-        writer.invoke(
-          token,
-          options.timeoutMs,
-          request.code,
-          this.#withCommon(request.extFields),
-          request.body,
-          request.remark
-        )
-    )
+  async #invoke(address: string, request: RemotingRequest, options: InvokeOptions): Promise<RemotingCommand> {
+    const { code, extFields, body, remark } = request
+    const { signal, timeoutMs } = options
+    const what = `request ${code} to ${address}`
+    if (signal?.aborted) throw new AbortedError(what, signal)
+    const channel = this.#channel(address)
+    const pending = new PendingPromise(code, what, signal)
+    channel.writer.invoke(this.#register(pending), timeoutMs, code, this.#withCommon(extFields), body, remark)
+    this.#submitSoon(channel)
+    return pending.promise
   }
 
   /** Sends a one-way request. */
@@ -224,45 +209,19 @@ export class RemotingClient {
   }
 
   /**
-   * Pulls (PULL_MESSAGE 11) and decodes the response off the main thread; messages whose tags are not among `tags` are
-   * dropped (an empty list keeps all). An error is returned as an empty batch with its code.
-   * @throws as `invoke`, and ProtocolError when a successful response lacks its offsets
+   * Pulls (PULL_MESSAGE 11) and decodes the response off the main thread. It never throws, and never calls the listener
+   * during this call. The listener gets the errors of `invoke`, and a ProtocolError if a successful response lacks its offsets.
    */
-  async pull(
-    address: string,
-    extFields: Readonly<Record<string, ExtField>>,
-    tags: readonly string[] | undefined,
-    options: PullOptions
-  ): Promise<PulledBatch> {
-    const hooks = this.#hooks
-    if (hooks === undefined) return this.#pull(address, extFields, tags, options)
-    const request = hooks.before(address, { code: RequestCode.PULL_MESSAGE, extFields })
-    const batch = await this.#pull(address, request.extFields, tags, options)
-    hooks.afterPull(address, request, batch)
-    return batch
+  pull(request: PullRequest, listener: PullListener): void {
+    if (this.#hooks === undefined) new PendingPull(request, listener, this.#sendPull).start()
+    else
+      this.#hooks.aroundPull(request, listener, (seen, hooked) => new PendingPull(seen, hooked, this.#sendPull).start())
   }
 
-  async #pull(
-    address: string,
-    extFields: Readonly<Record<string, ExtField>>,
-    tags: readonly string[] | undefined,
-    options: PullOptions
-  ): Promise<PulledBatch> {
-    pulls++
-    try {
-      const answer = await onceMore(address, options.timeoutMs, timeoutMs =>
-        this.#call<PulledBatch | RemotingCommand>(
-          address,
-          RequestCode.PULL_MESSAGE,
-          `pull from ${address}`,
-          { ...options, timeoutMs },
-          (writer, token) => writer.pull(token, timeoutMs, this.#withCommon(extFields) ?? extFields, tags)
-        )
-      )
-      return 'messages' in answer ? answer : emptyBatch(address, answer)
-    } finally {
-      pulls--
-    }
+  readonly #sendPull = ({ address, extFields, tags, timeoutMs }: PullRequest, pending: PendingPull): void => {
+    const channel = this.#channel(address)
+    channel.writer.pull(this.#register(pending), timeoutMs, this.#withCommon(extFields) ?? extFields, tags)
+    this.#submitSoon(channel)
   }
 
   /** Sets the handler for requests from brokers (39, 40, 220, ...). */
@@ -308,28 +267,6 @@ export class RemotingClient {
     return { code: sendCodeOf(header), extFields: sendMessageV2Fields(header, fields), body: fields.body }
   }
 
-  #call<T>(
-    address: string,
-    code: number,
-    what: string,
-    options: PullOptions,
-    write: (writer: SubmissionWriter, token: number) => void
-  ): Promise<T> {
-    const { signal } = options
-    if (signal?.aborted) return Promise.reject(new AbortedError(what, signal))
-    let channel: Channel
-    try {
-      channel = this.#channel(address)
-    } catch (error) {
-      return Promise.reject(toError(error))
-    }
-    const pending = new PendingPromise<T>(code, what, signal)
-    pending.onPart = options.onPart
-    write(channel.writer, this.#register(pending))
-    this.#submitSoon(channel)
-    return pending.promise
-  }
-
   #withCommon(extFields: RemotingRequest['extFields']): RemotingRequest['extFields'] {
     return this.#commonFields === undefined ? extFields : { ...extFields, ...this.#commonFields }
   }
@@ -344,7 +281,7 @@ export class RemotingClient {
     return opened
   }
 
-  #register(pending: PendingCall | SendWaiter): number {
+  #register(pending: SendWaiter): number {
     const token = this.#freeTokens.pop() ?? this.#calls.length
     this.#calls[token] = pending
     this.#pendingCount++
@@ -359,7 +296,7 @@ export class RemotingClient {
     this.#keepAlive = undefined
   }
 
-  #take(token: number): PendingCall | SendWaiter | undefined {
+  #take(token: number): SendWaiter | undefined {
     const pending = this.#calls[token]
     if (pending === undefined) return undefined
     this.#calls[token] = undefined
@@ -404,7 +341,7 @@ export class RemotingClient {
 
   /** Appends advice to the remark of a permission error. */
   #advised(response: RemotingCommand, pending: SendWaiter): RemotingCommand {
-    const code = pending instanceof PendingPromise ? pending.requestCode : RequestCode.SEND_MESSAGE_V2
+    const code = pending.requestCode ?? RequestCode.SEND_MESSAGE_V2
     const remark = response.remark ?? ''
     const advice = permissionAdvice(remark, this.#credentials?.accessKey, code)
     return advice === undefined ? response : { ...response, remark: `${remark} (${advice})` }
@@ -412,7 +349,7 @@ export class RemotingClient {
 
   /** Fetches and dispatches completions until none are left, or it must yield to the event loop. */
   #drain(): void {
-    let into = pulls > 0 ? this.#part : this.#completions
+    let into = PendingPull.count > 0 ? this.#part : this.#completions
     for (;;) {
       const bytes = this.#native.fetch(into)
       if (bytes === 0) return
@@ -446,12 +383,11 @@ export class RemotingClient {
       },
       pulled: (token, batch) => {
         const pending = this.#take(token)
-        if (pending && 'onPulled' in pending) pending.onPulled(batch)
+        if (pending instanceof PendingPull) pending.onPulled(batch)
       },
       pulledPart: (token, batch) => {
         const pending = this.#calls[token]
-        // In a microtask, as the last response: listeners must not run while completions are being read.
-        if (pending instanceof PendingPromise) void SOON.then(() => pending.onPart?.(batch))
+        if (pending instanceof PendingPull) pending.onPart(batch)
       },
       failed: (token, kind, message) => this.#take(token)?.onFailed(failure(kind, message)),
       requested: (index, opaque, oneway, request) => void this.#answer(index, opaque, oneway, request),
@@ -481,26 +417,6 @@ export class RemotingClient {
   }
 }
 
-/**
- * Retries once if the peer responds GO_AWAY; the channel has then dropped that connection and opens another
- * (`remoting/netty/NettyRemotingClient.java#invokeImpl`). Both attempts together take at most `timeoutMs`.
- *
- * @throws ConnectionError after a second GO_AWAY
- */
-async function onceMore<T extends { readonly code: number }>(
-  address: string,
-  timeoutMs: number,
-  ask: (timeoutMs: number) => Promise<T>
-): Promise<T> {
-  const startMs = timers.now()
-  const answer = await ask(timeoutMs)
-  const leftMs = startMs + timeoutMs - timers.now()
-  if (answer.code !== ResponseCode.GO_AWAY || leftMs <= 0) return answer
-  const second = await ask(leftMs)
-  if (second.code !== ResponseCode.GO_AWAY) return second
-  throw new ConnectionError(`${address} answered twice that it is going away (GO_AWAY)`, address)
-}
-
 function failure(kind: FailureKind, message: string): RocketMQError {
   switch (kind) {
     case FailureKind.TimedOut: {
@@ -519,28 +435,5 @@ function failure(kind: FailureKind, message: string): RocketMQError {
       const outage = kind === FailureKind.ConnectFailed
       return new ConnectionError(message, /connect(?:ion)? to (\S+:\d+)/.exec(message)?.[1] ?? '', { outage })
     }
-  }
-}
-
-/**
- * An error response as an empty batch. A malformed response has no readable offsets, and guessing one would move the
- * consumer (`PullMessageResponseHeader.java#decode`).
- */
-function emptyBatch(address: string, answer: RemotingCommand): PulledBatch {
-  if (PULL_RESULTS.has(answer.code)) {
-    const offsets = 'suggestWhichBrokerId, nextBeginOffset, minOffset and maxOffset'
-    throw new ProtocolError(`${address} answered a pull with code ${answer.code}, but not with readable ${offsets}`)
-  }
-  return {
-    code: answer.code,
-    remark: answer.remark,
-    nextBeginOffset: Long.ZERO,
-    minOffset: Long.ZERO,
-    maxOffset: Long.ZERO,
-    suggestWhichBrokerId: 0,
-    offsetDelta: Long.ZERO,
-    messageCount: 0,
-    messages: Buffer.alloc(0),
-    unreadable: undefined
   }
 }

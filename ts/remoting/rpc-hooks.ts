@@ -1,6 +1,7 @@
-import { type RocketMQError, ProtocolError, asRocketMQError } from '../errors.js'
+import { type RocketMQError, ProtocolError, asRocketMQError, toError } from '../errors.js'
+import { RequestCode } from './request-code.js'
 import type { HookedRequest, RPCHook } from './rpc-hook.js'
-import type { SendWaiter, PulledBatch, RemotingCommand, RemotingRequest } from './types.js'
+import type { PullListener, PullRequest, PulledBatch, SendWaiter, RemotingCommand, RemotingRequest } from './types.js'
 
 const EMPTY = Buffer.alloc(0)
 
@@ -24,15 +25,25 @@ export class RPCHooks {
     for (const hook of this.#hooks) hook.doAfterResponse(address, request, response)
   }
 
-  /** Passes a pull response to the hooks, without its messages. */
-  afterPull(address: string, request: HookedRequest, batch: PulledBatch): void {
-    const extFields = {
-      nextBeginOffset: batch.nextBeginOffset.toString(),
-      minOffset: batch.minOffset.toString(),
-      maxOffset: batch.maxOffset.toString(),
-      suggestWhichBrokerId: String(batch.suggestWhichBrokerId)
+  /** Runs the hooks around a pull. They see the response without its messages, and a hook that throws fails the pull. */
+  aroundPull(
+    request: PullRequest,
+    listener: PullListener,
+    pull: (seen: PullRequest, hooked: PullListener) => void
+  ): void {
+    const { address, extFields } = request
+    const hookedPull = async (): Promise<PulledBatch> => {
+      const seen = this.before(address, { code: RequestCode.PULL_MESSAGE, extFields })
+      const batch = await new Promise<PulledBatch>((onPulled, onFailed) =>
+        pull({ ...request, extFields: seen.extFields }, { onPart: part => listener.onPart?.(part), onPulled, onFailed })
+      )
+      this.after(address, seen, pullResponse(batch))
+      return batch
     }
-    this.after(address, request, { code: batch.code, version: 0, remark: batch.remark, extFields, body: EMPTY })
+    hookedPull().then(
+      batch => listener.onPulled(batch),
+      (error: unknown) => listener.onFailed(toError(error))
+    )
   }
 
   /** Runs the hooks around a request. */
@@ -46,6 +57,16 @@ export class RPCHooks {
     this.after(address, seen, response)
     return response
   }
+}
+
+function pullResponse(batch: PulledBatch): RemotingCommand {
+  const extFields = {
+    nextBeginOffset: batch.nextBeginOffset.toString(),
+    minOffset: batch.minOffset.toString(),
+    maxOffset: batch.maxOffset.toString(),
+    suggestWhichBrokerId: String(batch.suggestWhichBrokerId)
+  }
+  return { code: batch.code, version: 0, remark: batch.remark, extFields, body: EMPTY }
 }
 
 /** A send whose response goes to the hooks first. */

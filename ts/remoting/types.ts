@@ -47,10 +47,22 @@ export interface InvokeOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** The options of a pull. */
-export interface PullOptions extends InvokeOptions {
-  /** Receives all but the last response of a streaming pull. */
-  readonly onPart?: ((batch: PulledBatch) => void) | undefined
+/** A pull. */
+export interface PullRequest {
+  readonly address: string
+  readonly extFields: Readonly<Record<string, ExtField>>
+  /** Messages with other tags are dropped; undefined keeps all. */
+  readonly tags?: readonly string[] | undefined
+  readonly timeoutMs: number
+}
+
+/** Receives the outcome of a pull: any number of parts, and then one call of `onPulled` or `onFailed`. */
+export interface PullListener {
+  /** All but the last response of a streaming pull. */
+  onPart?(batch: PulledBatch): void
+  /** An error response comes as an empty batch with its code. */
+  onPulled(batch: PulledBatch): void
+  onFailed(error: Error): void
 }
 
 /** The parts of a send request's header that stay the same from message to message (SendMessageRequestHeaderV2). */
@@ -87,6 +99,8 @@ export interface SendFields {
 
 /** Called exactly once, by one of its three methods, when a send has ended. Implemented by the producer, once per send. */
 export interface SendWaiter {
+  /** The code of a request that is not a send. */
+  readonly requestCode?: number
   /**
    * The broker stored the message: response code 0, or 10, 11, 12 (stored, yet not flushed or replicated in time).
    * `queueOffset` comes as two signed 32-bit halves; `regionId` is undefined for the default region.

@@ -7,7 +7,8 @@ import type {
   ExtField,
   InvokeOptions,
   SendWaiter,
-  PullOptions,
+  PullListener,
+  PullRequest,
   PulledBatch,
   RemotingCommand,
   RemotingRequest,
@@ -102,19 +103,14 @@ export class FakeRemoting implements Remoting {
     this.oneways.push(toRequest(address, request))
   }
 
-  pull(
-    address: string,
-    extFields: Readonly<Record<string, ExtField>>,
-    tags: readonly string[] | undefined,
-    { onPart }: PullOptions
-  ): Promise<PulledBatch> {
-    return new Promise((resolve, reject) => {
+  pull({ address, extFields, tags }: PullRequest, listener: PullListener): void {
+    new Promise<PulledBatch>((resolve, reject) => {
       const pull: FakePull = {
         address,
         extFields,
         tags,
         answer: batch => resolve({ ...EMPTY_BATCH, ...batch }),
-        stream: batch => onPart?.({ ...EMPTY_BATCH, ...batch }),
+        stream: batch => listener.onPart?.({ ...EMPTY_BATCH, ...batch }),
         fail: reject
       }
       if (extFields['maxMsgBytes'] === 1) {
@@ -123,7 +119,10 @@ export class FakeRemoting implements Remoting {
       }
       this.pulls.push(pull)
       this.onPull(pull)
-    })
+    }).then(
+      batch => listener.onPulled(batch),
+      (error: Error) => listener.onFailed(error)
+    )
   }
 
   setRequestHandler(handler: RequestHandler): void {

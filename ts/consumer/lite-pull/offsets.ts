@@ -1,4 +1,5 @@
 import Long from 'long'
+import { pullOnce } from '../../client/pull-once.js'
 import { maxOffset, minOffset } from '../../client/queue-queries.js'
 import { ClientStateError, firstOf } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -38,10 +39,10 @@ async function moveTo(
   offset: number
 ): Promise<boolean> {
   const address = await instance.masterAddress(mq)
-  const response = await instance.remoting.pull(
+  const response = await pullOnce(
+    instance.remoting,
     address,
     probeFields(config, mq, offset - 1),
-    undefined,
     instance.waitOptions()
   )
   const resetTo = resetOffsetOf(response)

@@ -170,16 +170,19 @@ export class PullTask implements QueueReader {
         })
     const tags = isProbe || subscription.tagsSet.length === 0 ? undefined : subscription.tagsSet
     const timeoutMs = config.consumerTimeoutMillisWhenSuspend ?? CONSUMER_TIMEOUT_WHEN_SUSPEND_MS
-    const onResponse = (batch: PulledBatch): void => {
-      // A broker delivers a reset once, maybe to an abandoned pull or during the shutdown.
-      const resetTo = resetOffsetOf(batch)
-      if (resetTo !== undefined) this.#context.reset(mq, resetTo)
-      else if (this.#isCurrent(round)) this.#responded(batch, slave, isProbe)
-    }
-    const onPart = (batch: PulledBatch): void => void (this.#isCurrent(round) && this.#streamed(batch))
-    instance.remoting
-      .pull(address, fields, tags, { timeoutMs, onPart })
-      .then(onResponse, (error: unknown) => this.#isCurrent(round) && this.#failed(toError(error)))
+    instance.remoting.pull(
+      { address, extFields: fields, tags, timeoutMs },
+      {
+        onPart: batch => void (this.#isCurrent(round) && this.#streamed(batch)),
+        onPulled: batch => {
+          // A broker delivers a reset once, maybe to an abandoned pull or during the shutdown.
+          const resetTo = resetOffsetOf(batch)
+          if (resetTo !== undefined) this.#context.reset(mq, resetTo)
+          else if (this.#isCurrent(round)) this.#responded(batch, slave, isProbe)
+        },
+        onFailed: error => void (this.#isCurrent(round) && this.#failed(error))
+      }
+    )
   }
 
   /** Grows while the consumer is behind, as far as flow control leaves room. */

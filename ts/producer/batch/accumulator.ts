@@ -28,7 +28,7 @@ export type SendBatch = (
 ) => Promise<SendResult> | undefined
 
 /** With this many batches of a lane in flight, a partial batch waits for one of them. */
-const MAX_UNDER_WAY = 4
+const MAX_IN_FLIGHT = 4
 /** The maximum number of idle lanes that are kept. */
 const MAX_IDLE_LANES = 1_024
 const SPARE_ENCODERS = 8
@@ -47,7 +47,7 @@ const MAX_LABEL_LENGTH = 1_024
  */
 class Lane {
   open: AccumulatedBatch | undefined
-  underWay = 0
+  inFlight = 0
   holdTimer: NodeJS.Timeout | undefined
   scheduled = false
 
@@ -78,7 +78,7 @@ function isOfOneMessage(error: RocketMQError): boolean {
 
 /**
  * Collects messages into batches (`client/producer/ProduceAccumulator.java`). Apache's holds every message for up to
- * `batchMaxDelayMs`. Here the messages of one tick form a batch. While {@link MAX_UNDER_WAY} batches of a lane are in
+ * `batchMaxDelayMs`. Here the messages of one tick form a batch. While {@link MAX_IN_FLIGHT} batches of a lane are in
  * flight, further messages accumulate until one completes or `batchMaxDelayMs` elapses. A full batch is sent
  * immediately.
  */
@@ -233,7 +233,7 @@ export class Accumulator {
     for (const lane of lanes) {
       lane.scheduled = false
       if (lane.open === undefined) continue
-      if (lane.underWay < MAX_UNDER_WAY) this.#launch(lane)
+      if (lane.inFlight < MAX_IN_FLIGHT) this.#launch(lane)
       else lane.holdTimer ??= timers.setTimeout(() => this.#launch(lane), this.#config.batchMaxDelayMs)
     }
   }
@@ -246,16 +246,16 @@ export class Accumulator {
     const content = this.#contentOf(lane, batch)
     const bytes = content.body.length
     this.#batchedBytes += bytes
-    lane.underWay++
+    lane.inFlight++
     const ended = (error: RocketMQError | undefined, result: SendResult | undefined): void => {
       this.#batchedBytes -= bytes
-      lane.underWay--
+      lane.inFlight--
       if (result !== undefined) batch.succeed(result)
       else if (batch.count > 1 && isOfOneMessage(error!)) this.#sendApart(lane, batch, content)
       else batch.fail(error!)
       // In a microtask, so that sends triggered by these results join the open batch.
       if (lane.open !== undefined) this.#schedule(lane)
-      else if (lane.underWay === 0 && this.#lanes.size > MAX_IDLE_LANES) this.#forget(lane)
+      else if (lane.inFlight === 0 && this.#lanes.size > MAX_IDLE_LANES) this.#forget(lane)
     }
     this.#send(content, batch.startMs, lane, ended)
   }

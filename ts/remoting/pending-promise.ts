@@ -1,23 +1,16 @@
 import type { AbortListener } from '../abort-listeners.js'
 import { listenToAbort, stopListening } from '../abort-listeners.js'
 import { AbortedError, ProtocolError, type RocketMQError } from '../errors.js'
-import type { SendWaiter, PulledBatch, RemotingCommand } from './types.js'
+import type { SendWaiter, RemotingCommand } from './types.js'
 
-/** A call in flight; exactly one of its methods is called, once. */
-export interface PendingCall extends SendWaiter {
-  onPulled(batch: PulledBatch): void
-}
-
-/** A promise as a pending call. */
-export class PendingPromise<T> implements PendingCall, AbortListener {
-  #resolve!: (value: T) => void
+/** A request in flight, as the promise of its response. */
+export class PendingPromise implements SendWaiter, AbortListener {
+  #resolve!: (response: RemotingCommand) => void
   #reject!: (error: RocketMQError) => void
-  readonly promise = new Promise<T>((resolve, reject) => {
+  readonly promise = new Promise<RemotingCommand>((resolve, reject) => {
     this.#resolve = resolve
     this.#reject = reject
   })
-  /** See `PullOptions.onPart`. */
-  onPart: ((batch: PulledBatch) => void) | undefined
   readonly #what: string
   readonly #signal: AbortSignal | undefined
 
@@ -33,13 +26,7 @@ export class PendingPromise<T> implements PendingCall, AbortListener {
 
   onResponse(response: RemotingCommand): void {
     this.#end()
-    // `invoke` creates one for a command and `pull` for a batch, and each gets a response of that type.
-    this.#resolve(response as T)
-  }
-
-  onPulled(batch: PulledBatch): void {
-    this.#end()
-    this.#resolve(batch as T)
+    this.#resolve(response)
   }
 
   onSent(): void {

@@ -1,0 +1,16 @@
+import type { InvokeOptions, PullRequest, PulledBatch } from '../remoting/types.js'
+import { abortable } from './abortable.js'
+import type { Remoting } from './remoting.js'
+
+/** One pull as a promise. @throws the errors of `RemotingClient.pull`, and AbortedError */
+export function pullOnce(
+  remoting: Remoting,
+  address: string,
+  extFields: PullRequest['extFields'],
+  { timeoutMs, signal }: InvokeOptions
+): Promise<PulledBatch> {
+  const pulled = new Promise<PulledBatch>((onPulled, onFailed) =>
+    remoting.pull({ address, extFields, timeoutMs }, { onPulled, onFailed })
+  )
+  return abortable(`pull from ${address}`, pulled, signal)
+}

@@ -1,0 +1,104 @@
+import Long from 'long'
+import { ProtocolError, toError } from '../errors.js'
+import { timers } from '../timers.js'
+import { goneAwayTwice } from './go-away.js'
+import { RequestCode, ResponseCode } from './request-code.js'
+import type { PullListener, PullRequest, PulledBatch, RemotingCommand, SendWaiter } from './types.js'
+
+/** The codes of pull responses that have offsets; all others are errors (`MQClientAPIImpl.java#processPullResponse`). */
+const PULL_RESULTS: ReadonlySet<number> = new Set([
+  ResponseCode.SUCCESS,
+  ResponseCode.PULL_NOT_FOUND,
+  ResponseCode.PULL_RETRY_IMMEDIATELY,
+  ResponseCode.PULL_OFFSET_MOVED
+])
+
+const SOON = Promise.resolve()
+
+/**
+ * A pull in flight. Each queue has one for most of the time, and the garbage collector copies all of them in every minor
+ * collection, so it is one object and no chain of promises.
+ *
+ * Its listener is called in microtasks, because user code must not run while completions are being read.
+ */
+export class PendingPull implements SendWaiter {
+  /** The pulls in flight of all clients of this process. */
+  static count = 0
+  readonly requestCode = RequestCode.PULL_MESSAGE
+  readonly #request: PullRequest
+  readonly #listener: PullListener
+  readonly #send: (request: PullRequest, pending: PendingPull) => void
+  readonly #startMs = timers.now()
+  #isRetry = false
+
+  constructor(
+    request: PullRequest,
+    listener: PullListener,
+    send: (request: PullRequest, pending: PendingPull) => void
+  ) {
+    this.#request = request
+    this.#listener = listener
+    this.#send = send
+  }
+
+  /** Sends the request, and once more after GO_AWAY. */
+  start(): void {
+    PendingPull.count++
+    this.#attempt(this.#request)
+  }
+
+  onPart(batch: PulledBatch): void {
+    void SOON.then(() => this.#listener.onPart?.(batch))
+  }
+
+  onPulled(batch: PulledBatch): void {
+    PendingPull.count--
+    void SOON.then(() => this.#listener.onPulled(batch))
+  }
+
+  /** A response without readable offsets. Guessing one would move the consumer (`PullMessageResponseHeader.java#decode`). */
+  onResponse({ code, remark }: RemotingCommand): void {
+    const { address, timeoutMs } = this.#request
+    const leftMs = this.#startMs + timeoutMs - timers.now()
+    if (code === ResponseCode.GO_AWAY && this.#isRetry) this.onFailed(goneAwayTwice(address))
+    else if (code === ResponseCode.GO_AWAY && leftMs > 0) {
+      this.#isRetry = true
+      this.#attempt({ ...this.#request, timeoutMs: leftMs })
+    } else if (PULL_RESULTS.has(code)) {
+      const offsets = 'suggestWhichBrokerId, nextBeginOffset, minOffset and maxOffset'
+      this.onFailed(new ProtocolError(`${address} answered a pull with code ${code}, but not with readable ${offsets}`))
+    } else this.onPulled(emptyBatch(code, remark))
+  }
+
+  onSent(): void {
+    this.onFailed(new ProtocolError(`a pull from ${this.#request.address} received an unexpected send response`))
+  }
+
+  onFailed(failure: Error): void {
+    PendingPull.count--
+    void SOON.then(() => this.#listener.onFailed(failure))
+  }
+
+  #attempt(request: PullRequest): void {
+    try {
+      this.#send(request, this)
+    } catch (error) {
+      this.onFailed(toError(error))
+    }
+  }
+}
+
+function emptyBatch(code: number, remark: string | undefined): PulledBatch {
+  return {
+    code,
+    remark,
+    nextBeginOffset: Long.ZERO,
+    minOffset: Long.ZERO,
+    maxOffset: Long.ZERO,
+    suggestWhichBrokerId: 0,
+    offsetDelta: Long.ZERO,
+    messageCount: 0,
+    messages: Buffer.alloc(0),
+    unreadable: undefined
+  }
+}
