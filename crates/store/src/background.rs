@@ -1,4 +1,4 @@
-//! The store's housekeeping thread: writes consume queue tails, has queues synced, syncs the checkpoint.
+//! The store's housekeeping thread: writes consume queue tails, schedules queue syncs and syncs the checkpoint.
 //! (`FlushConsumeQueueService`)
 
 use std::sync::Arc;
@@ -39,9 +39,9 @@ pub(crate) struct Background {
     pub(crate) retention: RwLock<RetentionConfig>,
     pub(crate) disk: Disk,
     pub(crate) index: Arc<Index>,
-    /// The store was opened to be read: no file is deleted, not even from the view of it.
+    /// The store is read-only: no file is deleted, not even from its in-memory view.
     pub(crate) keeps_files: AtomicBool,
-    /// How many rounds more delete expired files at any hour.
+    /// Remaining rounds that delete expired files at any hour.
     pub(crate) manual_rounds: AtomicU32,
     pub(crate) retention_guard: RetentionGuard,
     pub(crate) pending_writes: Mutex<Option<PendingWrites>>,
@@ -50,7 +50,7 @@ pub(crate) struct Background {
 }
 
 impl Background {
-    /// What the thread does each time, and how long it then sleeps.
+    /// Returns the thread's task. Each run returns how long to sleep.
     pub(crate) fn task(self: Arc<Self>) -> impl FnMut(bool) -> Duration + Send {
         let mut thorough_at = self.clock.uptime() + self.thorough_interval;
         let mut thorough_end = self.commit_log.log.end();
@@ -60,10 +60,10 @@ impl Background {
             let began = self.clock.uptime();
             self.commit_log.log.files().release_maps(MAPPED_READ_BYTES);
             self.dispatcher.catch_up();
-            // Failures of writes are kept by the queues, refuse puts, and are retried here.
+            // The queues record write failures, which block puts until a retry here succeeds.
             let written = self.settle().and_then(|()| self.retry_if_disk_full(|| self.queues.write_tails_if_due()));
             let now = self.clock.uptime();
-            // By amount as well as by time: that bounds what the next start has to scan.
+            // Triggered by size as well as time, to bound what the next recovery must scan.
             let is_due = now >= thorough_at
                 || self.commit_log.log.end().saturating_sub(thorough_end)
                     >= self.commit_log.log.files().segment_bytes();
@@ -71,7 +71,7 @@ impl Background {
                 thorough_at = now + self.thorough_interval;
                 thorough_end = self.commit_log.log.end();
                 let progress = self.dispatcher.progress();
-                // What could not be written is tried again.
+                // Failed writes are retried.
                 *written_to = self.queues.write_tails().is_ok().then(|| (self.commit_log.log.end(), progress));
             }
             self.queues.health.require_recovery_on_error(self.checkpoint.sync());
@@ -79,7 +79,7 @@ impl Background {
             if retention.due() <= self.clock.uptime() || is_last {
                 return Duration::ZERO;
             }
-            // Last before this one sleeps, so that one thread works at a time where time is virtual.
+            // Done just before sleeping, so that only one thread runs at a time under a virtual clock.
             if let Some((log_end, progress)) = written_to.take() {
                 self.syncer.sync_behind(&self.flusher, log_end, progress);
             } else if self.queues.has_full() {
@@ -89,7 +89,7 @@ impl Background {
         }
     }
 
-    /// Writes what the start could not for want of room, if there is something.
+    /// Completes any startup writes that failed on a full disk.
     fn settle(&self) -> Result<(), StoreError> {
         let mut pending_writes = self.pending_writes.lock();
         let Some(start) = &*pending_writes else { return Ok(()) };
@@ -111,7 +111,7 @@ impl Background {
         Ok(())
     }
 
-    /// Has the commit log give back the space reserved for messages if `write` finds none, and tries again.
+    /// If `write` fails on a full disk, releases the commit log's reserved space and retries.
     fn retry_if_disk_full(&self, write: impl Fn() -> Result<(), StoreError>) -> Result<(), StoreError> {
         match write() {
             Err(error) if error.is_storage_full() => {
@@ -122,13 +122,13 @@ impl Background {
         }
     }
 
-    /// Makes all units of what is dispatched now durable, after the records they point to, and says so in the checkpoint.
+    /// Makes all dispatched units durable, after the records they point to, and updates the checkpoint.
     pub(crate) fn sync_queues(&self) -> Result<(), StoreError> {
         self.settle()?;
         let progress = self.dispatcher.progress();
         self.retry_if_disk_full(|| self.queues.write_tails())?;
         if self.flusher.wait_flushed(self.commit_log.log.end(), LOG_FLUSH_TIMEOUT).is_err() {
-            // A slow disk: next time. A failed flush poisons the store itself.
+            // The disk is slow; retry in the next round. A failed flush poisons the store itself.
             return Ok(());
         }
         self.syncer.sync(progress)

@@ -27,7 +27,7 @@ pub struct PutBatch {
 /// What the append needs to know of a record.
 #[derive(Debug)]
 pub(crate) struct Entry {
-    /// What it will arrive as; the append fills in where.
+    /// Its arrival notification; the append fills in the offsets.
     pub(crate) arrival: Arrival,
     pub(crate) record: Range<usize>,
     pub(crate) tags_code: TagsCode,
@@ -43,7 +43,7 @@ impl PutBatch {
         Self::default()
     }
 
-    /// Forgets the messages, keeps the memory.
+    /// Removes all messages but keeps the allocation.
     pub fn clear(&mut self) {
         self.bytes.clear();
         self.entries.clear();
@@ -86,7 +86,7 @@ impl PutBatch {
         self.encode(store, message, true, store.limits().max_message_bytes())
     }
 
-    /// Forgets the messages from index `len` on: a batch request of which one message is refused is refused whole.
+    /// Removes the messages from index `len` on. A batch request is rejected as a whole if one of its messages is.
     pub fn truncate(&mut self, len: usize) {
         if let Some(first) = self.entries.get(len) {
             self.bytes.truncate(first.record.start);
@@ -94,7 +94,7 @@ impl PutBatch {
         }
     }
 
-    /// Where message `index` went, after a successful put. `None` if there is no such message.
+    /// The offsets of message `index` after a successful put; `None` if there is no such message.
     pub fn outcome(&self, index: usize) -> Option<PutOutcome> {
         let Arrival { queue_offset, physical_offset, store_timestamp, .. } = self.entries.get(index)?.arrival;
         Some(PutOutcome { queue_offset, physical_offset, store_timestamp })
@@ -107,7 +107,7 @@ impl PutBatch {
         record.map(|(record, _)| record.topic.into_owned()).unwrap_or_default()
     }
 
-    /// What arrives in queues once it is stored.
+    /// The arrivals to dispatch once the batch is stored.
     pub(crate) fn arrivals(&self) -> impl Iterator<Item = &Arrival> + Clone {
         self.entries.iter().filter(|entry| entry.has_queue_offset).map(|entry| &entry.arrival)
     }
@@ -176,7 +176,8 @@ pub(crate) fn has_queue_offset(flag: i32) -> bool {
     matches!(sys_flag::transaction_type(flag), 0 | sys_flag::TRANSACTION_COMMIT)
 }
 
-/// Refuses what goes to queues that this store does not write: stored as if it were plain, it would not arrive there.
+/// Rejects messages for queue types that this store does not write. Stored as plain messages, they would never reach
+/// those queues.
 fn check_kind(message: &PutMessage<'_>, inner_num: Option<&str>, light_queues: Option<&str>) -> Result<(), PutError> {
     let topic = || message.queue.topic().to_string();
     if inner_num.is_some() || message.sys_flag & (sys_flag::INNER_BATCH | sys_flag::NEED_UNWRAP) != 0 {

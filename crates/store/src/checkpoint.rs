@@ -1,4 +1,4 @@
-//! The checkpoint file: up to where log and queues are on disk, so that recovery knows where to start.
+//! The checkpoint file: records how much of the log and queues is on disk, so that recovery knows where to start.
 //!
 //! ```text
 //! 0                   8                   16                 24                   32                40
@@ -7,14 +7,14 @@
 //!
 //! Six i64, big endian, in a file of 4096 bytes. (`StoreCheckpoint`, 5.5.0)
 //!
-//! Timestamps are coarse: many records share one. So the last 16 bytes, which Apache leaves alone, hold the exact position up
-//! to which the log is on disk, and a check of it and physicMsgTimestamp; it counts only while that agrees, that is, until
-//! Apache has flushed. The 16 bytes before say how many queues and units there were when the store was closed last.
+//! Timestamps are coarse: many records share one. So the last 16 bytes, which Apache does not touch, hold the log's
+//! exact flushed position and a checksum of it and physicMsgTimestamp. The position is valid only while the checksum
+//! matches, that is, until Apache flushes. The preceding 16 bytes hold the queue and unit counts at the last close.
 //!
-//! A power cut may tear a field: its high bytes are new and its low ones old then, which is more than either where a byte
-//! was carried, and claims for the disk what is not on it. So the last bytes of their sector are a check of the six fields, out
-//! of the way of those that later versions may add. Where that disagrees, Apache has written them since, or a write of ours was
-//! torn: the abort file tells.
+//! A power cut may tear a field, leaving new high bytes and old low bytes. After a carry that exceeds both values, and
+//! claims that unflushed data is on disk. So the last bytes of the sector, clear of fields that later versions may add,
+//! hold a checksum of the six fields. A mismatch means that Apache wrote them since, or that our write was torn; the
+//! abort file distinguishes the two.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -32,7 +32,7 @@ const POSITION_AT: usize = FILE_BYTES - 2 * FIELD_BYTES;
 const TOTALS_AT: usize = POSITION_AT - 2 * FIELD_BYTES;
 const FIELDS: usize = 6;
 const CHECK_AT: usize = 512 - FIELD_BYTES;
-/// As much as tearing off the last two bytes of a timestamp can add to it.
+/// The most that a tear in the last two bytes can add to a timestamp.
 const TORN_MS: i64 = 1 << 16;
 
 /// The values of the file.
@@ -48,13 +48,13 @@ pub(crate) struct CheckpointValues {
     confirm_phy_offset: i64,
     /// Start of the record of that message (since 5.5.0; 0 in files of older versions).
     pub(crate) logics_physical_offset: i64,
-    /// The log is on disk up to here; `None` if only the timestamps tell.
+    /// The log is on disk up to here; `None` if only the timestamps are available.
     pub(crate) flushed_position: Option<i64>,
-    /// What the queues were at the last clean stop of this store; tells nothing without `flushed_position`.
+    /// Queue totals at this store's last clean shutdown; meaningless without `flushed_position`.
     pub(crate) closed_with: QueueTotals,
 }
 
-/// What tells that no queue is missing or shorter than it was.
+/// Totals used to detect a missing or truncated queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct QueueTotals {
     /// Queues that ever held a message.
@@ -81,7 +81,7 @@ struct State {
 }
 
 impl Checkpoint {
-    /// Opens the file under `root`, or makes it.
+    /// Opens the file under `root`, or creates it.
     pub(crate) fn open(fs: &dyn Fs, root: &Path) -> Result<Self, StoreError> {
         let path = root.join("checkpoint");
         let fail = |op| io_at(op, &path);
@@ -104,8 +104,8 @@ impl Checkpoint {
         self.state.lock().values
     }
 
-    /// The log is on disk up to `position`, behind a record stored at `timestamp`. Written to the page cache at once: after a mere kill the
-    /// next start knows which records were acknowledged.
+    /// Records that the log is flushed up to `position`, the end of a record stored at `timestamp`. Written to the page
+    /// cache immediately, so that after a process kill recovery knows which records were acknowledged.
     pub(crate) fn log_flushed(&self, timestamp: i64, position: i64) -> Result<(), StoreError> {
         self.change(|values| {
             values.flushed_position = Some(position);
@@ -126,7 +126,7 @@ impl Checkpoint {
         self.change(|values| values.closed_with = totals)
     }
 
-    /// Queues are going to be made again from the whole log: until that is done, no start may trust what there is of them.
+    /// The queues are about to be rebuilt from the whole log. Until that completes, recovery must not trust them.
     pub(crate) fn queues_lost(&self) -> Result<(), StoreError> {
         self.forget_queues()?;
         self.sync()
@@ -142,12 +142,13 @@ impl Checkpoint {
         self.change(|values| values.index_msg_timestamp = timestamp)
     }
 
-    /// The log was cut at `end`: nothing behind it is on disk.
+    /// The log was truncated at `end`: nothing after it is on disk.
     pub(crate) fn log_cut(&self, end: i64) -> Result<(), StoreError> {
         self.change(|values| values.logics_physical_offset = values.logics_physical_offset.min(end))
     }
 
-    /// The log is about to be cut at `end`, behind the record at `last`: a start must not take a half-finished cut for damage.
+    /// The log is about to be truncated at `end`, after the record at `last`. Recovery must not mistake a partial
+    /// truncation for corruption.
     pub(crate) fn rewind(&self, last: i64, end: i64) -> Result<(), StoreError> {
         self.change(|values| {
             values.flushed_position = Some(end);
@@ -174,7 +175,7 @@ impl Checkpoint {
         Ok(())
     }
 
-    /// Lets go of the file.
+    /// Releases the file.
     pub(crate) fn release(&self) {
         *self.file.lock() = None;
     }
@@ -183,7 +184,7 @@ impl Checkpoint {
         self.file.lock().clone().ok_or(StoreError::Closed)
     }
 
-    /// Writes the file if that changes it, or what could not be written before.
+    /// Applies `change`, and writes the file if the values differ or an earlier write failed.
     fn change(&self, change: impl FnOnce(&mut CheckpointValues)) -> Result<(), StoreError> {
         let state = &mut *self.state.lock();
         change(&mut state.values);
@@ -208,7 +209,7 @@ impl CheckpointValues {
         ]
     }
 
-    /// `may_be_torn` if a store of ours wrote it last, and was not closed.
+    /// `may_be_torn`: this implementation wrote the file last and did not shut down cleanly.
     fn decode(page: &[u8; FILE_BYTES], may_be_torn: bool) -> Self {
         let (fields, _) = page.as_chunks();
         let mut values = Self::default();
@@ -217,7 +218,7 @@ impl CheckpointValues {
         }
         if let [.., position, check] = fields {
             let position = i64::from_be_bytes(*position);
-            // 0 in a new file, which may stand for one that was removed, says nothing of the log.
+            // A 0 in a new file, which may replace a deleted one, gives no information about the log.
             let counts =
                 position > 0 && i64::from_be_bytes(*check) == check_of([position, values.physic_msg_timestamp]);
             values.flushed_position = counts.then_some(position);
@@ -255,7 +256,7 @@ impl CheckpointValues {
     }
 }
 
-/// Other values have another check, whatever bytes of them are exchanged. (The finish of splitmix64, value by value.)
+/// A checksum that also detects swapped bytes: the splitmix64 finalizer, applied value by value.
 fn check_of<const N: usize>(values: [i64; N]) -> i64 {
     let mixed = values.into_iter().fold(0u64, |check, value| {
         let mut mixed = (check ^ value as u64).wrapping_add(0x9E37_79B9_7F4A_7C15);

@@ -18,10 +18,10 @@ use crate::health::{End, Health};
 use crate::message::{Arrival, PutTicket};
 use crate::slot::NextOffsets;
 
-/// Bytes of a blank record, which must stay free behind every other record.
+/// Bytes of a blank record, which must stay free after every other record.
 pub(crate) const BLANK_BYTES: usize = 8;
 
-/// Mapped pages of a file are given back when so much of it was read through them.
+/// A file's mapped pages are released after this many bytes were read through them.
 pub(crate) const MAPPED_READ_BYTES: u64 = 16 * 1024 * 1024;
 
 /// The commit log's writing end.
@@ -31,7 +31,7 @@ pub(crate) struct CommitLog {
     health: Arc<Health>,
     clock: Arc<dyn Clock>,
     append: Mutex<AppendState>,
-    /// That of the last published record; moves after the log's end does.
+    /// Store timestamp of the last published record; updated after the log's end.
     last_store_timestamp: AtomicI64,
 }
 
@@ -39,7 +39,7 @@ pub(crate) struct CommitLog {
 struct AppendState {
     log: Appender,
     offsets: NextOffsets,
-    /// Where the log rolled over within the batch: (index of the first record behind, end of the one before).
+    /// Where the log rolled over within the batch: (index of the first record after the roll, end of the one before).
     rolls: Vec<(usize, u64)>,
 }
 
@@ -57,23 +57,23 @@ impl CommitLog {
         Self { log: reader, health, clock, append: Mutex::new(append), last_store_timestamp }
     }
 
-    /// Store timestamp of a record below the log's end; all published later are at least as old.
+    /// Store timestamp of a record below the log's end; no record published later has an earlier one.
     pub(crate) fn last_store_timestamp(&self) -> i64 {
         self.last_store_timestamp.load(Ordering::Acquire)
     }
 
-    /// No put succeeds from now on; those that are in flight have ended when this returns.
+    /// Rejects further puts and waits for those in flight.
     pub(crate) fn close(&self) {
         self.health.end(End::Closed);
         drop(self.append.lock());
     }
 
-    /// Lets go of the files, once closed.
+    /// Releases the files after closing.
     pub(crate) fn release(&self) {
         self.append.lock().log.release();
     }
 
-    /// Gives back what is reserved behind the log's end, on a full disk on which others need it more.
+    /// Releases the space reserved past the log's end, for other writers on a full disk.
     pub(crate) fn release_reserved_space(&self) -> Result<(), LogError> {
         self.append.lock().log.release_reserved_space()
     }
@@ -100,7 +100,7 @@ impl CommitLog {
             return Err(StoreError::TopicDeleted { topic: batch.topic(deleted) });
         }
         let start = self.log.end();
-        // The search by time and recovery need timestamps that never fall, whatever the wall clock does.
+        // The search by time and recovery need timestamps that never decrease, whatever the wall clock does.
         let store_timestamp = self.clock.now_ms().max(self.last_store_timestamp());
         let end = self.place(batch, start, store_timestamp, &mut state.offsets, &mut state.rolls)?;
         if let Err(error) = write(&mut state.log, batch, &state.rolls) {
@@ -145,7 +145,7 @@ impl CommitLog {
         Ok(())
     }
 
-    /// What a failed append did write must not come back as whole records behind the next, shorter one.
+    /// Bytes from a failed append must not reappear as valid records after the next, shorter append.
     fn discard(&self, log: &mut Appender) {
         if let Err(error) = log.discard() {
             self.health.end(End::Poisoned(with_causes(&error)));
@@ -157,7 +157,7 @@ impl CommitLog {
         self.append.lock().log.cut(end)
     }
 
-    /// Gives each record its place and patches it. Returns the end of the last.
+    /// Assigns each record its position and patches it in. Returns the end of the last record.
     fn place(
         &self,
         batch: &mut PutBatch,
@@ -200,7 +200,7 @@ impl CommitLog {
             if need > segment_bytes {
                 return Err(StoreError::BatchTooLarge { need, have: segment_bytes });
             }
-            // A full file is left without a byte only by Apache's own rule never; at its end `at` is the next one's start.
+            // Apache's rule never fills a file to the last byte; at a file's end, `at` is the start of the next.
             if need > segment_bytes - at % segment_bytes {
                 rolls.push((first, at));
                 at = at.next_multiple_of(segment_bytes);
@@ -227,7 +227,7 @@ fn write(log: &mut Appender, batch: &PutBatch, rolls: &[(usize, u64)]) -> Result
 }
 
 fn blank(length: u64) -> [u8; BLANK_BYTES] {
-    // The length of a file is checked at open to fit.
+    // The file size was checked to fit when the store opened.
     let length = i32::try_from(length).unwrap_or(i32::MAX).to_be_bytes();
     let magic = BLANK_MAGIC.to_be_bytes();
     let mut bytes = [0; BLANK_BYTES];

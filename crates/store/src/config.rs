@@ -1,4 +1,4 @@
-//! What the store can be told, with Apache's defaults.
+//! Store configuration, with Apache's defaults.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use crate::queue::ext;
 use crate::recovery_progress::RecoveryListener;
 use crate::unit::UNIT_BYTES;
 
-/// Smallest commit log file; no use but in tests.
+/// Smallest commit log file; only useful in tests.
 const MIN_SEGMENT_BYTES: u64 = 1024;
 
 const DELAY_LEVEL_SECONDS: [u64; 18] =
@@ -33,8 +33,8 @@ pub struct StoreConfig {
     pub enable_consume_queue_ext: bool,
     /// `mappedFileSizeConsumeQueueExt`: the size of an ext file, in bytes. Default: `50331648`.
     pub consume_queue_ext_segment_bytes: u64,
-    /// How many consume queue files are open at once, default 512, at most an eighth of the files that the process may have open:
-    /// there may be more of them. Apache maps them all.
+    /// Maximum number of open consume queue files; more may exist. Defaults to 512, capped at an eighth of the
+    /// process's open file limit. Apache maps them all.
     pub max_open_consume_queue_files: usize,
     /// `flushDiskType`: `ASYNC_FLUSH` acknowledges a send once it is in the page cache, `SYNC_FLUSH` once it is on
     /// disk. Default: `ASYNC_FLUSH`.
@@ -70,11 +70,12 @@ pub struct StoreConfig {
     pub max_msgs_num_batch: usize,
     /// When files are deleted and writes refused.
     pub retention: RetentionConfig,
-    /// Hears how far recovery is, when a phase begins and then at most every 200 ms, on the threads that open the store. Default: nobody does.
+    /// Receives recovery progress at the start of each phase and then at most every 200 ms, on the threads that open
+    /// the store. Default: none.
     pub on_recovery: Option<RecoveryListener>,
 }
 
-/// When commit log files are deleted, oldest first and never the last, and when writes are refused for want of room.
+/// When commit log files are deleted, oldest first and never the last, and when writes are refused for lack of space.
 #[derive(Debug, Clone)]
 pub struct RetentionConfig {
     /// `deleteWhen`: the hours, in local time and separated by `;`, during which expired files are deleted. Default:
@@ -173,7 +174,7 @@ impl StoreConfig {
         }
     }
 
-    /// Refuses what no store can be made of, and rounds what can.
+    /// Rejects invalid settings, and rounds those that can be rounded.
     pub(crate) fn check(&mut self) -> Result<(), StoreError> {
         let unit_bytes = UNIT_BYTES as u64;
         self.consume_queue_segment_bytes = self.consume_queue_segment_bytes.max(1).next_multiple_of(unit_bytes);

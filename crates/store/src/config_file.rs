@@ -12,7 +12,7 @@ use rocketmq_env::{File, Fs, OpenMode};
 /// Most bytes a configuration file may have.
 const MAX_BYTES: u64 = 1 << 30;
 
-/// A configuration file with its `.bak`. At any time one of both is whole and has all that was written.
+/// A configuration file with its `.bak`. At all times one of the two is complete and up to date.
 #[derive(Debug)]
 pub struct ConfigFile {
     fs: Arc<dyn Fs>,
@@ -30,27 +30,27 @@ struct State {
     backup_is_current: bool,
 }
 
-/// What is at the path, and what becomes of it when it is replaced.
+/// The state of the file at the path, which decides what happens to it on replacement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Newest {
-    /// A whole version, which becomes the `.bak`.
+    /// A complete version, which becomes the `.bak`.
     Whole,
     /// Nothing, or a part of a version: the `.bak` stays as it is.
     Partial,
-    /// What was refused when it was loaded: it is kept as `.damaged`. (Apache's broker deletes it.)
+    /// A version that was rejected on load; it is kept as `.damaged`. (Apache's broker deletes it.)
     Refused,
 }
 
 /// What a [`ConfigFile`] held.
 #[derive(Debug)]
 pub struct Loaded<T> {
-    /// What was made of it.
+    /// The parsed contents.
     pub value: T,
-    /// Why it is the previous version, if it is: what is wrong with the newest.
+    /// The error in the newest version, if the previous one was loaded instead.
     pub fallback: Option<String>,
 }
 
-/// One of the two versions, of which nothing can be made.
+/// One of the two versions that could not be loaded.
 struct Unusable {
     why: String,
     /// It is there and not empty.
@@ -69,11 +69,11 @@ impl ConfigFile {
         &self.path
     }
 
-    /// What `parse` makes of the file, or of its `.bak` when the file is missing, empty or refused by `parse`; `None` if
-    /// neither exists. Writes nothing.
+    /// Parses the file, or its `.bak` if the file is missing, empty or rejected by `parse`; `None` if neither exists.
+    /// Writes nothing.
     ///
     /// # Errors
-    /// `InvalidData`, with what to do, when no readable version is left; else that of a call that failed.
+    /// `InvalidData`, with advice, if no readable version is left; otherwise the I/O error.
     pub fn load<T, E: Error>(&self, parse: impl Fn(&[u8]) -> Result<T, E>) -> io::Result<Option<Loaded<T>>> {
         let newest = match self.version(&self.path, &parse)? {
             Ok(value) => return Ok(Some(Loaded { value, fallback: None })),
@@ -112,8 +112,8 @@ impl ConfigFile {
         }
     }
 
-    /// Replaces the file by `bytes`. A crash at any point leaves the old or the new content. The old one becomes the `.bak`,
-    /// but never one that was refused when it was loaded. Directories are made as needed.
+    /// Replaces the file by `bytes`. A crash at any point leaves the old or the new content. The old one becomes the
+    /// `.bak`, but never one that was rejected on load. Directories are created as needed.
     pub fn persist(&self, bytes: &[u8]) -> io::Result<()> {
         let directory = self.directory();
         self.fs.create_dir_all_durably(directory)?;
@@ -126,7 +126,7 @@ impl ConfigFile {
             Newest::Refused => self.fs.rename(&self.path, &self.with_suffix(".damaged")),
         };
         old.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })?;
-        // There is no file at `path`, and the `.bak` is loaded, until the new one is.
+        // Until the new file is in place, `path` is missing and the `.bak` would be loaded.
         state.newest = Newest::Partial;
         self.fs.rename(&self.with_suffix(".tmp"), &self.path)?;
         (state.newest, state.len) = (Newest::Whole, bytes.len() as u64);
@@ -138,8 +138,7 @@ impl ConfigFile {
     /// `.bak` if the file itself is torn.
     ///
     /// # Errors
-    /// That of a call that failed, and `InvalidData` for a file that somebody else has changed. Then all of it has to be
-    /// written.
+    /// The I/O error, or `InvalidData` if the file was modified externally. The whole file must then be rewritten.
     pub fn replace_end(&self, at: u64, end: &[u8]) -> io::Result<()> {
         let mut state = self.state.lock();
         let backup = self.with_suffix(".bak");

@@ -1,10 +1,10 @@
 //! Deletion of topics. (`DefaultMessageStore#deleteTopics`, `ConsumeQueueStore#deleteTopic`)
 //!
-//! Records stay in the commit log until its files go; only the queues are deleted. Recovery makes queues from records, so it
-//! must know which records belong to a topic that was deleted: after an unclean stop Apache brings such queues back, and if
-//! the topic was made anew meanwhile, its first messages are lost. So `config/deletedTopics.json`, which Apache ignores, says
-//! up to where in the log the records of a topic count no more. It is written before the first file is removed; from then on
-//! the deletion is finished by the next start if need be.
+//! Only the queues are deleted; records stay in the commit log until its files expire. Recovery rebuilds queues from
+//! records, so it must know which records belong to a deleted topic. (After an unclean stop Apache restores such
+//! queues, and if the topic was recreated meanwhile, its first messages are lost.) So `config/deletedTopics.json`,
+//! which Apache ignores, holds the log position up to which a topic's records are void. It is written before the first
+//! file is removed, so the next start can finish an interrupted deletion.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -45,7 +45,7 @@ pub(crate) struct DeletedTopics {
 }
 
 impl DeletedTopics {
-    /// What the file under `root` says.
+    /// Loads the file under `root`.
     pub(crate) fn load(fs: Arc<dyn Fs>, root: &Path) -> Result<Self, StoreError> {
         let path = root.join("config").join("deletedTopics.json");
         let file = ConfigFile::new(fs, path);
@@ -64,8 +64,8 @@ impl DeletedTopics {
         self.content.lock().clone()
     }
 
-    /// What is put from now on, behind the log's `end`, belongs to no topic that was deleted: the log may have lost its end since,
-    /// or all of it.
+    /// Caps the deletion positions at `end`, so that new records never count as deleted: the log may have lost its
+    /// tail, or everything, since.
     pub(crate) fn cap(&self, end: i64) -> Result<(), StoreError> {
         if self.content.lock().topic_table.values().all(|deleted_to| *deleted_to <= end) {
             return Ok(());
@@ -73,8 +73,8 @@ impl DeletedTopics {
         self.change(|table| table.values_mut().for_each(|deleted_to| *deleted_to = end.min(*deleted_to)))
     }
 
-    /// Remembers durably that `topics` were deleted when the log ended at `end`, and forgets those of which the log, which
-    /// starts at `log_start`, has no records left.
+    /// Durably records that `topics` were deleted when the log ended at `end`. Drops entries with no records left in
+    /// the log, which starts at `log_start`.
     pub(crate) fn add(&self, topics: &[&str], end: i64, log_start: i64) -> Result<(), StoreError> {
         self.change(|table| {
             table.retain(|_, end| *end > log_start);
@@ -140,13 +140,13 @@ impl MessageStore {
     /// Deletes the queues of topics with their files, durably. A topic that is used again starts at offset 0. Returns how
     /// many of the topics had queues.
     ///
-    /// A put through a handle of a deleted queue fails as a whole with [`StoreError::TopicDeleted`]; [`MessageStore::queue`]
-    /// gives one of a new queue. What was put before is deleted with the topic, though [`MessageStore::record_at`] finds it
-    /// until its commit log file goes.
+    /// A put through a handle of a deleted queue fails as a whole with [`StoreError::TopicDeleted`];
+    /// [`MessageStore::queue`] returns a handle to a new queue. Earlier messages are deleted with the topic, though
+    /// [`MessageStore::record_at`] finds them until their commit log file is deleted.
     ///
     /// # Errors
-    /// Either nothing was deleted, or the topics take no puts until a repetition succeeds or the store is opened again,
-    /// which finishes the deletion.
+    /// Either nothing was deleted, or the topics reject puts until a retry succeeds or the store is reopened, which
+    /// finishes the deletion.
     pub fn delete_topics(&self, topics: &[&str]) -> Result<usize, StoreError> {
         let _guard = self.deleting.lock();
         self.queues.health.ensure_running()?;
@@ -155,11 +155,11 @@ impl MessageStore {
         if topics.is_empty() {
             return Ok(0);
         }
-        // Under the append lock: every record of these queues lies before the end, none comes behind it.
+        // Under the append lock, so every record of these queues precedes the end and none can follow.
         let (queues, closed, end) = self.commit_log.exclusively(|end, offsets| {
             let queues: Vec<_> = topics.iter().map(|topic| self.queues.of_topic(topic)).collect();
             let mut slots: Vec<_> = queues.iter().flatten().map(|queue| queue.slot()).collect();
-            // Those of an attempt that failed half way stay closed whatever comes of this one.
+            // Queues closed by an earlier, partly failed attempt stay closed whatever the outcome of this one.
             slots.retain(|slot| offsets.is_open(*slot));
             slots.iter().for_each(|slot| offsets.set_closed(*slot, true));
             (queues, slots, end)
@@ -202,7 +202,7 @@ impl MessageStore {
         Ok(removed)
     }
 
-    /// Has expired commit log files deleted at any hour for the next rounds. (`#executeDeleteFilesManually`)
+    /// Enables deletion of expired commit log files at any hour for the next rounds. (`#executeDeleteFilesManually`)
     pub fn delete_expired_files(&self) {
         let rounds = &self.background.manual_rounds;
         rounds.store(crate::retention::MANUAL_ROUNDS, std::sync::atomic::Ordering::Release);

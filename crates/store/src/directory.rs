@@ -1,4 +1,4 @@
-//! The directory of a store and the two files in it that say who has it open.
+//! The store's directory, with its lock file and abort file.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,9 +10,9 @@ use rocketmq_log::sync_failed;
 use crate::error::ignore_disk_full;
 use crate::{StoreConfig, StoreError};
 
-/// Makes the directory of the store, and that of its log, which tells those who only read that a store is there. A start that
-/// died may have made it, or those in it, without their entries being on disk, and all that is stored there goes with an entry
-/// that is lost.
+/// Creates the store directory and the log directory, by which read-only users recognize a store. A crashed start may
+/// have created these or their subdirectories without syncing the directory entries, and a lost entry loses everything
+/// below it.
 pub(crate) fn make_root(fs: &dyn Fs, config: &StoreConfig) -> Result<(), StoreError> {
     let durably = |directory: &Path| fs.create_dir_all_durably(directory);
     let exists = |directory: &Path| fs.exists(directory).map_err(io_at("stat", directory));
@@ -23,7 +23,7 @@ pub(crate) fn make_root(fs: &dyn Fs, config: &StoreConfig) -> Result<(), StoreEr
     for directory in ["consumequeue", "consumequeue_ext"].map(|name| config.root.join(name)) {
         if exists(&directory)? {
             durably(&directory).map_err(sync_failed(&directory))?;
-            // The entries of topics; those of queues are synced with their first file.
+            // Syncs the topics' entries; a queue's entry is synced with its first file.
             fs.sync_dir(&directory).map_err(sync_failed(&directory))?;
         }
     }
@@ -32,16 +32,16 @@ pub(crate) fn make_root(fs: &dyn Fs, config: &StoreConfig) -> Result<(), StoreEr
     }
     for above in config.root.ancestors().skip(1).take_while(|path| !path.as_os_str().is_empty()) {
         match durably(above) {
-            // Whoever may not read a directory has not made the one in it either.
+            // A process that cannot read a directory did not create its subdirectory either.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => break,
             outcome => outcome.map_err(sync_failed(above))?,
         }
     }
-    // Last, since where it is all this was done.
+    // Created last, so that its existence implies all of the above.
     durably(&config.commit_log_dir).map_err(io_at("create", &config.commit_log_dir))
 }
 
-/// Names and places of the directories in a directory, none if it does not exist. The files in it are nobody's, and become `strays`.
+/// Names and paths of a directory's subdirectories; empty if it does not exist. Plain files are added to `strays`.
 pub(crate) fn subdirectories(
     fs: &dyn Fs,
     directory: &Path,
@@ -59,7 +59,7 @@ pub(crate) fn subdirectories(
     Ok(found)
 }
 
-/// What is in a directory; nothing if it does not exist, or is where a file system keeps what its check found, which few may read.
+/// Lists a directory. Empty if it does not exist or is the file system's lost+found, which is usually unreadable.
 pub(crate) fn entries(fs: &dyn Fs, directory: &Path) -> Result<Vec<DirEntry>, StoreError> {
     match fs.read_dir(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
@@ -70,7 +70,7 @@ pub(crate) fn entries(fs: &dyn Fs, directory: &Path) -> Result<Vec<DirEntry>, St
     }
 }
 
-/// Fails if there is no commit log, or a store is running on it: what that has not written yet would look like damage.
+/// Fails if there is no commit log or a store is running on it, whose pending writes would look like corruption.
 pub(crate) fn check_stopped(fs: &dyn Fs, config: &StoreConfig) -> Result<(), StoreError> {
     let (lock, log) = (config.root.join("lock"), &config.commit_log_dir);
     if fs.is_locked(&lock).map_err(io_at("ask for the lock", &lock))? {
@@ -84,15 +84,16 @@ pub(crate) fn lock(fs: &dyn Fs, root: &Path) -> Result<Arc<dyn File>, StoreError
     let path = root.join("lock");
     let lock = fs.try_lock(&path).map_err(io_at("lock", &path))?;
     let lock = lock.ok_or_else(|| StoreError::Locked { root: root.to_owned() })?;
-    // What Apache writes there; the lock is not in the bytes.
+    // The same content as Apache writes; it plays no part in locking.
     ignore_disk_full(lock.write_all_at(b"lock", 0).map_err(io_at("write", &path)))?;
     Ok(lock)
 }
 
-/// Second line of the abort file of a store of ours; Apache's has none. Where the disk had no room for it the file is empty.
+/// Second line of our abort file; Apache's has none. The file is empty if the disk was full.
 const ABORT_IS_OURS: &str = "rocketmq-native";
 
-/// The file that tells the next start of an unclean stop, and whose. (`DefaultMessageStore#createTempFile`)
+/// Writes the file from which the next start detects an unclean stop, and which implementation it was.
+/// (`DefaultMessageStore#createTempFile`)
 pub(crate) fn write_abort(fs: &dyn Fs, root: &Path) -> Result<(), StoreError> {
     let path = root.join("abort");
     let file = fs.open(&path, OpenMode::CreateTruncate).map_err(io_at("create", &path))?;
@@ -102,13 +103,13 @@ pub(crate) fn write_abort(fs: &dyn Fs, root: &Path) -> Result<(), StoreError> {
     Ok(fs.sync_dir(root).map_err(sync_failed(root))?)
 }
 
-/// Whether whoever ran here last has ended cleanly.
+/// Whether the last run shut down cleanly.
 pub(crate) fn was_clean(fs: &dyn Fs, root: &Path) -> Result<bool, StoreError> {
     let path = root.join("abort");
     Ok(!fs.exists(&path).map_err(io_at("stat", &path))?)
 }
 
-/// Whether a store of ours was the last one to run here, and was not closed.
+/// Whether this implementation ran last and did not shut down cleanly.
 pub(crate) fn abort_is_ours(fs: &dyn Fs, root: &Path) -> Result<bool, StoreError> {
     let path = root.join("abort");
     let text = match fs.read(&path, 1 << 20) {

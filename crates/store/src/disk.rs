@@ -23,7 +23,7 @@ pub struct DiskUsage {
     pub available_bytes: u64,
     /// Size of the commit log's disk in bytes.
     pub total_bytes: u64,
-    /// Bytes that nobody uses on the commit log's disk, with those kept for the superuser.
+    /// Unused bytes on the commit log's disk, including those reserved for the superuser.
     pub free_bytes: u64,
 }
 
@@ -34,7 +34,7 @@ impl DiskUsage {
     }
 }
 
-/// Use of a disk on which writes are refused.
+/// Disk usage at which writes are rejected.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TooFull {
     pub(crate) used_percent: u32,
@@ -42,7 +42,7 @@ pub(crate) struct TooFull {
     pub(crate) limit_percent: u32,
 }
 
-/// Measures, and tells the puts whether the disk is full.
+/// Measures disk usage and blocks puts while the disk is full.
 #[derive(Debug)]
 pub(crate) struct Disk {
     fs: Arc<dyn Fs>,
@@ -98,7 +98,7 @@ impl Disk {
         })
     }
 
-    /// Measures, and lets or forbids writes accordingly. In between the two limits it stays as it was, as Apache's does.
+    /// Measures usage, and allows or blocks writes. Between the two limits the state is unchanged, as in Apache.
     pub(crate) fn check(&self) -> Result<DiskUsage, StoreError> {
         let usage = self.usage()?;
         let Thresholds { full_percent: limit_percent, writable_percent, .. } = *self.thresholds.lock();
@@ -121,7 +121,7 @@ impl Disk {
         Ok(self.fs.metadata(path).map_err(io_at("stat", path))?.modified_ms)
     }
 
-    /// Of the file system on which `path` lies, or will lie.
+    /// Space of the file system that holds, or will hold, `path`.
     fn space_of(&self, path: &Path) -> Result<DiskSpace, StoreError> {
         let mut existing = path;
         loop {
@@ -136,7 +136,7 @@ impl Disk {
     }
 }
 
-/// Of what its user may use at all, how much is used. (`UtilAll#getDiskPartitionSpaceUsedPercent`)
+/// Used percentage of the space available to this user. (`UtilAll#getDiskPartitionSpaceUsedPercent`)
 fn used_percent(space: DiskSpace) -> u32 {
     let used = space.total_bytes.saturating_sub(space.free_bytes);
     let entire = used.saturating_add(space.available_bytes);

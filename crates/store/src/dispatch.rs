@@ -1,11 +1,12 @@
-//! From the commit log to the consume queues, without a thread of its own.
+//! Dispatches from the commit log to the consume queues, without a dedicated thread.
 //!
-//! Whoever appends tries to become the dispatcher, still under the append lock, and then dispatches what it stored itself.
-//! If somebody else is, it leaves that in a list, which the other picks up before it stops (flat combining). So an idle store
-//! makes a message readable before its put returns, and a busy one dispatches in runs.
+//! An appending thread tries to become the dispatcher while still under the append lock, and then dispatches its own
+//! messages. If another thread is the dispatcher, it leaves them in a pending list, which that thread drains before it
+//! stops (flat combining). So an idle store makes a message readable before its put returns, and a busy one dispatches
+//! in batches.
 //!
-//! Where nobody listens for arrivals, who reads looks after that list first, and so a few messages may wait in it: of 40,000
-//! queues none is in the processor's caches, and memory is asked for those of a whole run at once.
+//! Without an arrival listener, readers drain the list first, so a few messages may stay pending. With 40,000 queues
+//! none is in the CPU cache, and this allows prefetching a whole batch at once.
 
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering, fence};
 use std::sync::{Arc, OnceLock};
@@ -16,36 +17,36 @@ use crate::message::Arrival;
 use crate::queue::{Queue, TAIL_FULL_BYTES, TAIL_LIMIT_BYTES};
 use crate::queues::Queues;
 
-/// Above this many waiting messages a putter waits for the dispatcher instead of leaving it more.
+/// Above this many pending messages a writer waits for the dispatcher instead of adding more.
 const PENDING_LIMIT: usize = 65_536;
 
-/// So many messages are dispatched together where nobody listens for them.
+/// Dispatch batch size when there is no arrival listener.
 const RUN: usize = 32;
 
-/// How many messages ahead memory is asked for a queue and its tail.
+/// Prefetch distance for a queue and its tail, in messages.
 const EXPECTED: usize = 8;
 
 /// Callback of [`MessageStore::set_arrival_listener`](crate::MessageStore::set_arrival_listener).
 pub type ArrivalListener = Arc<dyn Fn(&mut dyn Iterator<Item = (&Arc<Queue>, &Arrival)>) + Send + Sync>;
 
-/// Appends units and tells the listener.
+/// Appends units and notifies the listener.
 pub(crate) struct Dispatcher {
     queues: Arc<Queues>,
     pending: Mutex<Vec<Arrival>>,
     pending_len: AtomicUsize,
-    /// Held by the dispatcher. Whoever holds it, for whatever reason, looks for pending messages after that
-    /// ([`finish`](Dispatcher::finish)): others leave theirs because of it.
+    /// Held by the dispatcher. Every holder must check for pending messages after releasing it
+    /// ([`finish`](Dispatcher::finish)), because other threads leave theirs while it is held.
     running: Mutex<Running>,
-    /// Apart from `running`, so that to ask for it hinders no putter in dispatching its own. Only a cut lowers them, and each
-    /// is true by itself.
+    /// Separate from `running`, so that reading it never keeps a writer from dispatching. Only truncation lowers the
+    /// values, and each is valid on its own.
     progress: (AtomicI64, AtomicI64),
     listener: OnceLock<ArrivalListener>,
 }
 
-/// What a dispatcher has: memory for what was pending.
+/// The dispatcher's reusable buffer for pending messages.
 type Running = Vec<Arrival>;
 
-/// The part of the dispatcher, taken: whoever has it dispatches its messages by [`Dispatcher::finish`].
+/// The dispatcher role. Its holder dispatches its messages with [`Dispatcher::finish`].
 pub(crate) type Claim<'d> = MutexGuard<'d, Running>;
 
 /// The last message whose unit was appended; all before it have theirs.
@@ -73,10 +74,11 @@ impl Dispatcher {
         }
     }
 
-    /// Sets the listener that hears of what was dispatched; the first one stays.
+    /// Sets the arrival listener; later calls have no effect.
     pub(crate) fn set_listener(&self, listener: ArrivalListener) {
         let _ = self.listener.set(listener);
-        // With the fence of those who put: either this sees what they leave, or they see the listener and leave nothing.
+        // Pairs with the writers' fence: either this sees their pending messages, or they see the listener and leave
+        // none.
         fence(Ordering::SeqCst);
         self.drain();
     }
@@ -89,23 +91,23 @@ impl Dispatcher {
         }
     }
 
-    /// The log was cut behind this record.
+    /// The log was truncated after this record.
     pub(crate) fn rewind(&self, physical_offset: i64) {
         self.progress.0.fetch_min(physical_offset, Ordering::AcqRel);
     }
 
-    /// Where the first message lies that waits for somebody to dispatch it.
+    /// Log offset of the first pending message.
     pub(crate) fn first_pending(&self) -> Option<i64> {
         self.pending.lock().first().map(|arrival| arrival.physical_offset)
     }
 
-    /// How many messages wait until somebody dispatches them, unless somebody asks for them.
+    /// How many messages may stay pending unless a reader needs them.
     fn may_wait(&self) -> usize {
         if self.listener.get().is_some() { 0 } else { RUN - 1 }
     }
 
-    /// Takes stored messages, not more than `count`, in the order of the log: called under the append lock. Then the caller must,
-    /// without that lock, [`finish`](Dispatcher::finish) with the same messages.
+    /// Enqueues at most `count` stored messages in log order; called under the append lock. After releasing it, the
+    /// caller must call [`finish`](Dispatcher::finish) with the same messages.
     pub(crate) fn enqueue<'a>(&self, arrivals: impl Iterator<Item = &'a Arrival>, count: usize) -> Option<Claim<'_>> {
         // Pending ones come from appends before this one, and only appends add to them.
         if count > self.may_wait()
@@ -120,7 +122,7 @@ impl Dispatcher {
         None
     }
 
-    /// Dispatches the messages if the claim on that was got, and what is pending, unless somebody else does.
+    /// Dispatches the messages if the claim was acquired, then any pending ones unless another thread is dispatching.
     pub(crate) fn finish<'a>(&self, claim: Option<Claim<'_>>, arrivals: impl Iterator<Item = &'a Arrival> + Clone) {
         if let Some(claim) = claim {
             self.dispatch(claim, arrivals);
@@ -142,13 +144,13 @@ impl Dispatcher {
         }
     }
 
-    /// Sees to it that who reads now finds what was put before.
+    /// Makes all earlier puts visible to the calling reader.
     pub(crate) fn catch_up(&self) {
-        // A listener hears of messages on the threads of those who put.
+        // The listener runs on the writers' threads.
         if self.may_wait() == 0 {
             return;
         }
-        // What another thread is just dispatching is no longer pending, and not yet in its queue.
+        // Messages that another thread is dispatching are no longer pending, but not yet in their queues.
         if self.pending_len.load(Ordering::Acquire) > 0 || self.running.is_locked() {
             self.dispatch_pending(self.running.lock());
         }
@@ -169,7 +171,7 @@ impl Dispatcher {
         }
         self.dispatch(running, run.iter());
         run.clear();
-        // The memory is used again, unless another dispatcher has its own by now.
+        // Reuse the buffer, unless another dispatcher has allocated one by now.
         if let Some(mut running) = self.running.try_lock()
             && running.capacity() == 0
         {
@@ -187,13 +189,13 @@ impl Dispatcher {
         let mut rest = with_queues.clone();
         let mut next = rest.next();
         while let Some((queue, first)) = next {
-            // A run for one queue, as lists of messages are, takes its lock once.
+            // Consecutive messages for one queue, as in a batch send, take its lock once.
             let mut appends = queue.appends();
             while let Some((_, arrival)) = next.filter(|(_, next)| next.slot == first.slot) {
                 if let Some(later) = ahead.next() {
                     slots.prefetch(later.slot);
                 }
-                // Next offsets are given out by this process, in order: there are no gaps but the one before the first unit.
+                // Next offsets are assigned by this process, in order: there are no gaps except before the first unit.
                 appends.append(arrival.queue_offset, arrival.unit(), arrival.store_timestamp, true);
                 last = Some(arrival);
                 next = rest.next();
@@ -212,7 +214,7 @@ impl Dispatcher {
         if let Some(listener) = self.listener.get() {
             listener(&mut with_queues.clone());
         }
-        // That may wait for a disk, and nobody else for this one.
+        // The write may block on the disk; do not block other threads meanwhile.
         drop(slots);
         long.iter().for_each(|queue| drop(self.queues.write_long_tail(queue)));
     }

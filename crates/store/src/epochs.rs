@@ -45,7 +45,7 @@ impl EpochFile {
         self.epochs.lock().iter().copied().take_while(|epoch| epoch.start <= log_end).collect()
     }
 
-    /// Replaces them durably, if they differ. For one caller at a time.
+    /// Durably replaces the epochs if they differ. Must not be called concurrently.
     pub fn replace(&self, epochs: &[Epoch]) -> Result<(), StoreError> {
         let epochs = &epochs[epochs.len().saturating_sub(MAX_EPOCHS)..];
         if *self.epochs.lock() != epochs {
@@ -58,7 +58,7 @@ impl EpochFile {
     }
 }
 
-/// Up to where two logs, each given by its epochs and its end, have one history; `None` if they share no epoch.
+/// End of the common history of two logs, each given by its epochs and its end; `None` if they share no epoch.
 pub fn common_end(own: (&[Epoch], i64), other: (&[Epoch], i64)) -> Option<i64> {
     let end_in = |(epochs, log_end): (&[Epoch], i64), epoch: &Epoch| {
         let index = epochs.iter().position(|known| known == epoch)?;

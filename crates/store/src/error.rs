@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use rocketmq_env::is_out_of_space;
 use rocketmq_log::LogError;
 
-/// Why the store as a whole could not do what it was asked.
+/// An error of a store operation.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreError {
@@ -19,7 +19,7 @@ pub enum StoreError {
     /// A file of the commit log or a consume queue could not be opened, written, read or synced.
     #[error(transparent)]
     Log(#[from] LogError),
-    /// A file beside them could not.
+    /// An I/O operation on another file of the store failed.
     #[error("cannot {op} {}", path.display())]
     Io {
         /// What was tried.
@@ -30,7 +30,7 @@ pub enum StoreError {
         #[source]
         source: io::Error,
     },
-    /// A whole record follows damaged bytes: cutting the log there would lose messages that were acknowledged.
+    /// A valid record follows corrupt bytes: truncating the log there would lose acknowledged messages.
     #[error(
         "commit log is damaged at {damaged_at} ({}, byte {file_offset}) but a whole record follows at {record_at}: \
          not cutting stored messages", file.display()
@@ -42,7 +42,7 @@ pub enum StoreError {
         file: PathBuf,
         /// Offset of the damage in that file.
         file_offset: u64,
-        /// Physical offset of the whole record behind it.
+        /// Physical offset of the valid record after it.
         record_at: i64,
     },
     /// The topic's consume queues are those of inner batches (`queue.type=BatchCQ`), which are kept but neither read nor written.
@@ -51,7 +51,7 @@ pub enum StoreError {
         /// Where they are.
         directory: PathBuf,
     },
-    /// A setting that cannot work.
+    /// An invalid setting.
     #[error("{name} = {value}: {why}")]
     Config {
         /// Apache's name of the setting.
@@ -81,13 +81,14 @@ pub enum StoreError {
     /// The store was opened to be read ([`MessageStore::open_read_only`](crate::MessageStore::open_read_only)).
     #[error("the message store was opened read-only")]
     ReadOnly,
-    /// An earlier flush failed, so nobody knows what the disk holds: reads go on, writes do not (until restart).
+    /// An earlier flush failed, so the disk's contents are unknown. Reads continue; writes fail until restart.
     #[error("an earlier flush failed, writes are refused until restart: {reason}")]
     Poisoned {
         /// The failure.
         reason: String,
     },
-    /// Consume queues cannot be written at the moment (disk full, say); retried every second, writes go on then.
+    /// Consume queues cannot be written at the moment (disk full, say); retried every second, after which writes
+    /// resume.
     #[error("consume queues cannot be written: {reason}")]
     ConsumeQueuesBehind {
         /// The failure.
@@ -103,13 +104,14 @@ pub enum StoreError {
         /// The place in that file.
         file_offset: u64,
     },
-    /// The disk has no room for what a start writes before the first put; tried again every second, writes go on then.
+    /// The disk is too full for the startup writes that precede the first put; retried every second, after which writes
+    /// resume.
     #[error("the disk is full, writes are refused until there is room for what the start has to write: {reason}")]
     NoRoomToStart {
         /// What could not be written.
         reason: String,
     },
-    /// The disk is too full for further messages: reads go on, and writes do once there is room again.
+    /// The disk is too full for more messages. Reads continue, and writes resume once space is freed.
     #[error(
         "the disk is {used_percent} % full, writes are refused above {limit_percent} % (diskSpaceWarningLevelRatio) until \
          there is room again: delete something, lower fileReservedTime, or set diskFullRatio{}", cleaning.as_deref().unwrap_or_default()
@@ -119,7 +121,7 @@ pub enum StoreError {
         used_percent: u32,
         /// The limit.
         limit_percent: u32,
-        /// Why deleting files made no room, if it was tried.
+        /// Why deleting files freed no space, if it was tried.
         cleaning: Option<String>,
     },
     /// The topic was deleted after the handle of its queue was taken; a new handle is one of a new, empty queue.
@@ -128,7 +130,7 @@ pub enum StoreError {
         /// The topic.
         topic: String,
     },
-    /// Records of the commit log are damaged, so nothing is made from it.
+    /// The commit log has corrupt records, so nothing is rebuilt from it.
     #[error("the commit log has {count} faults, the first in {} at byte {offset}: {what}", file.display())]
     LogFaults {
         /// How many.
@@ -157,7 +159,8 @@ pub enum StoreError {
 }
 
 impl StoreError {
-    /// Whether the disk was full: what could not be written is still there, and can be later. After a sync that failed it is not.
+    /// Whether the disk was full, so the data is intact and the write can be retried. This does not hold after a failed
+    /// sync.
     pub fn is_storage_full(&self) -> bool {
         match self {
             Self::Log(error) => error.is_storage_full(),
@@ -167,7 +170,7 @@ impl StoreError {
         }
     }
 
-    /// The file or directory that it is about, and the byte of it; `root` where it is about all of the store.
+    /// The affected file or directory and byte offset; `root` if the error concerns the whole store.
     pub(crate) fn place<'a>(&'a self, root: &'a Path) -> (&'a Path, u64) {
         match self {
             Self::Log(error) => error.place(),
@@ -198,15 +201,15 @@ pub enum PutError {
         /// The limit.
         have: usize,
     },
-    /// Properties with a zero byte: of the end of a record, which no checksum covers, a lost write leaves zeros, and recovery
-    /// could not tell the two apart. (Apache stores them.)
+    /// Properties with a zero byte. No checksum covers the end of a record, and a lost write leaves zeros there, so
+    /// recovery could not distinguish the two. (Apache stores them.)
     #[error("properties have a zero byte at {at}")]
     ZeroInProperties {
         /// Offset of the first.
         at: usize,
     },
-    /// An inner batch, or what says that it is one (property INNER_NUM, sysFlag 0x80 or 0x40): queues of these are not written.
-    /// (Apache: MESSAGE_ILLEGAL, unless the topic has such queues; `DefaultMessageStore#asyncPutMessage`)
+    /// An inner batch, or a message marked as one (property INNER_NUM, sysFlag 0x80 or 0x40): this store does not write
+    /// batch queues. (Apache: MESSAGE_ILLEGAL, unless the topic has such queues; `DefaultMessageStore#asyncPutMessage`)
     #[error(
         "topic {topic}: inner batches (property INNER_NUM, sysFlag 0x80 or 0x40) cannot be stored, put their messages one by one"
     )]
@@ -214,7 +217,7 @@ pub enum PutError {
         /// Topic of the message.
         topic: String,
     },
-    /// The property INNER_MULTI_DISPATCH names light queues (LMQ), which are not put into.
+    /// The property INNER_MULTI_DISPATCH names light queues (LMQ), which this store does not write to.
     #[error("topic {topic}: light queues cannot be put into, leave out the property INNER_MULTI_DISPATCH={names}")]
     LightQueues {
         /// Topic of the message.
@@ -232,7 +235,7 @@ pub enum PutError {
     },
 }
 
-/// Goes on where the disk was full, for what is tried again.
+/// Ignores a disk-full error, for operations that are retried.
 pub(crate) fn ignore_disk_full(outcome: Result<(), StoreError>) -> Result<(), StoreError> {
     outcome.or_else(|error| if error.is_storage_full() { Ok(()) } else { Err(error) })
 }

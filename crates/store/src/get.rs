@@ -1,4 +1,4 @@
-//! What comes out: results and filters of a get.
+//! Results and filters of a get.
 
 use rocketmq_codec::message::{TagSet, java_string_hash};
 
@@ -15,11 +15,11 @@ pub enum GetStatus {
     MessageWasRemoving,
     /// The queue has units there but they could not be read.
     OffsetFoundNull,
-    /// The asked offset is above the max offset.
+    /// The requested offset is above the max offset.
     OffsetOverflowBadly,
-    /// The asked offset is the max offset: nothing there yet.
+    /// The requested offset is the max offset: nothing there yet.
     OffsetOverflowOne,
-    /// The asked offset is below the min offset.
+    /// The requested offset is below the min offset.
     OffsetTooSmall,
     /// No such queue.
     NoMatchedLogicQueue,
@@ -51,7 +51,7 @@ impl GetResult {
     }
 }
 
-/// What a queue says of one of its messages.
+/// A consume queue's entry for one message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct QueueEntry {
     /// Its offset in the queue.
@@ -73,8 +73,8 @@ pub enum Boundary {
     Upper,
 }
 
-/// How much of each record the receiver reads. The store asks for so much memory ahead of it: with less the receiver waits, and
-/// with more other accesses wait.
+/// How much of each record the caller reads, which sets the prefetch size. Too little stalls the caller, and too much
+/// delays other memory accesses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reads {
     /// Its first fields, or nothing.
@@ -83,8 +83,8 @@ pub enum Reads {
     Whole,
 }
 
-/// Which messages a get returns. It is asked twice: the unit of a message says less of it, but costs less than its record
-/// (`MessageFilter.java`).
+/// Selects the messages that a get returns, in two stages: the unit has less information than the record, but is
+/// cheaper to check (`MessageFilter.java`).
 pub trait MessageFilter {
     /// Whether a message with this tags code may match.
     fn matches(&self, tags_code: i64) -> bool;
@@ -108,8 +108,8 @@ impl TagFilter {
         Self { codes: codes.into_iter().collect(), tags: None }
     }
 
-    /// A filter that lets these tags through and no others, whatever hashes they share, for whoever asks with no consumer
-    /// behind. (`MessageFilter#isMatchedByCommitLog`)
+    /// A filter that matches exactly these tags despite hash collisions, for callers with no consumer to filter again.
+    /// (`MessageFilter#isMatchedByCommitLog`)
     pub fn exact<T: AsRef<str>>(tags: &[T]) -> Self {
         let tags = || tags.iter().map(AsRef::as_ref);
         Self { codes: tags().map(java_string_hash).collect(), tags: Some(tags().collect()) }
@@ -117,8 +117,8 @@ impl TagFilter {
 }
 
 impl MessageFilter for TagFilter {
-    /// Whether a message with this tags code (low 32 bits) passes. One that is an address where no
-    /// ext unit was found says nothing: the consumer alone filters (`CqUnit#getValidTagsCodeAsLong`).
+    /// Whether a message with this tags code (low 32 bits) passes. An ext address whose unit was not found always
+    /// passes, leaving the filtering to the consumer (`CqUnit#getValidTagsCodeAsLong`).
     fn matches(&self, tags_code: i64) -> bool {
         is_address(tags_code) || self.codes.contains(&(tags_code as i32))
     }

@@ -1,4 +1,4 @@
-//! What went wrong, in one place: whether messages are taken, and whether the next start may trust what this one leaves.
+//! The store's failure state: whether it accepts messages, and whether the next start can trust its files.
 
 use std::error::Error;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,42 +10,42 @@ use crate::StoreError;
 use crate::disk::TooFull;
 use crate::error::ignore_disk_full;
 
-/// Why no message is taken until the next start.
+/// Why puts are rejected until the next start.
 #[derive(Debug, Clone)]
 pub(crate) enum End {
     /// The store was closed.
     Closed,
-    /// The files are only looked at.
+    /// The store is read-only.
     ReadOnly,
-    /// A flush failed, or what a failed put left could not be taken back.
+    /// A flush failed, or a failed put could not be rolled back.
     Poisoned(String),
 }
 
 /// Of a running store.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
-    /// Whether there is a reason to refuse puts, for those who put.
+    /// Whether puts must be rejected; the writers' fast path.
     refuses: AtomicBool,
     reasons: Mutex<Reasons>,
 }
 
-/// What keeps messages out, each until it is over.
+/// Conditions that block puts while they last.
 #[derive(Debug, Default)]
 pub(crate) struct Reasons {
     end: Option<End>,
-    /// What the start could not write yet for want of room.
+    /// The startup writes that are pending because the disk is full.
     pub(crate) pending_writes: Option<String>,
     pub(crate) too_full: Option<TooFull>,
     /// Why tails of consume queues cannot be written.
     pub(crate) queues_behind: Option<String>,
-    /// Why files cannot be deleted. That alone keeps no message out.
+    /// Why files cannot be deleted. That alone does not block puts.
     pub(crate) cleaning: Option<String>,
-    /// Why the next start has to recover: what is on disk is not known, or not told by the checkpoint.
+    /// Why the next start has to recover: what is on disk is unknown, or not reflected in the checkpoint.
     needs_recovery: Option<String>,
 }
 
 impl Health {
-    /// Fails for the first reason there is to refuse a put.
+    /// Fails with the first reason to reject a put.
     pub(crate) fn writable(&self) -> Result<(), StoreError> {
         if !self.refuses.load(Ordering::Acquire) {
             return Ok(());
@@ -62,7 +62,7 @@ impl Health {
         reasons.queues_behind.clone().map_or(Ok(()), |reason| Err(StoreError::ConsumeQueuesBehind { reason }))
     }
 
-    /// Fails if no message is taken until the next start. Topics can be deleted while this is well.
+    /// Fails if puts are rejected until the next start. Topics can be deleted as long as this succeeds.
     pub(crate) fn ensure_running(&self) -> Result<(), StoreError> {
         match self.reasons.lock().end.clone() {
             None => Ok(()),
@@ -72,14 +72,14 @@ impl Health {
         }
     }
 
-    /// No put succeeds until the next start; the first reason stays.
+    /// Rejects puts until the next start; the first reason is kept.
     pub(crate) fn end(&self, why: End) {
         self.change(|reasons| {
             reasons.end.get_or_insert(why);
         });
     }
 
-    /// Notes that something went wrong, or is over.
+    /// Sets or clears a failure condition.
     pub(crate) fn change(&self, change: impl FnOnce(&mut Reasons)) {
         let mut reasons = self.reasons.lock();
         change(&mut reasons);
@@ -88,7 +88,7 @@ impl Health {
         self.refuses.store(refuses, Ordering::Release);
     }
 
-    /// Something that reads a reason.
+    /// Reads the failure conditions.
     pub(crate) fn with<T>(&self, read: impl FnOnce(&Reasons) -> T) -> T {
         read(&self.reasons.lock())
     }
@@ -98,15 +98,15 @@ impl Health {
         self.reasons.lock().needs_recovery.get_or_insert_with(|| with_causes(error));
     }
 
-    /// It has to if this write or sync of the checkpoint failed. Not on a full disk: what could not be written is with the next
-    /// change.
+    /// Requires recovery if this checkpoint write or sync failed, except on a full disk, where the next change retries
+    /// the write.
     pub(crate) fn require_recovery_on_error(&self, outcome: Result<(), StoreError>) {
         if let Err(error) = ignore_disk_full(outcome) {
             self.require_recovery(&error);
         }
     }
 
-    /// Fails if the next start has to recover: the checkpoint must not tell it otherwise.
+    /// Fails if the next start has to recover: the checkpoint must not indicate otherwise.
     pub(crate) fn trusted(&self) -> Result<(), StoreError> {
         let needs_recovery = self.reasons.lock().needs_recovery.clone();
         needs_recovery.map_or(Ok(()), |reason| Err(StoreError::Poisoned { reason }))

@@ -2,10 +2,10 @@
 //!
 //! Files, names and bytes are those of Apache RocketMQ 5.5.0; a directory written by either opens in the other.
 //!
-//! A put encodes its records and their CRCs outside of all locks ([`PutBatch`]); under one lock they get their offsets and
-//! are written at once; then their consume queue units are appended in memory, and whoever holds pulls hears of them.
-//! A flush thread makes the log durable, a housekeeping thread the consume queues, which can be made from the log again, and
-//! an index thread reads the log behind the puts for the keys in it.
+//! A put encodes its records and their CRCs outside of all locks ([`PutBatch`]); under one lock they get their offsets
+//! and are written at once; then their consume queue units are appended in memory, and the arrival listener is
+//! notified. A flush thread makes the log durable, a housekeeping thread the consume queues, which can be rebuilt from
+//! the log, and an index thread follows the log to index its keys.
 
 #![forbid(unsafe_code)]
 

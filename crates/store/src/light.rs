@@ -15,14 +15,14 @@ pub(crate) fn is_light(name: &str) -> bool {
     name.starts_with(PREFIX)
 }
 
-/// Whether units of the topic's messages are made in light queues as well, if they name some.
+/// Whether the topic's messages also get units in light queues, if they name some.
 /// (`MultiDispatchUtils#isNeedHandleMultiDispatch`)
 fn may_have_light_queues(topic: &str) -> bool {
     !topic.starts_with("%RETRY%") && !topic.starts_with("rmq_sys_") && topic != crate::tags::SCHEDULE_TOPIC
 }
 
-/// Whether a message of the topic with these `names` as its [`QUEUES`] is to be put into a light queue.
-/// Not of dead letters, which keep the property. (`MessageExtBrokerInner#needDispatchLMQ`, `MixAll#topicAllowsLMQ`)
+/// Whether a message of the topic with these `names` as its [`QUEUES`] is to be put into a light queue. False for dead
+/// letters, which keep the property. (`MessageExtBrokerInner#needDispatchLMQ`, `MixAll#topicAllowsLMQ`)
 pub(crate) fn names_light_queue(topic: &str, names: &str) -> bool {
     may_have_light_queues(topic) && !topic.starts_with("%DLQ%") && names.split(',').any(is_light)
 }

@@ -12,7 +12,7 @@ use crate::record::record_head;
 pub struct LogRead {
     /// How many records were appended.
     pub count: usize,
-    /// Where the next read goes on; the end of the log when there is no more.
+    /// Where the next read continues; the end of the log when there is no more.
     pub next_physical_offset: i64,
 }
 
@@ -43,7 +43,7 @@ pub(crate) fn records_from(
                 let (file, file_offset) = log.files().place(at);
                 return Err(StoreError::NoRecord { physical_offset: at as i64, file, file_offset });
             }
-            // The next read names the place.
+            // The next read reports the position.
             break;
         }
         at += size as u64;

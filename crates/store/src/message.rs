@@ -1,4 +1,4 @@
-//! What goes in: one message, a reusable batch of them, and what became of each.
+//! Input and result types of a put.
 
 use rocketmq_codec::message::HostAddr;
 
@@ -15,7 +15,7 @@ pub struct PutMessage<'a> {
     pub flag: i32,
     /// System flags as they came from the producer; the store sets those of the host addresses.
     pub sys_flag: i32,
-    /// When the producer made the message, milliseconds since the epoch.
+    /// When the producer created the message, milliseconds since the epoch.
     pub born_timestamp: i64,
     /// Address of the producer.
     pub born_host: HostAddr,
@@ -42,7 +42,7 @@ pub struct PutOutcome {
     pub store_timestamp: i64,
 }
 
-/// What a successful put gives.
+/// The result of a successful put.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PutTicket {
     /// End of the batch in the commit log: what [`when_flushed`](crate::MessageStore::when_flushed) waits for.
@@ -54,7 +54,7 @@ pub struct PutTicket {
 /// A stored message whose consume queue entry has become readable.
 #[derive(Debug, Clone)]
 pub struct Arrival {
-    /// That of its queue.
+    /// Its queue's slot.
     pub(crate) slot: Slot,
     /// Its offset in its queue; the queue's max offset is at least one more.
     pub queue_offset: i64,

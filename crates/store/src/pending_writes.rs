@@ -29,8 +29,8 @@ impl PendingWrites {
     /// Can be retried after a full disk. Any other failure needs a restart, because a failed sync may have lost data.
     pub(crate) fn write(&self, log: &LogReader, queues: &Queues, checkpoint: &Checkpoint) -> Result<(), StoreError> {
         self.deleted_topics.cap(log.end() as i64)?;
-        // What recovery found may be in the page cache only, and so may be what it cut. As told when it was flushed, so it is
-        // little; Apache's broker does not tell.
+        // What recovery found or truncated may be only in the page cache. We record the flushed position, so there is
+        // little to sync; Apache's broker does not.
         if let Some(flushed) = checkpoint.values().flushed_position {
             log.files().write_again((flushed.max(0) as u64).max(self.recovered.scanned_from), log.end())?;
         }

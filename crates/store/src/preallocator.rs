@@ -10,13 +10,13 @@ use std::time::Duration;
 use rocketmq_env::{Clock, Parker, Worker};
 use rocketmq_log::SpaceAhead;
 
-/// The log is looked after each time it has grown by this much, a fraction of what is reserved, or by a quarter of a file.
+/// Space is reserved each time the log grows by this much (a fraction of the reservation) or by a quarter of a file.
 const STEP_BYTES: u64 = 1024 * 1024;
 
-/// The next file is looked after so often while one is filled, for the first time when such a part of it is full.
+/// How often the next file is checked while the current one fills, starting when one such fraction is full.
 const FILE_STEPS: u64 = 8;
 
-/// A file that could not be made is tried again after so long.
+/// Retry interval for a failed file creation.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The threads and what wakes them.
@@ -25,13 +25,13 @@ pub(crate) struct Preallocator {
     pub(crate) log: SpaceAhead,
     segment_bytes: u64,
     step_bytes: u64,
-    /// End of the log at which to wake somebody next.
+    /// Log end at which to wake a thread next.
     next: AtomicU64,
-    /// End of the log behind which the next file is looked after again.
+    /// Log end after which the next file is checked again.
     file_wanted_at: AtomicU64,
     /// Reserves space, and writes zeros to it.
     space: Worker,
-    /// Makes the next file and reserves its space, which takes a second where the disk is busy.
+    /// Creates the next file and reserves its space, which takes a second where the disk is busy.
     file: Worker,
 }
 
@@ -43,11 +43,11 @@ impl Preallocator {
         let space = Worker::start("rocketmq-space", Parker::new(clock), Duration::MAX, {
             let log = log.clone();
             move |is_last| {
-                // What fails the append tries again, and tells whoever puts.
+                // On failure the append retries and reports the error to its caller.
                 if is_last || !log.prepare().is_ok_and(|more| more) {
                     return Duration::MAX;
                 }
-                // Where it keeps others from the processor they stand still for as long as that takes.
+                // Yield, or threads that share this CPU stall until the work is done.
                 thread::yield_now();
                 Duration::ZERO
             }
@@ -64,7 +64,7 @@ impl Preallocator {
 
     /// The log ends at `end` now.
     pub(crate) fn grown_to(&self, end: u64) {
-        // A put as a rule ends here, without a division.
+        // Fast path for most puts, avoiding a division.
         if end < self.next.load(Ordering::Relaxed) {
             return;
         }

@@ -1,4 +1,4 @@
-//! One consume queue: units of 20 bytes that say where in the commit log each message of a queue lies.
+//! One consume queue: units of 20 bytes that hold each message's position in the commit log.
 //!
 //! Units are readable as soon as they are appended: the newest are in a tail in memory, which a background thread writes to
 //! the files. What a crash takes from the tail is rebuilt from the commit log. (`ConsumeQueue`)
@@ -27,17 +27,17 @@ use crate::queue::ext::{Ext, Window};
 use crate::slot::Slot;
 use crate::unit::{UNIT_BYTES, Unit};
 
-/// A tail of this length asks for the background thread.
+/// A tail of this length wakes the background thread.
 pub(crate) const TAIL_FULL_BYTES: usize = 64 * 1024;
 
-/// At this length whoever appends writes the tail out, so that memory is bounded whatever the background thread does. That may
-/// wait for a disk for a second when a file is full, as that is synced then: here is room for 800,000 messages.
+/// At this length the appender writes the tail itself, which bounds memory regardless of the background thread. That
+/// thread may block for a second while a full file is synced, so this allows for 800,000 messages.
 pub(crate) const TAIL_LIMIT_BYTES: usize = 16 * 1024 * 1024;
 
-/// So much of a tail is written at a time: it is copied for that, while nobody can append.
+/// Bytes of a tail written at a time. They are copied first, which blocks appends.
 const TAIL_PART_BYTES: usize = 1024 * 1024;
 
-/// Room of a new tail: growing costs more than that memory.
+/// Initial capacity of a tail; reallocating costs more than this memory.
 const FIRST_TAIL_BYTES: usize = 8 * UNIT_BYTES;
 
 /// A record without body, topic and properties.
@@ -56,7 +56,7 @@ pub struct Queue {
     syncing: Mutex<()>,
     /// Whether the background thread has this queue on its list of files to sync.
     pub(crate) is_unsynced: AtomicBool,
-    /// The same of those with a file that is full.
+    /// Whether it is on the list of queues with a full file.
     pub(crate) has_full_file: AtomicBool,
 }
 
@@ -65,7 +65,7 @@ struct State {
     units: BufferedSegments,
     /// End in the commit log of the last message.
     max_physical_offset: i64,
-    /// Where the tags codes stand instead of in the units, if they do.
+    /// The ext files that hold the tags codes instead of the units, if enabled.
     ext: Option<Box<Ext>>,
     /// The files are gone: what is still dispatched is dropped.
     is_destroyed: bool,
@@ -84,7 +84,7 @@ pub(crate) enum Appended {
     Repeat,
     /// Units before it are missing.
     Gap,
-    /// Its offset cannot be right: no checksum covers that part of a record.
+    /// Its offset is implausible; no checksum covers that field of a record.
     Impossible,
 }
 
@@ -125,12 +125,12 @@ impl Queue {
         self.queue_id
     }
 
-    /// Where puts find what they need of it.
+    /// Its index in the put path's tables.
     pub(crate) fn slot(&self) -> Slot {
         self.slot
     }
 
-    /// Tells the processor that a unit will be appended.
+    /// Prefetches the queue before an append.
     pub(crate) fn prefetch(self: &Arc<Self>) {
         prefetch(Arc::as_ptr(self).cast());
     }
@@ -145,7 +145,7 @@ impl Queue {
         self.state.lock().units.end() / UNIT_BYTES as i64
     }
 
-    /// Both, as of one moment.
+    /// Min and max offset as a consistent snapshot.
     pub(crate) fn offsets(&self) -> (i64, i64) {
         let state = self.state.lock();
         (state.min_position / UNIT_BYTES as i64, state.units.end() / UNIT_BYTES as i64)
@@ -167,7 +167,7 @@ impl Queue {
         Appends { tail_before: state.units.tail.len(), state }
     }
 
-    /// Notes that the queue is on the list of tails to write, or is not any more. Whether that is new.
+    /// Sets whether the queue is on the list of tails to write. Returns whether that changed.
     pub(crate) fn set_listed(&self, is_listed: bool) -> bool {
         std::mem::replace(&mut self.state.lock().is_listed, is_listed) != is_listed
     }
@@ -188,7 +188,7 @@ impl Queue {
         Ok(if found { wanted.len() / UNIT_BYTES } else { 0 })
     }
 
-    /// The tags code that a unit's one means, which may be in the ext files; `window` is for units that follow.
+    /// Resolves a unit's tags code, which may be in the ext files; `window` caches bytes for the following units.
     pub(crate) fn tags_code(&self, tags_code: i64, window: &mut Window) -> Result<i64, LogError> {
         window.tags_code(tags_code, |position| self.state.lock().ext.as_ref().map(|ext| ext.probe(position)))
     }
@@ -199,7 +199,7 @@ impl Queue {
         Ok((self.read(offset, &mut buffer)? == 1).then(|| Unit::decode(&buffer[0])))
     }
 
-    /// What the units from `offset` on say, or from the first one, at most `max_count`.
+    /// Returns at most `max_count` entries from `offset`, or from the first unit.
     pub(crate) fn entries(&self, offset: i64, max_count: usize) -> Result<Vec<QueueEntry>, LogError> {
         let (min_offset, max_offset) = self.offsets();
         let from = offset.max(min_offset);
@@ -223,9 +223,9 @@ impl Queue {
         units.iter().take(have).enumerate().map(entry).collect()
     }
 
-    /// Writes the tail to the files. `written` is called after each part, while nobody else can write, and told whether that is
-    /// in another file than the one before. Before a file is begun all but the last are synced, so that recovery finds holes in
-    /// the last two only.
+    /// Writes the tail to the files. `written` is called after each part, under the write lock, with whether the part
+    /// started a new file. Before a new file is started all but the last are synced, so recovery finds holes only in
+    /// the last two.
     pub(crate) fn write_tail(&self, written: impl Fn(bool)) -> Result<(), LogError> {
         let _guard = self.writing.lock();
         let (end, ext) = {
@@ -235,7 +235,7 @@ impl Queue {
             }
             (state.units.end(), state.ext.as_ref().map(|ext| ext.units.part(usize::MAX)))
         };
-        // What units point to goes first.
+        // Write the ext data before the units that point to it.
         if let Some(part) = ext {
             part.write(|files, file_start| files.sync(file_start - files.segment_bytes(), file_start))?;
             if let Some(ext) = &mut self.state.lock().ext {
@@ -248,7 +248,8 @@ impl Queue {
         Ok(())
     }
 
-    /// Writes what a part of the tail holds below `end`, and tells whether that began a file; `None` if nothing is left.
+    /// Writes what a part of the tail holds below `end`, and returns whether that started a file; `None` if nothing is
+    /// left.
     fn write_tail_part(&self, end: i64) -> Result<Option<bool>, LogError> {
         let part = {
             let units = &self.state.lock().units;
@@ -266,7 +267,8 @@ impl Queue {
         Ok(Some(has_begun_file))
     }
 
-    /// Sees to it that everything before `position` is on disk. As a rule it is, as somebody synced the file when it was full.
+    /// Ensures that everything before `position` is on disk. Usually it is, because the file was synced when it filled
+    /// up.
     fn sync_before(&self, position: i64) -> Result<(), LogError> {
         let is_synced = || self.state.lock().units.synced_position >= position;
         if is_synced() {
@@ -288,9 +290,9 @@ impl Queue {
             let state = self.state.lock();
             (state.ext.as_ref().map(|ext| unsynced(&ext.units)), unsynced(&state.units))
         };
-        // What units point to goes first.
+        // Sync the ext data before the units that point to it.
         for (files, from, to) in ext.iter().chain([&own]) {
-            // Files that were cut at the start of one have that to sync, though nothing is in it.
+            // A truncation at the start of a file must be synced too, although the file is empty.
             files.sync(*from as u64, (from + 1).max(*to) as u64)?;
         }
         let mut state = self.state.lock();
@@ -301,7 +303,7 @@ impl Queue {
         Ok(())
     }
 
-    /// Lets go of the files, which are not used any more.
+    /// Releases the files, which are no longer used.
     pub(crate) fn release(&self) {
         let state = self.state.lock();
         state.units.files.release();
@@ -327,7 +329,7 @@ impl Queue {
     }
 }
 
-/// A queue held by whoever appends to it.
+/// A queue locked for appending.
 pub(crate) struct Appends<'q> {
     /// Bytes in the tail at first.
     tail_before: usize,
@@ -335,7 +337,7 @@ pub(crate) struct Appends<'q> {
 }
 
 impl Appends<'_> {
-    /// Ends the appends and tells how far the tail has grown.
+    /// Ends the appends and returns how far the tail has grown.
     pub(crate) fn end(mut self) -> TailGrowth {
         let tail = &self.state.units.tail;
         let (bytes, end) = (self.tail_before..tail.len(), tail.as_ptr_range().end.cast_mut());
@@ -380,7 +382,7 @@ impl Appends<'_> {
     }
 }
 
-/// What appends made of a queue's tail.
+/// How appends changed a queue's tail.
 pub(crate) struct TailGrowth {
     /// From how many bytes to how many it has grown.
     pub(crate) bytes: Range<usize>,
@@ -391,8 +393,8 @@ pub(crate) struct TailGrowth {
 }
 
 impl State {
-    /// Whether the units that are missing before `position` may have been those of messages that lay in the log before
-    /// `physical_offset`. Without that check one flipped bit would fill memory and disk with blanks.
+    /// Whether the log has room before `physical_offset` for the messages of the units missing before `position`.
+    /// Without this check one flipped bit would fill memory and disk with blanks.
     fn can_skip_to(&self, position: i64, physical_offset: i64) -> bool {
         if self.units.end() == 0 {
             return position <= i64::MAX / 2;

@@ -15,7 +15,7 @@ use crate::checkpoint::Checkpoint;
 use crate::dispatch::Progress;
 use crate::queues::Queues;
 
-/// The thread and what it is asked for.
+/// The thread and its pending requests.
 #[derive(Debug)]
 pub(crate) struct QueueSyncer {
     shared: Arc<Shared>,
@@ -28,7 +28,7 @@ struct Shared {
     checkpoint: Arc<Checkpoint>,
     /// All units up to here are in the files, and their records on disk.
     written: Mutex<Option<Progress>>,
-    /// Whether a sync of all was asked for that has not ended.
+    /// Whether a full sync was requested and has not finished.
     is_requested: AtomicBool,
 }
 
@@ -50,7 +50,7 @@ impl QueueSyncer {
                 if is_last {
                     return Duration::MAX;
                 }
-                // A failure is kept by the queues: from then on the checkpoint stays where it is.
+                // The queues record a failure: from then on the checkpoint stays where it is.
                 let _ = shared.queues.sync_full();
                 let written = shared.written.lock().take();
                 let Some(progress) = written else { return Duration::MAX };
@@ -62,7 +62,7 @@ impl QueueSyncer {
         Ok(Self { shared, worker })
     }
 
-    /// Has it sync the queues with files that are full.
+    /// Wakes the thread to sync queues that have full files.
     pub(crate) fn wake(&self) {
         self.worker.unparker().unpark();
     }
@@ -72,8 +72,8 @@ impl QueueSyncer {
         self.shared.is_requested.load(Ordering::Acquire)
     }
 
-    /// Has all queues synced, and the checkpoint told, once the log is on disk up to `log_end`: their files have the units up to
-    /// `progress`, whose records lie before that.
+    /// Syncs all queues and updates the checkpoint once the log is flushed up to `log_end`. The queue files hold the
+    /// units up to `progress`, whose records precede `log_end`.
     pub(crate) fn sync_behind(&self, flusher: &Flusher, log_end: u64, progress: Progress) {
         self.shared.is_requested.store(true, Ordering::Release);
         let (shared, worker) = (Arc::clone(&self.shared), self.worker.unparker().clone());
@@ -89,7 +89,8 @@ impl QueueSyncer {
         flusher.when_flushed(log_end, Box::new(when_flushed));
     }
 
-    /// Syncs all queues at once, on this thread, and tells the checkpoint: see [`sync_behind`](QueueSyncer::sync_behind).
+    /// Syncs all queues immediately, on this thread, and updates the checkpoint: see
+    /// [`sync_behind`](QueueSyncer::sync_behind).
     pub(crate) fn sync(&self, progress: Progress) -> Result<(), StoreError> {
         self.shared.sync(progress)
     }

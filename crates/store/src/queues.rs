@@ -26,13 +26,13 @@ use crate::{StoreConfig, StoreError};
 /// Above this many queues it pays to treat them together instead of one by one.
 const MANY_QUEUES: usize = 512;
 
-/// Most memory that tails take which are not worth writing one by one.
+/// Memory limit for tails that are too short to be worth writing individually.
 pub(crate) const TAILS_LIMIT_BYTES: usize = 64 * 1024 * 1024;
 
 /// Where the files of queues are.
 #[derive(Debug)]
 struct Folders {
-    /// Has few of the files open.
+    /// Limits the number of open files.
     fs: Arc<dyn Fs>,
     /// `{root}/consumequeue`
     directory: PathBuf,
@@ -50,7 +50,8 @@ pub(crate) struct Queues {
     folders: Folders,
     /// `{root}/batchconsumequeue`
     batch_directory: PathBuf,
-    /// Open since before the first write, so that syncing it tells of every failure; empty where directories cannot be opened.
+    /// Opened before the first write, so that syncing it reports every write failure; empty where directories cannot be
+    /// opened.
     file_system: Mutex<Option<Arc<dyn File>>>,
     table: RwLock<Table>,
     /// Changes only while `table` is locked for writing.
@@ -62,12 +63,12 @@ pub(crate) struct Queues {
     unsynced: Mutex<Vec<Arc<Queue>>>,
     /// Of these, those with a file that is full.
     full: Mutex<Vec<Arc<Queue>>>,
-    /// Held by who syncs all: the next may not take what that one is at for synced.
+    /// Held during a full sync, so that a concurrent one does not treat its queues as already synced.
     syncing: Mutex<()>,
-    /// That of the store.
+    /// The store's health.
     pub(crate) health: Arc<Health>,
     background: OnceLock<Unparker>,
-    /// What was found among the files when they were loaded, and is none of them.
+    /// Foreign files found while loading.
     pub(crate) strays: Vec<PathBuf>,
 }
 
@@ -114,7 +115,7 @@ impl Queues {
         })
     }
 
-    /// Makes the directory, if this is a new store, for puts to come; `background` is woken when a tail is long.
+    /// Creates the directory if the store is new; `background` is woken when a tail grows long.
     pub(crate) fn start(&self, background: Unparker) -> Result<(), StoreError> {
         // Set once, when the store opens.
         let _ = self.background.set(background);
@@ -127,7 +128,7 @@ impl Queues {
         Ok(())
     }
 
-    /// Lets go of all files, which are not used any more.
+    /// Releases all files, which are no longer used.
     pub(crate) fn release(&self) {
         *self.file_system.lock() = None;
         self.table.read().values().flat_map(HashMap::values).for_each(|queue| queue.release());
@@ -137,7 +138,7 @@ impl Queues {
         self.table.read().get(topic)?.get(&queue_id).cloned()
     }
 
-    /// The queue, made in memory if missing.
+    /// The queue, created in memory if missing.
     pub(crate) fn get(&self, topic: &str, queue_id: i32) -> Result<Arc<Queue>, StoreError> {
         if let Some(queue) = self.find(topic, queue_id) {
             return Ok(queue);
@@ -159,7 +160,7 @@ impl Queues {
         Ok(queue)
     }
 
-    /// Fails for a topic whose queues are of the kind that is not there. A queue of this kind beside them would keep
+    /// Fails for a topic whose queues are batch queues, which are unsupported. A plain queue beside them would keep
     /// Apache's broker from starting (`ConsumeQueueStore#queueTypeShouldBe`).
     pub(crate) fn check_kind(&self, topic: &str) -> Result<(), StoreError> {
         let directory = self.batch_directory.join(topic);
@@ -170,12 +171,12 @@ impl Queues {
         }
     }
 
-    /// All by their slots; nobody can make or remove any while this is held.
+    /// All queues by slot. None can be created or removed while the guard is held.
     pub(crate) fn slots(&self) -> RwLockReadGuard<'_, Slots> {
         self.slots.read()
     }
 
-    /// All, by topic and number: recovery makes the same calls each time.
+    /// All queues, sorted by topic and id so that recovery is deterministic.
     pub(crate) fn all(&self) -> Vec<Arc<Queue>> {
         let mut queues: Vec<_> = self.table.read().values().flat_map(HashMap::values).cloned().collect();
         queues.sort_by(|a, b| (a.topic(), a.queue_id()).cmp(&(b.topic(), b.queue_id())));
@@ -187,8 +188,8 @@ impl Queues {
         self.table.read().get(topic).map(|queues| queues.values().cloned().collect()).unwrap_or_default()
     }
 
-    /// Removes queues of a topic durably, files first, so that a queue made after them finds none. Nothing is put to them any more,
-    /// and nothing that was waits for its unit.
+    /// Durably removes queues of a topic, files first, so that a queue created later finds none. They must have no
+    /// further puts and no undispatched messages.
     pub(crate) fn destroy(&self, topic: &str, queues: &[Arc<Queue>]) -> Result<(), StoreError> {
         for queue in queues {
             queue.destroy()?;
@@ -221,7 +222,7 @@ impl Queues {
             self.folders.fs.sync_dir(&directory).map_err(sync_failed(&directory))?;
             match self.folders.fs.remove_dir(&directory) {
                 Ok(()) => self.folders.fs.sync_dir(parent).map_err(sync_failed(parent))?,
-                // Of other queues of the topic, or of one that is just being made.
+                // It holds other queues of the topic, or one that is being created.
                 Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => return Ok(false),
                 Err(error) => return Err(io_at("remove", &directory)(error)),
             }
@@ -238,7 +239,7 @@ impl Queues {
         })
     }
 
-    /// Runs `work` for each queue; of many, on all processors. `work` is told how many were begun before.
+    /// Runs `work` for each queue, on all CPUs if there are many. `work` receives the number of queues started before.
     pub(crate) fn for_each(
         &self,
         work: impl Fn(&Arc<Queue>, u64) -> Result<(), StoreError> + Sync,
@@ -250,7 +251,7 @@ impl Queues {
         in_parts(&self.all(), all).map(drop)
     }
 
-    /// Notes what became of a queue's tail; true if whoever appended is to write it.
+    /// Records the growth of a queue's tail. Returns true if the appender must write it.
     #[must_use]
     pub(crate) fn tail_grew(&self, queue: &Arc<Queue>, grown: &TailGrowth) -> bool {
         let bytes = &grown.bytes;
@@ -272,8 +273,8 @@ impl Queues {
         self.write_tail_of(queue).inspect_err(|error| self.failed(error))
     }
 
-    /// Writes tails to the files, as is done every second: all of them if they are few or long together. Of many short ones
-    /// each would cost an open and a write for a few units.
+    /// The once-a-second write of tails: writes all of them if they are few, or large in total. Many short tails would
+    /// each cost an open and a write for a few units.
     pub(crate) fn write_tails_if_due(&self) -> Result<(), StoreError> {
         let are_behind = self.health.with(|reasons| reasons.queues_behind.is_some());
         if are_behind || self.tails.lock().len() <= MANY_QUEUES || self.tails_bytes() >= TAILS_LIMIT_BYTES {
@@ -308,7 +309,7 @@ impl Queues {
     }
 
     fn write_tail_of(&self, queue: &Arc<Queue>) -> Result<(), LogError> {
-        // Called while the queue is held for that: who finds its tail written finds it on the list, too.
+        // Called under the queue's write lock, so a thread that sees the tail written also sees the queue listed.
         queue.write_tail(|has_begun_file| {
             self.note_unsynced(queue);
             if has_begun_file && !queue.has_full_file.swap(true, Ordering::AcqRel) {
@@ -322,7 +323,7 @@ impl Queues {
         !self.full.lock().is_empty()
     }
 
-    /// Syncs the queues with files that are full, so that the one who fills the next does not have to.
+    /// Syncs the queues with files that are full, so that the writer that fills the next file does not have to.
     pub(crate) fn sync_full(&self) -> Result<(), StoreError> {
         while let Some(queue) = { self.full.lock().pop() } {
             queue.has_full_file.store(false, Ordering::Release);
@@ -338,8 +339,8 @@ impl Queues {
         }
     }
 
-    /// Makes all files that changed durable: many with one call for the whole file system, where there is one. After a failure
-    /// the next start recovers, so nothing is kept to be tried again.
+    /// Makes all files that changed durable: with one file system sync if there are many and that is supported. After a
+    /// failure the next start recovers, so there is no retry.
     pub(crate) fn sync(&self) -> Result<(), StoreError> {
         let _guard = self.syncing.lock();
         let queues = std::mem::take(&mut *self.unsynced.lock());
@@ -352,7 +353,7 @@ impl Queues {
         Ok(synced.and_then(each).inspect_err(|error| self.health.require_recovery(error))?)
     }
 
-    /// Whether there is a call for that.
+    /// Syncs the whole file system. Returns false if that is unsupported.
     fn sync_at_once(&self, queues: &[Arc<Queue>]) -> Result<bool, LogError> {
         let Some(file_system) = self.file_system.lock().clone() else { return Ok(false) };
         let written: Vec<i64> = queues.iter().map(|queue| queue.written()).collect();
@@ -371,7 +372,7 @@ impl Queues {
     }
 }
 
-/// Runs `work` on parts of a list, one for each processor if the list is long.
+/// Runs `work` on parts of a list, one for each CPU if the list is long.
 fn in_parts<T: Sync, R: Send>(
     list: &[T],
     work: impl Fn(&[T]) -> Result<R, StoreError> + Sync,
@@ -389,7 +390,7 @@ fn in_parts<T: Sync, R: Send>(
 }
 
 impl Folders {
-    /// Opens the queues of topics. Returns what is no file of theirs as well.
+    /// Opens the queues of topics. Also returns stray files.
     fn load(&self, topics: &[TopicDirectory]) -> Result<(Vec<Queue>, Vec<PathBuf>), StoreError> {
         let (mut queues, mut strays) = (Vec::new(), Vec::new());
         for parent in topics {
@@ -404,8 +405,8 @@ impl Folders {
         Ok((queues, strays))
     }
 
-    /// A queue with its ext files, if it has them. Light queues never do (`ConsumeQueue#doDispatchLmqQueue`). To those of a new
-    /// queue nothing points: a deletion that was interrupted left them.
+    /// A queue with its ext files, if it has them. Light queues never do (`ConsumeQueue#doDispatchLmqQueue`). Any ext
+    /// files of a new queue are unreferenced leftovers of an interrupted deletion.
     fn queue(&self, parent: &TopicDirectory, queue_id: i32, files: Segments, is_new: bool) -> Result<Queue, LogError> {
         let mut ext = None;
         if let Some((directory, segment_bytes)) = self.ext.as_ref().filter(|_| !is_light(&parent.topic)) {

@@ -15,20 +15,20 @@ use crate::{SizeLimits, StoreError};
 /// Units read from a queue at a time.
 const CHUNK_UNITS: usize = 64;
 
-/// Records lie far from each other, so the processor is told of those that follow: of how many units ahead, and how many bytes.
+/// Records are far apart, so upcoming ones are prefetched: how many units ahead, and how many bytes of each.
 #[derive(Debug, Clone, Copy)]
 struct Prefetch {
     units: usize,
     bytes: usize,
 }
 
-/// What lies behind the head, if it is read at all, the processor finds by itself.
+/// The hardware prefetcher handles the rest of the record, if it is read at all.
 const PREFETCH_HEADS: Prefetch = Prefetch { units: 6, bytes: 128 };
 
-/// No more, as each is several lines, of which the processor fetches only so many at a time.
+/// Kept small: each record spans several cache lines, and the CPU limits outstanding fetches.
 const PREFETCH_WHOLE: Prefetch = Prefetch { units: 4, bytes: 512 };
 
-/// Most bytes a get may return whatever is configured or asked (`DefaultMessageStore#MAX_PULL_MSG_SIZE`).
+/// Most bytes a get may return whatever is configured or requested (`DefaultMessageStore#MAX_PULL_MSG_SIZE`).
 const MAX_PULL_BYTES: usize = 128 << 20;
 
 /// What a get asks for.
@@ -43,11 +43,11 @@ pub(crate) struct Get<'a> {
     pub(crate) log_end: i64,
 }
 
-/// Where the loop over the units stands.
+/// State of the loop over the units.
 struct Loop<'a> {
     log: &'a LogReader,
     queue: &'a Queue,
-    /// What is asked for, within the configured limits.
+    /// The request, capped by the configured limits.
     get: Get<'a>,
     result: GetResult,
     /// After a record that is gone: units of the same commit log file are skipped.
@@ -56,7 +56,7 @@ struct Loop<'a> {
     ext: Window,
 }
 
-/// Shows messages to `each`, who says whether it can use them ([`is_whole`]). (`DefaultMessageStore#getMessage`)
+/// Passes messages to `each`, which returns whether it can use them ([`is_whole`]). (`DefaultMessageStore#getMessage`)
 pub(crate) fn get(
     log: &LogReader,
     limits: &SizeLimits,
@@ -90,10 +90,10 @@ pub(crate) fn get(
     let mut state = Loop { log, queue, get, result, skip_below: i64::MIN, ext: Window::default() };
     let mut reader = log.cursor();
     let mut buffer = [[0; UNIT_BYTES]; CHUNK_UNITS];
-    // A filter passes most records over by their units.
+    // A filter skips most records based on their units alone.
     let prefetch = if get.reads == Reads::Whole && get.filter.is_none() { PREFETCH_WHOLE } else { PREFETCH_HEADS };
     'chunks: while state.result.next_begin_offset < scan_end && !state.has_all() {
-        // Without a filter no unit is read in vain.
+        // Without a filter, read only as many units as are needed.
         let wanted = if get.filter.is_none() { (state.get.max_count - state.result.count).max(1) } else { CHUNK_UNITS };
         let next = state.result.next_begin_offset;
         let wanted = wanted.min(CHUNK_UNITS).min(usize::try_from(scan_end - next).unwrap_or(CHUNK_UNITS));
@@ -102,7 +102,7 @@ pub(crate) fn get(
             return Ok(GetResult { status: GetStatus::OffsetFoundNull, next_begin_offset: file_end, ..state.result });
         }
         for (index, bytes) in buffer[..read].iter().enumerate() {
-            // Of those behind the first only now, as the reader knows the file since that.
+            // Prefetching starts only after the first record, once the reader has the file.
             let from = if index == 1 { 2 } else { index + prefetch.units };
             let to = index + 1 + prefetch.units;
             for ahead in &buffer[from.min(read)..to.min(read)] {
@@ -119,7 +119,7 @@ pub(crate) fn get(
 }
 
 impl Loop<'_> {
-    /// Whether as many messages are there as were asked for; one always may be.
+    /// Whether the requested count is reached; one message is always allowed.
     fn has_all(&self) -> bool {
         self.result.count > 0 && self.result.count >= self.get.max_count
     }
@@ -181,7 +181,7 @@ impl Loop<'_> {
         {
             self.skip_below = reader.next_segment(physical_offset) as i64;
         }
-        // Else the unit or its record is damaged: that says nothing of others.
+        // Otherwise the unit or its record is corrupt, which does not affect other messages.
         Ok(true)
     }
 
@@ -192,7 +192,7 @@ impl Loop<'_> {
         }
     }
 
-    /// Whether the record's head says that it is the message at `offset`. Those of light queues are of another queue.
+    /// Whether the record's head identifies it as the message at `offset`. Records in light queues name another queue.
     fn is_record_of(&self, record: &[u8], offset: i64) -> bool {
         let is_here = i32_at(record, QUEUE_ID_AT) == Some(self.queue.queue_id())
             && i64_at(record, QUEUE_OFFSET_AT) == Some(offset);
@@ -200,8 +200,8 @@ impl Loop<'_> {
     }
 }
 
-/// Shows the record of a unit, if one is there; whether `show` wants it. A unit or a record that is damaged must not make the
-/// answer unreadable, nor return another message.
+/// Passes a unit's record, if it exists, to `show`, and returns whether it was accepted. A corrupt unit or record must
+/// not make the response unparseable or return the wrong message.
 fn visit_record(reader: &mut Cursor<'_>, unit: Unit, show: impl FnOnce(&[u8]) -> bool) -> Result<bool, LogError> {
     let (Ok(offset), Ok(size)) = (u64::try_from(unit.physical_offset), usize::try_from(unit.size)) else {
         return Ok(false);
@@ -212,13 +212,14 @@ fn visit_record(reader: &mut Cursor<'_>, unit: Unit, show: impl FnOnce(&[u8]) ->
     Ok(shown.unwrap_or(false))
 }
 
-/// Whether the parts of a record fit together, and it belongs to `topic`. Records in light queues name the topic that they were sent
-/// to, so they are not compared. Both tests read the far end of the record, which costs little if the caller copies all of it next.
+/// Whether a record's lengths are consistent, and it belongs to `topic`. Records in light queues name the topic that
+/// they were sent to, so they are not compared. Both tests read the far end of the record, which costs little if the
+/// caller copies all of it next.
 pub fn is_whole(record: &[u8], topic: &str) -> bool {
     RecordParts::of(record).is_ok_and(|parts| *parts.topic == *topic.as_bytes() || is_light(topic))
 }
 
-/// Appends a record to `out` if its parts fit: whoever reads several from there finds the next behind it.
+/// Appends a record to `out` if its lengths are consistent, so that a reader of `out` can find the next record.
 pub(crate) fn copy_whole(record: &[u8], out: &mut Vec<u8>) -> bool {
     let is_whole = RecordParts::of(record).is_ok();
     out.extend_from_slice(if is_whole { record } else { &[] });
@@ -257,14 +258,14 @@ enum StoreTime {
     At(i64),
     /// Its file was deleted: it was stored before all that are left.
     Gone,
-    /// No record begins where the unit points; the next ones tell.
+    /// No record starts where the unit points; use the following units.
     Damaged,
 }
 
 fn timestamp_of(log: &LogReader, reader: &mut Cursor<'_>, queue: &Queue, offset: i64) -> Result<StoreTime, LogError> {
     let Some(unit) = queue.unit_at(offset)? else { return Ok(StoreTime::Gone) };
     let head = record_head(reader, unit.physical_offset)?;
-    // After the look, as files may be deleted meanwhile.
+    // Checked after the read, because files may be deleted concurrently.
     let is_gone = || log.files().first_offset().is_none_or(|first| unit.physical_offset < first as i64);
     Ok(head.map_or_else(
         || if is_gone() { StoreTime::Gone } else { StoreTime::Damaged },
@@ -272,8 +273,8 @@ fn timestamp_of(log: &LogReader, reader: &mut Cursor<'_>, queue: &Queue, offset:
     ))
 }
 
-/// The offset a time stands for. Timestamps never fall along a queue, so one binary search over all its units gives what
-/// Apache finds by choosing a file first. (`ConsumeQueue#getOffsetInQueueByTime`)
+/// The queue offset for a timestamp. Timestamps never decrease along a queue, so one binary search over all its units
+/// gives what Apache finds by choosing a file first. (`ConsumeQueue#getOffsetInQueueByTime`)
 pub(crate) fn offset_by_time(
     log: &LogReader,
     queue: &Queue,

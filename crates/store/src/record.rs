@@ -1,4 +1,4 @@
-//! Where in a record its fixed parts stand, and how one is found among bytes that may be damaged. (`MessageDecoder`)
+//! Offsets of a record's fixed fields, and the search for records in possibly corrupt bytes. (`MessageDecoder`)
 
 use rocketmq_codec::message::{MAGIC_V1, MAGIC_V2, sys_flag};
 use rocketmq_codec::{i32_at, i64_at};
@@ -8,23 +8,23 @@ pub(crate) const QUEUE_ID_AT: usize = 12;
 pub(crate) const QUEUE_OFFSET_AT: usize = 20;
 const PHYSICAL_OFFSET_AT: usize = 28;
 
-/// Bytes that tell whether a record begins: to the end of its physical offset.
+/// Bytes needed to recognize the start of a record: through its physical offset field.
 pub(crate) const PLACE_BYTES: usize = PHYSICAL_OFFSET_AT + 8;
 
 /// Bytes to the end of its store timestamp, with the longest born host.
 const HEAD_BYTES: usize = 76;
 
-/// Read at once where records are looked for.
+/// Read size when searching for records.
 const CHUNK_BYTES: u64 = 64 * 1024;
 
-/// What the fixed part of a record says.
+/// The fixed fields of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RecordHead {
     pub(crate) size: i32,
     pub(crate) store_timestamp: i64,
 }
 
-/// Whether `bytes` begin like a record that knows that it stands at `physical_offset`.
+/// Whether `bytes` start like a record whose stored physical offset is `physical_offset`.
 pub(crate) fn begins_at(bytes: &[u8], physical_offset: i64) -> bool {
     matches!(i32_at(bytes, 4), Some(MAGIC_V1 | MAGIC_V2)) && i64_at(bytes, PHYSICAL_OFFSET_AT) == Some(physical_offset)
 }
@@ -40,7 +40,7 @@ pub(crate) fn record_head(reader: &mut Cursor<'_>, offset: i64) -> Result<Option
     Ok(head.flatten())
 }
 
-/// Where in `bytes`, which lie at `at` of the log, records begin, most probably.
+/// Likely record starts in `bytes`, which are at position `at` of the log.
 pub(crate) fn likely_record_starts(bytes: &[u8], at: u64) -> impl Iterator<Item = usize> {
     let windows = bytes.windows(PLACE_BYTES).enumerate();
     windows.filter(move |(index, window)| begins_at(window, (at + *index as u64) as i64)).map(|(index, _)| index)

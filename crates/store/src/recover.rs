@@ -1,13 +1,13 @@
-//! Brings log and queues to one state after a start: the log ends with its last whole record, the queues know exactly the
-//! records of the log. (`CommitLog#recoverNormally`, `#recoverAbnormally`)
+//! Makes the log and the queues consistent at startup: the log ends with its last valid record, the queues index
+//! exactly the records of the log. (`CommitLog#recoverNormally`, `#recoverAbnormally`)
 //!
-//! After a clean stop of this store the scan starts with the last record that was dispatched, as the checkpoint tells, if
-//! the queues are as many and as long as they were; after another's with the last file whose first record a queue knows, and
-//! queues that are not there stay away, as their topics were deleted.
-//! After an unclean one it starts at the checkpoint: units of older records are on disk; all newer ones are cut and made
-//! again from the log, because the disk may hold any part of them.
+//! After a clean stop of this store, the scan starts at the checkpoint's last dispatched record, provided the queue
+//! totals are unchanged. After a clean stop of Apache's, it starts at the last file whose first record is in a queue,
+//! and missing queues are not recreated, because their topics were deleted. After an unclean stop it starts at the
+//! checkpoint: units of older records are on disk, and all newer ones are truncated and rebuilt from the log, because
+//! any subset of them may have reached the disk.
 //!
-//! Damage before the start of the scan is not seen here, but by whoever reads it.
+//! Corruption before the start of the scan is detected on read, not here.
 
 mod heads;
 mod records;
@@ -60,8 +60,8 @@ pub(crate) struct Recovered {
 #[derive(Debug, Clone, Copy)]
 struct Start {
     from: u64,
-    /// Apache's store dispatched every record up to here and was stopped cleanly: what has no queue had one, and its topic was
-    /// deleted. -1 where that is not known.
+    /// Apache's store dispatched every record up to here and was stopped cleanly: a record without a queue belongs to a
+    /// deleted topic. -1 where that is not known.
     dispatched_to: i64,
 }
 
@@ -75,7 +75,7 @@ impl Recovery<'_> {
     pub(crate) fn run(self) -> Result<Recovered, StoreError> {
         self.log.reader().files().check_whole()?;
         let Some(first) = self.log.reader().files().first_offset() else {
-            // Without the log the queues say nothing (`destroyConsumeQueueStore`).
+            // Without the log the queues are meaningless (`destroyConsumeQueueStore`).
             self.queues.for_each(|queue, _| Ok(queue.clear()?))?;
             self.deleted_topics.finish(self.queues)?;
             return Ok(Recovered { scanned_from: 0, progress: Progress::default() });
@@ -88,7 +88,7 @@ impl Recovery<'_> {
         self.deleted_topics.finish(self.queues)?;
         let mut scan = self.scan(from, from == first, dispatched_to)?;
         if scan.gap {
-            // Some queue lost more than the checkpoint or the other queues tell: make all from the whole log.
+            // A queue lost more than the checkpoint or the other queues indicate: rebuild all from the whole log.
             self.checkpoint.queues_lost()?;
             from = first;
             scan = self.scan(from, true, dispatched_to)?;
@@ -117,8 +117,8 @@ impl Recovery<'_> {
         }
     }
 
-    /// Clears queues with a gap between their files or before them, whose units the log has; whether there are any. Those that
-    /// can do without what is missing are left with what is behind the gap.
+    /// Clears queues that have a gap between or before their files, if the log can refill it, and returns whether there
+    /// were any. Queues whose missing units have expired keep the files after the gap.
     fn close_gaps(&self, log_start: u64) -> Result<bool, StoreError> {
         let mut lost = self.lost_heads(log_start)?;
         for queue in self.queues.all() {
@@ -137,14 +137,14 @@ impl Recovery<'_> {
         Ok(true)
     }
 
-    /// Brings the queues to what is known, and tells where the scan has to start.
+    /// Truncates the queues to their known-good state, and returns where the scan must start.
     fn recover_to_start(&self, first: u64) -> Result<Start, StoreError> {
         if !self.was_clean {
             let start = self.unclean_start()?;
             self.recover_queues(start.map_or(Durability::Nothing, |start| Durability::Below(start as i64)))?;
             let start = start.unwrap_or(first);
             self.cut_queues(start)?;
-            // A process that died while it recovered may have cut units, which the disk still has.
+            // A process that crashed during recovery may have truncated units without syncing.
             self.queues.all().iter().for_each(|queue| self.queues.note_unsynced(queue));
             return Ok(Start::at(start));
         }
@@ -220,16 +220,16 @@ impl Recovery<'_> {
     fn cut_queues(&self, at: u64) -> Result<(), StoreError> {
         for queue in self.queues.all() {
             if queue.truncate(at as i64)? {
-                // The cut itself must reach the disk, or an old unit could come back behind newer ones.
+                // The truncation itself must reach the disk, or an old unit could reappear after newer ones.
                 self.queues.note_unsynced(&queue);
             }
         }
         Ok(())
     }
 
-    /// Fails if a whole record that was on disk follows the damage. What follows but is newer than the checkpoint was
-    /// not synced yet: a power cut may well keep it and lose what is before it. What is older than the record before the
-    /// damage was left behind by an earlier cut.
+    /// Fails if a valid, flushed record follows the corruption. Records newer than the checkpoint do not count: they
+    /// were not synced, so a power cut may keep them and lose earlier ones. Records older than the one before the
+    /// corruption are leftovers of an earlier truncation.
     fn refuse_to_cut(&self, scan: &Scan) -> Result<(), StoreError> {
         let records = self.records();
         let acknowledged = |record: &MessageRecord<'_>| {

@@ -1,4 +1,4 @@
-//! How far a start has come.
+//! Progress reporting for startup recovery.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,14 +28,14 @@ impl std::fmt::Debug for RecoveryListener {
 /// How often the callback is called at most, after the first time of a phase.
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// What a start is doing and how far it is.
+/// The current recovery phase and its progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RecoveryProgress {
     /// What is being read.
     pub phase: RecoveryPhase,
     /// How much of it is done, in the unit of the phase.
     pub done: u64,
-    /// How much there is. Of the commit log not more than this; behind the last record the phase ends early.
+    /// The total. For the commit log it is an upper bound: the phase ends after the last record.
     pub total: u64,
     /// How long the phase may still take, in milliseconds; `None` at its start.
     pub eta_ms: Option<u64>,
@@ -50,7 +50,7 @@ pub enum RecoveryPhase {
     CommitLog,
 }
 
-/// Tells the callback, now and then.
+/// Rate-limits calls to the listener.
 pub(crate) struct Reporter<'a> {
     clock: &'a dyn Clock,
     listener: Option<&'a RecoveryListener>,

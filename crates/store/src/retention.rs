@@ -1,7 +1,7 @@
-//! What is deleted when: commit log files by age, by room on the disk and by their sum; then the consume queue files that
-//! point to them. (`DefaultMessageStore.CleanCommitLogService`, `ConsumeQueueStore.CleanConsumeQueueService`)
+//! Retention: deletes commit log files by age, disk usage and total size; then the consume queue files that point to
+//! them. (`DefaultMessageStore.CleanCommitLogService`, `ConsumeQueueStore.CleanConsumeQueueService`)
 //!
-//! Runs on the housekeeping thread in small steps, so that its other work goes on in between.
+//! Runs on the housekeeping thread in small steps, so that its other work continues in between.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -22,7 +22,7 @@ const FIRST_ROUND_AFTER: Duration = Duration::from_secs(60);
 /// How many rounds a deletion on demand takes (`MAX_MANUAL_DELETE_FILE_TIMES`).
 pub(crate) const MANUAL_ROUNDS: u32 = 20;
 
-/// Queues looked at in one step.
+/// Queues checked in one step.
 const QUEUES_PER_STEP: usize = 256;
 
 const HOUR_MS: i64 = 3_600_000;
@@ -42,12 +42,12 @@ impl std::fmt::Debug for RetentionGuard {
     }
 }
 
-/// Where the work stands.
+/// The state of the retention task.
 #[derive(Debug)]
 pub(crate) struct Retention {
     first_round_at: Duration,
     next_round_at: Duration,
-    /// What is left of a round, and when it goes on.
+    /// What is left of a round, and when it resumes.
     round: Option<(Duration, Work)>,
     /// Start of the commit log up to which the queues were cleaned.
     cleaned_to: i64,
@@ -59,9 +59,9 @@ pub(crate) struct Retention {
 enum Work {
     /// Commit log files first.
     Log {
-        /// Whether those that expired go.
+        /// Whether expired files are deleted.
         expired: bool,
-        /// How many may still go because of age or use of the disk.
+        /// How many more files may be deleted for age or disk usage.
         files_left: usize,
     },
     /// Then what pointed to them.
@@ -115,7 +115,7 @@ impl Retention {
         self.delete_from_log(store, now, expired, config.delete_file_batch_max)
     }
 
-    /// Deletes one file, if one is to go, and comes back for the next.
+    /// Deletes one file if any is due, and schedules the next step.
     fn delete_from_log(
         &mut self,
         store: &Background,
@@ -134,14 +134,14 @@ impl Retention {
             if is_needed {
                 store.retention_guard.wanted_log_start.fetch_max(end as i64, Ordering::AcqRel);
             }
-            // The copies that made the file's messages dispensable must be on disk before it goes.
+            // The copies that made the file's messages obsolete must be on disk before it is deleted.
             if is_needed || store.flusher.wait_flushed(store.commit_log.log.end(), LOG_FLUSH_TIMEOUT).is_err() {
                 return self.begin_queues(store, now);
             }
         }
         let synced = if end > store.safe_log_start() { store.sync_queues() } else { Ok(()) };
-        // What the next start needs is not on disk yet: next time. Where there is no room for it, it comes after the deletion that
-        // makes some; Apache's store never waits for it.
+        // Data that recovery needs is not on disk yet, so retry later. On a full disk, delete first to make space for
+        // it. Apache's store never waits for it.
         let is_out_of_space = synced.as_ref().is_err_and(StoreError::is_storage_full);
         ignore_disk_full(synced)?;
         if end > store.safe_log_start() && !is_out_of_space {
@@ -149,7 +149,7 @@ impl Retention {
         }
         if let Err(error) = store.commit_log.log.files().remove_before(end) {
             self.failure = Some(with_causes(&error));
-            // What is gone already is to be seen in the queues all the same.
+            // The queues must still reflect the files deleted so far.
             return self.begin_queues(store, now);
         }
         if is_out_of_space {
@@ -193,7 +193,7 @@ enum Reason {
     AgeOrUse,
 }
 
-/// Why the first file of the log is to go, if it is.
+/// Why the log's first file should be deleted, if it should.
 fn reason_to_delete_first(
     store: &Background,
     usage: &DiskUsage,
@@ -229,8 +229,8 @@ fn is_hour_of(config: &RetentionConfig, store: &Background) -> bool {
 }
 
 impl Background {
-    /// The log may start here at the latest, so that a power cut leaves a file with a record at its start, and units of all
-    /// records before: then no offset is given out twice.
+    /// The highest safe log start: a power cut must leave a file that starts with a record, and the units of all
+    /// earlier records, so that no offset is assigned twice.
     fn safe_log_start(&self) -> u64 {
         let segment_bytes = self.commit_log.log.files().segment_bytes();
         let start_of_file = |offset: u64| offset - offset % segment_bytes;

@@ -27,7 +27,7 @@ pub(crate) struct Slots {
     last_generation: u32,
 }
 
-/// Where in memory a table by slots is, for who may not look into it but wants the processor to know.
+/// The address of a slot table, for prefetching by threads that do not hold its lock.
 #[derive(Debug, Default)]
 pub(crate) struct TableHint(AtomicPtr<u8>);
 
@@ -41,7 +41,7 @@ impl TableHint {
     }
 }
 
-/// Those of the tables that a put uses.
+/// Addresses of the tables that a put uses.
 #[derive(Debug)]
 pub(crate) struct Hints {
     pub(crate) offsets: Arc<TableHint>,
@@ -49,7 +49,7 @@ pub(crate) struct Hints {
 }
 
 impl Hints {
-    /// Tells the processor that a message will be put.
+    /// Prefetches a slot's entries before a put.
     pub(crate) fn prefetch(&self, slot: Slot) {
         self.offsets.prefetch::<NextOffset>(slot);
         self.entries.prefetch::<Entry>(slot);
@@ -59,7 +59,7 @@ impl Hints {
 #[derive(Debug, Default)]
 struct Entry {
     queue: Option<Arc<Queue>>,
-    /// Where in memory the queue's next unit will be written, as far as known: a hint for the processor.
+    /// Last known address of the queue's next unit; a prefetch hint.
     tail_end: AtomicPtr<u8>,
 }
 
@@ -89,12 +89,12 @@ impl Slots {
         self.entries.get(slot.index as usize)?.queue.as_ref()
     }
 
-    /// Tells the processor that the queue will get a unit.
+    /// Prefetches the queue before a unit is appended.
     pub(crate) fn prefetch(&self, slot: Slot) {
         let Some(entry) = self.entries.get(slot.index as usize) else { return };
         let Some(queue) = &entry.queue else { return };
         queue.prefetch();
-        // A unit may lie in two lines.
+        // A unit may span two cache lines.
         let tail_end = entry.tail_end.load(Ordering::Relaxed);
         prefetch(tail_end);
         prefetch(tail_end.wrapping_add(UNIT_BYTES - 1));
@@ -111,7 +111,7 @@ impl Slots {
         Arc::clone(&self.hint)
     }
 
-    /// Leaves the slot of a queue to another; nothing that was put to the queue waits for its unit any more.
+    /// Frees a queue's slot for reuse. The queue must have no undispatched messages.
     pub(crate) fn vacate(&mut self, slot: Slot) {
         if self.entries.get_mut(slot.index as usize).and_then(|entry| entry.queue.take()).is_some() {
             self.vacant.push(slot.index);
@@ -134,7 +134,7 @@ struct NextOffset {
 }
 
 impl NextOffsets {
-    /// Those of queues that the store finds when it opens.
+    /// The next offsets of the queues found at startup.
     pub(crate) fn of_all(slots: &Slots) -> Self {
         let mut offsets = Self::default();
         slots.all().for_each(|queue| offsets.set(queue.slot(), queue.max_offset()));
@@ -176,14 +176,14 @@ impl NextOffsets {
         next.value - 1
     }
 
-    /// Sets the next offset: gives back one that was taken.
+    /// Sets the next offset, to roll back one that was taken.
     pub(crate) fn set(&mut self, slot: Slot, offset: i64) {
         if let Some(next) = self.of(slot) {
             next.value = offset;
         }
     }
 
-    /// Lets no put use the queue from now on, or lets them again.
+    /// Closes the queue to puts, or reopens it.
     pub(crate) fn set_closed(&mut self, slot: Slot, is_closed: bool) {
         if let Some(next) = self.of(slot) {
             next.is_closed = is_closed;

@@ -69,13 +69,14 @@ impl MessageStore {
         &self.config
     }
 
-    /// Files of others that were in the directories of commit log, consume queues and index when the store was opened. The store leaves
-    /// them alone. A directory is among them if it has the name of a log file, because it will be in the way.
+    /// Foreign files that were in the directories of commit log, consume queues and index when the store was opened.
+    /// The store leaves them alone. A directory is among them if it has the name of a log file, because it will be in
+    /// the way.
     pub fn stray_files(&self) -> &[PathBuf] {
         &self.strays
     }
 
-    /// The queue, made (in memory only) if there is none yet.
+    /// The queue, created (in memory only) if missing.
     ///
     /// # Errors
     /// [`StoreError::IllegalTopic`] if the topic cannot name a directory or the number is negative,
@@ -87,12 +88,12 @@ impl MessageStore {
     /// The queue, if there is one.
     ///
     /// # Errors
-    /// [`StoreError::BatchConsumeQueue`] if its queues are those of inner batches, which are not there to be read.
+    /// [`StoreError::BatchConsumeQueue`] if its queues are batch queues, which cannot be read.
     pub fn find_queue(&self, topic: &str, queue_id: i32) -> Result<Option<QueueHandle>, StoreError> {
         Ok(self.up_to_date_queue(topic, queue_id)?.map(Into::into))
     }
 
-    /// The queue with all that was put, if there is one.
+    /// The queue, if it exists, with all earlier puts dispatched.
     fn up_to_date_queue(&self, topic: &str, queue_id: i32) -> Result<Option<Arc<Queue>>, StoreError> {
         self.dispatcher.catch_up();
         let found = self.queues.find(topic, queue_id);
@@ -112,9 +113,10 @@ impl MessageStore {
         self.queues.of_topic(topic).into_iter().map(Into::into).collect()
     }
 
-    /// Stores all messages of a batch, or none; [`PutBatch::outcome`] tells where they went. When this returns, they can be read from the
-    /// commit log, and from their queues too unless another thread is just entering them there. They are on disk once
-    /// [`when_flushed`](MessageStore::when_flushed) says so; until then they outlive the process, but not the machine.
+    /// Stores all messages of a batch, or none; [`PutBatch::outcome`] returns their offsets. When this returns, they
+    /// can be read from the commit log, and from their queues too unless another thread is still dispatching them. They
+    /// are on disk once [`when_flushed`](MessageStore::when_flushed) reports it; until then they survive a process
+    /// crash, but not a power cut.
     ///
     /// # Errors
     /// A failed write stores nothing, and later puts may succeed (space may have come back). After a failed flush every put
@@ -147,7 +149,7 @@ impl MessageStore {
         self.wait_flushed(self.max_physical_offset(), Duration::from_secs(u32::MAX.into()))
     }
 
-    /// Appends messages of a queue from `offset` on to `out`, as stored records one behind the other: at most `max_count` and
+    /// Appends messages of a queue from `offset` on to `out`, as consecutive stored records: at most `max_count` and
     /// `max_bytes` and the configured limits, but always the first. Status and next offset are those of Apache's
     /// `DefaultMessageStore#getMessage`.
     #[expect(clippy::too_many_arguments, reason = "those of Apache's getMessage")]
@@ -165,8 +167,9 @@ impl MessageStore {
         self.get_before(i64::MAX, topic, queue_id, offset, max_count, max_bytes, filter, out)
     }
 
-    /// As [`get`](MessageStore::get), but stops at the first message at or behind the commit log position `log_end`, as it does at the
-    /// end of the queue. The max offset of the result still counts all messages, and `max_transfer_count` is for the caller to apply.
+    /// As [`get`](MessageStore::get), but stops at the first message at or after the commit log position `log_end`, as
+    /// it does at the end of the queue. The max offset of the result still counts all messages, and
+    /// `max_transfer_count` is for the caller to apply.
     #[expect(clippy::too_many_arguments, reason = "those of Apache's getMessage")]
     pub fn get_before(
         &self,
@@ -192,9 +195,9 @@ impl MessageStore {
         )
     }
 
-    /// As [`get`](MessageStore::get), but shows each record where it lies, without a copy. Its head says that it is the message, and
-    /// how long it is; whether all of it is right is for `each` to see ([`is_whole`](crate::is_whole)), who leaves it out with
-    /// `false`. `reads` tells how much of it `each` will read.
+    /// As [`get`](MessageStore::get), but passes each record to `each` without copying. Only the head (identity and
+    /// length) is checked; `each` must validate the rest ([`is_whole`](crate::is_whole)) and return `false` to skip the
+    /// record. `reads` states how much of it `each` will read.
     #[expect(clippy::too_many_arguments, reason = "those of Apache's getMessage")]
     pub fn get_each(
         &self,
@@ -226,11 +229,11 @@ impl MessageStore {
         })
     }
 
-    /// What a queue says of its messages from `offset` on, or from its first one, without their records: at most `max_count`, none if
+    /// A queue's entries from `offset` on, or from its first one, without their records: at most `max_count`, none if
     /// there is no such queue.
     ///
     /// # Errors
-    /// Those of [`find_queue`](MessageStore::find_queue), [`StoreError::Log`] if the queue cannot be read.
+    /// The errors of [`find_queue`](MessageStore::find_queue), [`StoreError::Log`] if the queue cannot be read.
     pub fn entries(
         &self,
         topic: &str,
@@ -247,7 +250,7 @@ impl MessageStore {
     /// First offset of a queue; 0 if there is no such queue.
     ///
     /// # Errors
-    /// Those of [`find_queue`](MessageStore::find_queue).
+    /// The errors of [`find_queue`](MessageStore::find_queue).
     pub fn min_offset(&self, topic: &str, queue_id: i32) -> Result<i64, StoreError> {
         Ok(self.up_to_date_queue(topic, queue_id)?.map_or(0, |queue| queue.min_offset()))
     }
@@ -255,18 +258,19 @@ impl MessageStore {
     /// One more than the last offset of a queue; 0 if there is no such queue.
     ///
     /// # Errors
-    /// Those of [`find_queue`](MessageStore::find_queue).
+    /// The errors of [`find_queue`](MessageStore::find_queue).
     pub fn max_offset(&self, topic: &str, queue_id: i32) -> Result<i64, StoreError> {
         Ok(self.up_to_date_queue(topic, queue_id)?.map_or(0, |queue| queue.max_offset()))
     }
 
-    /// Both, as of one moment.
+    /// Min and max offset as a consistent snapshot.
     pub fn offsets(&self, queue: &QueueHandle) -> (i64, i64) {
         self.dispatcher.catch_up();
         queue.queue().offsets()
     }
 
-    /// The offset a time (milliseconds since the epoch) stands for, between min and max offset; 0 if there is no such queue.
+    /// The offset for a timestamp (milliseconds since the epoch), between min and max offset; 0 if there is no such
+    /// queue.
     pub fn offset_by_time(
         &self,
         topic: &str,
@@ -307,7 +311,7 @@ impl MessageStore {
     }
 
     /// Appends the records of the commit log from `physical_offset` on to `out`, whatever queue they belong to: at most
-    /// `max_count` and `max_bytes`, but always the first. An offset below the log's start stands for it.
+    /// `max_count` and `max_bytes`, but always the first. An offset below the log's start means the start.
     ///
     /// # Errors
     /// [`StoreError::NoRecord`] if no record begins there.
@@ -321,9 +325,9 @@ impl MessageStore {
         self.while_open(|| log_read::records_from(&self.commit_log.log, physical_offset, max_count, max_bytes, out))
     }
 
-    /// Where in the commit log the messages of a topic are that have a key and were stored between two times (milliseconds since
-    /// the epoch, both included): the newest, at most `max_count` and as configured. All that were put before are found, unless
-    /// the index is far behind. (`DefaultMessageStore#queryMessage`)
+    /// Commit log offsets of a topic's messages that have a key and were stored between two times (milliseconds since
+    /// the epoch, both included): the newest, at most `max_count` and as configured. All that were put before are
+    /// found, unless the index is far behind. (`DefaultMessageStore#queryMessage`)
     ///
     /// # Errors
     /// [`StoreError::Closed`], [`StoreError::Log`] if the index or the log cannot be read.
@@ -364,7 +368,7 @@ impl MessageStore {
         self.commit_log.log.end() as i64
     }
 
-    /// Store timestamp of the last message, 0 without any: at that time or later nothing else was put.
+    /// Store timestamp of the last message, 0 if there is none. No message has a later one.
     pub fn last_store_timestamp(&self) -> i64 {
         self.commit_log.last_store_timestamp()
     }
@@ -374,16 +378,16 @@ impl MessageStore {
         self.background.flusher.flushed() as i64
     }
 
-    /// Bytes of the commit log whose messages wait to be entered in their queues.
+    /// Bytes of the commit log that are not dispatched yet.
     pub fn dispatch_behind_bytes(&self) -> i64 {
         self.dispatcher.catch_up();
         let end = self.max_physical_offset();
         self.dispatcher.first_pending().map_or(0, |first| (end - first).max(0))
     }
 
-    /// From now on `listener` hears of messages whose queue entries have become readable: one call per dispatch run, on the
-    /// thread of a put. It must not wait, nor ask the store for a queue. Calls of different threads may overlap, and come in
-    /// any order.
+    /// Sets the `listener` for messages whose queue entries have become readable: one call per dispatch batch, on a
+    /// writer's thread. It must not block or look up a queue in the store. Calls from different threads may overlap and
+    /// come in any order.
     pub fn set_arrival_listener(&self, listener: ArrivalListener) {
         self.dispatcher.set_listener(listener);
     }
@@ -409,7 +413,8 @@ impl MessageStore {
         *self.background.retention.write() = retention;
     }
 
-    /// Before retention deletes the log up to a position, it asks `is_needed`, on the housekeeping thread, and keeps the file if that is true.
+    /// Before retention deletes the log up to a position, it calls `is_needed`, on the housekeeping thread, and keeps
+    /// the file if that is true.
     pub fn set_retention_guard(&self, is_needed: impl Fn(i64) -> Result<bool, StoreError> + Send + Sync + 'static) {
         *self.background.retention_guard.is_needed.write() = Some(Box::new(is_needed));
     }
@@ -419,7 +424,8 @@ impl MessageStore {
         self.background.retention_guard.wanted_log_start.load(Ordering::Acquire)
     }
 
-    /// Reads, unless the store is closed: what is read while it closes may have found files gone, and says nothing.
+    /// Runs `read`, and fails if the store is closed: a read that races with closing may find files missing, so its
+    /// result is unreliable.
     fn while_open<T>(&self, read: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
         let check_open = || if self.closed.load(Ordering::Acquire) { Err(StoreError::Closed) } else { Ok(()) };
         check_open()?;

@@ -17,18 +17,18 @@ pub(crate) enum TagsCode {
 }
 
 impl TagsCode {
-    /// That of a message with these properties. Levels above the last count as the last; 0, negative ones and what is no
-    /// number are none.
+    /// The tags code for these properties. Levels above the last count as the last; zero, negative and non-numeric
+    /// levels mean no delay.
     pub(crate) fn of(topic: &str, properties: &str, delay_levels: &[Duration]) -> Self {
         Self::of_tags(properties::get(properties, properties::name::TAGS)).in_topic(topic, properties, delay_levels)
     }
 
-    /// That of a message with these tags, wherever it goes, until [`in_topic`](TagsCode::in_topic) is told.
+    /// The tags code for these tags regardless of topic; see [`in_topic`](TagsCode::in_topic).
     pub(crate) fn of_tags(tags: Option<&str>) -> Self {
         Self::Hash(tags.map_or(0, |tags| properties::java_string_hash(tags).into()))
     }
 
-    /// The same in a topic, which may be that of delayed messages.
+    /// Adjusts the code for a topic, which may be the schedule topic.
     pub(crate) fn in_topic(self, topic: &str, properties: &str, delay_levels: &[Duration]) -> Self {
         if topic == SCHEDULE_TOPIC
             && let Some(level) = properties::get(properties, properties::name::DELAY)
@@ -41,7 +41,7 @@ impl TagsCode {
         self
     }
 
-    /// What the unit says, now that the message is stored.
+    /// The unit's final tags code, given the store timestamp.
     pub(crate) fn stored_at(self, store_timestamp: i64) -> i64 {
         match self {
             Self::Hash(hash) => hash,

@@ -8,7 +8,7 @@
 /// Bytes of a unit.
 pub(crate) const UNIT_BYTES: usize = 20;
 
-/// What one unit says.
+/// One decoded unit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Unit {
     pub(crate) physical_offset: i64,
@@ -17,7 +17,7 @@ pub(crate) struct Unit {
 }
 
 impl Unit {
-    /// Fills the place of messages that were gone before the queue's first file was made.
+    /// Padding for messages that had expired before the queue's first file was created.
     pub(crate) const BLANK: Self = Self { physical_offset: 0, size: i32::MAX, tags_code: 0 };
 
     pub(crate) fn decode(bytes: &[u8; UNIT_BYTES]) -> Self {

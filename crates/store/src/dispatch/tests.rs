@@ -53,7 +53,7 @@ fn whoever_dispatches_nothing_handed_over_stays_behind_and_the_listener_hears_of
         if !with_listener {
             dispatcher.catch_up();
         }
-        // Nobody drains now: the last who left must have seen everything.
+        // Nothing drains now: the last dispatcher must have seen every message.
         assert_eq!(queue.max_offset(), all);
         assert_eq!(dispatcher.progress(), Progress { physical_offset: 100 * (all - 1), store_timestamp: all - 1 });
         let mut heard = heard.lock().clone();

@@ -1,8 +1,8 @@
 //! The index file that is being written.
 //!
-//! After an unclean stop a file that is not full is dropped and made again from the log, so nothing of it needs to be on disk
-//! before it is full or the store ends. Its slots are kept in memory and written once, then; items are written in large
-//! runs. That makes one sequential write of what would be a read and a write of a page in another place for every key.
+//! After an unclean stop a file that is not full is dropped and rebuilt from the log, so it need not be on disk until
+//! it is full or the store closes. Its slots are kept in memory and written once at that point; items are written in
+//! large batches. This replaces a random page read and write per key with sequential writes.
 
 use std::path::{Path, PathBuf};
 use std::ptr;
@@ -15,11 +15,11 @@ use super::file::{IndexFile, Search};
 use super::keys::Entry;
 use super::layout::{Header, ITEM_BYTES, Item, Layout, SLOT_BYTES};
 
-/// Items in memory at most; this many are written at once.
+/// Maximum items buffered in memory; they are written together.
 const TAIL_ITEMS: usize = 65_536;
-/// How many items ahead memory is asked for their slots.
+/// Prefetch distance for slots, in items.
 const EXPECTED: usize = 8;
-/// Slots are written in pages of so many.
+/// Slots per written page.
 const PAGE_SLOTS: usize = 1_024;
 /// Pages written at once at most.
 const RUN_PAGES: usize = 256;
@@ -28,7 +28,7 @@ const RUN_PAGES: usize = 256;
 #[derive(Debug)]
 pub(super) struct ActiveFile {
     file: IndexFile,
-    /// Number of the last item of each slot. Zeroed memory, of which the system only gives the pages in use.
+    /// Number of the last item of each slot. Zeroed memory, so the OS allocates only the pages in use.
     slots: Vec<u32>,
     /// Which pages of slots differ from the file.
     dirty: Vec<bool>,
@@ -39,7 +39,7 @@ pub(super) struct ActiveFile {
 }
 
 impl ActiveFile {
-    /// Makes a file behind one that ends as `before` does. On failure none is left.
+    /// Creates the file that follows the one with the header `before`. Leaves no file on failure.
     pub(super) fn create(fs: &dyn Fs, path: PathBuf, layout: Layout, before: Option<Header>) -> Result<Self, LogError> {
         let directory = path.parent().unwrap_or(Path::new("."));
         let made = fs.create_dir_all_durably(directory);
@@ -49,7 +49,7 @@ impl ActiveFile {
         let filled = file.set_len(layout.file_bytes()).and_then(|()| file.write_all_at(&header.encode(), 0));
         if let Err(source) = filled {
             let error = io_failed("write", &path, 0)(source);
-            // What is left of it the next start drops.
+            // The next start drops any leftover.
             let _ = fs.remove_file(&path);
             return Err(error);
         }
@@ -57,7 +57,7 @@ impl ActiveFile {
         Ok(Self::new(IndexFile { path, file, layout, header }, slots))
     }
 
-    /// Goes on with a file that is not full.
+    /// Resumes a file that is not full.
     pub(super) fn resume(file: IndexFile) -> Result<Self, LogError> {
         let mut slots = vec![0; file.layout.slots as usize];
         let mut bytes = vec![0; PAGE_SLOTS * SLOT_BYTES];
@@ -100,7 +100,7 @@ impl ActiveFile {
             if self.is_full() || self.tail_is_full() {
                 break;
             }
-            // Slots lie anywhere in megabytes.
+            // Slots are scattered over megabytes, so prefetch.
             if let Some(later) = entries.get(at + EXPECTED)
                 && let Some(slot) = self.slots.get(self.file.layout.slot_of(later.hash) as usize)
             {
@@ -177,7 +177,7 @@ impl ActiveFile {
         fs.sync_dir(directory).map_err(sync_failed(directory))
     }
 
-    /// What is left of it once it is written.
+    /// Converts it to an immutable file once it is written.
     pub(super) fn into_file(self) -> Arc<IndexFile> {
         Arc::new(self.file)
     }

@@ -1,8 +1,8 @@
-//! Whether index files are right: every item against the record it points to, and the slots and headers against the items.
+//! Verifies index files: each item against its record, and the slots and headers against the items.
 //!
-//! Items stand in the order of the log (`IndexService#buildIndex` passes over what lies before the last one), so one walk over
-//! the log sees them all: the items of each record are the next ones. Of the slots nothing is believed: they are made anew
-//! from the items, and then compared, which finds items out of reach and chains that lead elsewhere.
+//! Items are in log order (`IndexService#buildIndex` skips records before the last indexed one), so one pass over the
+//! log sees them all: each record's items come next. Slots are not trusted. They are recomputed from the items and
+//! compared, which finds unreachable items and broken chains.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -25,11 +25,11 @@ pub(crate) struct IndexFault {
     /// Byte of the file.
     pub(crate) offset: u64,
     pub(crate) what: String,
-    /// Whether the next start makes the file anew, because an unclean stop left it unfinished.
+    /// Whether the next start rebuilds the file, because an unclean stop left it unfinished.
     pub(crate) is_unfinished: bool,
 }
 
-/// Looks at the index files while a walk over the log shows the records.
+/// Checks the index files against the records of a pass over the log.
 pub(crate) struct IndexCheck {
     current: Option<FileCheck>,
     files: VecDeque<FileCheck>,
@@ -39,11 +39,11 @@ pub(crate) struct IndexCheck {
     topics: TopicHash,
     entries: Vec<Entry>,
     faults: Vec<IndexFault>,
-    /// Files that are none of the index.
+    /// Files that do not belong to the index.
     pub(crate) strays: Vec<PathBuf>,
     /// Items that are right.
     pub(crate) items: u64,
-    /// Messages within what is indexed of which a key is not.
+    /// Messages in the indexed range with a key that is not indexed.
     pub(crate) unindexed: u64,
 }
 
@@ -51,14 +51,14 @@ struct FileCheck {
     file: IndexFile,
     before: Option<Header>,
     is_unfinished: bool,
-    /// The item to look at next.
+    /// The item to check next.
     number: u32,
     chunk: Vec<u8>,
     chunk_first: u32,
     /// Number of the last item of each slot, and how many have one.
     slots: Vec<u32>,
     used: u32,
-    /// Place of the last message that an item was right about.
+    /// Offset of the last message with a correct item.
     last_offset: i64,
 }
 
@@ -126,7 +126,7 @@ impl IndexCheck {
         Ok(())
     }
 
-    /// The log has ended: what is left of the items points nowhere.
+    /// Called at the end of the log: any remaining items are dangling.
     pub(crate) fn finish(&mut self) -> Result<(), StoreError> {
         while let Some((item, _)) = self.next_item()? {
             let Some(file) = &mut self.current else { break };
@@ -136,7 +136,7 @@ impl IndexCheck {
         Ok(())
     }
 
-    /// The item to look at, and where the one behind it points to; ends the files that have no more.
+    /// Returns the next item to check and the log offset of the one after it; finishes exhausted files.
     fn next_item(&mut self) -> Result<Option<(Item, Option<i64>)>, StoreError> {
         while let Some(file) = &mut self.current {
             if let Some(item) = file.item(file.number)? {
@@ -170,7 +170,7 @@ impl FileCheck {
         if let Some(found) = index.and_then(|index| self.chunk.as_chunks::<ITEM_BYTES>().0.get(index)) {
             return Ok(Some(Item::decode(found)));
         }
-        // The item before it stays, for whoever looks back.
+        // Keep the previous item for look-behind.
         self.chunk_first = number.saturating_sub(1).max(1);
         let count = (self.end() - self.chunk_first).min(CHUNK);
         self.chunk.resize(count as usize * ITEM_BYTES, 0);
@@ -179,8 +179,8 @@ impl FileCheck {
         Ok(self.chunk.as_chunks().0.get(index).map(Item::decode))
     }
 
-    /// Whether an item that points further than the walk is will never be right: it leaves the file's range, or it is the
-    /// one that breaks the order.
+    /// Whether an item that points past the scan position can never match: it is outside the file's range, or out of
+    /// order.
     fn is_misplaced(&self, item: &Item, behind: Option<i64>) -> bool {
         let place = item.physical_offset;
         place > self.file.header.end_physical_offset
@@ -206,13 +206,13 @@ impl FileCheck {
         if let Some(wrong) = wrong_begin.or_else(wrong_end) {
             return Some(wrong);
         }
-        // That of the first item is counted from the end of the file before.
+        // The first item's time is counted from the end of the file before.
         let base = if self.number == 1 { Header::behind(Some(self.before?)) } else { header };
         let want = base.time_diff(timestamp);
         (item.time_diff != want).then(|| self.wrong_item(format!("timeDiff is {}, should be {want}", item.time_diff)))
     }
 
-    /// Ends with an item: puts it into its slot.
+    /// Finishes an item by entering it in its slot.
     fn settle(&mut self, item: &Item) -> Option<IndexFault> {
         if self.slots.is_empty() {
             self.slots = vec![0; self.file.layout.slots as usize];
@@ -266,7 +266,7 @@ impl FileCheck {
         Ok(())
     }
 
-    /// A fault of the item that is looked at.
+    /// A fault of the item being checked.
     fn wrong_item(&self, what: String) -> IndexFault {
         let number = self.number;
         self.fault(self.file.layout.item_position(number), format!("item {number}: {what}"))

@@ -17,7 +17,7 @@ pub(super) struct IndexFile {
     pub(super) header: Header,
 }
 
-/// Items tell the time in whole seconds, messages in milliseconds.
+/// Items store time in seconds, messages in milliseconds.
 const SECOND_MS: i64 = 1_000;
 
 /// What a query looks for in a file, and what it has found so far.
@@ -28,8 +28,8 @@ pub(super) struct Search<'a> {
     pub(super) max_count: usize,
     /// Messages before are gone.
     pub(super) log_start: i64,
-    /// Whether the message at a place is one that is asked for: other keys have the hash as well, and the time of an item is near
-    /// its message's.
+    /// Whether the message at an offset matches the query. Needed because key hashes collide and item times are
+    /// approximate.
     pub(super) is_match: &'a mut dyn FnMut(i64) -> Result<bool, LogError>,
     /// Places of messages, the newest of each file first.
     pub(super) found: Vec<i64>,
@@ -102,9 +102,9 @@ impl Search<'_> {
             return Ok(());
         }
         let mut number = last_of_slot;
-        // Items point to older ones only, so that a damaged file cannot lead round in circles.
+        // Items point to older ones only, so that a damaged file cannot cause a cycle.
         let mut below = header.next_item;
-        // A message with the key twice has two items, one behind the other.
+        // A message with the key twice has two consecutive items.
         let mut looked_at = self.found.last().copied();
         while number > 0 && number < below && self.found.len() < self.max_count {
             let item = item(number)?;

@@ -34,10 +34,10 @@ impl IndexKey<'_> {
         }
     }
 
-    /// Whether a message with these properties has it: others have keys with the same hash.
+    /// Whether a message with these properties has this key, and not just one with the same hash.
     pub(crate) fn is_in(self, properties: &[u8]) -> bool {
         let named = IndexedFields::of(properties);
-        // What is not UTF-8 is found by what Java reads instead, as it is indexed by that.
+        // Invalid UTF-8 is indexed, and so matched, in the form that Java decodes it to.
         let is = |found: &[u8], wanted: &str| String::from_utf8_lossy(found) == wanted;
         match self {
             Self::Key(key) => named.keys().any(|found| is(found, key)),
@@ -103,7 +103,7 @@ fn positive(hash: i32) -> i32 {
     hash.checked_abs().unwrap_or(0)
 }
 
-/// Hashes topics; neighbours in the log often have the same.
+/// Caches the last topic's hash, since adjacent records often share a topic.
 #[derive(Debug, Default)]
 pub(super) struct TopicHash {
     topic: Vec<u8>,
@@ -121,7 +121,7 @@ impl TopicHash {
     }
 }
 
-/// Appends the entries of a message to `entries`. Text may be any bytes: hashing does with them what Java does.
+/// Appends the entries of a message to `entries`. Invalid UTF-8 is hashed as in Java.
 pub(super) fn push_entries(record: &RecordParts<'_>, topics: &mut TopicHash, entries: &mut Vec<Entry>) {
     if sys_flag::transaction_type(record.sys_flag) == sys_flag::TRANSACTION_ROLLBACK {
         return;

@@ -29,7 +29,7 @@ pub(crate) struct Layout {
 }
 
 impl Layout {
-    /// That of new files.
+    /// The layout of new files.
     pub(crate) fn of(config: &StoreConfig) -> Self {
         Self { slots: config.max_hash_slot_num, items: config.max_index_num }
     }
@@ -73,7 +73,7 @@ pub(super) struct Header {
 }
 
 impl Header {
-    /// That of a file behind one that ends as `before` does.
+    /// The header of a new file that follows the one with the header `before`.
     pub(super) fn behind(before: Option<Header>) -> Self {
         let (timestamp, offset) = before.map_or((0, 0), |before| (before.end_timestamp, before.end_physical_offset));
         Self {
@@ -120,7 +120,7 @@ impl Header {
         (begin < self.begin_timestamp && end > self.end_timestamp) || within(begin) || within(end)
     }
 
-    /// Seconds of a message behind the file's first one. That of the first message itself is counted from the end of the
+    /// Seconds from the file's first message to this one. The first message's own value is counted from the end of the
     /// file before, as `IndexFile#putKey` does.
     pub(super) fn time_diff(&self, timestamp: i64) -> i32 {
         if self.begin_timestamp <= 0 {
@@ -146,7 +146,7 @@ pub(super) struct Item {
     pub(super) hash: i32,
     /// Place of the message.
     pub(super) physical_offset: i64,
-    /// Seconds behind the file's begin.
+    /// Seconds since the file's begin timestamp.
     pub(super) time_diff: i32,
     /// Number of the slot's item before this one, 0 for none.
     pub(super) previous: u32,

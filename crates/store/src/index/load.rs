@@ -1,4 +1,4 @@
-//! Which index files of a directory a start goes on with. (`IndexService#load`)
+//! Selects the index files to keep at startup. (`IndexService#load`)
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::directory::entries;
 use crate::record::record_head;
 use crate::{StoreConfig, StoreError};
 
-/// What a start must know to judge index files.
+/// What startup needs to validate index files.
 #[derive(Debug)]
 pub(crate) struct CheckContext<'a> {
     /// The recovered log.
@@ -32,11 +32,11 @@ pub(crate) struct IndexFiles {
     pub(super) layout: Layout,
     /// Those that agree with the log, in order.
     pub(super) good: Vec<Arc<IndexFile>>,
-    /// The rest: the first that does not agree, and all behind it.
+    /// The rest: the first that is inconsistent, and all after it.
     bad: Vec<PathBuf>,
     /// Files of other names, which are left alone.
     pub(crate) strays: Vec<PathBuf>,
-    /// How many items the last message that is indexed has in them.
+    /// Number of items of the last indexed message in these files.
     pub(super) items_of_last: usize,
 }
 
@@ -60,7 +60,7 @@ impl IndexFiles {
         Ok(Self { fs, directory, layout, good, bad, strays, items_of_last })
     }
 
-    /// Durably removes the files that index a message at or behind `end`, and empty ones.
+    /// Durably removes the files that index a message at or after `end`, and empty ones.
     pub(super) fn cut(&mut self, end: i64, checkpoint: &Checkpoint) -> Result<(), StoreError> {
         let kept = self
             .good
@@ -73,9 +73,9 @@ impl IndexFiles {
         checkpoint.sync()
     }
 
-    /// Removes the files that are of no use, and takes back what the checkpoint says of them, durably.
+    /// Durably removes the unusable files and rewinds the checkpoint accordingly.
     pub(crate) fn settle(&mut self, checkpoint: &Checkpoint) -> Result<(), StoreError> {
-        // From the end, so that what a crash leaves is still one row of files.
+        // Newest first, so that a crash leaves a contiguous sequence of files.
         while let Some(path) = self.bad.last() {
             self.fs.remove_file(path).map_err(io_failed("remove", path, 0))?;
             self.bad.pop();
@@ -122,7 +122,7 @@ pub(super) fn open(fs: &dyn Fs, path: &Path, layout: Layout, mode: OpenMode) -> 
 }
 
 impl CheckContext<'_> {
-    /// Whether a file behind `before` can be used. An empty one is of no use, and would hide those before it from queries.
+    /// Whether the file after `before` is usable. An empty one is not: it would hide earlier files from queries.
     fn is_good(&self, file: &IndexFile, before: Option<&IndexFile>) -> Result<bool, LogError> {
         let header = &file.header;
         let is_sane = header.next_item > 1
@@ -132,15 +132,15 @@ impl CheckContext<'_> {
         Ok(is_sane && self.is_on_disk(file, before) && self.is_of_log(header.end_physical_offset)?)
     }
 
-    /// A file that ends behind the log's end has places of messages that are not there, or will be others; one that ends at
-    /// no message is not of this log.
+    /// A file that ends past the log's end points to missing messages, or to offsets that will be reused. One that does
+    /// not end at a message belongs to another log.
     fn is_of_log(&self, end_physical_offset: i64) -> Result<bool, LogError> {
         let is_expired = self.log.files().first_offset().is_some_and(|first| end_physical_offset < first as i64);
         Ok(is_expired || record_head(&mut self.log.cursor(), end_physical_offset)?.is_some())
     }
 
-    /// After an unclean stop only what the checkpoint vouches for is known to be on disk: full files, of those that end in the
-    /// same millisecond the first.
+    /// After an unclean stop only files covered by the checkpoint are known to be on disk: full files, and only the
+    /// first of those that end in the same millisecond.
     pub(super) fn is_on_disk(&self, file: &IndexFile, before: Option<&IndexFile>) -> bool {
         let end = file.header.end_timestamp;
         let is_claimed = end < self.index_msg_timestamp

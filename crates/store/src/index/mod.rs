@@ -1,12 +1,12 @@
 //! Finding messages by key: index files beside the log, in Apache's format, and the thread that writes them.
 //! (`IndexService`)
 //!
-//! The indexer reads the commit log behind the writers, with a cursor of its own, so a put has nothing to do with it: an
-//! index that cannot be written falls behind and catches up. It looks every [`INTERVAL`], and a query lets it catch up first.
+//! The indexer follows the writers through the commit log with its own cursor, so puts never wait for it: an index that
+//! cannot be written lags and catches up later. It polls every [`INTERVAL`], and a query first lets it catch up.
 //!
-//! A file becomes durable when it is full, and then the checkpoint moves. After an unclean stop files that the checkpoint
-//! does not vouch for are dropped, and made again from the log in the background. A file that does not agree with the log is
-//! dropped too: all of it is in the log.
+//! A file is synced when it is full, and then the checkpoint advances. After an unclean stop, files that the checkpoint
+//! does not cover are dropped and rebuilt from the log in the background. So is any file that is inconsistent with the
+//! log.
 
 mod active;
 mod check;
@@ -47,12 +47,12 @@ pub(crate) use sizes::layout_on_disk;
 
 /// How often the indexer looks for new messages.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// How far a query lets the indexer catch up before it answers with what there is.
+/// How many bytes a query lets the indexer catch up before it returns what is indexed.
 const QUERY_CATCH_UP_BYTES: u64 = 32 * 1024 * 1024;
-/// How far a clean stop does; the next start goes on from there.
+/// The same limit for a clean shutdown; the next start resumes from there.
 const CLOSE_CATCH_UP_BYTES: u64 = 512 * 1024 * 1024;
 
-/// What an index says of a key. (`QueryOffsetResult`)
+/// The result of a key lookup. (`QueryOffsetResult`)
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct QueryResult {
     /// Where in the commit log the messages begin, ascending.
@@ -81,9 +81,9 @@ pub(crate) struct Index {
 
 #[derive(Debug)]
 struct State {
-    /// Those that are not being written. The last of them may have room.
+    /// The inactive files. The last may not be full.
     files: IndexFiles,
-    /// The one behind them.
+    /// The file being written, after them.
     active: Option<ActiveFile>,
     scanner: Scanner,
     /// Entries that were scanned and are in no file yet.
@@ -95,7 +95,8 @@ struct State {
 }
 
 impl Index {
-    /// Goes on where the files end, at the start of the log without any; if `is_held`, not before [`advance`](Index::advance).
+    /// Resumes where the files end, at the start of the log if there are none; if `is_held`, not before
+    /// [`advance`](Index::advance).
     pub(crate) fn start(
         clock: Arc<dyn Clock>,
         config: &StoreConfig,
@@ -142,11 +143,11 @@ impl Index {
 
     fn work(&self) {
         let is_stopping = || self.stopping.load(Ordering::Acquire);
-        // What fails is tried again, and told at the latest by a clean stop.
+        // Failures are retried, and reported at the latest on a clean shutdown.
         while !is_stopping() && !self.is_held() && matches!(self.step(), Ok(Some(_))) {
-            // Housekeeping does that as well, unless it is just writing the tails of many queues.
+            // Housekeeping does this too, but may be busy writing the tails of many queues.
             self.log.files().release_maps(MAPPED_READ_BYTES);
-            // It has much to do at a time, and others only a little each, but they wait for each other.
+            // Yield: the indexer works in long bursts, while other threads run briefly but depend on each other.
             thread::yield_now();
         }
     }
@@ -175,7 +176,7 @@ impl Index {
         self.seal(&mut self.state.lock())
     }
 
-    /// Lets go of the files. A query that is in flight makes none any more.
+    /// Releases the files. A query in flight can no longer create any.
     pub(crate) fn release(&self) {
         let mut state = self.state.lock();
         state.is_released = true;
@@ -192,7 +193,7 @@ impl Index {
         (begin, end): (i64, i64),
         is_match: &mut dyn FnMut(i64) -> Result<bool, LogError>,
     ) -> Result<QueryResult, StoreError> {
-        // A disk that takes no index does not keep what is indexed from being found.
+        // Indexed messages stay searchable even if index writes fail.
         let _ = self.catch_up(QUERY_CATCH_UP_BYTES);
         let max_count = max_count.min(self.max_count);
         let log_start = self.log.files().first_offset().unwrap_or(0) as i64;
@@ -226,7 +227,7 @@ impl Index {
         Ok((state.last_header(), state.files.good.clone()))
     }
 
-    /// Removes the files, never the last, that only know messages before `physical_offset`.
+    /// Removes the files, never the last, that only index messages before `physical_offset`.
     /// (`IndexService#deleteExpiredFile`)
     pub(crate) fn remove_before(&self, physical_offset: i64) -> Result<(), StoreError> {
         let mut state = self.state.lock();
@@ -244,7 +245,7 @@ impl Index {
         outcome.map_err(|error: LogError| error.into())
     }
 
-    /// Follows a cut of the log. A file that reaches beyond `end` is built again in the background.
+    /// Follows a log truncation. A file that reaches beyond `end` is rebuilt in the background.
     pub(crate) fn cut(&self, end: i64) -> Result<(), StoreError> {
         let state = &mut *self.state.lock();
         if state.last_header().is_none_or(|last| last.end_physical_offset < end) {
@@ -276,7 +277,8 @@ impl Index {
         Ok(())
     }
 
-    /// Indexes about a thousand keys. Returns up to where all are, if there may be more to index.
+    /// Indexes about a thousand keys. Returns the offset up to which indexing is complete, if there may be more to
+    /// index.
     fn step(&self) -> Result<Option<u64>, StoreError> {
         let mut state = self.state.lock();
         let state = &mut *state;
@@ -300,7 +302,7 @@ impl Index {
         Ok(more.then_some(state.scanner.at))
     }
 
-    /// Sees to it that there is a file being written, with room for an item.
+    /// Ensures that there is an active file with room for an item.
     fn ensure_capacity(&self, state: &mut State) -> Result<(), StoreError> {
         if state.active.as_ref().is_some_and(ActiveFile::is_full) {
             self.seal(state)?;
@@ -338,12 +340,12 @@ impl Index {
         next.filter(|next| *next > name).unwrap_or(name)
     }
 
-    /// Makes the file that is being written durable, and says so in the checkpoint if it is full.
+    /// Makes the file that is being written durable, and updates the checkpoint if it is full.
     fn seal(&self, state: &mut State) -> Result<(), StoreError> {
         state.active.as_mut().map_or(Ok(()), ActiveFile::write)?;
         let Some(active) = state.active.take() else { return Ok(()) };
         if let Err(error) = active.sync(&*state.files.fs) {
-            // Nobody knows what is on disk of it. It answers queries, and the next start makes it again.
+            // Its state on disk is unknown. It still serves queries, and the next start rebuilds it.
             self.health.require_recovery(&error);
         }
         let file = active.into_file();

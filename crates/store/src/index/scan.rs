@@ -7,12 +7,12 @@ use rocketmq_log::{LogError, LogReader};
 use super::keys::{Entry, TopicHash, push_entries};
 use crate::record::{PLACE_BYTES, likely_record_starts};
 
-/// Bytes looked at together; a larger record is looked at alone.
+/// Bytes scanned at a time; a larger record is scanned on its own.
 const CHUNK_BYTES: u64 = 256 * 1024;
-/// One scan ends after so many entries, or so many bytes.
+/// Maximum entries and bytes per scan.
 const SCAN_ENTRIES: usize = 1_024;
 const SCAN_BYTES: u64 = 4 * 1024 * 1024;
-/// How far ahead memory is asked for.
+/// Prefetch distance.
 const EXPECTED_BYTES: usize = 2048;
 
 /// Where the indexer is in the log.
@@ -27,11 +27,11 @@ pub(super) struct Scanner {
 enum End {
     /// Enough entries, or the chunk's end.
     Chunk,
-    /// A record of this length begins, which goes on behind the chunk.
+    /// A record of this length starts here and extends past the chunk.
     Record(u64),
     /// The rest of the file is blank.
     Blank,
-    /// What is here is no record.
+    /// The bytes here are not a record.
     Damage,
 }
 
@@ -42,8 +42,9 @@ impl Scanner {
 
     /// Appends the entries of the next records. False when the end of the log is reached.
     ///
-    /// Records are not checked but for their place: recovery did that, and what is published since was written here. Damage
-    /// that a clean start did not look at is passed over, up to the next record that knows its own place.
+    /// Only a record's physical offset is validated: recovery checked the rest, and later records were written by this
+    /// process. Corruption that a clean start did not check is skipped, up to the next record whose stored offset
+    /// matches its position.
     pub(super) fn scan(&mut self, log: &LogReader, entries: &mut Vec<Entry>) -> Result<bool, LogError> {
         let mut reader = log.cursor();
         let stop_at = self.at.saturating_add(SCAN_BYTES);
@@ -63,7 +64,7 @@ impl Scanner {
                 Some(End::Chunk) => {}
                 Some(End::Record(size)) => wanted = size.max(CHUNK_BYTES),
                 Some(End::Damage) if len < left => {}
-                // Behind damage up to a file's end, at its blank, or where the file was just removed.
+                // After corruption that extends to the file's end, at its blank, or in a file that was just removed.
                 Some(End::Blank | End::Damage) | None => self.at = next_file,
             }
         }
@@ -94,7 +95,7 @@ impl Scanner {
                         .get(1..)
                         .and_then(|behind| likely_record_starts(behind, self.at + 1).next())
                         .map(|index| index + 1);
-                    // What may begin a record that goes on behind the chunk is looked at again.
+                    // Rescan the bytes that may start a record extending past the chunk.
                     let skipped = behind.unwrap_or(rest.len().saturating_sub(PLACE_BYTES - 1)).max(1);
                     self.at += skipped as u64;
                     if behind.is_none() {
@@ -106,7 +107,7 @@ impl Scanner {
     }
 }
 
-/// Tells the processor that what lies a little behind a record will be looked at, as much as the record is long.
+/// Prefetches as many bytes as the record has, a little past it.
 fn prefetch_after(record: &[u8]) {
     prefetch_bytes(record.as_ptr().wrapping_add(EXPECTED_BYTES), record.len());
 }

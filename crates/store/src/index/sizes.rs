@@ -1,4 +1,5 @@
-//! With which settings index files were written: their length tells it only together with what is in them.
+//! Infers the settings that index files were written with. Their length alone is ambiguous, so their contents are used
+//! too.
 
 use std::path::Path;
 
@@ -10,8 +11,8 @@ use super::layout::{HEADER_BYTES, ITEM_BYTES, Layout, SLOT_BYTES};
 use super::load;
 use crate::StoreError;
 
-/// So many numbers of slots are tried on a file of unusual length, which takes a second at most: a file that was cut is not
-/// worth more.
+/// Maximum slot counts to try for a file of unusual length. This takes at most a second, which is enough to spend on a
+/// truncated file.
 const MAX_GUESSES: usize = 1_000_000;
 
 /// Slots and items of the files in `directory`: `usual` if that fits, else what the first file with items says. `None` if
@@ -41,15 +42,15 @@ pub(crate) fn layout_on_disk(fs: &dyn Fs, directory: &Path, usual: Layout) -> Re
     Ok(None)
 }
 
-/// Whether the first and the last item are those of the header, the last one is in its slot, and so many slots are in use as
-/// the header says.
+/// Whether the first and last items match the header, the last is in its slot, and the number of used slots matches the
+/// header.
 fn holds_items(file: &IndexFile) -> Result<bool, StoreError> {
     let header = &file.header;
     let last = header.next_item - 1;
     if last == 0 || header.next_item > file.layout.items {
         return Ok(false);
     }
-    // Else zeros, where nothing is, could be an item at the log's start.
+    // Otherwise unwritten zeros could pass for an item at the log's start.
     let is_item = |number, place| file.item(number).map(|item| item.physical_offset == place && item.hash != 0);
     if !is_item(1, header.begin_physical_offset)? || !is_item(last, header.end_physical_offset)? {
         return Ok(false);

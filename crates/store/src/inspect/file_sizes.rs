@@ -1,4 +1,4 @@
-//! All files of a kind have the same length, so a directory tells with what settings it was written.
+//! All files of a kind have the same length, so a directory reveals the settings it was written with.
 
 use std::path::Path;
 
@@ -10,9 +10,9 @@ use crate::index::{Layout, layout_on_disk};
 use crate::{StoreConfig, StoreError};
 
 impl StoreConfig {
-    /// Sets the lengths of commit log, consume queue and ext files, and slots and items of index files, to those of the files
-    /// that are there, if there are any; has ext files written if there are. Where files differ, most of them tell, so that
-    /// those that are damaged are named by whoever opens them.
+    /// Sets the commit log, consume queue and ext file sizes, and the index slot and item counts, from the existing
+    /// files, if any. Enables ext files if some exist. If files differ the majority wins, so that the damaged ones are
+    /// reported on open.
     ///
     /// # Errors
     /// [`StoreError::Io`] if a directory cannot be read.
@@ -35,11 +35,11 @@ impl StoreConfig {
     }
 }
 
-/// So many files of one length tell what the length of all is.
+/// This many files of equal length decide the length of all.
 const ENOUGH: usize = 3;
 
-/// Length of the files, so many directories down, that are named by an offset: that of most of them, and of as many the
-/// longest, for files are cut short more often than made longer. One by which the names can be divided comes first.
+/// The most common length of the offset-named files `down` directories deep. Ties go to the longest, since truncation
+/// is more common than growth. A length that divides the file names takes precedence.
 fn usual_length(fs: &dyn Fs, directory: &Path, down: u32) -> Result<Option<u64>, StoreError> {
     let mut files = Vec::new();
     collect(fs, directory, down, &mut files)?;

@@ -1,5 +1,5 @@
-//! Looking at the files of a stopped store: what sizes they have, whether all of it fits together, and making anew what
-//! can be made from the commit log.
+//! Offline tools for a stopped store: detect file sizes, verify consistency, and rebuild derived files from the commit
+//! log.
 
 mod file_sizes;
 mod queue_units;

@@ -11,22 +11,22 @@ use crate::unit::{UNIT_BYTES, Unit};
 
 const CHUNK_UNITS: usize = 128;
 
-/// The files of a queue, and how far they were looked at.
+/// The files of a queue, and how far they were checked.
 #[derive(Debug, Default)]
 pub(super) struct QueueUnits {
     pub(super) directory: PathBuf,
     segment_bytes: u64,
     /// (byte position in the queue, path, length), in order.
     files: Vec<(u64, PathBuf, u64)>,
-    /// The unit to look at next.
+    /// The unit to check next.
     pub(super) next: i64,
     /// Where the record before that lies in the log.
     pub(super) physical_offset: i64,
-    /// Place of the record of its first unit, once it was asked for; 0 where no such record is.
+    /// Offset of the record of its first unit, computed lazily; 0 where no such record is.
     pub(super) begins_at: Option<i64>,
     chunk: Vec<u8>,
     chunk_first: i64,
-    /// The same as the next start makes it, once it was asked for.
+    /// The queue as the next start would recover it, computed lazily.
     recovered: Option<Box<Self>>,
 }
 
@@ -36,13 +36,13 @@ impl QueueUnits {
         Self { directory, segment_bytes, ..Self::default() }
     }
 
-    /// That of the files that are listed; what has the wrong length only is looked at as far as it goes.
+    /// A queue of the listed files. A file whose only fault is its length is read as far as it goes.
     pub(super) fn of(mut files: Vec<(u64, PathBuf, u64)>, directory: PathBuf, segment_bytes: u64) -> Self {
         files.iter_mut().for_each(|(.., len)| *len = segment_bytes.min(*len));
         Self { files, ..Self::missing(directory, segment_bytes) }
     }
 
-    /// What the next start makes of it, which `fs` shows.
+    /// The queue after recovery, as seen through `fs`.
     pub(super) fn recovered(&mut self, fs: &dyn Fs) -> Result<&mut Self, StoreError> {
         let recovered = match self.recovered.take() {
             Some(recovered) => recovered,

@@ -1,8 +1,8 @@
-//! Makes the consume queues and the index anew from the commit log.
+//! Rebuilds the consume queues and the index from the commit log.
 //!
-//! That is what recovery does after an unclean stop, so this is one from the log's first record on: first the abort file and a
-//! checkpoint that knows no queues and no index reach the disk, then the old queues go, and with the start, which believes no
-//! index file that the checkpoint does not know, the old index. Whatever interrupts it, the next start completes it.
+//! This is crash recovery from the log's first record. First the abort file and a checkpoint with no queues and no
+//! index are synced. Then the old queues are removed, and startup drops the old index, which the checkpoint no longer
+//! covers. If interrupted, the next start completes it.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -20,13 +20,13 @@ use crate::directory::{io_at, lock, write_abort};
 use crate::topic_directories::TopicDirectories;
 use crate::{MessageStore, StoreConfig, StoreError};
 
-/// Makes the consume queues and the index of a stopped store anew and closes it cleanly. Queues of which the log has no record any more stay
-/// as they are: they know what offset comes next. `progress` is told how many bytes of the log, of how many, were checked.
+/// Rebuilds the consume queues and the index of a stopped store, and closes it cleanly. Queues with no records left in
+/// the log are kept, because they hold the next offset. `progress` receives the checked and total bytes of the log.
 ///
 /// # Errors
-/// [`StoreError::LogFaults`] if a record of the log is damaged, or Apache's broker deleted and made anew a topic more than once;
-/// nothing is changed then. Those of
-/// [`MessageStore::open`]; calling it again, or opening the store, goes on where it ended.
+/// [`StoreError::LogFaults`] if a record of the log is damaged, or Apache's broker deleted and recreated a topic more
+/// than once; nothing is changed then. Also the errors of [`MessageStore::open`]; calling it again, or opening the
+/// store, resumes the rebuild.
 pub fn rebuild(
     config: &StoreConfig,
     fs: &Arc<dyn Fs>,
@@ -37,7 +37,7 @@ pub fn rebuild(
     let deleted_topics = DeletedTopics::load(Arc::clone(fs), root)?;
     let mut topics: HashMap<String, OfTopic> = HashMap::new();
     let report = verify_log(config, fs, progress, |record| match topics.get_mut(&*record.topic) {
-        // Noted by a store like this.
+        // The deletion was recorded by this implementation.
         _ if deleted_topics.covers(&record.topic, record.physical_offset) => {}
         Some(topic) => topic.see(record),
         None => topics.entry(record.topic.to_string()).or_default().see(record),
@@ -51,7 +51,7 @@ pub fn rebuild(
         return Err(StoreError::LogFaults { count: 1, file: config.commit_log_dir.clone(), offset: at as u64, what });
     }
     let lock = lock(&**fs, root)?;
-    // Before the abort file says that a store of ours ran here.
+    // Before the abort file records that this implementation ran here.
     let checkpoint = Checkpoint::open(&**fs, root)?;
     write_abort(&**fs, root)?;
     checkpoint.forget_queues()?;
@@ -67,7 +67,7 @@ pub fn rebuild(
             remove_files(&**fs, &directory, config.consume_queue_segment_bytes)?;
         }
     }
-    // Whoever gets the lock before the next line completes the work.
+    // Any process that takes the lock before the next line completes the rebuild.
     drop(lock);
     let store = MessageStore::open(config.clone(), Arc::clone(fs), Arc::clone(clock))?;
     store.build_index()?;
@@ -75,15 +75,15 @@ pub fn rebuild(
     Ok(report)
 }
 
-/// The queues of a topic as its records tell. Where a queue begins with offset 0 again, Apache's broker deleted the topic, which
-/// it notes nowhere, and it was made anew: only records from the first such place on have queues.
+/// A topic's queues as inferred from its records. If a queue restarts at offset 0, Apache's broker deleted the topic
+/// (which it does not record) and it was recreated. Only records from the first restart on belong to queues.
 #[derive(Default)]
 struct OfTopic {
-    /// Place of the first record that began a queue again; 0 without one.
+    /// Offset of the first record that restarted a queue; 0 if none.
     recreated_at: i64,
-    /// Number to whether it began again.
+    /// Whether each queue restarted, by queue id.
     queues: HashMap<i32, bool>,
-    /// Place of a record with which a queue began for the third time: then nothing tells which of the others are left.
+    /// Offset of a record that started a queue for the third time, which makes it ambiguous which other queues survive.
     unclear_at: Option<i64>,
 }
 
@@ -104,7 +104,7 @@ impl OfTopic {
     }
 }
 
-/// Removes what is there in the place of a queue's files, and nothing else.
+/// Removes the entries that are named like a queue's files, and nothing else.
 fn remove_files(fs: &dyn Fs, directory: &Path, segment_bytes: u64) -> Result<(), StoreError> {
     let ListedFiles { files, faults, .. } = ListedFiles::of(fs, directory, segment_bytes)?;
     let unnamed =

@@ -1,4 +1,4 @@
-//! Whether all files of a stopped store are sound and fit together.
+//! Verifies the integrity and consistency of a stopped store's files.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -58,25 +58,24 @@ pub struct VerifyReport {
     /// Messages that a query does not find by one of their keys, though older and newer ones are indexed: no fault, for
     /// indexing can be switched off.
     pub unindexed: u64,
-    /// What is wrong: the first 10,000, files that cannot be segments before the others, those as the log comes to them, then
-    /// what the log does not tell.
+    /// The first 10,000 faults: invalid segment files first, then faults in log order, then those not tied to the log.
     pub faults: Vec<Fault>,
     /// How many faults there are.
     pub fault_count: u64,
-    /// What is no file of the store and left alone ([`MessageStore::stray_files`](crate::MessageStore::stray_files)); no faults.
+    /// Foreign files, which are ignored ([`MessageStore::stray_files`](crate::MessageStore::stray_files)); not faults.
     pub strays: Vec<PathBuf>,
-    /// Places that an unclean stop left behind and the next start puts right; no faults. If that start would refuse the files,
-    /// which is a fault, those that it would put right without.
+    /// Leftovers of an unclean stop that the next start repairs; not faults. If that start would reject the files (a
+    /// fault), counts those that it would otherwise repair.
     pub unfinished: u64,
 }
 
-/// Checks every record of the commit log (length, magic, CRC of the body, its own place), and every unit of the consume queues
-/// and every item of the index against it. Writes nothing: what the next start would make of the files, or why it would refuse
-/// them, is seen by recovering them in memory. `progress` is told how many bytes of how many are done.
+/// Checks every record of the commit log (length, magic, CRC of the body, its own place), and every unit of the consume
+/// queues and every item of the index against it. Writes nothing: recovery runs in memory to find how the next start
+/// would repair the files, or why it would reject them. `progress` receives the checked and total bytes.
 ///
 /// # Errors
-/// [`StoreError::Locked`] if a store is running on the directory, [`StoreError::Io`] and [`StoreError::Log`] if files cannot be
-/// read. Damage is no error but in the report.
+/// [`StoreError::Locked`] if a store is running on the directory, [`StoreError::Io`] and [`StoreError::Log`] if files
+/// cannot be read. Damage is not an error; it is listed in the report.
 pub fn verify(
     config: &StoreConfig,
     fs: &Arc<dyn Fs>,
@@ -118,13 +117,13 @@ struct Verifier<'a> {
     deleted_topics: DeletedTopics,
     /// Whether Apache's store was the last, and stopped cleanly: topics without queues were deleted then.
     apache_stopped: bool,
-    /// What the next start makes of the files, after an unclean stop.
+    /// The files as recovered in memory, after an unclean stop.
     recovered: Option<Arc<dyn Fs>>,
     report: VerifyReport,
 }
 
 impl<'a> Verifier<'a> {
-    /// Opens the log, to be looked at only, and names those of its files that are no segments.
+    /// Opens the log read-only and reports its files that are not valid segments.
     fn open(config: &'a StoreConfig, fs: &'a Arc<dyn Fs>) -> Result<Self, StoreError> {
         check_stopped(&**fs, config)?;
         let was_clean = was_clean(&**fs, &config.root)?;
@@ -184,7 +183,7 @@ impl<'a> Verifier<'a> {
         Ok(())
     }
 
-    /// Does in memory what the next start does.
+    /// Runs startup recovery in memory.
     fn recover(&mut self) -> Result<(), StoreError> {
         let overlay: Arc<dyn Fs> = Arc::new(OverlayFs::new(Arc::clone(self.fs)));
         let mut config = self.config.clone();
@@ -194,7 +193,7 @@ impl<'a> Verifier<'a> {
         Ok(())
     }
 
-    /// Takes over which files are no segments.
+    /// Records the files that are not valid segments.
     fn wrong_files(&mut self, faults: &[LogError]) {
         for fault in faults {
             let (file, offset) = fault.place();
@@ -202,7 +201,7 @@ impl<'a> Verifier<'a> {
         }
     }
 
-    /// The next start refuses the files, for a reason that may be known already.
+    /// Records that the next start would reject the files, possibly for a reason already reported.
     fn refused(&mut self, error: &StoreError) {
         let (file, offset) = error.place(&self.config.root);
         if !self.report.faults.iter().any(|fault| fault.file == file) {
@@ -210,7 +209,7 @@ impl<'a> Verifier<'a> {
         }
     }
 
-    /// Takes over what was found in the index.
+    /// Collects the index check's faults.
     fn note(&mut self, index: &mut IndexCheck) {
         for IndexFault { file, offset, what, is_unfinished } in index.take_faults() {
             if is_unfinished {
@@ -239,7 +238,7 @@ impl<'a> Verifier<'a> {
                     if log.files().segment_at(at).is_none()
                         && self.report.faults.iter().any(|fault| fault.file == named)
                     {
-                        // It is there, but no segment.
+                        // The file exists but is not a valid segment.
                         return Ok(());
                     }
                     let (file, offset) = log.files().place(at);
@@ -286,7 +285,7 @@ impl<'a> Verifier<'a> {
         }
         self.unit(record, &record.topic, record.queue_id, record.queue_offset)?;
         for (name, offset) in light_queues(&record.topic, &record.properties) {
-            // As recovery does: only those that Apache's store made.
+            // As recovery does: only those that Apache's store created.
             let is_there = self.queues.get(name).is_some_and(|of_topic| of_topic.contains_key(&0));
             if is_there && !self.deleted_topics.covers(name, record.physical_offset) {
                 self.unit(record, name, 0, offset)?;
@@ -295,8 +294,8 @@ impl<'a> Verifier<'a> {
         Ok(())
     }
 
-    /// Whether a record belongs to a topic that Apache's broker deleted, which notes that nowhere: it has no queue, or lies
-    /// before that of the topic's that was made anew.
+    /// Whether a record belongs to a topic that Apache's broker deleted, which it does not record: the record has no
+    /// queue, or precedes the queue of the recreated topic.
     fn is_of_deleted_topic(&mut self, record: &MessageRecord<'_>) -> Result<bool, StoreError> {
         let found = self.queues.get_mut(&*record.topic).and_then(|of_topic| of_topic.get_mut(&record.queue_id));
         let Some(queue) = found else { return Ok(self.apache_stopped) };
@@ -354,8 +353,8 @@ impl<'a> Verifier<'a> {
         outcome
     }
 
-    /// Number of the unit of a record that says its queue offset; `None` if it cannot be. No checksum covers that field: where it
-    /// does not follow on, a unit that points to the record is believed.
+    /// Index of the unit for a record's queue offset; `None` if that is impossible. No checksum covers the field, so if
+    /// it is out of sequence, a unit that points to the record takes precedence.
     fn index_of(
         &self,
         queue: &mut QueueUnits,
@@ -408,7 +407,7 @@ impl<'a> Verifier<'a> {
         Ok(())
     }
 
-    /// Units before `until` that no record was found for: right only if they are older than the log.
+    /// Units before `until` that no record was found for: valid only if they are older than the log.
     fn without_record(&mut self, queue: &mut QueueUnits, until: i64) -> Result<(), StoreError> {
         while queue.next < until {
             if queue.next < queue.first() {
@@ -417,14 +416,14 @@ impl<'a> Verifier<'a> {
                 queue.next += 1;
                 self.points_nowhere(queue, queue.next - 1, unit, i64::MAX)?;
             } else {
-                // A hole that the next unit tells of.
+                // A hole that the next unit reveals.
                 queue.next = until;
             }
         }
         Ok(())
     }
 
-    /// A unit without a record: right only if it is older than the log.
+    /// A unit without a record: valid only if it is older than the log.
     fn points_nowhere(
         &mut self,
         queue: &mut QueueUnits,
@@ -447,7 +446,7 @@ impl<'a> Verifier<'a> {
         Ok(())
     }
 
-    /// Whether the next start leaves something right in the place of a unit.
+    /// Whether recovery would leave a correct unit at this position.
     fn is_repaired(
         &self,
         queue: &mut QueueUnits,
@@ -458,7 +457,7 @@ impl<'a> Verifier<'a> {
         Ok(is_correct(queue.recovered(&**fs)?.at(&**fs, index)?))
     }
 
-    /// What a queue has behind its last record.
+    /// Checks what follows a queue's last record.
     fn rest_of(&mut self, queue: &mut QueueUnits, log_end: i64) -> Result<(), StoreError> {
         queue.next = queue.next.max(queue.first());
         while let Some(unit) = queue.at(&**self.fs, queue.next)? {

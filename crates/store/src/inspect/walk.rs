@@ -1,4 +1,4 @@
-//! From record to record through a commit log that may be damaged anywhere.
+//! Iterates over the records of a commit log that may be corrupt anywhere.
 
 use rocketmq_codec::i32_at;
 use rocketmq_codec::message::{BLANK_MAGIC, MessageRecord, RecordError, decode_record};
@@ -6,18 +6,18 @@ use rocketmq_log::{Cursor, LogError, LogReader};
 
 use crate::record::find_record;
 
-/// What the walk comes upon.
+/// An item found by the walk.
 pub(super) enum WalkEvent<'a> {
-    /// A record and its bytes; it stands at its `physical_offset` and its parts fit together.
+    /// A record and its bytes; it is at its `physical_offset` and its lengths are consistent.
     Record(&'a MessageRecord<'a>, &'a [u8]),
-    /// Bytes that are wrong, and how. The walk goes on behind them.
+    /// Corrupt bytes, with a description. The walk continues after them.
     Fault { at: u64, what: String },
-    /// Bytes behind the last record that are not zero.
+    /// Bytes after the last record that are not zero.
     Tail { at: u64 },
 }
 
 const CHUNK_BYTES: u64 = 64 * 1024;
-/// How often progress is told.
+/// How often progress is reported.
 const PROGRESS_BYTES: u64 = 4 * 1024 * 1024;
 
 /// Calls `found` for everything in the log, in order, and `progress` with the bytes done. Returns the end of the last record.
@@ -122,7 +122,7 @@ fn head(reader: &mut Cursor<'_>, at: u64) -> Result<Option<(i32, i32)>, LogError
     Ok(head.flatten())
 }
 
-/// The next place from `from` on where a record stands that knows its own place.
+/// The first position at or after `from` with a record whose stored physical offset matches it.
 fn next_record(log: &LogReader, reader: &mut Cursor<'_>, from: u64) -> Result<Option<u64>, LogError> {
     for segment in log.files().segments() {
         let file_end = segment.base() + log.files().segment_bytes();

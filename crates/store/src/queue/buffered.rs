@@ -1,5 +1,5 @@
-//! Files with a tail in memory: the newest bytes, until somebody writes them. A queue keeps its units so, and what its ext files
-//! hold.
+//! Files with an in-memory tail that buffers the newest bytes until they are written. Used for a queue's units and its
+//! ext data.
 
 use std::sync::Arc;
 
@@ -61,7 +61,7 @@ impl BufferedSegments {
     pub(super) fn written(&mut self, part: &Part) {
         self.tail.drain(..part.bytes.len());
         if self.tail.is_empty() {
-            // Of 40,000 queues most have nothing to say for a while.
+            // Free the buffer: with 40,000 queues most are idle for long periods.
             self.tail = Vec::new();
         }
         self.tail_position += part.bytes.len() as i64;
@@ -72,13 +72,13 @@ impl BufferedSegments {
         self.synced_position = self.synced_position.max(position);
     }
 
-    /// The files, to be cut; nobody may be reading them.
+    /// The files, for truncation; there must be no readers.
     pub(super) fn files_mut(&mut self) -> Result<&mut Segments, LogError> {
         let directory = self.files.directory().to_owned();
         Arc::get_mut(&mut self.files).ok_or(LogError::InUse { directory })
     }
 
-    /// Cuts what is behind `end`.
+    /// Truncates at `end`.
     pub(super) fn truncate(&mut self, end: i64) -> Result<(), LogError> {
         self.tail.truncate(usize::try_from(end - self.tail_position).unwrap_or(0));
         if self.tail.is_empty() && end != self.tail_position {
@@ -108,7 +108,7 @@ impl Part {
         self.bytes.is_empty()
     }
 
-    /// Writes it. `before_file` is called before another file is begun, with its start.
+    /// Writes the part. `before_file` is called before another file is started, with its start.
     pub(super) fn write(
         &self,
         mut before_file: impl FnMut(&Segments, u64) -> Result<(), LogError>,

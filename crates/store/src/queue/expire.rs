@@ -1,4 +1,4 @@
-//! What a queue gives up: files that only point to records that are gone, or, when its topic is deleted, everything.
+//! Deletes a queue's files: those that point only to expired records, or all when the topic is deleted.
 
 use std::sync::Arc;
 
@@ -9,8 +9,8 @@ use super::ext::Ext;
 use crate::unit::UNIT_BYTES;
 
 impl Queue {
-    /// Moves the min offset to the first message at or behind `log_start`, and removes the files below it, never the last.
-    /// For the housekeeping thread. (`ConsumeQueue#deleteExpiredFile`)
+    /// Moves the min offset to the first message at or after `log_start`, and removes the files below it, never the
+    /// last. For the housekeeping thread. (`ConsumeQueue#deleteExpiredFile`)
     pub(crate) fn remove_expired(&self, log_start: i64) -> Result<(), LogError> {
         self.correct_min_offset(log_start)?;
         let (files, min_position) = {
@@ -21,7 +21,7 @@ impl Queue {
         if files.first_offset().is_none_or(|first| first + segment_bytes > min_position) {
             return Ok(());
         }
-        // The file that then is the first must be on disk with a unit, or a power cut could make the offsets start anew.
+        // The new first file must be on disk with a unit, or a power cut could reset the offsets.
         self.sync()?;
         let _nobody_writes = self.writing.lock();
         let last_synced = (self.state.lock().units.synced_position as u64).saturating_sub(UNIT_BYTES as u64);
@@ -51,7 +51,7 @@ impl Queue {
             (state.min_position, state.max_physical_offset) = (0, -1);
             (state.units.forget(), state.ext.as_mut().map(|ext| ext.units.forget()))
         };
-        // A deletion that was interrupted is finished where there are files of the queue, so these go last.
+        // An interrupted deletion is resumed only if the queue's files exist, so delete them last.
         ext.map_or(Ok(()), |ext| ext.destroy())?;
         files.destroy()
     }

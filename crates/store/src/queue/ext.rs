@@ -19,7 +19,7 @@ const UNIT_BYTES: usize = 20;
 /// A unit up to its tags code.
 const HEAD_BYTES: usize = 10;
 
-/// So much of a file stays free for its end (`END_BLANK_DATA_LENGTH`).
+/// Bytes reserved for a file's end marker (`END_BLANK_DATA_LENGTH`).
 const END_BYTES: usize = 4;
 
 /// Smallest file: one unit.
@@ -28,10 +28,10 @@ pub(crate) const MIN_SEGMENT_BYTES: u64 = (UNIT_BYTES + END_BYTES) as u64;
 /// Tags codes up to here are addresses (`MAX_ADDR`).
 const MAX_ADDRESS: i64 = i32::MIN as i64 - 1;
 
-/// Read at once: messages that lie one behind the other have their units here so, too.
+/// Read size; consecutive messages have consecutive ext units.
 const WINDOW_BYTES: usize = 4096;
 
-/// Whether what a unit has as its tags code is the place of the tags code instead. (`isExtAddr`)
+/// Whether a unit's tags code field holds an ext address instead. (`isExtAddr`)
 pub(crate) fn is_address(tags_code: i64) -> bool {
     tags_code <= MAX_ADDRESS
 }
@@ -62,13 +62,13 @@ pub(crate) struct Window {
 }
 
 impl Ext {
-    /// What is in the files counts once [`settle`](Ext::settle) has found the end.
+    /// The files' contents are valid once [`settle`](Ext::settle) has found the end.
     pub(crate) fn new(files: Segments) -> Self {
         let tail_position = files.end_of_files() as i64;
         Self { units: BufferedSegments::new(files, tail_position) }
     }
 
-    /// Appends a unit; returns what stands for the tags code. (`#put`)
+    /// Appends a unit; returns the address that replaces the tags code. (`#put`)
     pub(super) fn push(&mut self, tags_code: i64, store_timestamp: i64) -> i64 {
         let segment_bytes = self.units.files.segment_bytes() as i64;
         let left = usize::try_from(segment_bytes - self.units.end() % segment_bytes).unwrap_or(usize::MAX);
@@ -77,7 +77,7 @@ impl Ext {
         }
         let address = self.units.end().wrapping_add(i64::MIN);
         if !is_address(address) {
-            // All addresses are given out (`MAX_REAL_OFFSET`).
+            // The address space is exhausted (`MAX_REAL_OFFSET`).
             return tags_code;
         }
         self.units.tail.extend_from_slice(&(UNIT_BYTES as i16).to_be_bytes());
@@ -87,20 +87,20 @@ impl Ext {
         address
     }
 
-    /// What is at the place that an address means, as far as it is in one file.
+    /// The bytes at an ext position, up to the end of its file.
     pub(super) fn probe(&self, position: i64) -> Place {
         let mut bytes = vec![0; self.units.left_at(position).min(WINDOW_BYTES)];
         let in_files = self.units.copy(position, &mut bytes);
         Place { bytes, in_files, files: Arc::clone(&self.units.files) }
     }
 
-    /// Cuts what is behind the unit at `last`, the last address that a unit of the queue has. Without any, what is there is
-    /// followed to its end. Nobody else has the queue yet. (`#recover`, `#truncateByMaxAddress`)
+    /// Truncates after the unit at `last`, the last address that the queue refers to. If there is none, scans the files
+    /// to their end. The queue is not shared yet. (`#recover`, `#truncateByMaxAddress`)
     pub(super) fn settle(&mut self, last: Option<i64>) -> Result<(), LogError> {
         let limit = self.units.end().max(self.units.files.end_of_files() as i64);
         let known = last.filter(|last| is_address(*last)).map(position_of).filter(|position| *position < limit);
         let end = match known {
-            // The place of a unit that was lost is not given out again.
+            // The address of a lost unit is not reused.
             Some(position) => {
                 position + i64::from(self.size_at(position, &mut Window::default())?.max(UNIT_BYTES as i16))
             }
@@ -156,7 +156,7 @@ impl Window {
         Ok(())
     }
 
-    /// The tags code that a unit means; its own where it is one, and where the ext unit is not there.
+    /// Resolves a unit's tags code. Returns it unchanged if it is not an address or the ext unit is missing.
     /// (`ConsumeQueue.ConsumeQueueIterator#next`)
     pub(super) fn tags_code(
         &mut self,

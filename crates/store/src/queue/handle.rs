@@ -1,4 +1,4 @@
-//! A queue as whoever puts to it holds it.
+//! A writer's handle to a queue.
 
 use std::sync::Arc;
 
@@ -7,12 +7,13 @@ use smol_str::SmolStr;
 use super::Queue;
 use crate::slot::Slot;
 
-/// A queue of a store, from [`MessageStore::queue`](crate::MessageStore::queue); may be kept, and is good for that store only.
+/// A queue of a store, from [`MessageStore::queue`](crate::MessageStore::queue); may be kept, and is valid for that
+/// store only.
 ///
-/// It has itself what a put needs to know of the queue, which may be in none of the processor's caches.
+/// It caches what a put needs, because the queue itself may not be in the CPU cache.
 #[derive(Debug, Clone)]
 pub struct QueueHandle {
-    /// In the handle itself, unless it is long.
+    /// Stored inline unless it is long.
     topic: SmolStr,
     queue_id: i32,
     slot: Slot,
@@ -38,8 +39,8 @@ impl QueueHandle {
         &self.queue
     }
 
-    /// Tells the processor that a message is on its way to this queue: for a put that somebody listens for, and so is dispatched at
-    /// once ([`MessageStore::set_arrival_listener`](crate::MessageStore::set_arrival_listener)).
+    /// Prefetches the queue for an upcoming put. Useful with an arrival listener, when puts are dispatched immediately
+    /// ([`MessageStore::set_arrival_listener`](crate::MessageStore::set_arrival_listener)).
     pub fn prefetch(&self) {
         self.queue.prefetch();
     }

@@ -1,4 +1,4 @@
-//! A queue's files after a start: where its units end, and what of them is to be cut.
+//! Recovery of a queue's files: finds where the units end and what to truncate.
 
 use std::sync::Arc;
 
@@ -7,18 +7,18 @@ use rocketmq_log::{LogError, Segments};
 use super::{Queue, SMALLEST_RECORD_BYTES, State};
 use crate::unit::{UNIT_BYTES, Unit};
 
-/// Read at once where the end of the units is likely: a block of a file, in whole units.
+/// Read size near the likely end of the units: one file block, rounded to whole units.
 const NEAR_BYTES: usize = 4096 / UNIT_BYTES * UNIT_BYTES;
 
-/// Read at once when all is read.
+/// Read size for a full scan.
 const CHUNK_BYTES: usize = 64 * 1024 / UNIT_BYTES * UNIT_BYTES;
 
 /// What is known of the files of all queues before they are read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Durability {
-    /// This store was closed: units from the first to the last, zeros behind.
+    /// This store was closed cleanly: contiguous units, followed by zeros.
     Closed,
-    /// The units of all records that start below this physical offset are on disk; those of others may be, in any part.
+    /// The units of all records that start below this physical offset are on disk; any subset of the later ones may be.
     Below(i64),
     /// Nothing; the last three files may have holes.
     Nothing,
@@ -29,9 +29,9 @@ pub(crate) enum Durability {
 pub(crate) enum Kept {
     /// There is no gap.
     All,
-    /// The files behind it: the records of the missing units are gone as well.
+    /// The files after the gap: the records of the missing units are gone as well.
     Behind,
-    /// None: the units are to be made again from the log.
+    /// None: the units are to be rebuilt from the log.
     Nothing,
 }
 
@@ -58,11 +58,11 @@ struct End {
     last: Option<Unit>,
 }
 
-/// Unless a method says otherwise, nobody else has the queue yet.
+/// Unless a method states otherwise, the queue is not shared yet.
 impl Queue {
-    /// Finds the last unit in the files, and cuts what is behind it. With the files in order that takes a few reads, however
-    /// long they are; `is_unit_of` tells whether the log has the record of the unit at an offset. A unit that reaches behind
-    /// `log_end` is damaged, or its record is gone. (`ConsumeQueue#recover`)
+    /// Finds the last unit in the files, and truncates after it. With the files in order that takes a few reads,
+    /// however long they are; `is_unit_of` returns whether the log has the record of the unit at an offset. A unit that
+    /// extends past `log_end` is damaged, or its record is gone. (`ConsumeQueue#recover`)
     pub(crate) fn recover(
         &self,
         known: Durability,
@@ -82,7 +82,7 @@ impl Queue {
             Durability::Below(physical_offset) => {
                 let is_below = |unit: Unit| unit.physical_offset < physical_offset;
                 let (end, is_near) = search(&files, is_below)?;
-                // What is behind may be anything, so a search that went far may have been led astray.
+                // Bytes past the end are arbitrary, so a long search may have been misled.
                 let is_certain = match end.last {
                     Some(last) if !is_near => is_unit_of(end.position as i64 / UNIT_BYTES as i64 - 1, last)?,
                     _ => true,
@@ -96,7 +96,8 @@ impl Queue {
         if known == Durability::Closed {
             files.remove_behind(end.position)?;
         } else if end.position == 0 && known == Durability::Nothing {
-            // Its first file was hardly made: made again, its entry and that of its directory are sure to be synced.
+            // Its first file was only just created. Recreating it guarantees that its directory entry and its parent's
+            // are synced.
             files.clear()?;
         } else {
             files.truncate(end.position)?;
@@ -136,14 +137,14 @@ impl Queue {
         Ok(Kept::Nothing)
     }
 
-    /// Removes all units; the queue starts anew where the log says.
+    /// Removes all units; the queue restarts at the offset found in the log.
     pub(crate) fn clear(&self) -> Result<(), LogError> {
         let mut state = self.state.lock();
         state.max_physical_offset = -1;
         state.reset()
     }
 
-    /// Cuts all units of messages at or behind `physical_offset`; whether there were any.
+    /// Removes all units of messages at or after `physical_offset`; returns whether there were any.
     /// (`ConsumeQueue#truncateDirtyLogicFiles`)
     pub(crate) fn truncate(&self, physical_offset: i64) -> Result<bool, LogError> {
         let (min, max) = self.offsets();
@@ -187,7 +188,7 @@ impl Queue {
         }
     }
 
-    /// Moves the min offset to the first message at or behind `physical_offset`, the start of the commit log.
+    /// Moves the min offset to the first message at or after `physical_offset`, the start of the commit log.
     /// (`ConsumeQueue#correctMinOffset`)
     pub(crate) fn correct_min_offset(&self, physical_offset: i64) -> Result<(), LogError> {
         let (min, max) = self.offsets();
@@ -201,7 +202,7 @@ impl Queue {
         Ok(())
     }
 
-    /// First offset in `low..high` whose message starts at or behind `physical_offset` (blanks lie before everything).
+    /// First offset in `low..high` whose message starts at or after `physical_offset` (blanks lie before everything).
     fn first_at_or_behind(&self, physical_offset: i64, mut low: i64, mut high: i64) -> Result<i64, LogError> {
         while low < high {
             let middle = low + (high - low) / 2;
@@ -269,7 +270,7 @@ fn follow(files: &Segments, start: u64, accepted: impl Fn(Unit) -> bool) -> Resu
 fn follow_in(bytes: &[u8], end: &mut End, accepted: impl Fn(Unit) -> bool) -> bool {
     for bytes in bytes.as_chunks().0 {
         let unit = Unit::decode(bytes);
-        // Not behind its end: where a length is damaged, that message alone is.
+        // Compare with the previous start, not its end, so that a corrupt length affects only that message.
         let follows = end.last.is_none_or(|last| unit.physical_offset > last.physical_offset || last == Unit::BLANK);
         if !unit.is_valid() || !follows || !accepted(unit) {
             return false;
@@ -280,8 +281,8 @@ fn follow_in(bytes: &[u8], end: &mut End, accepted: impl Fn(Unit) -> bool) -> bo
     true
 }
 
-/// Finds the end of the `accepted` units where no accepted one is behind it, and whether it is so near to the start of a file
-/// that all units between were read.
+/// Finds the end of the `accepted` units, assuming that none follows it. Also returns whether it is close enough to a
+/// file's start that all units in between were read.
 fn search(files: &Segments, accepted: impl Fn(Unit) -> bool) -> Result<(End, bool), LogError> {
     let accepted = |unit: Unit| unit.is_valid() && accepted(unit);
     let mut first = 0;
@@ -297,7 +298,7 @@ fn search(files: &Segments, accepted: impl Fn(Unit) -> bool) -> Result<(End, boo
     Ok((End { position: first, last: None }, true))
 }
 
-/// Looks near the start of the file that starts at `first`, then by halves. `None` if it has no unit.
+/// Looks near the start of the file that starts at `first`, then uses binary search. `None` if it has no unit.
 fn search_file(files: &Segments, first: u64, accepted: impl Fn(Unit) -> bool) -> Result<Option<(End, bool)>, LogError> {
     let segment_bytes = files.segment_bytes();
     let mut near = [0; NEAR_BYTES];

@@ -1,4 +1,4 @@
-//! What stands in the log, as far as the checkpoint tells what to make of it.
+//! Reads and classifies log records, using the checkpoint.
 
 use rocketmq_codec::message::{MAGIC_V1, MessageRecord, RecordError, decode_record};
 use rocketmq_log::{Cursor, LogError, LogReader};
@@ -7,7 +7,7 @@ use crate::StoreError;
 use crate::checkpoint::CheckpointValues;
 use crate::record::find_record;
 
-/// The records of a log that is being recovered, or looked at.
+/// The records of a log that is being recovered or inspected.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Records<'a> {
     pub(crate) log: &'a LogReader,
@@ -17,7 +17,7 @@ pub(crate) struct Records<'a> {
     pub(crate) was_clean: bool,
 }
 
-/// What stands at a position of the log.
+/// What is at a position of the log.
 pub(super) enum Found<T> {
     Record(T, u64),
     Blank,
@@ -25,8 +25,8 @@ pub(super) enum Found<T> {
 }
 
 impl Records<'_> {
-    /// Reads what stands at `at`; a record must be whole, of the right CRC, and know its own place. One that a torn write
-    /// may have left is taken for damage, unless it is known to be on disk.
+    /// Reads the entry at `at`. A record must be complete, with a valid CRC and a matching physical offset. One that
+    /// may be torn counts as corrupt, unless it is known to be flushed.
     pub(super) fn record_at<T>(
         &self,
         reader: &mut Cursor<'_>,
@@ -46,7 +46,7 @@ impl Records<'_> {
         Ok(if is_damage { Found::Nothing } else { Found::Record(value, size) })
     }
 
-    /// The same, but what looks torn counts as well.
+    /// The same, but also accepts records that look torn.
     pub(super) fn whole_record_at<T>(
         &self,
         reader: &mut Cursor<'_>,
@@ -105,13 +105,13 @@ impl Records<'_> {
         self.was_clean || self.values.flushed_position.is_some()
     }
 
-    /// Whether a whole record is not to be taken for one without looking at what follows it.
+    /// Whether a valid-looking record can be trusted only after checking what follows it.
     pub(super) fn is_suspect(&self, record: &MessageRecord<'_>, bytes: &[u8]) -> bool {
         looks_torn(record, bytes) && !(self.is_flushed_position_known() && self.is_on_disk(record))
     }
 
-    /// Looks for a whole record behind `damage`: in the same file as far as two records of the largest size reach, and at
-    /// the start of each later file.
+    /// Looks for a valid record after `damage`: in the same file as far as two records of the largest size reach, and
+    /// at the start of each later file.
     pub(super) fn find_behind(
         &self,
         damage: u64,
@@ -136,14 +136,14 @@ impl Records<'_> {
     }
 }
 
-/// The record at the start of `bytes` if it is whole, of the right CRC, and knows that it stands at `at`.
+/// The record at the start of `bytes`, if it is complete, its CRC is valid and its physical offset is `at`.
 pub(crate) fn whole_record(bytes: &[u8], at: u64) -> Option<MessageRecord<'_>> {
     let (record, _) = decode_record(bytes, true).ok()?;
     (record.physical_offset == at as i64 && !record.topic.as_bytes().contains(&0)).then_some(record)
 }
 
-/// Whether the end of a record may never have reached the disk. The CRC covers the body only, and lengths give a loss
-/// before the properties away; what is lost of the properties reads as zeros up to the end of a sector or the record.
+/// Whether the end of a record may never have reached the disk. The CRC covers the body only, and lengths reveal a loss
+/// before the properties; lost property bytes read as zeros up to the end of a sector or the record.
 fn looks_torn(record: &MessageRecord<'_>, bytes: &[u8]) -> bool {
     const SECTOR_BYTES: usize = 512;
     let topic_length_bytes = if record.magic == MAGIC_V1 { 1 } else { 2 };

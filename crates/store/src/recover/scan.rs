@@ -1,4 +1,4 @@
-//! Goes from record to record through the log and appends what the queues lack.
+//! Scans the log record by record and appends the missing units to the queues.
 
 use rocketmq_codec::message::MessageRecord;
 
@@ -16,7 +16,7 @@ use crate::unit::UNIT_BYTES;
 
 mod ahead;
 
-/// The clock is asked once for so many bytes of the log.
+/// The clock is read once per this many bytes of the log.
 const REPORT_BYTES: u64 = 1024 * 1024;
 
 /// How a scan ended.
@@ -45,10 +45,11 @@ struct Scanner<'a> {
 }
 
 impl Recovery<'_> {
-    /// Scans from a record on. Stops at a gap unless `from_first`. Records up to `dispatched_to` make no queues, see [`Units`].
+    /// Scans from a record on. Stops at a gap unless `from_first`. Records up to `dispatched_to` create no queues, see
+    /// [`Units`].
     pub(super) fn scan(&self, from: u64, from_first: bool, dispatched_to: i64) -> Result<Scan, StoreError> {
         let records = self.records();
-        // The log's end is that of its last file; only what was not flushed yet is behind the flushed position.
+        // The log's end is that of its last file; only unflushed data follows the flushed position.
         let flushed = records.flushed_position().filter(|flushed| *flushed > from);
         let mut scanner = Scanner {
             records,
@@ -73,7 +74,7 @@ impl Recovery<'_> {
 }
 
 impl Scanner<'_> {
-    /// One record after the other, looking at each closely.
+    /// Scans sequentially, fully validating each record.
     fn run(&mut self) -> Result<(), StoreError> {
         let mut reader = self.records.log.cursor();
         let mut run = Run::new();
@@ -141,8 +142,8 @@ impl Scanner<'_> {
         Ok(())
     }
 
-    /// Whether a record that may not have reached the disk says an offset that its queue cannot have given it: no checksum
-    /// covers that field, and of a torn record it may be what is missing.
+    /// Whether a possibly unflushed record has a queue offset that its queue cannot have assigned. No checksum covers
+    /// that field, and a torn write may have lost it.
     fn is_out_of_order(&self, record: &MessageRecord<'_>, run: &Run) -> bool {
         if self.records.was_clean || self.records.flushed_position().is_none() || self.records.is_on_disk(record) {
             return false;

@@ -14,7 +14,7 @@ use crate::tags::TagsCode;
 use crate::unit::Unit;
 use crate::{StoreConfig, StoreError};
 
-/// Places in a run where queues that were found are looked for first.
+/// Size of a run's queue lookup cache.
 const SLOTS: usize = 512;
 
 /// What the units of records depend on.
@@ -22,14 +22,14 @@ const SLOTS: usize = 512;
 pub(crate) struct Units<'a> {
     pub(crate) queues: &'a Queues,
     pub(crate) deleted_topics: DeletedTopicsFile,
-    /// Records up to here, and such that were not the first of theirs, make no queues; -1 if all do.
+    /// Records up to this offset, and those that are not the first of their queue, create no queues; -1 if all do.
     pub(crate) dispatched_to: i64,
     pub(crate) config: &'a StoreConfig,
 }
 
 /// The units of some records that follow each other.
 pub(crate) struct Run {
-    /// Each as often as it was not found in `slots`.
+    /// A queue is added once per miss in `slots`.
     queues: Vec<Arc<Queue>>,
     /// One more than an index into `queues`, by a hash.
     slots: Box<[u32; SLOTS]>,
@@ -76,7 +76,7 @@ impl Run {
         self.units.iter().filter_map(|pending_unit| Some((self.queues.get(pending_unit.queue)?, pending_unit)))
     }
 
-    /// The queue's index, found by `find` if it was not before.
+    /// The queue's index; calls `find` on a cache miss.
     fn queue(
         &mut self,
         topic: &str,
@@ -115,7 +115,7 @@ impl Units<'_> {
         if self.deleted_topics.covers(&record.topic, record.physical_offset) {
             return Ok(());
         }
-        // The last record that a queue knows is not the last that was dispatched if that one's topic was deleted.
+        // If the last dispatched record's topic was deleted, the last record in any queue is an earlier one.
         let had_queue = record.physical_offset <= self.dispatched_to || record.queue_offset > 0;
         if self.dispatched_to >= 0 && had_queue && self.queues.find(&record.topic, record.queue_id).is_none() {
             return Ok(());
@@ -142,7 +142,7 @@ impl Units<'_> {
             return Ok(());
         }
         for (name, queue_offset) in light_queues(&record.topic, &record.properties) {
-            // Only those that Apache's store made: a client may send these properties too.
+            // Only those that Apache's store created: a client may send these properties too.
             if let Some(found) = self.queues.find(name, 0)
                 && !self.deleted_topics.covers(name, record.physical_offset)
             {

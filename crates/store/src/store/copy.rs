@@ -65,9 +65,9 @@ impl MessageStore {
         }
     }
 
-    /// Appends the whole records in `bytes`, which start at `position` of another log, and shows each to `each`. Returns how many bytes
-    /// that were; the caller passes the rest again when it has more. An empty log can begin at the start of any file. Nothing else may
-    /// write to the store meanwhile.
+    /// Appends the complete records in `bytes`, which start at `position` of another log, and passes each to `each`.
+    /// Returns how many bytes that were; the caller passes the rest again when it has more. An empty log can begin at
+    /// the start of any file. Nothing else may write to the store meanwhile.
     ///
     /// # Errors
     /// [`StoreError::BadCopy`], and those of [`put`](MessageStore::put). Records before the failure may have been appended.

@@ -29,16 +29,17 @@ use crate::size_limits::SizeLimits;
 use crate::slot::{Hints, NextOffsets};
 use crate::{FlushDiskType, StoreConfig, StoreError};
 
-/// So many index files are open at once at most.
+/// Maximum number of open index files.
 const INDEX_FILES: usize = 16;
 
 impl MessageStore {
-    /// Locks the directory (made if missing), recovers what is in it, and starts the threads. On a full disk messages can be read;
-    /// puts are refused until there is room for what a start has to write.
+    /// Locks the directory (created if missing), recovers what is in it, and starts the threads. On a full disk
+    /// messages can be read; puts are refused until there is space for the startup writes.
     ///
     /// # Errors
     /// [`StoreError::Locked`] if another process or another store has it open, [`StoreError::DamagedLog`] if recovering
-    /// would cut acknowledged messages, [`StoreError::Log`] for files that are not those of a store with this configuration.
+    /// would truncate acknowledged messages, [`StoreError::Log`] for files that are not those of a store with this
+    /// configuration.
     pub fn open(mut config: StoreConfig, fs: Arc<dyn Fs>, clock: Arc<dyn Clock>) -> Result<Arc<Self>, StoreError> {
         config.check()?;
         let root = config.root.as_path();
@@ -63,14 +64,15 @@ impl MessageStore {
         Self::start(config, fs, clock, parts, index, pending_writes, lock)
     }
 
-    /// Opens a stopped store to be read: puts fail with [`StoreError::ReadOnly`], and nothing in its directory is written, made
-    /// or locked, so any number of these may be open, on a read-only file system too. Recovery runs over an [`OverlayFs`]: what
-    /// an unclean stop left to cut or complete is cut and completed in memory, the index when queries need it.
+    /// Opens a stopped store read-only: puts fail with [`StoreError::ReadOnly`], and nothing in its directory is
+    /// written, created or locked, so any number of these may be open, on a read-only file system too. Recovery runs
+    /// over an [`OverlayFs`]: repairs after an unclean stop happen in memory, and the index is built when a query needs
+    /// it.
     ///
     /// # Errors
-    /// [`StoreError::Locked`] if a broker, or a store opened for writing, runs on the directory: what it has not written yet
-    /// would look like damage. A broker started later does no harm, but what it deletes can no longer be read. Else those of
-    /// [`open`](MessageStore::open), and [`StoreError::Io`] if there is no commit log.
+    /// [`StoreError::Locked`] if a broker, or a store opened for writing, runs on the directory: its pending writes
+    /// would look like corruption. A broker started later does no harm, but what it deletes can no longer be read.
+    /// Otherwise the errors of [`open`](MessageStore::open), and [`StoreError::Io`] if there is no commit log.
     pub fn open_read_only(
         config: StoreConfig,
         fs: Arc<dyn Fs>,
@@ -179,13 +181,13 @@ impl MessageStore {
         }))
     }
 
-    /// Ends the store cleanly: refuses puts, dispatches, flushes everything, moves the checkpoint, removes the abort file, lets
-    /// go of all files and mappings whoever still has the store or a queue of it, releases the directory. A deletion and reads
-    /// that are in flight end first, or fail with [`StoreError::Closed`]. Idempotent.
+    /// Closes the store cleanly: rejects puts, dispatches, flushes everything, advances the checkpoint, removes the
+    /// abort file, releases all files and mappings (even if references to the store or its queues remain) and unlocks
+    /// the directory. In-flight deletions and reads finish first, or fail with [`StoreError::Closed`]. Idempotent.
     ///
     /// # Errors
-    /// Whatever could not be flushed; the abort file stays then, so the next start recovers. So it does after a full disk had no
-    /// room for consume queues and index, which is no error: the messages are on disk.
+    /// Any flush error; the abort file then stays, so the next start recovers. It also stays if the disk was too full
+    /// for the consume queues and index, which is not an error, because the messages are on disk.
     pub fn close(&self) -> Result<(), StoreError> {
         ignore_disk_full(self.close_whole())
     }
@@ -223,7 +225,7 @@ impl MessageStore {
     }
 
     fn finish(&self) -> Result<(), StoreError> {
-        // First, for the space that it gives back.
+        // First, because it frees space.
         let spare_removed = self.ahead.log.remove_next_file();
         self.background.sync_queues()?;
         if !self.background.keeps_files.load(Ordering::Acquire) {
@@ -243,13 +245,13 @@ impl Drop for MessageStore {
     fn drop(&mut self) {
         if self.lock.lock().is_some() {
             self.commit_log.close();
-            // Nobody is left to hear of a failure, and the abort file makes the next start recover.
+            // There is no caller to report a failure to, and the abort file makes the next start recover.
             let _ = self.stop_threads();
         }
     }
 }
 
-/// The parts of a store that recovery brings to one state.
+/// The parts of a store that recovery makes consistent.
 #[derive(Debug)]
 pub(crate) struct Parts {
     log: Appender,
@@ -262,7 +264,7 @@ pub(crate) struct Parts {
 }
 
 impl Parts {
-    /// Opens them and recovers them. Nobody else has the directory.
+    /// Opens and recovers them. The caller has exclusive access to the directory.
     pub(crate) fn recover(
         config: &StoreConfig,
         fs: &Arc<dyn Fs>,

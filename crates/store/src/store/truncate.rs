@@ -1,4 +1,4 @@
-//! Cutting a running store, for a replica whose last messages the new master does not have.
+//! Truncating a running store, for a replica whose last messages the new master does not have.
 
 use std::thread;
 use std::time::Duration;
@@ -11,7 +11,8 @@ use crate::health::End;
 use crate::record::record_head;
 
 impl MessageStore {
-    /// Durably removes every record that ends behind `position`, with its queue entry and its keys. Others may read meanwhile, but not write.
+    /// Durably removes every record that ends after `position`, with its queue entry and its keys. Others may read
+    /// meanwhile, but not write.
     ///
     /// # Errors
     /// [`StoreError::BadCopy`] for a position before the start of the log. After a failure of the disk the store takes no more

@@ -1,8 +1,8 @@
-//! Long scans: other threads decode and check the records that this one comes to next, a chunk of the log each.
+//! Parallel scan of long logs: worker threads decode and check upcoming records, one chunk each.
 //!
-//! A thread finds where the first record of its chunk begins by what records say of their own place. That is a guess until
-//! the scan comes there: units count only if the records before them end where they begin. At anything but plain records the
-//! scan goes on without the threads, and judges it.
+//! A worker finds the first record of its chunk by matching stored physical offsets. That is speculative: its units are
+//! used only if the preceding records end exactly where they start. At anything but plain records the scan continues
+//! sequentially.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
@@ -16,13 +16,13 @@ use crate::record::likely_record_starts;
 use crate::recover::records::{Found, Records, whole_record};
 use crate::recover::units::{Run, Units};
 
-/// A log of less is scanned before the threads have started.
+/// A shorter log is scanned faster than the threads start.
 const MIN_PARALLEL_BYTES: u64 = 16 * 1024 * 1024;
 
 /// Length of a chunk; the last record that begins in it may go further.
 const CHUNK_BYTES: u64 = 1024 * 1024;
 
-/// So many chunks wait for each thread or for this one: about 1 MiB of units each at most.
+/// Chunks queued per worker, as input or output; each holds at most about 1 MiB of units.
 const CHUNKS_PER_THREAD: usize = 2;
 
 /// A part of one file.
@@ -43,7 +43,7 @@ struct Worker {
 impl Scanner<'_> {
     /// Scans as far as there are plain records that are on disk.
     pub(super) fn run_ahead(&mut self) -> Result<(), StoreError> {
-        // What may not be on disk is looked at closely, by `is_out_of_order`.
+        // Possibly unflushed records need the full check of `is_out_of_order`.
         let flushed = self.records.flushed_position().filter(|_| !self.records.was_clean);
         let until = flushed.unwrap_or(self.until);
         if until.saturating_sub(self.scan.end) < MIN_PARALLEL_BYTES {
@@ -101,7 +101,7 @@ impl Scanner<'_> {
             if !is_passed && run.start != self.scan.end && !self.is_blank_up_to(run.start, &mut reader)? {
                 return Ok(());
             }
-            // Empty are those within a long record or a blank.
+            // Chunks inside a long record or a blank are empty.
             if !is_empty {
                 self.append(&run)?;
             }
@@ -144,7 +144,7 @@ fn check(
     if !all_plain.transpose()?.unwrap_or(false) {
         return Ok(None);
     }
-    // The last one may end in the next chunk, and there may be a blank behind it.
+    // The last one may end in the next chunk, and a blank may follow it.
     while run.end < chunk.end {
         let at = run.end;
         let add = |record: &MessageRecord<'_>, bytes: &[u8]| {
