@@ -1,20 +1,20 @@
-//! The part of a file that is being appended to: its space on disk is reserved before it is needed, zeros are written to it,
-//! and writes may go through a mapping of the file, without a system call for each.
+//! The part of a file that is being appended to. Its disk space is reserved and zero-filled in advance, and writes may
+//! go through a mapping to avoid a system call each.
 //!
-//! Zeros are what brings the pages in at the least cost: the kernel takes them in large pieces, where a mapping alone has it
-//! read, clear and reserve page by page.
+//! Writing zeros is the cheapest way to populate the pages: the kernel handles them in large pieces, whereas faults on
+//! a mapping read, clear and reserve page by page.
 //!
-//! The whole file is mapped once. To map and unmap parts of it as the writer moves on takes the lock of the process's address
-//! space each time, and whoever brings pages in meanwhile, the writer among them, stands still until the thread that holds
-//! it gets a processor again.
+//! The whole file is mapped once. Remapping parts as the writer advances would take the process's address space lock
+//! each time, and any thread that takes a page fault meanwhile, including the writer, stalls until the lock holder is
+//! scheduled again.
 //!
-//! A mapping pays while syncs are rare: each makes the written pages read-only again, in the page tables of all cores. Where
-//! each write is synced, there is none and the zeros are synced: reserved space that was never written to has no place of
-//! its own on disk until the first sync, which then has to commit the file system's journal as well.
+//! A mapping pays off only while syncs are rare, because each makes the written pages read-only again in the page
+//! tables of all cores. If every write is synced, no mapping is used and the zeros are synced in advance. Otherwise the
+//! first sync of reserved but unwritten space would also have to commit the file system's journal.
 //!
-//! A page of a mapped file that has no space on disk ends the process when it is written and the disk is full. In space that is
-//! reserved that cannot happen, and the writer stays in it: running out of space is an error of the reservation. (`FaultFs`
-//! panics at a write through a mapping to space that is not reserved.)
+//! On a full disk, writing to a mapped page with no disk space behind it kills the process. The writer therefore stays
+//! within reserved space, and a full disk surfaces as a reservation error. (`FaultFs` panics on a mapped write to
+//! unreserved space.)
 
 use std::io;
 use std::ops::Range;
@@ -22,27 +22,27 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rocketmq_env::{File, WriteMap, is_out_of_space};
 
-/// So much is reserved first. What follows is as long as all before it, so that a log that hardly grows takes little.
+/// Size of the first reservation. Each later one doubles the total, so that a slowly growing log takes little space.
 const FIRST_BYTES: u64 = 128 * 1024;
 
-/// So much is reserved at a time at most. To reserve may mean to read from a disk that is busy (what is free, from each part of
-/// it), 50 to 100 ms at a time, whatever is asked for.
+/// Maximum size of one reservation. Reserving may read free-space metadata from a busy disk, which takes 50 to 100 ms
+/// regardless of the size.
 const RESERVED_BYTES: u64 = 64 * 1024 * 1024;
 
-/// So much is made ready ahead at most of a writer that uses no mapping.
+/// Maximum bytes prepared ahead of a writer that uses no mapping.
 const UNMAPPED_AHEAD_BYTES: u64 = 4 * 1024 * 1024;
 
-/// So far ahead of a writer that uses a mapping all is made ready at most: some 10 ms of the fastest, as long as another thread
-/// may have to wait for a processor.
+/// Maximum bytes prepared ahead of a writer that uses a mapping: about 10 ms at peak throughput, which is how long
+/// another thread may wait for a CPU.
 const MAPPED_AHEAD_BYTES: u64 = 16 * 1024 * 1024;
 
-/// So many zeros are written at a time, in some 0.1 ms: nobody who wants the space or the processor waits longer.
+/// Zeros written at a time, in about 0.1 ms. This bounds how long others wait for the space or the CPU.
 const ZEROS_BYTES: u64 = 256 * 1024;
 
-/// Pages behind the writer are given back so many bytes at a time.
+/// Pages behind the writer are released in steps of this size.
 const RELEASED_BYTES: u64 = 4 * 1024 * 1024;
 
-/// Where the writer may write without asking.
+/// The range that the writer may write to without taking the lock.
 #[derive(Debug, Default)]
 pub(crate) enum OpenWindow {
     #[default]
@@ -58,7 +58,7 @@ pub(crate) struct Window {
     map: Option<Arc<WriteMap>>,
 }
 
-/// What is ready of one file, shared by its writer and whoever works ahead of it.
+/// The prepared space of one file, shared by its writer and the preallocating threads.
 #[derive(Debug, Default)]
 pub(crate) struct Windows {
     shared: Mutex<Shared>,
@@ -68,29 +68,29 @@ pub(crate) struct Windows {
 struct Shared {
     space: Space,
     map: Mapping,
-    /// Pages below are given back.
+    /// Pages below are released.
     released_to: u64,
-    /// How often all of this was forgotten.
+    /// How many times this state was reset.
     resets: u64,
 }
 
 /// What is known of the file's space.
 #[derive(Debug, Default)]
 enum Space {
-    /// Nobody writes here as far as is known, or nobody any more.
+    /// The file has no known writer, or no longer has one.
     #[default]
     Unknown,
     Reserved(Frontier),
     Unsupported,
 }
 
-/// How far a file is ready. Behind that nobody has written anything.
+/// How far a file is prepared. Nothing has been written past this.
 #[derive(Debug, Clone, Copy, Default)]
 struct Frontier {
     start: u64,
     /// `start..ready_to` is reserved, and its pages are in place if the file is mapped.
     ready_to: u64,
-    /// The same with no zeros and pages.
+    /// Space up to here is reserved, but may not be zero-filled or paged in.
     reserved_to: u64,
 }
 
@@ -113,10 +113,10 @@ pub(crate) struct Target<'a> {
     pub(crate) mapped: bool,
 }
 
-/// What was done ahead of the writer.
+/// The result of preparing space ahead of the writer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Prepared {
-    /// Some zeros were written; more may be wanted.
+    /// Some zeros were written; more may be needed.
     Zeros,
     /// Nothing is left to be done for now.
     Nothing,
@@ -128,7 +128,7 @@ impl OpenWindow {
     /// Writes `bytes` at `offset`, through the mapping where there is one.
     ///
     /// # Safety
-    /// Nobody may read or write the range meanwhile.
+    /// The range must not be read or written concurrently.
     pub(crate) unsafe fn write(
         &mut self,
         windows: &Windows,
@@ -140,9 +140,9 @@ impl OpenWindow {
         let mut rest = bytes;
         while !rest.is_empty() {
             let room = self.enter(windows, target, (offset, offset + rest.len() as u64))?;
-            // What crosses the end of what is ready goes in parts.
+            // A write that crosses the end of the prepared space is split.
             let (part, behind) = rest.split_at_checked(room).unwrap_or((rest, &[]));
-            // SAFETY: the caller keeps everybody else away from the range.
+            // SAFETY: the caller guarantees exclusive access to the range.
             unsafe { self.write_part(target.file, part, offset) }?;
             offset += part.len() as u64;
             rest = behind;
@@ -150,24 +150,24 @@ impl OpenWindow {
         Ok(())
     }
 
-    /// Moves on if `from` is not in the window. Returns how many bytes there lie in it.
+    /// Advances the window if it does not contain `from`. Returns how many bytes of the range are inside it.
     fn enter(&mut self, windows: &Windows, target: Target<'_>, (from, to): (u64, u64)) -> io::Result<usize> {
         if self.remaining_at(from) == 0 {
             *self = Self::None;
-            // If somebody is just writing zeros ahead, this waits for them.
+            // Waits if another thread is writing zeros ahead.
             *self = windows.lock().window_at(target, (from, to))?;
         }
         let wanted = usize::try_from(to - from).map_err(io::Error::other)?;
-        // A range that goes on behind the file does not fit into any window.
+        // A range that extends past the file does not fit into any window.
         Ok(Some(self.remaining_at(from)).filter(|room| *room > 0).unwrap_or(wanted))
     }
 
     /// # Safety
-    /// That of [`write`](OpenWindow::write); the part lies in the window.
+    /// As for [`write`](OpenWindow::write); the part must lie in the window.
     unsafe fn write_part(&mut self, file: &dyn File, part: &[u8], offset: u64) -> io::Result<()> {
         if let Self::Some(Window { map: Some(map), .. }) = self
             && let Ok(at) = usize::try_from(offset)
-            // SAFETY: that of this function.
+            // SAFETY: guaranteed by this function's caller.
             && unsafe { map.write(at, part) }
         {
             return Ok(());
@@ -175,7 +175,7 @@ impl OpenWindow {
         file.write_all_at(part, offset)
     }
 
-    /// How many bytes from `offset` on can be written without moving on.
+    /// How many bytes from `offset` on can be written without advancing the window.
     fn remaining_at(&self, offset: u64) -> usize {
         match self {
             Self::Some(Window { range, .. }) if range.contains(&offset) => {
@@ -188,7 +188,7 @@ impl OpenWindow {
 }
 
 impl Windows {
-    /// Those of a file that was just made.
+    /// The state of a newly created file.
     pub(crate) fn untouched() -> Self {
         Self { shared: Mutex::new(Shared { space: Space::Reserved(Frontier::default()), ..Shared::default() }) }
     }
@@ -197,12 +197,11 @@ impl Windows {
         self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes a part ready of what will be needed next, so that the writer, who has written up to `written_to`, does not wait for
-    /// it: as far ahead as the writer has come, or `at_least`, within limits. A writer that comes before it goes on by itself,
-    /// at its own cost.
+    /// Prepares the next piece of space so that the writer, which is at `written_to`, does not wait for it. Works ahead
+    /// by as much as has been written, or `at_least`, within limits. A writer that catches up prepares its own space.
     pub(crate) fn prepare_next(&self, target: Target<'_>, written_to: u64, at_least: u64) -> io::Result<Prepared> {
         self.release_behind(written_to);
-        // Held to the end: the writer must not get ahead of the zeros, which would wipe out what it wrote.
+        // Held to the end: the writer must not get ahead of the zeros, which would overwrite its data.
         let mut shared = self.lock();
         let Space::Reserved(frontier) = shared.space else { return Ok(Prepared::Nothing) };
         if frontier.ready_to >= target.file_bytes {
@@ -217,7 +216,7 @@ impl Windows {
         Ok(if advanced { Prepared::Zeros } else { Prepared::Nothing })
     }
 
-    /// Reserves all space, holding up nobody who is at what is reserved already.
+    /// Reserves the whole file without blocking writes to the space already reserved.
     pub(crate) fn reserve_all(&self, target: Target<'_>) -> io::Result<()> {
         let (from, resets) = {
             let shared = self.lock();
@@ -225,7 +224,7 @@ impl Windows {
             (frontier.reserved_to, shared.resets)
         };
         let to = target.file_bytes;
-        // Where space cannot be reserved the writer finds that out as well.
+        // If reservation is unsupported, the writer detects that itself.
         if from >= to || !target.file.allocate(from, to - from)? {
             return Ok(());
         }
@@ -239,7 +238,7 @@ impl Windows {
         Ok(())
     }
 
-    /// Gives the pages of the mapping back that the writer has left: a sync need not look at them any more.
+    /// Releases the mapped pages behind the writer, so that syncs need not scan them.
     fn release_behind(&self, written_to: u64) {
         let mut shared = self.lock();
         let Mapping::Mapped(map) = &shared.map else { return };
@@ -253,13 +252,13 @@ impl Windows {
         map.release(from..to);
     }
 
-    /// Forgets everything, as the writer has left the file.
+    /// Resets the state after the writer has left the file.
     pub(crate) fn close(&self) {
         self.lock().forget();
     }
 
-    /// Forgets everything and makes a hole, so that what was reserved may not be any more. The writer has to have left its
-    /// window, and nobody makes a new one meanwhile.
+    /// Resets the state and punches a hole, which may drop reservations. The writer must have left its window, and no
+    /// new one may be opened concurrently.
     pub(crate) fn zero(&self, file: &dyn File, offset: u64, len: u64) -> io::Result<()> {
         let mut shared = self.lock();
         shared.forget();
@@ -281,8 +280,8 @@ impl Shared {
         };
         let is_ready = frontier.is_some_and(|frontier| from < frontier.ready_to);
         if !is_ready {
-            // Where nobody knows what is in the file there are no zeros to write. Where each write is synced the writer does
-            // without them, as they had to be synced as well.
+            // No zeros are written if the file's contents are unknown. If every write is synced the writer skips them
+            // too, since they would also need a sync.
             let zeros = frontier.is_some() && target.mapped;
             let start = from - from % WriteMap::ALIGNMENT;
             let frontier = frontier.unwrap_or(Frontier { start, ready_to: start, reserved_to: start });
@@ -295,7 +294,7 @@ impl Shared {
         Ok(OpenWindow::Some(Window { range: start..ready_to, map }))
     }
 
-    /// Makes more ready behind `frontier`, as much as goes at a time, for a write that ends at `to`; false where no space can be
+    /// Prepares one more step past `frontier`, for a write that ends at `to`. Returns false if space cannot be
     /// reserved.
     fn advance(&mut self, target: Target<'_>, frontier: Frontier, to: u64, zeros: bool) -> io::Result<bool> {
         let Target { file, file_bytes, mapped } = target;
@@ -312,7 +311,7 @@ impl Shared {
         if mapped {
             self.bring_in(file, frontier.ready_to - frontier.ready_to % WriteMap::ALIGNMENT..end)?;
         }
-        // Not before all of it succeeded: the next who goes on writes zeros behind `ready_to`.
+        // Only after everything succeeded: the next caller writes zeros from `ready_to` on.
         frontier.ready_to = end;
         self.space = Space::Reserved(frontier);
         Ok(true)
@@ -334,7 +333,8 @@ impl Shared {
 }
 
 impl Frontier {
-    /// With more space reserved if all of it is ready, for a write that ends at `to`; `None` where space cannot be reserved.
+    /// Reserves more space if all reserved space is prepared, for a write that ends at `to`; `None` if space cannot be
+    /// reserved.
     fn reserved(self, file: &dyn File, file_bytes: u64, to: u64) -> io::Result<Option<Self>> {
         if self.ready_to < self.reserved_to {
             return Ok(Some(self));
@@ -366,7 +366,7 @@ mod tests {
 
     const FILE_BYTES: u64 = 1 << 20;
 
-    /// A file in memory. While zeros are written to it others get time to write as well.
+    /// An in-memory file that lets other threads write while zeros are being written.
     #[derive(Debug)]
     struct Memory {
         bytes: Mutex<Vec<u8>>,

@@ -8,35 +8,35 @@ use crate::append_window::OpenWindow;
 use crate::segment::Segment;
 use crate::{LogError, LogReader, Segments, SpaceAhead};
 
-/// How the space is got ready that an [`Appender`] comes to.
+/// How space is prepared ahead of an [`Appender`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Space {
-    /// Not at all: for a log that grows a little now and then.
+    /// No preparation, for a log that grows slowly.
     AsWritten,
-    /// It is reserved where the file system can, and [`SpaceAhead`] writes zeros there and syncs them: syncs cost less then. For
-    /// a log that is synced after each write.
+    /// Space is reserved if the file system supports it, and [`SpaceAhead`] zero-fills and syncs it, which makes later
+    /// syncs cheaper. For a log that is synced after each write.
     Reserved,
-    /// It is reserved as well, and written to through a mapping, without a system call for each append. That makes appends
-    /// cheaper, and each sync dearer.
+    /// Space is reserved and written through a mapping, without a system call per append. Appends are cheaper and syncs
+    /// more expensive.
     Mapped,
 }
 
-/// Puts bytes at the end of a log, and then lets everybody see them. There is no other writer: it has the files, and it is no
-/// use to anybody without `&mut`.
+/// Appends bytes to a log and then publishes them to readers. It is the only writer: it owns the files, and writing
+/// requires `&mut`.
 #[derive(Debug)]
 pub struct Appender {
     log: LogReader,
     space: Space,
-    /// The file that is being written, and what is ready of it.
+    /// The file that is being written, and its prepared window.
     current: Option<(Arc<Segment>, OpenWindow)>,
     /// Where the next byte goes.
     at: u64,
-    /// What is neither published nor behind this may have been written to.
+    /// Unpublished bytes below this offset may have been written.
     touched: u64,
 }
 
 impl Appender {
-    /// Appends behind the last of the files, until [`truncate`](Appender::truncate) tells where the log ends.
+    /// Appends after the last file, until [`truncate`](Appender::truncate) sets the end of the log.
     pub fn new(files: Segments, space: Space) -> Self {
         let log = LogReader::new(files);
         let end = log.end();
@@ -48,13 +48,13 @@ impl Appender {
         &self.log
     }
 
-    /// What gets its space ready from other threads.
+    /// A handle for preparing space from other threads.
     pub fn space_ahead(&self) -> SpaceAhead {
         SpaceAhead { log: self.log.clone(), space: self.space }
     }
 
-    /// Adds bytes behind those that were appended before. Nobody sees them yet. After a failure the same can be appended again,
-    /// or everything is taken back ([`discard`](Appender::discard)).
+    /// Appends bytes without publishing them. After a failure, either retry the same append or roll back with
+    /// [`discard`](Appender::discard).
     pub fn append(&mut self, bytes: &[u8]) -> Result<(), LogError> {
         let segment_bytes = self.log.files().segment_bytes();
         let (mut at, mut rest) = (self.at, bytes);
@@ -73,7 +73,7 @@ impl Appender {
             let room = usize::try_from(segment_bytes - in_segment).unwrap_or(usize::MAX);
             let (now, later) = rest.split_at(room.min(rest.len()));
             self.touched = self.touched.max(at + now.len() as u64);
-            // SAFETY: readers see published bytes only, these are not, and nobody else writes.
+            // SAFETY: readers only see published bytes, these are unpublished, and there is no other writer.
             unsafe { segment.append(window, now, in_segment, (segment_bytes, self.space == Space::Mapped)) }?;
             at += now.len() as u64;
             rest = later;
@@ -92,20 +92,20 @@ impl Appender {
         self.log.0.end.store(self.at, Ordering::Release);
     }
 
-    /// Takes back what was appended since the last [`publish`](Appender::publish): there are zeros again.
+    /// Rolls back everything appended since the last [`publish`](Appender::publish), restoring zeros.
     pub fn discard(&mut self) -> Result<(), LogError> {
         self.current = None;
         self.at = self.log.end();
         self.log.files().zero(self.at, mem::replace(&mut self.touched, self.at))
     }
 
-    /// Gives back what is reserved of the current file behind the end of the log, on a full disk on which others need it more.
+    /// Releases the current file's reserved space past the end of the log, for other writers on a full disk.
     pub fn release_reserved_space(&mut self) -> Result<(), LogError> {
         self.touched = self.touched.max(self.at.next_multiple_of(self.log.files().segment_bytes()));
         self.discard()
     }
 
-    /// Cuts the log at `end`, see [`Segments::truncate`].
+    /// Truncates the log at `end`, see [`Segments::truncate`].
     ///
     /// # Errors
     /// [`LogError::InUse`] if there are other readers than [its own](Appender::reader).
@@ -118,8 +118,8 @@ impl Appender {
         Ok(())
     }
 
-    /// Durably cuts a log that others read; waits until they have dropped their cursors. A log without files may be given any
-    /// start of a file as its `end`.
+    /// Durably truncates a log that has readers; waits until they have dropped their cursors. For a log without files,
+    /// `end` may be any file boundary.
     pub fn cut(&mut self, end: u64) -> Result<(), LogError> {
         let _cutting = self.log.0.uncut.write();
         (self.current, self.at, self.touched) = (None, end, end);
@@ -129,7 +129,7 @@ impl Appender {
         self.log.files().cut(end)
     }
 
-    /// Lets go of all files, see [`Segments::release`].
+    /// Releases all files, see [`Segments::release`].
     pub fn release(&mut self) {
         self.current = None;
         *self.log.0.next_file.lock() = None;
@@ -138,13 +138,13 @@ impl Appender {
 }
 
 impl Space {
-    /// The file that holds `at`, which is made if missing.
+    /// The file that holds `at`, which is created if missing.
     fn enter(self, log: &LogReader, at: u64) -> Result<(Arc<Segment>, OpenWindow), LogError> {
         let files = log.files();
         let segment = match files.to_write_at(at)? {
             Some(segment) => segment,
             None => {
-                // Held to the end, or the same file would be made ahead meanwhile.
+                // Held to the end, or the same file could be preallocated concurrently.
                 let mut made = log.0.next_file.lock();
                 let base = at - at % files.segment_bytes();
                 files.add(match made.take().filter(|made| made.base() == base) {
@@ -156,12 +156,12 @@ impl Space {
         Ok((segment, if self == Self::AsWritten { OpenWindow::Unsupported } else { OpenWindow::None }))
     }
 
-    /// Makes a file of a log that is appended to like this.
+    /// Creates a log file for this mode.
     pub(crate) fn create(self, files: &Segments, base: u64) -> Result<Arc<Segment>, LogError> {
         let segment = files.create(base)?;
         if self != Self::AsWritten {
-            // Now, as nothing is in it. Once it is, its length and entry wait until all of that is on disk, and the next file
-            // waits for them, and the writer for that.
+            // Sync now, while the file is empty. Later, syncing its length and entry would wait for all its data, which
+            // blocks the next file and so the writer.
             segment.sync_entry(&*files.fs)?;
         }
         Ok(segment)

@@ -1,4 +1,4 @@
-//! What can go wrong with a log.
+//! Log errors.
 
 use std::error::Error;
 use std::io;
@@ -17,13 +17,13 @@ pub enum LogError {
         op: &'static str,
         /// The file or directory.
         path: PathBuf,
-        /// The place in the file.
+        /// The offset in the file.
         offset: u64,
         /// Why not.
         #[source]
         source: io::Error,
     },
-    /// A sync failed: what is on disk is unknown, and stays so if a later one succeeds.
+    /// A sync failed. The disk's contents are unknown, even if a later sync succeeds.
     #[error("cannot fsync {}", path.display())]
     SyncFailed {
         /// The file or directory.
@@ -32,7 +32,7 @@ pub enum LogError {
         #[source]
         source: io::Error,
     },
-    /// A log cannot be cut while somebody reads it.
+    /// A log cannot be truncated while it has readers.
     #[error("{} cannot be cut while somebody reads it", directory.display())]
     InUse {
         /// Directory of the log.
@@ -56,7 +56,7 @@ pub enum LogError {
     SegmentMissing {
         /// The first file that is missing.
         missing: PathBuf,
-        /// The first that is there again.
+        /// The first file after the gap.
         next: PathBuf,
     },
     /// A file whose name is not the offset of its first byte.
@@ -70,7 +70,7 @@ pub enum LogError {
 }
 
 impl LogError {
-    /// The file or directory, and the byte of it.
+    /// The affected file or directory and byte offset.
     pub fn place(&self) -> (&Path, u64) {
         match self {
             Self::Io { path, offset, .. } => (path, *offset),
@@ -85,18 +85,18 @@ impl LogError {
         matches!(self, Self::SyncFailed { .. })
     }
 
-    /// Whether the disk was full: what could not be written can be later. After a sync that failed it is not.
+    /// Whether the disk was full, so the write can be retried later. This does not hold after a failed sync.
     pub fn is_storage_full(&self) -> bool {
         matches!(self, Self::Io { source, .. } if is_out_of_space(source))
     }
 }
 
-/// What a call at a byte of `path` that failed is told by.
+/// Maps the I/O error of an operation at `offset` of `path`.
 pub fn io_failed(op: &'static str, path: &Path, offset: u64) -> impl Fn(io::Error) -> LogError {
     move |source| LogError::Io { op, path: path.to_owned(), offset, source }
 }
 
-/// What a sync of `path` that failed is told by.
+/// Maps the I/O error of a sync of `path`.
 pub fn sync_failed(path: &Path) -> impl Fn(io::Error) -> LogError {
     move |source| LogError::SyncFailed { path: path.to_owned(), source }
 }

@@ -1,5 +1,5 @@
-//! Group commit: a thread that makes the log durable. All who wait while one fdatasync runs are covered by the next; nobody
-//! waits for a timer.
+//! Group commit: a thread that makes the log durable. All waiters that arrive during one fdatasync are covered by the
+//! next; there is no batching timer.
 
 use std::io;
 use std::mem;
@@ -22,11 +22,11 @@ pub type AfterFlush = Box<dyn Fn(i64, Result<u64, &str>) + Send>;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum FlushError {
-    /// An fdatasync failed. What is on disk is unknown, and a later fdatasync that succeeds would not tell: nothing may be
-    /// written any more.
+    /// An fdatasync failed. The disk's contents are unknown and a later successful fdatasync proves nothing, so no more
+    /// writes are allowed.
     #[error("flush failed: {0}")]
     Failed(Arc<str>),
-    /// Not within the time (Apache: FLUSH_DISK_TIMEOUT). It may still happen.
+    /// The flush timed out (Apache: FLUSH_DISK_TIMEOUT). It may still complete.
     #[error("flush took too long")]
     Timeout,
     /// The log was closed before.
@@ -38,11 +38,12 @@ pub enum FlushError {
 pub struct FlusherOptions {
     /// Time and timers.
     pub clock: Arc<dyn Clock>,
-    /// How often to flush when nobody asks.
+    /// Flush interval when no flush is requested.
     pub interval: Duration,
     /// Called before each flush; what it returns goes to `after_flush`.
     pub before_flush: Box<dyn Fn() -> i64 + Send>,
-    /// Called after each flush with its end, or with why it failed, before those who wait hear of it. One that failed is the last.
+    /// Called after each flush with its end position or its error, before waiters are notified. No flush follows a
+    /// failed one.
     pub after_flush: AfterFlush,
 }
 
@@ -72,7 +73,7 @@ struct Shared {
 
 #[derive(Default)]
 struct Waiting {
-    /// Positions, and who waits for them.
+    /// Positions and their callbacks.
     list: Vec<(u64, FlushDone)>,
     /// There will be no other flush.
     is_closed: bool,
@@ -112,7 +113,7 @@ impl Flusher {
         self.shared.flushed.load(Ordering::Acquire)
     }
 
-    /// Runs `cut`, which shortens the log, while nothing is flushed.
+    /// Runs `cut`, which shortens the log, with flushing paused.
     pub fn while_paused<R>(&self, cut: impl FnOnce() -> R) -> R {
         let _flushing = self.shared.flushing.lock();
         let outcome = cut();
@@ -158,10 +159,10 @@ impl Flusher {
         outcome.get().cloned().unwrap_or(Err(FlushError::Timeout))
     }
 
-    /// Flushes what is published, answers those who wait, and ends the thread. Idempotent.
+    /// Flushes what is published, notifies the waiters, and stops the thread. Idempotent.
     pub fn stop(&self) -> Result<(), FlushError> {
         if !self.worker.stop() {
-            // If a callback panicked, nobody knows what was flushed.
+            // If a callback panicked, the flushed position is unknown.
             return Err(FlushError::Failed("the flush thread panicked".into()));
         }
         self.shared.failure.get().map_or(Ok(()), |failure| Err(FlushError::Failed(Arc::clone(failure))))
@@ -206,7 +207,7 @@ impl Shared {
                 self.flushed.store(to, Ordering::Release);
                 (options.after_flush)(before, Ok(to));
                 if from / files.segment_bytes() < to / files.segment_bytes() {
-                    // Nothing but that more files stay open comes of a failure.
+                    // A failure only leaves more files open.
                     let _ = files.close_before(to);
                 }
             }

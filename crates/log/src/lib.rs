@@ -1,7 +1,7 @@
 //! Segmented append-only files that know nothing of messages.
 //!
-//! A log is a directory of files of one length. Each is named by the offset of its first byte (20 digits) and is created
-//! at its full length, zero-filled, so Apache finds exactly the files it would have made.
+//! A log is a directory of files of one length. Each is named by the offset of its first byte (20 digits) and is
+//! created at its full length, zero-filled, so Apache finds exactly the files it would have created.
 //!
 //! ```text
 //!  one owner                one writer    many readers

@@ -1,4 +1,4 @@
-//! Which files of a directory are those of a log.
+//! Lists the segment files of a directory.
 
 use std::ffi::OsStr;
 use std::io;
@@ -13,11 +13,11 @@ use crate::{LogError, io_failed};
 pub struct ListedFiles {
     /// Those with the name of a segment as (first offset, path, length), in order.
     pub files: Vec<(u64, PathBuf, u64)>,
-    /// Why files are no segments although they are named like some: [`LogError::SegmentName`], or [`LogError::SegmentLength`] for
-    /// one of `files`.
+    /// Errors for files that are named like segments but invalid: [`LogError::SegmentName`], or
+    /// [`LogError::SegmentLength`] for one of `files`.
     pub faults: Vec<LogError>,
-    /// What others left there, to be left alone: files of other names, such as copies and those of editors and desktops, and
-    /// what is named like a segment but holds nothing, a directory or an empty file where no segment can be.
+    /// Foreign entries, which are ignored: files with other names (copies, editor and desktop files), and entries named
+    /// like a segment that hold no data (a directory, or an empty file where no segment can be).
     pub strays: Vec<PathBuf>,
 }
 
@@ -28,7 +28,7 @@ pub fn segment_base(name: &OsStr) -> Option<u64> {
 }
 
 impl ListedFiles {
-    /// Those in `directory`, none if it does not exist; directories of other names are ignored.
+    /// Lists `directory`; empty if it does not exist; directories of other names are ignored.
     ///
     /// # Errors
     /// [`LogError::Io`] if they cannot be listed.

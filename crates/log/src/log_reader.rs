@@ -1,4 +1,4 @@
-//! What many may read while one appends.
+//! Concurrent reads of a log that is being appended to.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,9 +12,9 @@ use crate::{LogError, Segments};
 #[derive(Debug)]
 pub(crate) struct Log {
     pub(crate) files: Segments,
-    /// Bytes below are published: they change only by a cut, and readers see no others.
+    /// Bytes below this are published: only truncation changes them, and readers see no others.
     pub(crate) end: AtomicU64,
-    /// The next file, made before it is needed.
+    /// The next file, created in advance.
     pub(crate) next_file: Mutex<Option<Arc<Segment>>>,
     /// Read-locked while bytes are read or space is prepared, write-locked by [`Appender::cut`](crate::Appender::cut).
     pub(crate) uncut: RwLock<()>,
@@ -25,15 +25,15 @@ pub(crate) struct Log {
 pub struct LogReader(pub(crate) Arc<Log>);
 
 impl LogReader {
-    /// Reads files that nobody writes to, up to the end of the last; those of an [`Appender`](crate::Appender) are read by
-    /// [its reader](crate::Appender::reader).
+    /// Reads files that have no writer, up to the end of the last; the files of an [`Appender`](crate::Appender) are
+    /// read by [its reader](crate::Appender::reader).
     pub fn new(mut files: Segments) -> Self {
         files.is_shared = true;
         let end = AtomicU64::new(files.end_of_files());
         Self(Arc::new(Log { files, end, next_file: Mutex::default(), uncut: RwLock::default() }))
     }
 
-    /// Its files. What lies in them behind [`end`](LogReader::end) may still change.
+    /// Its files. Bytes past [`end`](LogReader::end) may still change.
     pub fn files(&self) -> &Segments {
         &self.0.files
     }
@@ -43,14 +43,14 @@ impl LogReader {
         self.0.end.load(Ordering::Acquire)
     }
 
-    /// A place to read from what is published now.
+    /// A cursor over the currently published bytes.
     pub fn cursor(&self) -> Cursor<'_> {
         let _uncut = self.0.uncut.read_recursive();
         Cursor { _uncut, log: self, end: self.end(), current: None, scratch: Vec::new() }
     }
 }
 
-/// Reads one file at a time, and keeps the one it read last, so that reads close to each other do not search for it again.
+/// Reads one file at a time, and caches the last one, so that nearby reads skip the lookup.
 #[derive(Debug)]
 pub struct Cursor<'l> {
     log: &'l LogReader,
@@ -61,7 +61,7 @@ pub struct Cursor<'l> {
 }
 
 impl Cursor<'_> {
-    /// End of what it may see: what was published when it was made.
+    /// The published end at the time the cursor was created.
     pub fn end(&self) -> u64 {
         self.end
     }
@@ -72,8 +72,7 @@ impl Cursor<'_> {
         offset - offset % segment_bytes + segment_bytes
     }
 
-    /// Tells the processor that `len` bytes at `offset` will be read soon; a hint, without effect in another file than that
-    /// of the last read.
+    /// Prefetches `len` bytes at `offset`. Has no effect outside the file of the last read.
     pub fn prefetch(&self, offset: u64, len: usize) {
         if let Some(segment) = &self.current
             && let Some(in_segment) = offset.checked_sub(segment.base())
@@ -103,7 +102,7 @@ impl Cursor<'_> {
         if in_segment + len as u64 > segment_bytes {
             return Ok(None);
         }
-        // SAFETY: the range is published, so no append touches it, and a cut waits for this cursor.
+        // SAFETY: the range is published, so no append touches it, and truncation waits for this cursor.
         match unsafe { segment.with_bytes(in_segment, len, &mut self.scratch, read) } {
             // Its file was removed before it was opened.
             Err(_) if !files.holds(segment) => Ok(None),

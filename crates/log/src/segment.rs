@@ -10,10 +10,10 @@ use rocketmq_env::{File, Fs, Map, OpenMode};
 use crate::append_window::{OpenWindow, Prepared, Target, Windows};
 use crate::{LogError, io_failed, sync_failed};
 
-/// Of the usual block of a file system.
+/// The usual file system block size.
 const BLOCK_BYTES: usize = 4096;
 
-/// So much is written back at a time.
+/// Bytes written back at a time.
 const WRITE_BACK_BYTES: u64 = 8 * 1024 * 1024;
 
 /// One file of a log, open for reading and writing.
@@ -22,15 +22,15 @@ pub struct Segment {
     base: u64,
     path: PathBuf,
     file: Arc<dyn File>,
-    /// Made by the first read; `None` inside where the file system cannot map.
+    /// Created by the first read; `None` inside where the file system cannot map.
     map: OnceLock<Option<Map>>,
-    /// Bytes read through the mapping since its pages were given back.
+    /// Bytes read through the mapping since its pages were last released.
     mapped_reads: AtomicU64,
-    /// What is ready for whoever appends.
+    /// The space prepared for the appender.
     windows: Windows,
     /// Whether the file's length and directory entry are known to be on disk.
     entry_synced: AtomicBool,
-    /// The file may be closed between two calls, so nobody may write to it: a sync would not hear of a write that failed.
+    /// The file may be closed between calls, so it must not be written: a sync would miss a failed write.
     pub(crate) is_read_only: bool,
 }
 
@@ -43,7 +43,7 @@ impl Segment {
             map: OnceLock::new(),
             mapped_reads: AtomicU64::new(0),
             windows,
-            // Whoever made the file may have died before syncing the directory.
+            // The process that created the file may have crashed before syncing the directory.
             entry_synced: AtomicBool::new(false),
             is_read_only: false,
         }
@@ -58,14 +58,14 @@ impl Segment {
         Ok(Self::new(base, path, file, Windows::default()))
     }
 
-    /// Opens a file, by an `fs` that closes it when it likes.
+    /// Opens a file through an `fs` that may close it at any time.
     pub(crate) fn open_to_read(fs: &dyn Fs, path: PathBuf, base: u64) -> Result<Self, LogError> {
         Ok(Self { is_read_only: true, ..Self::open(fs, path, base, None)? })
     }
 
-    /// Makes a new file of its full length. On failure no file is left. One that somebody else made is taken if it is empty, or of
-    /// that length and all zero, as an Apache broker leaves it that was started on the same directory, before it found that
-    /// locked.
+    /// Creates a file at its full length; leaves none on failure. An existing file is adopted if it is empty, or of
+    /// that length and all zero. An Apache broker started on the same directory leaves such a file before it finds the
+    /// lock.
     pub(crate) fn create(fs: &dyn Fs, path: PathBuf, base: u64, len: u64) -> Result<Self, LogError> {
         let file = match fs.open(&path, OpenMode::CreateNew) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -110,11 +110,11 @@ impl Segment {
         self.file.write_again(offset, len).map_err(io_failed("write", &self.path, offset))
     }
 
-    /// Writes at `offset` of this file, which has `segment_bytes`, as its one writer, who is in `window` of it: into space
-    /// reserved ahead, through a mapping if `mapped`.
+    /// Writes at `offset` of this file of `segment_bytes`, as its only writer, using `window`: into reserved space, and
+    /// through a mapping if `mapped`.
     ///
     /// # Safety
-    /// Nobody may read or write these bytes meanwhile.
+    /// These bytes must not be read or written concurrently.
     pub(crate) unsafe fn append(
         &self,
         window: &mut OpenWindow,
@@ -131,8 +131,8 @@ impl Segment {
         Target { file: &*self.file, file_bytes, mapped }
     }
 
-    /// Does a part of what makes the space ready that will be appended to next, `at_least` so far ahead if there are limits that
-    /// allow it. The log ends at `log_end`.
+    /// Runs one step of preparing space for upcoming appends, `at_least` this far ahead if the limits allow. The log
+    /// ends at `log_end`.
     pub(crate) fn reserve_ahead(
         &self,
         fs: &dyn Fs,
@@ -149,20 +149,20 @@ impl Segment {
         Ok(prepared)
     }
 
-    /// Reserves the space of this file, which has `segment_bytes`, for its writer to come.
+    /// Reserves all `segment_bytes` of this file for its future writer.
     pub(crate) fn reserve_all(&self, segment_bytes: u64) -> Result<(), LogError> {
         let reserved = self.windows.reserve_all(self.target(segment_bytes, false));
         reserved.map_err(io_failed("reserve space in", &self.path, 0))
     }
 
-    /// A handle of its own, for those who sync while others wait for a sync: the operating system tells each handle once of
-    /// bytes that it could not write, takes them for written, and nobody may hear of that in place of the others (Linux:
+    /// A separate handle for background syncs. The OS reports a writeback error once per handle and then treats the
+    /// pages as written, so a shared handle could consume an error meant for the flush that others wait on (Linux:
     /// `errseq_t`).
     fn open_separate_handle(&self, fs: &dyn Fs) -> Result<Arc<dyn File>, LogError> {
         fs.open(&self.path, OpenMode::ReadWrite).map_err(io_failed("open", &self.path, 0))
     }
 
-    /// Nobody appends to this file any more: what is mapped for that is given back.
+    /// Releases the append mapping once the file takes no more appends.
     pub(crate) fn end_appends(&self) {
         self.windows.close();
     }
@@ -182,7 +182,7 @@ impl Segment {
         Ok(block_end == len || !self.may_have_data(block_end)?)
     }
 
-    /// Whether anything but zeros may stand at or behind `offset`.
+    /// Whether there may be non-zero bytes at or after `offset`.
     pub(crate) fn may_have_data(&self, offset: u64) -> Result<bool, LogError> {
         self.file.may_have_data(offset).map_err(io_failed("seek data in", &self.path, offset))
     }
@@ -221,8 +221,8 @@ impl Segment {
         self.sync_entry_by(&*self.file, fs)
     }
 
-    /// Has `from..to` of this file written to the disk, a little at a time: what others read from the disk or sync meanwhile
-    /// waits for no more than that.
+    /// Writes back `from..to` of this file in small steps, so that concurrent disk reads and syncs wait for at most one
+    /// step.
     pub(crate) fn write_back(&self, from: u64, to: u64) -> Result<(), LogError> {
         let (mut at, mut in_flight) = (from, None);
         while at < to {
@@ -236,7 +236,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Makes a new file's length and directory entry durable, beside those who wait for what is written to it.
+    /// Makes a new file's length and directory entry durable, independently of the flushes of its data.
     pub(crate) fn sync_entry(&self, fs: &dyn Fs) -> Result<(), LogError> {
         if self.entry_synced.load(Ordering::Acquire) {
             Ok(())
@@ -257,7 +257,7 @@ impl Segment {
     /// Runs `read` on `len` bytes at `offset` of this file, straight from the mapping where there is one.
     ///
     /// # Safety
-    /// Nobody may write these bytes meanwhile.
+    /// These bytes must not be written concurrently.
     pub(crate) unsafe fn with_bytes<R>(
         &self,
         offset: u64,
@@ -277,15 +277,15 @@ impl Segment {
         Ok(read(scratch))
     }
 
-    /// Tells the processor that these bytes will be read soon.
+    /// Prefetches these bytes.
     pub(crate) fn prefetch(&self, offset: u64, len: usize) {
         if let (Some(Some(map)), Ok(offset)) = (self.map.get(), usize::try_from(offset)) {
             map.prefetch(offset, len);
         }
     }
 
-    /// Gives the pages of the mapping back once more than `bytes` were read through it since the last time, so that the
-    /// process does not seem to own every page of the log that it ever looked at.
+    /// Releases the mapped pages once more than `bytes` were read since the last release, so that resident memory does
+    /// not include every page ever read.
     pub(crate) fn release_map(&self, bytes: u64) {
         if self.mapped_reads.load(Ordering::Relaxed) > bytes
             && let Some(Some(map)) = self.map.get()

@@ -11,48 +11,48 @@ use crate::listed::ListedFiles;
 use crate::segment::Segment;
 use crate::{LogError, io_failed, sync_failed};
 
-/// What is longer is written back in parts before it is synced.
+/// Longer ranges are written back in parts before the sync.
 const WRITTEN_BACK_BYTES: u64 = 16 * 1024 * 1024;
 
-/// So many files are open of those that nobody writes to any more, if there may be many.
+/// Maximum number of open files that are no longer written, in a long log.
 const OLD_FILES: usize = 16;
 
-/// A directory of files of one length. Whoever has it knows how far it is written, and is its one writer; a log that others
-/// read while it grows has an [`Appender`](crate::Appender) for that.
+/// A directory of equally sized files. Its owner tracks the write position and is the only writer; a log with
+/// concurrent readers uses an [`Appender`](crate::Appender).
 #[derive(Debug)]
 pub struct Segments {
     pub(crate) fs: Arc<dyn Fs>,
-    /// Opens the files that nobody writes to any more, where they may be many.
+    /// Opens the files that are no longer written, if there may be many.
     old_fs: Option<Arc<dyn Fs>>,
     directory: PathBuf,
     segment_bytes: u64,
     /// In order.
     files: RwLock<Vec<Arc<Segment>>>,
-    /// Others read while it grows, so only an appender writes to it.
+    /// The log has concurrent readers, so only an appender may write.
     pub(crate) is_shared: bool,
     /// See [`ListedFiles::strays`].
     strays: Vec<PathBuf>,
 }
 
 impl Segments {
-    /// Opens the files in `directory` (none if it does not exist). A last one that is empty, left by a crash between creation and
-    /// extension, is extended; what is no file of a log is left alone ([`take_strays`](Segments::take_strays)); a file of the wrong
-    /// length is refused (`MappedFileQueue#doLoad`).
+    /// Opens the files in `directory` (none if it does not exist). A last one that is empty, left by a crash between
+    /// creation and extension, is extended; foreign files are ignored ([`take_strays`](Segments::take_strays)); a file
+    /// of the wrong length is refused (`MappedFileQueue#doLoad`).
     pub fn open(fs: Arc<dyn Fs>, directory: PathBuf, segment_bytes: u64) -> Result<Self, LogError> {
         let listed = ListedFiles::of(&*fs, &directory, segment_bytes)?.without_faults()?;
         Self::of_files(fs, None, directory, segment_bytes, listed)
     }
 
-    /// As [`open`](Segments::open), for a log that may have more files than a process may open: few are open of those that
-    /// nobody writes to any more.
+    /// As [`open`](Segments::open), for a log that may have more files than a process may open: only a few of the files
+    /// that are no longer written stay open.
     pub fn open_long(fs: Arc<dyn Fs>, directory: PathBuf, segment_bytes: u64) -> Result<Self, LogError> {
         let listed = ListedFiles::of(&*fs, &directory, segment_bytes)?.without_faults()?;
         let old_fs = Some(pool(&fs, &directory));
         Self::of_files(fs, old_fs, directory, segment_bytes, listed)
     }
 
-    /// As [`open_long`](Segments::open_long), but does without the files that would be refused, and tells of them: for those who
-    /// look at what may be damaged.
+    /// As [`open_long`](Segments::open_long), but skips and returns the invalid files, for inspecting a possibly
+    /// damaged log.
     pub fn open_undamaged(
         fs: Arc<dyn Fs>,
         directory: PathBuf,
@@ -65,8 +65,7 @@ impl Segments {
         Ok((Self::of_files(fs, old_fs, directory, segment_bytes, listed)?, faults))
     }
 
-    /// Opens files to which nobody has written yet: there are none, or a first one that is all zero, as somebody else may have
-    /// made it.
+    /// Opens an unwritten log: it has no files, or an all-zero first one that another process may have created.
     pub fn open_new(fs: Arc<dyn Fs>, directory: PathBuf, segment_bytes: u64) -> Result<Self, LogError> {
         let mut opened = Self::open(fs, directory, segment_bytes)?;
         for segment in opened.files.get_mut() {
@@ -95,7 +94,7 @@ impl Segments {
         Ok(Self { fs, old_fs, directory, segment_bytes, files, is_shared: false, strays })
     }
 
-    /// What was found in the directory and is no part of the log ([`ListedFiles::strays`]); nothing when asked again.
+    /// Takes the foreign files found in the directory ([`ListedFiles::strays`]); later calls return none.
     pub fn take_strays(&mut self) -> Vec<PathBuf> {
         std::mem::take(&mut self.strays)
     }
@@ -133,7 +132,7 @@ impl Segments {
         (offset < segment.base() + self.segment_bytes).then(|| Arc::clone(segment))
     }
 
-    /// File and byte of an offset; of one that no file has, the directory and the offset.
+    /// The file and byte position of an offset; the directory and the offset if no file holds it.
     pub fn place(&self, offset: u64) -> (PathBuf, u64) {
         self.segment_at(offset).map_or_else(
             || (self.directory.clone(), offset),
@@ -141,20 +140,20 @@ impl Segments {
         )
     }
 
-    /// Gives back the mapped pages of every file of which more than `bytes` were read since the last time.
+    /// Releases the mapped pages of every file from which more than `bytes` were read since the last release.
     pub fn release_maps(&self, bytes: u64) {
         for segment in self.files.read().iter() {
             segment.release_map(bytes);
         }
     }
 
-    /// Whether reads of the file with `offset` in it are single ones here and there, until told otherwise.
+    /// Sets whether to expect random reads of the file that holds `offset`.
     pub fn expect_random_reads(&self, offset: u64, random: bool) -> Result<(), LogError> {
         self.segment_at(offset).map_or(Ok(()), |segment| segment.expect_random_reads(random))
     }
 
-    /// Whether anything but zeros may stand at or behind `offset` in its file; asked of the file system, where reading a hole
-    /// would fill memory with its zeros.
+    /// Whether there may be non-zero bytes at or after `offset` in its file. Queries the file system, because reading a
+    /// hole would fill memory with zeros.
     pub fn may_have_data(&self, offset: u64) -> Result<bool, LogError> {
         let segment = self.segment_at(offset);
         segment.map_or(Ok(false), |segment| segment.may_have_data(offset - segment.base()))
@@ -179,7 +178,7 @@ impl Segments {
         Ok(true)
     }
 
-    /// Writes bytes, which must not cross the end of a file. The file is made if missing.
+    /// Writes bytes, which must not cross the end of a file. The file is created if missing.
     ///
     /// # Panics
     /// If the files are those of an [`Appender`](crate::Appender).
@@ -213,11 +212,11 @@ impl Segments {
         }
     }
 
-    /// Makes the file that starts at `base`, which is not part of the log before it is [`added`](Segments::add).
+    /// Creates the file that starts at `base`, which is not part of the log before it is [`added`](Segments::add).
     pub(crate) fn create(&self, base: u64) -> Result<Arc<Segment>, LogError> {
         let last = self.files.read().last().cloned();
         match last {
-            // Of files without a synced entry a power cut may leave empty ones, and at most one, the last, is forgiven.
+            // A power cut may leave files with unsynced entries empty, and only the last file may be empty on open.
             Some(last) => last.sync_entry(&*self.fs)?,
             None => {
                 let made = self.fs.create_dir_all_durably(&self.directory);
@@ -228,14 +227,14 @@ impl Segments {
         Ok(Arc::new(Segment::create(&*self.fs, path, base, self.segment_bytes)?))
     }
 
-    /// Takes a file in behind the last one.
+    /// Adds a file after the last one.
     pub(crate) fn add(&self, segment: Arc<Segment>) -> Arc<Segment> {
         self.files.write().push(Arc::clone(&segment));
         segment
     }
 
-    /// Lets go of the files that lie before `synced` as a whole, but for reads: they are on disk, and nobody writes to them any
-    /// more. Does nothing but for a log that was [`opened`](Segments::open_long) as a long one.
+    /// Closes the files entirely below `synced`, except for reads: they are on disk and no longer written. Does nothing
+    /// unless the log was [`opened`](Segments::open_long) as a long one.
     pub(crate) fn close_before(&self, synced: u64) -> Result<(), LogError> {
         let Some(old_fs) = &self.old_fs else { return Ok(()) };
         let is_left = |segment: &&Arc<Segment>| !segment.is_read_only && segment.base() + self.segment_bytes <= synced;
@@ -257,7 +256,7 @@ impl Segments {
         Ok(())
     }
 
-    /// Makes `from..to` durable; of an empty range the file that it lies in, for what was cut there.
+    /// Makes `from..to` durable. An empty range syncs its file, to persist a truncation there.
     pub fn sync(&self, from: u64, to: u64) -> Result<(), LogError> {
         for segment in self.segments() {
             if segment.base() < to
@@ -295,8 +294,8 @@ impl Segments {
         self.files.read().iter().any(|held| held.base() == segment.base())
     }
 
-    /// Cuts the log at `end`: later files are removed, the rest of the file with `end` in it becomes zero unless it is. So no
-    /// old record can come back to life behind a new, shorter tail.
+    /// Truncates the log at `end`: removes later files and zeroes the rest of the file that holds `end`, if needed, so
+    /// that no old record can reappear after a new, shorter tail.
     pub fn truncate(&mut self, end: u64) -> Result<(), LogError> {
         self.remove_behind(end)?;
         self.zero_from(end)
@@ -325,7 +324,7 @@ impl Segments {
         Ok(())
     }
 
-    /// Removes the files behind `end`. The rest of the file with `end` in it must be zero.
+    /// Removes the files after `end`. The rest of the file with `end` in it must be zero.
     pub fn remove_behind(&mut self, end: u64) -> Result<(), LogError> {
         self.remove_last_while(|last| last.base() > 0 && last.base() >= end)
     }
@@ -345,9 +344,9 @@ impl Segments {
         if files.len() < before { self.sync_directory() } else { Ok(()) }
     }
 
-    /// Removes the files that lie below `offset` as a whole, oldest first, each durably before the next: whenever that
-    /// ends, the log only starts later. The last file always stays. Whoever reads a removed file goes on. Returns how many
-    /// were removed; one that could not be is still part of the log. For one caller at a time.
+    /// Removes the files entirely below `offset`, oldest first, each durably before the next, so that a crash leaves no
+    /// gap. The last file always stays. Readers of a removed file can continue. Returns how many were removed; a file
+    /// that could not be is still part of the log. Must not be called concurrently.
     pub fn remove_before(&self, offset: u64) -> Result<usize, LogError> {
         let mut removed = 0;
         while let Some(first) = self.take_first_before(offset) {
@@ -375,7 +374,7 @@ impl Segments {
         self.fs.sync_dir(&self.directory).map_err(sync_failed(&self.directory))
     }
 
-    /// Removes all files, oldest first, and the directory unless somebody else has files in it, for a log that is not used any
+    /// Removes all files, oldest first, and the directory unless it holds foreign files, for a log that is not used any
     /// more. Durable once the directory's parent is synced. After a failure it can be called again.
     pub fn destroy(&self) -> Result<(), LogError> {
         let ignore_missing = |outcome: io::Result<()>| match outcome {
@@ -392,8 +391,7 @@ impl Segments {
         removed.map_err(io_failed("remove", &self.directory, 0))
     }
 
-    /// Lets go of all files and mappings, which are not used any more: readers find nothing from now on. Whoever reads a file goes
-    /// on, and holds it until then.
+    /// Releases all files and mappings; later reads find nothing. A read in flight keeps its file until it finishes.
     pub fn release(&self) {
         self.files.write().clear();
     }

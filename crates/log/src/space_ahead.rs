@@ -1,12 +1,12 @@
-//! What is made ready of a log before its appender comes there.
+//! Preallocates a log's files and space ahead of its appender.
 
 use crate::append_window::Prepared;
 use crate::{LogError, LogReader, Space, io_failed};
 
-/// A file is reserved as a whole, long before it is needed, only where there is room for so many.
+/// A file is fully reserved in advance only if the disk has room for this many files.
 const MIN_FREE_FILES: u64 = 8;
 
-/// Makes files and space ready on other threads than the appender's, which does without where this comes too late.
+/// Prepares files and space on background threads. The appender does not depend on it if it falls behind.
 #[derive(Debug, Clone)]
 pub struct SpaceAhead {
     pub(crate) log: LogReader,
@@ -19,8 +19,8 @@ impl SpaceAhead {
         self.log.files().segment_bytes()
     }
 
-    /// Reserves the space behind the part that is being written, in the next file too if that was made, and writes some of its
-    /// zeros; true if there are more to be written.
+    /// Reserves the space after the part that is being written, in the next file too if that was created, and writes
+    /// some of its zeros; true if there are more to be written.
     pub fn prepare(&self) -> Result<bool, LogError> {
         let _uncut = self.log.0.uncut.read_recursive();
         let files = self.log.files();
@@ -32,15 +32,15 @@ impl SpaceAhead {
         if prepared == Prepared::EndOfFile
             && let Some(next) = next
         {
-            // The log that fills the last one will go on in this as fast.
+            // The log will continue in this file as fast as it filled the last.
             prepared = next.reserve_ahead(&*files.fs, how, end, files.segment_bytes())?;
         }
         Ok(prepared == Prepared::Zeros)
     }
 
-    /// Makes the file after the last one, if there is none yet, so that the appender does not wait for it. Reserves its space once a
-    /// quarter of the last one is written: to reserve waits for the disk where that is busy, and whoever writes to the same
-    /// file then waits as well. A disk without much room is left alone.
+    /// Creates the next file, if missing, so that the appender does not wait for it. Reserves its space once a quarter
+    /// of the last file is written, because reserving blocks on a busy disk and then also blocks writes to the same
+    /// file. Nothing is reserved if the disk is low on space.
     pub fn prepare_next_file(&self) -> Result<(), LogError> {
         let _uncut = self.log.0.uncut.read_recursive();
         let files = self.log.files();
@@ -50,7 +50,7 @@ impl SpaceAhead {
         last.sync_entry(&*files.fs)?;
         let next = {
             let mut made = self.log.0.next_file.lock();
-            // Meanwhile the appender may have made that file itself, and even filled it, and retention removed it.
+            // Meanwhile the appender may have created that file itself, and even filled it, and retention removed it.
             if files.end_of_files() != base {
                 return Ok(());
             }
@@ -67,7 +67,7 @@ impl SpaceAhead {
         if space.available_bytes / MIN_FREE_FILES < segment_bytes { Ok(()) } else { next.reserve_all(segment_bytes) }
     }
 
-    /// Removes the file made ahead, at a clean stop (Apache does too).
+    /// Removes the preallocated file, at a clean stop (Apache does too).
     pub fn remove_next_file(&self) -> Result<(), LogError> {
         let Some(next) = self.log.0.next_file.lock().take() else { return Ok(()) };
         let files = self.log.files();
