@@ -1,10 +1,10 @@
-//! What a server tells of connections that it cannot take: once when that begins, and once when it is over.
+//! Notifications that a server refuses connections: one when that starts and one when it ends.
 
 use std::fmt;
 
 use parking_lot::Mutex;
 
-/// What becomes of new connections from now on.
+/// How new connections are handled from now on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Acceptance {
     /// They are closed at once, or not even accepted.
@@ -12,7 +12,7 @@ pub enum Acceptance {
         /// Why, and what to do.
         cause: String,
     },
-    /// They are taken again: none was refused for some seconds.
+    /// They are accepted again: none was refused for some seconds.
     Resumed,
 }
 
@@ -31,21 +31,21 @@ pub(crate) struct Refusals(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// The service was told of one, and not yet of the end.
+    /// The service was notified of a refusal, but not yet of the end.
     told: bool,
-    /// There was one since the last look.
+    /// A connection was refused since the last check.
     again: bool,
 }
 
 impl Refusals {
-    /// Another one; whether it is to be told.
+    /// Records a refusal; returns whether to report it.
     pub(crate) fn add(&self) -> bool {
         let mut state = self.0.lock();
         state.again = true;
         !std::mem::replace(&mut state.told, true)
     }
 
-    /// Whether the end is to be told: there was none since the last call.
+    /// Whether to report the end: nothing was refused since the last call.
     pub(crate) fn have_ended(&self) -> bool {
         let mut state = self.0.lock();
         let have_ended = state.told && !state.again;

@@ -1,8 +1,8 @@
-//! The whole frames of one read.
+//! The complete frames of one read.
 
 use rocketmq_codec::{Command, FrameError, frame_length};
 
-/// The whole frames that one read brought, and where their replies go.
+/// The complete frames from one read, and the buffer for their responses.
 pub struct Burst<'a> {
     bytes: &'a [u8],
     consumed: usize,
@@ -19,8 +19,9 @@ impl<'a> Burst<'a> {
         Self { bytes, consumed: 0, max_frame_bytes, max_reply_bytes, is_paused: false, error: None, reply }
     }
 
-    /// The next whole frame, or `None` when the rest has not arrived yet or is malformed (the connection then ends after
-    /// the replies so far). A burst also pauses when its replies are large, so that many small requests cannot fill the memory.
+    /// The next complete frame, or `None` when the rest has not arrived yet or is malformed (the connection then ends
+    /// after the replies so far). A burst also pauses when its replies are large, so that many small requests cannot
+    /// fill the memory.
     pub fn next_command(&mut self) -> Option<Command<'a>> {
         self.is_paused |= self.reply.len() > self.max_reply_bytes;
         if self.is_paused || self.error.is_some() {

@@ -10,7 +10,7 @@ use crate::admission::{Admission, Reservation};
 use crate::tls::{TlsClient, TlsSession};
 
 const MIN_READ_BYTES: usize = 16 * 1024;
-/// After moving so much at once a stream lets the other tasks of its event loop run.
+/// A stream yields to the other tasks of its event loop after transferring this many bytes.
 const YIELD_BYTES: usize = 64 * 1024;
 
 /// Both directions of a connection, driven by one task.
@@ -46,8 +46,8 @@ impl ByteStream {
         Self::new(socket, tls, None)
     }
 
-    /// Waits for the first byte of an accepted connection, which tells whether it uses TLS. `may_be_plain` exempts it from
-    /// `tls.server.mode=enforcing`. It counts as unauthenticated until [`trust`](Self::trust).
+    /// Waits for the first byte of an accepted connection, which shows whether it uses TLS. `may_be_plain` exempts it
+    /// from `tls.server.mode=enforcing`. It counts as unauthenticated until [`trust`](Self::trust).
     pub async fn accept(socket: TcpStream, admission: &Arc<Admission>, may_be_plain: bool) -> io::Result<Self> {
         let reservation = admission.reserve(socket.peer_addr()?.ip()).map_err(io::Error::other)?;
         let mut first = [0];

@@ -1,8 +1,8 @@
-//! The client side: one channel an address, connected when first used, requests matched with answers by opaque.
+//! The client side: one lazily connected channel per address, with responses matched to requests by opaque.
 //!
-//! A channel never makes its caller wait: requests made before the connection stands are sent when it does, and every
-//! request ends exactly once, by its answer, by its deadline or with the connection. A [`ChannelHandler`] tells its end:
-//! the addon packs completions for JavaScript, [`crate::Client`] wakes futures.
+//! A channel never blocks its caller. Requests submitted before it connects are sent once it does, and every request
+//! completes exactly once: with a response, a timeout or the loss of the connection. A [`ChannelHandler`] receives the
+//! outcome: the addon packs completions for JavaScript, and [`crate::Client`] wakes futures.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,11 +21,11 @@ use crate::connection::{Connection, PEER_CLOSED_UNHEARD, Service, uptime_ms};
 use crate::pending::{Entry, PendingTable};
 use crate::tls::TlsSession;
 
-/// The connection's event loop writes a submission of this size, so that the caller can make the next requests during
-/// the long system call. A smaller one goes out faster without another thread.
+/// The connection's event loop writes a submission of this size, so that the caller can prepare the next requests
+/// during the long system call. A smaller one goes out faster without another thread.
 const HAND_OVER_BYTES: usize = 16 * 1024;
 
-/// The way to one address.
+/// A channel to one address.
 pub struct Channel<H: ChannelHandler> {
     address: String,
     shared: Arc<Shared<H>>,
@@ -33,26 +33,26 @@ pub struct Channel<H: ChannelHandler> {
     collected: Mutex<Collected<H::Pending>>,
 }
 
-/// A shorter silence is no sign of a dead connection: a peer that collects garbage is as silent.
+/// A shorter silence does not indicate a dead connection: the peer may be in a GC pause.
 const MIN_SILENCE_MS: u64 = 500;
 
 struct State<P> {
     phase: Phase,
-    /// Counts the connections that were left.
+    /// Counts the retired connections.
     generation: u32,
-    /// Connections that were left, with their generation, as long as the peer has something to answer on them.
+    /// Retired connections, with their generation, while they have requests in flight.
     left: Vec<(Arc<Connection>, u32)>,
     pending: PendingTable<P>,
-    /// When the first request was made that timed out on a connection that has been silent since.
+    /// Start time of the first request that timed out on a connection that has been silent since.
     unanswered_since_ms: u64,
 }
 
-/// What a submission collects; kept between them for its memory.
+/// A submission's buffers, reused between submissions.
 struct Collected<P> {
     frames: Vec<u8>,
     /// The requests in them, by opaque.
     requests: Vec<(i32, Entry<P>)>,
-    /// Opaques that nobody else uses.
+    /// Reserved opaques.
     opaques: Vec<i32>,
 }
 
@@ -68,9 +68,9 @@ enum Phase {
     Open(Arc<Connection>),
 }
 
-/// Requests being added to a channel. What was added is sent, in one write as a rule, when the submission ends.
+/// Requests being added to a channel. What was added is sent, usually in one write, when the submission ends.
 ///
-/// Their frames are written without the channel's lock, which each answer needs as well.
+/// Their frames are written without the channel's lock, which each response needs as well.
 pub struct Submission<'a, H: ChannelHandler> {
     channel: &'a Channel<H>,
     collected: Collected<H::Pending>,
@@ -81,7 +81,8 @@ pub struct Submission<'a, H: ChannelHandler> {
 }
 
 impl<H: ChannelHandler> Submission<'_, H> {
-    /// Adds a request: `write` appends its frame, which must carry the opaque given, or nothing and says why.
+    /// Adds a request: `write` appends its frame, which must carry the opaque given, or appends nothing and returns an
+    /// error.
     pub fn request(
         &mut self,
         pending: H::Pending,
@@ -106,7 +107,7 @@ impl<H: ChannelHandler> Submission<'_, H> {
         self.collected.requests.push((opaque, entry));
     }
 
-    /// Adds a request that nobody answers. False: refused, too many bytes wait already or it does not fit a frame.
+    /// Adds a oneway request. Returns false if too many bytes are already queued or it does not fit a frame.
     pub fn oneway(&mut self, write: impl FnOnce(&mut Vec<u8>, i32) -> Result<(), FrameError>) -> bool {
         if self.collected.frames.len() >= self.room_bytes {
             return false;
@@ -118,7 +119,7 @@ impl<H: ChannelHandler> Submission<'_, H> {
     fn opaque(&mut self) -> i32 {
         let Collected { requests, opaques, .. } = &mut self.collected;
         if opaques.is_empty() {
-            // A single request takes one, many take them by the dozen.
+            // A single request reserves one opaque; larger submissions reserve them in batches.
             let count = requests.len().clamp(1, 64);
             self.channel.state.lock().pending.reserve(count, opaques);
         }
@@ -172,8 +173,7 @@ impl<H: ChannelHandler> Channel<H> {
         self.refuse(refused, closed);
     }
 
-    /// Lets the requests wait for their answers and sends them, unless the client is closed, which is returned: they are
-    /// refused then.
+    /// Registers the requests as pending and sends them. If the client is closed, rejects them and returns true.
     fn send(
         self: &Arc<Self>,
         collected: &mut Collected<H::Pending>,
@@ -182,7 +182,7 @@ impl<H: ChannelHandler> Channel<H> {
         let Collected { frames, requests, .. } = collected;
         let mut guard = self.state.lock();
         let state = &mut *guard;
-        // Under the lock, which whoever closes the client takes afterwards to fail what waits.
+        // Checked under the lock, which closing the client takes afterwards to fail pending requests.
         if self.shared.closed.load(Ordering::Acquire) {
             self.shared.pending_requests.fetch_sub(requests.len(), Ordering::Relaxed);
             refused.extend(requests.drain(..).map(|(_, entry)| (entry.pending, None)));
@@ -235,7 +235,7 @@ impl<H: ChannelHandler> Channel<H> {
         let shared = Arc::clone(&self.shared);
         let connected = tokio::select! {
             connected = self.dial() => connected,
-            // Whoever closed the client has failed what waits.
+            // Closing the client has already failed the pending requests.
             () = shared.ended() => return,
             () = sleep(&shared.clock, shared.options.connect_timeout) => {
                 Err(format!("no connection within {} ms", shared.options.connect_timeout.as_millis()))
@@ -253,14 +253,14 @@ impl<H: ChannelHandler> Channel<H> {
             let Phase::Connecting { backlog } = &mut state.phase else { return };
             let backlog = std::mem::take(backlog);
             state.phase = Phase::Open(Arc::clone(&connection));
-            // Under the lock, so that nothing submitted later overtakes what waited.
+            // Under the lock, so that nothing submitted later overtakes the backlog.
             connection.send(&backlog);
         }
         let service = Arc::new(ChannelService { channel: self });
         connection.run(service, shared.options.limits).await;
     }
 
-    /// A connection, with the TLS handshake done if there is to be TLS; the error goes on after "cannot connect to address: ".
+    /// Connects, including the TLS handshake if enabled. The error text follows "cannot connect to address: ".
     async fn dial(&self) -> Result<Arc<Connection>, String> {
         let stream = TcpStream::connect(self.address.as_str()).await.map_err(|error| error.to_string())?;
         let tls = match &self.shared.options.tls {
@@ -270,8 +270,8 @@ impl<H: ChannelHandler> Channel<H> {
         Connection::new(stream, tls, Arc::clone(&self.shared.clock)).map_err(|error| error.to_string())
     }
 
-    /// Leaves the channel unconnected, failing what waits. The handler hears of a connection that is closed here; whoever ends
-    /// the channel for another reason has told.
+    /// Disconnects the channel and fails pending requests. The handler is notified if a connection is closed here;
+    /// other callers have notified it already.
     pub(crate) fn end(&self, kind: FailureKind, message: &str) {
         let mut closes = false;
         let waiting = {
@@ -302,8 +302,8 @@ impl<H: ChannelHandler> Channel<H> {
         self.shared.handler.batch_ended();
     }
 
-    /// Leaves the connection there is, if there is one, because of `reason`: what was sent is still answered there, then it is
-    /// closed. What is submitted from now on makes a new connection.
+    /// Retires the current connection, if any, because of `reason`: it is closed once its in-flight requests complete.
+    /// Later submissions open a new connection.
     pub fn leave(&self, reason: &str) {
         let open = match &self.state.lock().phase {
             Phase::Open(connection) => Some(Arc::clone(connection)),
@@ -338,7 +338,7 @@ impl<H: ChannelHandler> Channel<H> {
         self.shared.handler.closed(&self.address, reason);
     }
 
-    /// Closes connections that were left and have nothing more to answer.
+    /// Closes retired connections that have no requests in flight.
     fn close_left(&self) {
         let mut state = self.state.lock();
         let State { left, pending, .. } = &mut *state;
@@ -351,7 +351,7 @@ impl<H: ChannelHandler> Channel<H> {
         });
     }
 
-    /// Takes out what waits for a connection that was left and has ended.
+    /// Removes the pending requests of a retired connection that has closed.
     fn take_left(&self, connection: &Arc<Connection>) -> Vec<Entry<H::Pending>> {
         let mut state = self.state.lock();
         let State { left, pending, .. } = &mut *state;
@@ -359,9 +359,9 @@ impl<H: ChannelHandler> Channel<H> {
         found.map_or_else(Vec::new, |index| pending.take_generation(left.swap_remove(index).1))
     }
 
-    /// Fails what is due; returns the next deadline. A connection that was silent since before a request that timed out
-    /// was made is taken for dead and closed, so that the next attempt makes a new one; not before [`MIN_SILENCE_MS`], as others
-    /// use it too.
+    /// Fails expired requests and returns the next deadline. A connection that has been silent since before a timed-out
+    /// request was sent is considered dead and closed, so that the next attempt reconnects. It is shared, so this takes
+    /// at least [`MIN_SILENCE_MS`].
     pub(crate) fn expire(&self, now_ms: u64) -> Option<u64> {
         let (due, next, is_open) = {
             let mut state = self.state.lock();
@@ -398,7 +398,8 @@ impl<H: ChannelHandler> Channel<H> {
     }
 }
 
-/// Serves a channel's connection: answers to those who wait, requests to the handler.
+/// Serves a channel's connection: completes pending requests with responses, and passes incoming requests to the
+/// handler.
 struct ChannelService<H: ChannelHandler> {
     channel: Arc<Channel<H>>,
 }
@@ -421,7 +422,7 @@ impl<H: ChannelHandler> Service for ChannelService<H> {
                 continue;
             }
             if command.code == GO_AWAY {
-                // The peer is about to go (`NettyRemotingClient.java#invokeImpl`).
+                // The peer is about to shut down (`NettyRemotingClient.java#invokeImpl`).
                 self.channel.leave_connection(connection, "the peer asked for another connection (GO_AWAY)");
             }
             let entry = {
@@ -429,7 +430,7 @@ impl<H: ChannelHandler> Service for ChannelService<H> {
                 any_left |= !state.left.is_empty();
                 state.pending.take(command.opaque)
             };
-            // Nobody waits for it any more: it timed out.
+            // The request has already timed out.
             let Some(entry) = entry else { continue };
             shared.pending_requests.fetch_sub(1, Ordering::Relaxed);
             shared.handler.completed(entry.pending, &command);

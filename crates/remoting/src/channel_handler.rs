@@ -1,4 +1,4 @@
-//! Who is told of a channel's requests, and why a request may end without an answer.
+//! The callbacks for a channel's requests, and the ways a request can fail without a response.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,39 +10,40 @@ use crate::channel::Channel;
 use crate::connection::{Connection, Limits};
 use crate::tls::TlsClient;
 
-/// What is told of a channel's requests. Called on event loops (and on the submitter's thread for what fails at once), so
-/// it must not block.
+/// Receives the outcomes of a channel's requests. Called on event loops (or on the submitter's thread for immediate
+/// failures), so it must not block.
 pub trait ChannelHandler: Send + Sync + 'static {
-    /// What stands for a request until it ends.
+    /// The caller's state for a request in flight.
     type Pending: Send + 'static;
 
-    /// The answer to a request.
+    /// The response to a request.
     fn completed(&self, pending: Self::Pending, response: &Command<'_>);
-    /// A response that more will follow ([`Command::is_partial`]). The channel is locked meanwhile, so the request cannot end before it.
-    /// False ends the request: this response goes to [`completed`](Self::completed), and the others are dropped.
+    /// A partial response ([`Command::is_partial`]). The channel is locked during the call, so the request cannot
+    /// complete concurrently. Returning false ends the request: this response goes to [`completed`](Self::completed),
+    /// and later ones are dropped.
     fn progressed(&self, _pending: &Self::Pending, _response: &Command<'_>) -> bool {
         false
     }
-    /// A request that ended without an answer.
+    /// A request that ended without a response.
     fn failed(&self, pending: Self::Pending, failure: Failure);
-    /// A request of the peer's.
+    /// A request from the peer.
     fn requested(&self, channel: &Arc<Channel<Self>>, connection: &Arc<Connection>, request: &Command<'_>)
     where
         Self: Sized;
-    /// A connection that stood has ended.
+    /// An established connection has closed.
     fn closed(&self, address: &str, reason: &str);
-    /// No more calls for now: a batch of completions is whole.
+    /// Marks the end of a batch of completions.
     fn batch_ended(&self) {}
 }
 
-/// Why a request ended without an answer.
+/// Why a request ended without a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailureKind {
-    /// No connection could be made; the request was not sent.
+    /// No connection could be established; the request was not sent.
     ConnectFailed,
-    /// The connection ended before the answer came; the request may have been carried out.
+    /// The connection ended before the response arrived; the request may have been executed.
     ConnectionLost,
-    /// The deadline passed; the request may have been carried out.
+    /// The deadline passed; the request may have been executed.
     TimedOut,
     /// Too many requests or bytes are waiting already; the request was not sent.
     TooManyRequests,
@@ -52,12 +53,12 @@ pub enum FailureKind {
     Closed,
 }
 
-/// A request's end without an answer.
+/// The failure of a request that got no response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     /// Which kind of end.
     pub kind: FailureKind,
-    /// For people: address and cause.
+    /// A human-readable address and cause.
     pub message: String,
 }
 
@@ -72,13 +73,13 @@ impl std::error::Error for Failure {}
 /// Limits of a set of channels, and how they connect.
 #[derive(Debug, Clone)]
 pub struct ChannelOptions {
-    /// What one connection may cost.
+    /// Per-connection limits.
     pub limits: Limits,
-    /// How long making a connection may take, with the handshake of TLS. Default 3 s, as Apache's `connectTimeoutMillis`.
+    /// Connect timeout, including the TLS handshake. Default 3 s, as Apache's `connectTimeoutMillis`.
     pub connect_timeout: Duration,
-    /// Requests that may wait for answers, over all channels. Default 65,535, as `clientAsyncSemaphoreValue`.
+    /// Maximum requests in flight across all channels. Default 65,535, as `clientAsyncSemaphoreValue`.
     pub max_pending_requests: usize,
-    /// Bytes that may wait for one socket. Default 128 MiB.
+    /// Maximum bytes queued per socket. Default 128 MiB.
     pub max_pending_bytes: usize,
     /// Connect with TLS. Default: plain TCP.
     pub tls: Option<TlsClient>,

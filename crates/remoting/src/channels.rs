@@ -1,4 +1,4 @@
-//! The channels of one client, and the one timer that ends their requests at their deadlines.
+//! The channels of one client, and the one timer that times out their requests.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,14 +19,14 @@ pub struct Channels<H: ChannelHandler> {
     shared: Arc<Shared<H>>,
 }
 
-/// What the channels of a client have in common.
+/// State shared by a client's channels.
 pub(crate) struct Shared<H: ChannelHandler> {
     pub(crate) handler: Arc<H>,
     pub(crate) loops: Arc<EventLoops>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) options: ChannelOptions,
     channels: Mutex<HashMap<String, Arc<Channel<H>>>>,
-    /// Requests that wait, over all channels.
+    /// Requests in flight across all channels.
     pub(crate) pending_requests: AtomicUsize,
     pub(crate) closed: AtomicBool,
     closing: Notify,
@@ -36,7 +36,7 @@ pub(crate) struct Shared<H: ChannelHandler> {
 }
 
 impl<H: ChannelHandler> Channels<H> {
-    /// A set without channels; they appear as they are used.
+    /// An empty set; channels are created on first use.
     pub fn new(handler: Arc<H>, loops: Arc<EventLoops>, clock: Arc<dyn Clock>, options: ChannelOptions) -> Self {
         let shared = Arc::new(Shared {
             handler,
@@ -70,7 +70,7 @@ impl<H: ChannelHandler> Channels<H> {
         channel
     }
 
-    /// Fails what waits and closes every connection. Later submissions fail at once.
+    /// Fails pending requests and closes every connection. Later submissions fail at once.
     pub fn close(&self) {
         self.shared.closed.store(true, Ordering::Release);
         self.shared.closing.notify_waiters();
@@ -93,14 +93,14 @@ impl<H: ChannelHandler> Shared<H> {
     pub(crate) async fn ended(&self) {
         let closing = self.closing.notified();
         tokio::pin!(closing);
-        // Registered before the check, so that the end does not fall between the two.
+        // Registered before the check, so that a close in between is not missed.
         closing.as_mut().enable();
         if !self.closed.load(Ordering::Acquire) {
             closing.await;
         }
     }
 
-    /// Makes sure that requests due at `deadline_ms` are ended then.
+    /// Ensures that the sweeper runs by `deadline_ms`.
     pub(crate) fn sweep_no_later_than(&self, deadline_ms: u64) {
         if self.sweep_at_ms.fetch_min(deadline_ms, Ordering::AcqRel) > deadline_ms {
             self.sweep_earlier.notify_one();
@@ -108,7 +108,7 @@ impl<H: ChannelHandler> Shared<H> {
     }
 }
 
-/// Ends requests at their deadlines: one timer for all, set to the earliest.
+/// Times out requests: one timer for all, set to the earliest.
 async fn sweep<H: ChannelHandler>(shared: Arc<Shared<H>>) {
     while !shared.closed.load(Ordering::Acquire) {
         let now = uptime_ms(&shared.clock);

@@ -24,7 +24,7 @@ pub struct OwnedCommand {
     pub code: i32,
     /// Version of the peer.
     pub version: i32,
-    /// The reason of an error, as a rule.
+    /// Usually the error message.
     pub remark: Option<String>,
     /// Header fields.
     pub ext: Vec<(String, String)>,
@@ -59,7 +59,7 @@ impl ChannelHandler for WakeFutures {
     type Pending = Waiter;
 
     fn completed(&self, waiter: Waiter, response: &Command<'_>) {
-        // The future may have been dropped; then nobody wants the answer.
+        // The future may have been dropped; the response is then discarded.
         let _ = waiter.send(Ok(OwnedCommand::from_command(response)));
     }
 
@@ -82,7 +82,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client without connections; they are made as addresses are used.
+    /// A client without connections; they are opened on first use.
     pub fn new(loops: Arc<EventLoops>, clock: Arc<dyn Clock>, options: ChannelOptions) -> Self {
         Self { channels: Channels::new(Arc::new(WakeFutures), loops, clock, options), signer: None }
     }
@@ -94,7 +94,7 @@ impl Client {
         self
     }
 
-    /// Sends a request to `address` (`host:port`) and waits for the answer, whatever its code.
+    /// Sends a request to `address` (`host:port`) and waits for the response, whatever its code.
     pub async fn invoke(
         &self,
         address: &str,
@@ -139,7 +139,7 @@ impl Client {
         frame.finish()
     }
 
-    /// Fails what waits and closes every connection.
+    /// Fails pending requests and closes every connection.
     pub fn close(&self) {
         self.channels.close();
     }

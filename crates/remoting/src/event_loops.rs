@@ -10,7 +10,7 @@ use std::thread::JoinHandle;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::watch;
 
-/// A fixed set of event loops. Dropping it stops them; tasks that are still on them are dropped where they wait.
+/// A fixed set of event loops. Dropping it stops them; tasks that are still on them are dropped at their await points.
 #[derive(Debug)]
 pub struct EventLoops {
     handles: Vec<Handle>,
@@ -38,7 +38,7 @@ impl EventLoops {
         Ok(Arc::new(loops))
     }
 
-    /// How many event loops suit this machine: one a core, at most eight.
+    /// How many event loops suit this machine: one per core, at most eight.
     pub fn default_count() -> usize {
         std::thread::available_parallelism().map_or(1, usize::from).min(8)
     }
@@ -49,7 +49,7 @@ impl EventLoops {
         &self.handles[index]
     }
 
-    /// The first loop, for duties that are not tied to a connection.
+    /// The first loop, for background tasks that are not tied to a connection.
     pub fn first(&self) -> &Handle {
         &self.handles[0]
     }

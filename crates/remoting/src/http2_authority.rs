@@ -8,7 +8,7 @@ const PREFACE_BYTES: usize = 24;
 const FRAME_HEAD_BYTES: usize = 9;
 const HEADERS: u8 = 0x1;
 const CONTINUATION: u8 = 0x9;
-/// The name behind its length.
+/// The header name with its length prefix.
 const NAME: &[u8] = b"\x0a:authority";
 
 /// Follows the bytes that a client sends, however they are split into reads.
@@ -23,11 +23,11 @@ pub(crate) struct AuthorityMask {
 
 #[derive(Clone, Copy)]
 enum Field {
-    /// So many bytes of [`NAME`] have matched.
+    /// This many bytes of [`NAME`] have matched.
     Name(usize),
     /// The value is too long for a length of one byte.
     LongLength { length: usize, shift: u32 },
-    /// So many bytes are left to overwrite.
+    /// This many bytes are left to overwrite.
     Value(usize),
 }
 

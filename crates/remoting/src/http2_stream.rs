@@ -92,7 +92,8 @@ impl Http2Stream {
     }
 }
 
-/// Tells TLS from plain HTTP/2 by the first byte. `None` if the peer has gone; the error says why it is refused.
+/// Distinguishes TLS from plain HTTP/2 by the first byte. `None` if the peer has gone; the error says why it is
+/// refused.
 async fn negotiate(
     socket: TcpStream,
     admission: &Admission,

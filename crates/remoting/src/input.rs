@@ -7,11 +7,11 @@ use tokio::net::TcpStream;
 
 use crate::close::{CloseKind, CloseReason};
 
-/// Bytes asked of the socket in one read.
+/// Bytes requested per socket read.
 const READ_BYTES: usize = 128 * 1024;
-/// A buffer that grew beyond this for one large frame is given back once it is empty.
+/// A buffer that grew beyond this for one large frame is freed once it is empty.
 pub(crate) const KEEP_BYTES: usize = 1024 * 1024;
-/// Why a connection ended that the peer closed.
+/// The close reason when the peer closed the connection.
 pub(crate) const PEER_CLOSED: &str = "the peer closed the connection";
 
 /// The read side's buffer: bytes read, of which a prefix is consumed.
@@ -19,9 +19,9 @@ pub(crate) const PEER_CLOSED: &str = "the peer closed the connection";
 pub(crate) struct Input {
     bytes: Vec<u8>,
     consumed: usize,
-    /// Kept between reads for its memory; with TLS only.
+    /// Ciphertext buffer, reused between reads; TLS only.
     cipher: Vec<u8>,
-    /// The peer has said, in TLS, that it sends nothing more.
+    /// The peer has sent TLS `close_notify`.
     pub(crate) ended: bool,
 }
 
@@ -36,7 +36,7 @@ impl Input {
         self.bytes.len().max((self.bytes.capacity() / 2).saturating_sub(READ_BYTES))
     }
 
-    /// The first `count` unread bytes were dealt with.
+    /// Marks the first `count` unread bytes as consumed.
     pub(crate) fn consume(&mut self, count: usize) {
         self.consumed += count;
         if self.consumed == self.bytes.len() {
@@ -48,14 +48,15 @@ impl Input {
         }
     }
 
-    /// One read. `Ok(false)`: nothing there after all. The buffer grows with what has arrived, not with what a frame
+    /// One read. `Ok(false)`: no data was available. The buffer grows with what has arrived, not with what a frame
     /// announces, so that an announced length alone costs no memory.
     pub(crate) fn read(&mut self, stream: &TcpStream, max_frame_bytes: usize) -> Result<bool, CloseReason> {
         self.make_room(max_frame_bytes)?;
         read_some(stream, &mut self.bytes)
     }
 
-    /// The same through TLS: `decrypt` appends what there is in the bytes read, and says whether the peer sends nothing more.
+    /// The same through TLS: `decrypt` appends the plaintext of the bytes read, and returns whether the peer closed the
+    /// session.
     pub(crate) fn read_encrypted(
         &mut self,
         stream: &TcpStream,
@@ -87,7 +88,7 @@ impl Input {
     }
 }
 
-/// One read to the end of `into`, which has room. `Ok(false)`: nothing there after all.
+/// One read into the spare capacity of `into`. `Ok(false)`: no data was available.
 fn read_some(stream: &TcpStream, into: &mut Vec<u8>) -> Result<bool, CloseReason> {
     match stream.try_read_buf(into) {
         Ok(0) => Err(CloseKind::Normal.because(PEER_CLOSED)),

@@ -1,8 +1,8 @@
 //! Sockets under the remoting protocol: event loops, connections, the server's accept loop, the client's channels, TLS for both, and responses.
 //!
-//! Both ends drive a [`Connection`] with a [`Service`]: the service sees all whole frames that one read brought
-//! (a [`Burst`]) and its replies go out in one write. Nothing here waits on a clock to make a write fuller; the work in
-//! progress is the batching window.
+//! Both ends drive a [`Connection`] with a [`Service`]: the service sees all complete frames from one read (a
+//! [`Burst`]) and its replies go out in one write. No timer delays a write to batch more; the work in progress is the
+//! batching window.
 //!
 //! Back-pressure: a connection whose peer does not read is not read from either ([`Limits::max_outbound_bytes`]), and a
 //! frame's length is checked before memory is allocated for it.

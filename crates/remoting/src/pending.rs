@@ -1,19 +1,19 @@
-//! Requests of one channel that wait for their answers.
+//! The in-flight requests of one channel.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
-/// One request that waits.
+/// One request in flight.
 #[derive(Debug)]
 pub(crate) struct Entry<P> {
     pub(crate) pending: P,
     pub(crate) started_ms: u64,
     pub(crate) deadline_ms: u64,
-    /// Which of the connections that its channel has had it goes to.
+    /// The generation of the connection that it was sent on.
     pub(crate) generation: u32,
 }
 
-/// Opaque to waiting request. An answer finds its request once; a late one finds nothing.
+/// Pending requests by opaque. A response completes its request once; a late one is ignored.
 #[derive(Debug)]
 pub(crate) struct PendingTable<P> {
     entries: HashMap<i32, Entry<P>, BuildHasherDefault<OpaqueHasher>>,
@@ -27,7 +27,7 @@ impl<P> Default for PendingTable<P> {
 }
 
 impl<P> PendingTable<P> {
-    /// Appends opaques that no request uses, the first of them last.
+    /// Appends unused opaques in reverse order.
     pub(crate) fn reserve(&mut self, count: usize, opaques: &mut Vec<i32>) {
         let start = opaques.len();
         while opaques.len() < start + count {
@@ -42,7 +42,7 @@ impl<P> PendingTable<P> {
         opaques[start..].reverse();
     }
 
-    /// Lets a request wait for its answer, with an opaque that was reserved for it.
+    /// Registers a request under its reserved opaque.
     pub(crate) fn insert(&mut self, opaque: i32, entry: Entry<P>) {
         self.entries.insert(opaque, entry);
     }
@@ -59,17 +59,17 @@ impl<P> PendingTable<P> {
         self.entries.drain().map(|(_, entry)| entry).collect()
     }
 
-    /// Takes out what went to one connection.
+    /// Removes the requests sent on one connection.
     pub(crate) fn take_generation(&mut self, generation: u32) -> Vec<Entry<P>> {
         self.entries.extract_if(|_, entry| entry.generation == generation).map(|(_, entry)| entry).collect()
     }
 
-    /// Whether something waits that went to that connection.
+    /// Whether that connection has requests in flight.
     pub(crate) fn has_generation(&self, generation: u32) -> bool {
         self.entries.values().any(|entry| entry.generation == generation)
     }
 
-    /// Takes out what is due, and says when the next of the rest will be.
+    /// Removes the expired requests, and returns them with the next deadline.
     pub(crate) fn expire(&mut self, now_ms: u64) -> (Vec<Entry<P>>, Option<u64>) {
         let mut next = None;
         let mut due = Vec::new();
@@ -84,7 +84,7 @@ impl<P> PendingTable<P> {
     }
 }
 
-/// Opaques are consecutive numbers of our own making, so a multiplication spreads them well enough.
+/// Opaques are consecutive numbers that we generate, so a multiplication spreads them well enough.
 #[derive(Default)]
 struct OpaqueHasher(u64);
 

@@ -1,4 +1,4 @@
-//! Answers to requests, in the encoding of the request, and what a server reads in these.
+//! Writes responses in the encoding of their request, and parses request headers and bodies.
 
 use std::sync::Arc;
 
@@ -10,13 +10,13 @@ use serde::de::DeserializeOwned;
 
 use crate::connection::Connection;
 
-/// How a request was dealt with: answered in the output buffer or by others later, or to be refused.
+/// A handler's result: the response is in the output buffer or will be sent later, or the request is rejected.
 pub type Handled = Result<(), Refusal>;
 
-/// Hears that what was asked for is on disk, or why not.
+/// Callback for when the requested change is on disk, or has failed.
 pub type Written = Box<dyn FnOnce(Result<(), String>) + Send>;
 
-/// Appends to `out` what `process` answers there, or its refusal; of one-way requests nothing.
+/// Appends the response of `process`, or its refusal, to `out`; nothing for oneway requests.
 pub fn respond(request: &Command<'_>, out: &mut Vec<u8>, process: impl FnOnce(&mut Vec<u8>) -> Handled) -> Handled {
     let before = out.len();
     let handled = process(out);
@@ -29,7 +29,7 @@ pub fn respond(request: &Command<'_>, out: &mut Vec<u8>, process: impl FnOnce(&m
     handled
 }
 
-/// Answers with whatever `fill` adds.
+/// Responds with whatever `fill` adds.
 pub fn answer(
     request: &Command<'_>,
     out: &mut Vec<u8>,
@@ -41,32 +41,32 @@ pub fn answer(
     frame.finish().map_err(Refusal::system_error)
 }
 
-/// Answers SUCCESS with whatever `fill` adds.
+/// Responds SUCCESS with whatever `fill` adds.
 pub fn succeed(request: &Command<'_>, out: &mut Vec<u8>, fill: impl FnOnce(&mut FrameWriter<'_>)) -> Handled {
     answer(request, out, Head::response(response_code::SUCCESS, request.opaque), fill)
 }
 
-/// Answers SUCCESS with nothing.
+/// Responds with an empty SUCCESS.
 pub fn succeed_empty(request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
     succeed(request, out, |_| {})
 }
 
-/// Answers SUCCESS with header fields.
+/// Responds SUCCESS with header fields.
 pub fn succeed_with_header(request: &Command<'_>, out: &mut Vec<u8>, header: &impl EncodeHeader) -> Handled {
     succeed(request, out, |frame| frame.header(header))
 }
 
-/// Answers SUCCESS with a body.
+/// Responds SUCCESS with a body.
 pub fn succeed_with_body(request: &Command<'_>, out: &mut Vec<u8>, body: &[u8]) -> Handled {
     succeed(request, out, |frame| frame.begin_body().extend_from_slice(body))
 }
 
-/// Answers SUCCESS with a JSON body.
+/// Responds SUCCESS with a JSON body.
 pub fn succeed_with_json(request: &Command<'_>, out: &mut Vec<u8>, body: &impl Serialize) -> Handled {
     succeed_with_body(request, out, &json::to_vec(body))
 }
 
-/// Answers SUCCESS with nothing, or SYSTEM_ERROR, as soon as `when` runs what it is given.
+/// Responds with an empty SUCCESS, or SYSTEM_ERROR, when the callback passed to `when` runs.
 pub fn succeed_when(when: impl FnOnce(Written), connection: &Arc<Connection>, request: &Command<'_>) -> Handled {
     succeed_when_filled(when, connection, request, |_| {})
 }
@@ -87,7 +87,7 @@ pub fn succeed_when_filled(
     Ok(())
 }
 
-/// The client that asked, for an answer that comes later.
+/// The requesting client, for a deferred response.
 #[derive(Debug)]
 pub struct Asker {
     connection: Arc<Connection>,
@@ -97,7 +97,7 @@ pub struct Asker {
 }
 
 impl Asker {
-    /// Whoever sent the request.
+    /// The sender of the request.
     pub fn of(connection: &Arc<Connection>, request: &Command<'_>) -> Self {
         Self {
             connection: Arc::clone(connection),
@@ -107,7 +107,7 @@ impl Asker {
         }
     }
 
-    /// An answer with whatever `fill` adds.
+    /// A response with whatever `fill` adds.
     pub fn frame(&self, code: i32, remark: Option<&str>, fill: impl FnOnce(&mut FrameWriter<'_>)) -> Vec<u8> {
         let mut out = Vec::new();
         let head = Head { remark, ..Head::response(code, self.opaque) };
@@ -119,12 +119,12 @@ impl Asker {
         out
     }
 
-    /// Whether no answer is wanted.
+    /// Whether the request expects no response.
     pub fn is_oneway(&self) -> bool {
         self.is_oneway
     }
 
-    /// Sends an answer, unless none is wanted.
+    /// Sends a response, unless the request is oneway.
     pub fn send(&self, frame: &[u8]) {
         if !self.is_oneway {
             self.connection.send(frame);
@@ -142,12 +142,12 @@ pub fn header<'c, H: Header<'c>>(request: &'c Command<'_>) -> Result<H, Refusal>
     request.header().map_err(Refusal::system_error)
 }
 
-/// A header field that must be there, of a header too small for a type.
+/// A required field of a header that is too small to have its own type.
 pub fn field<'c>(request: &'c Command<'_>, name: &str) -> Result<&'c str, Refusal> {
     needed(request.ext.get(name), name)
 }
 
-/// A header field that must be there in this case.
+/// An optional header field that is required in this case.
 pub fn needed<T>(value: Option<T>, name: &str) -> Result<T, Refusal> {
     value.ok_or_else(|| Refusal::system_error(format_args!("the custom field <{name}> is null")))
 }

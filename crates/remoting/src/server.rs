@@ -1,4 +1,4 @@
-//! Accepting connections and ending them in good order.
+//! Accepts connections and shuts them down gracefully.
 
 use std::collections::HashMap;
 use std::io::{self, ErrorKind};
@@ -20,20 +20,19 @@ use crate::close::CloseKind;
 use crate::connection::{Connection, Limits, Service, uptime_ms};
 use crate::event_loops::EventLoops;
 
-/// [`Limits::busy_poll`] of servers. It is just long enough for the next request of a sender that waits for each answer,
-/// which then needs no wake-up.
+/// [`Limits::busy_poll`] of servers. It is just long enough for the next request of a sender that waits for each
+/// response, which then needs no wake-up.
 const BUSY_POLL: Duration = Duration::from_micros(30);
 
 /// How a server treats its connections.
 #[derive(Debug, Clone, Copy)]
 pub struct ServerOptions {
-    /// What one connection may cost. By default with a `busy_poll` of 30 us, on more than one processor.
+    /// Per-connection limits. `busy_poll` defaults to 30 us if there is more than one CPU.
     pub limits: Limits,
-    /// Further connections are closed as soon as they are accepted, as are those for which the process has no file left but the last
-    /// quarter of its limit, 1,024 at most: the store needs those. Default 65,536.
+    /// Further connections are closed as soon as they are accepted. So are those that would use the last quarter of the
+    /// open file limit (at most 1,024 files), which is reserved for the store. Default 65,536.
     pub max_connections: usize,
-    /// A connection on which nothing moved for so long is closed. Default 120 s, as Apache's
-    /// `serverChannelMaxIdleTimeSeconds`.
+    /// A connection that is idle for this long is closed. Default 120 s, as Apache's `serverChannelMaxIdleTimeSeconds`.
     pub max_idle: Duration,
     /// Length of the kernel's queue of connections not accepted yet. Default 1,024, as `serverSocketBacklog`.
     pub backlog: i32,
@@ -41,7 +40,7 @@ pub struct ServerOptions {
 
 impl Default for ServerOptions {
     fn default() -> Self {
-        // With one processor the peer on this machine could not go on.
+        // With a single CPU, polling would starve a local peer.
         let busy_poll = if EventLoops::default_count() > 1 { BUSY_POLL } else { Duration::ZERO };
         let limits = Limits { busy_poll, ..Limits::default() };
         Self { limits, max_connections: 65_536, max_idle: Duration::from_secs(120), backlog: 1024 }
@@ -51,7 +50,7 @@ impl Default for ServerOptions {
 /// How often idle connections are looked for.
 const IDLE_SCAN: Duration = Duration::from_secs(10);
 
-/// How long nothing is accepted after that failed: it fails at once, again and again, until something is given back.
+/// Pause after a failed accept, which would otherwise keep failing immediately until resources are freed.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A listening server. [`Server::shutdown`] ends it; dropping it only stops accepting.
@@ -63,7 +62,7 @@ pub struct Server {
 struct Shared {
     connections: Mutex<HashMap<u64, Arc<Connection>>>,
     emptied: Notify,
-    /// Becomes true once; the accept loop and the idle scan end by it.
+    /// Becomes true once; the accept loop and the idle scan stop on it.
     stopping: watch::Sender<bool>,
     accept_ended: AtomicBool,
     refusals: Refusals,
@@ -77,7 +76,7 @@ struct Tracked<S> {
 }
 
 impl<S: Service> Tracked<S> {
-    /// A connection cannot be taken.
+    /// Records a refused connection.
     fn refused(&self, cause: String) {
         if self.shared.refusals.add() {
             self.service.acceptance(Acceptance::Refused { cause });
@@ -241,7 +240,7 @@ async fn accept<S: Service>(
         };
         let (stream, peer) = match accepted {
             Ok(accepted) => accepted,
-            // It was reset before it was accepted: that says nothing of others.
+            // It was reset before it was accepted: other connections are unaffected.
             Err(error) if matches!(error.kind(), ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset) => continue,
             Err(error) => {
                 tracked.refused(explain_open(error).to_string());
@@ -260,7 +259,7 @@ async fn accept<S: Service>(
             admission.reserve(peer.ip()).map_err(|cause| admission.log_refusal(peer, &cause))
         };
         let Ok(reservation) = admission.as_ref().map_or(Ok(None), reserve) else { continue };
-        // The connection lives on a loop of its own choice: registered here, it would be woken through this one.
+        // Deregister the socket from this loop, or the connection would be woken through it instead of its own.
         let Ok(stream) = stream.into_std() else { continue };
         let (tracked, clock, limits) = (Arc::clone(&tracked), Arc::clone(&clock), options.limits);
         loops.next().spawn(async move {

@@ -14,7 +14,7 @@ use crate::close::{CloseKind, CloseReason};
 use crate::input::{Input, KEEP_BYTES, PEER_CLOSED};
 use crate::tls::TlsSession;
 
-/// Little, for [`Limits::busy_poll`]: some requests of a peer that waits for their answers. One that sends without waiting
+/// A small read, for [`Limits::busy_poll`]: a few requests from a peer that waits for its responses. A pipelining peer
 /// sends more at a time.
 const LITTLE_BYTES: usize = 1024;
 
@@ -148,8 +148,8 @@ impl Connection {
         })
     }
 
-    /// Waits until there is something to read, at most so long, and keeps the event loop from sleeping. (Of a virtual clock
-    /// nothing would be saved.)
+    /// Busy-polls for input for at most `time`, keeping the event loop awake. (This would save nothing under a virtual
+    /// clock.)
     async fn poll_busily(&self, time: Duration) {
         let end = Instant::now() + time;
         std::future::poll_fn(|context| {

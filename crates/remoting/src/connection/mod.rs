@@ -24,7 +24,7 @@ use crate::tls::TlsSession;
 pub use accepted::Trust;
 pub use coalesce::coalescing;
 
-/// What one connection may cost.
+/// Per-connection limits.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
     /// A larger frame ends the connection before memory is allocated for it. Default 16 MiB, as Apache's
@@ -32,8 +32,8 @@ pub struct Limits {
     pub max_frame_bytes: usize,
     /// While more bytes than this wait for the peer to read them, nothing is read from it. Default 4 MiB.
     pub max_outbound_bytes: usize,
-    /// How long the event loop goes on looking for what comes next when little came: waking a thread that sleeps takes about
-    /// as long. Other connections are served meanwhile. Default 0.
+    /// How long the event loop busy-polls after a small read; waking a sleeping thread takes about as long. Other
+    /// connections are served meanwhile. Default 0.
     pub busy_poll: Duration,
 }
 
@@ -43,53 +43,54 @@ impl Default for Limits {
     }
 }
 
-/// What is done with the frames of a connection.
+/// Handles the frames of a connection.
 pub trait Service: Send + Sync + 'static {
-    /// State of one connection that only its event loop touches, say a buffer to reuse.
+    /// State of one connection that only its event loop touches, such as a buffer to reuse.
     type Session: Default + Send + 'static;
 
-    /// Handles all whole frames that one read brought: `while let Some(command) = burst.next_command()`. Frames
-    /// appended to `burst.reply` are written once, afterwards; replies that come later go through [`Connection::send`].
+    /// Handles all complete frames from one read: `while let Some(command) = burst.next_command()`. Frames appended to
+    /// `burst.reply` are written once, afterwards; replies that come later go through [`Connection::send`].
     fn serve(&self, connection: &Arc<Connection>, session: &mut Self::Session, burst: &mut Burst<'_>);
 
-    /// Called after the replies of a burst went to the socket, for work that nobody waits for.
+    /// Called after the replies of a burst went to the socket, for work off the response path.
     fn after_burst(&self, connection: &Arc<Connection>, session: &mut Self::Session) {
         let _ = (connection, session);
     }
 
-    /// There is a new connection. Called once, before anything else is of it.
+    /// Called once for a new connection, before any other callback for it.
     fn connected(&self, connection: &Arc<Connection>) {
         let _ = connection;
     }
 
-    /// The connection is gone. Called once; `reason` says why in a few words.
+    /// The connection is gone. Called once; `reason` is a short description.
     fn disconnected(&self, connection: &Arc<Connection>, reason: &str) {
         let _ = (connection, reason);
     }
 
-    /// The server begins to refuse new connections, or to take them again. Called once for each.
+    /// Called once each time the server starts refusing new connections or resumes accepting them.
     fn acceptance(&self, change: Acceptance) {
         let _ = change;
     }
 }
 
-/// How the reason begins when the socket takes nothing more.
+/// Prefix of the close reason after a failed write.
 const WRITE_FAILED: &str = "write failed";
-/// The same when it had not sent a single byte.
+/// The close reason when the peer closed before sending any bytes.
 pub(crate) const PEER_CLOSED_UNHEARD: &str = "the peer closed the connection before it sent anything";
 
-/// Bytes that the socket did not take yet, and what encrypts them.
+/// Unwritten bytes and the TLS session that encrypts them.
 #[derive(Debug, Default)]
 struct Outbound {
-    /// Behind those that the event loop took.
+    /// Queued after those that the event loop took.
     bytes: Vec<u8>,
-    /// The event loop is writing bytes that it took out of here: without the lock, so that nobody waits for the system call.
+    /// The event loop is writing bytes that it took from here, without the lock, so that senders do not wait for the
+    /// system call.
     taken: bool,
-    /// Both directions of the TLS, if there is any: its keys belong together.
+    /// The TLS session, if any, for both directions: their keys belong together.
     tls: Option<Box<TlsSession>>,
 }
 
-/// What the event loop took of the outbound bytes, and how much of that the socket has.
+/// The outbound bytes that the event loop took, and how many of them are written.
 #[derive(Debug, Default)]
 struct Writing {
     bytes: Vec<u8>,
@@ -119,7 +120,7 @@ pub struct Connection {
     /// There are outbound bytes for the loop to write, or the connection is to be closed.
     changed: Notify,
     closed: AtomicBool,
-    /// To be closed once the peer has taken what waits.
+    /// Close once the queued bytes are written.
     finishing: AtomicBool,
     close_reason: Mutex<Option<CloseReason>>,
     clock: Arc<dyn Clock>,
@@ -130,7 +131,7 @@ pub struct Connection {
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
 impl Connection {
-    /// A connection over `stream`, on which `tls` has shaken hands.
+    /// A connection over `stream`, whose `tls` handshake is complete.
     pub(crate) fn new(stream: TcpStream, tls: Option<TlsSession>, clock: Arc<dyn Clock>) -> io::Result<Arc<Self>> {
         stream.set_nodelay(true)?;
         let now = uptime_ms(&clock);
@@ -153,7 +154,7 @@ impl Connection {
         }))
     }
 
-    /// A number that no other connection of this process has or had.
+    /// An id that is unique within this process and never reused.
     pub fn id(&self) -> u64 {
         self.id
     }
@@ -197,8 +198,8 @@ impl Connection {
         self.last_read_ms().max(self.last_write_ms.load(Ordering::Relaxed))
     }
 
-    /// Sends whole frames: to the socket at once when it takes them, else behind what already waits. On a closed
-    /// connection the frames are dropped; who waits for an answer learns it from the connection's end.
+    /// Sends complete frames: directly if the socket accepts them, otherwise queued in order. On a closed connection
+    /// the frames are dropped, and pending requests fail through the disconnect.
     pub fn send(&self, frames: &[u8]) {
         if frames.is_empty() || !self.is_open() {
             return;
@@ -225,8 +226,8 @@ impl Connection {
         }
     }
 
-    /// As [`send`](Connection::send), but the connection's event loop writes them. Leaves memory in `frames`, which may hold
-    /// anything.
+    /// As [`send`](Connection::send), but the connection's event loop writes them. Leaves a reusable buffer with
+    /// arbitrary contents in `frames`.
     pub(crate) fn hand_over(&self, frames: &mut Vec<u8>) {
         if frames.is_empty() || self.is_encrypted() || !self.is_open() {
             return self.send(frames);
@@ -247,7 +248,7 @@ impl Connection {
         self.after_write(self.encrypt_and_write(|tls, out| tls.encrypt(frames, out)));
     }
 
-    /// Leaves to the event loop what a write did not finish.
+    /// Hands the rest of a partial write to the event loop.
     fn after_write(&self, is_complete: io::Result<bool>) {
         match is_complete {
             Ok(true) => {}
@@ -260,7 +261,7 @@ impl Connection {
         self.close_as(CloseKind::IoError, &format!("{WRITE_FAILED}: {error}"));
     }
 
-    /// Puts what `encrypt` appends behind what waits, and writes as far as the socket takes it. Whether nothing is left.
+    /// Queues what `encrypt` appends, and writes as much as the socket accepts. Returns whether everything was written.
     fn encrypt_and_write(
         &self,
         encrypt: impl FnOnce(&mut TlsSession, &mut Vec<u8>) -> io::Result<()>,
@@ -273,7 +274,8 @@ impl Connection {
         self.write_outbound(&mut outbound)
     }
 
-    /// Writes what waits as far as the socket takes it, unless the event loop is writing. Whether nothing is left.
+    /// Writes as many queued bytes as the socket accepts, unless the event loop is writing. Returns whether everything
+    /// was written.
     fn write_outbound(&self, Outbound { bytes, taken, .. }: &mut Outbound) -> io::Result<bool> {
         if !*taken {
             let written = self.write_some(bytes)?;
@@ -283,8 +285,8 @@ impl Connection {
         Ok(bytes.is_empty() && !*taken)
     }
 
-    /// Closes the connection; of what waits in its outbound buffer the peer gets what the socket takes at once. The first
-    /// reason given is the one reported.
+    /// Closes the connection after a non-blocking write of the outbound buffer. The first reason given is the one
+    /// reported.
     pub fn close(&self, reason: &str) {
         self.close_as(CloseKind::Normal, reason);
     }
@@ -320,7 +322,7 @@ impl Connection {
         Ok(written)
     }
 
-    /// Writes what waits, as far as the socket takes it, and once what was added meanwhile.
+    /// Writes as many queued bytes as the socket accepts, then once more for any added meanwhile.
     fn flush(&self, writing: &mut Writing) -> io::Result<()> {
         for _ in 0..2 {
             if writing.rest().is_empty() && !self.take_outbound(writing) {
@@ -338,7 +340,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Takes what waits in place of what was written; whether there is anything.
+    /// Swaps the written buffer for the queued bytes. Returns whether there are any.
     fn take_outbound(&self, writing: &mut Writing) -> bool {
         writing.sent = 0;
         writing.bytes.clear();

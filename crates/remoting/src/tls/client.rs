@@ -1,4 +1,4 @@
-//! What all TLS connections of a client have in common.
+//! TLS configuration shared by a client's connections.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,40 +14,40 @@ use super::configure::client_config;
 use super::reload::Reloading;
 use super::verifier::Verifier;
 
-/// What a client wants to know of a server's certificate.
+/// How a client verifies a server's certificate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Verification {
-    /// That an authority it trusts has signed it, and that it is for the name connected to.
+    /// It must be signed by a trusted CA and match the server name.
     #[default]
     Full,
-    /// Only that an authority it trusts has signed it, which is what Apache's clients ask with `tls.client.authServer`.
+    /// It must only be signed by a trusted CA, as Apache's clients require with `tls.client.authServer`.
     NameIgnored,
-    /// Nothing: whoever answers is believed.
+    /// No verification: any server is trusted.
     None,
 }
 
-/// How a client speaks TLS.
+/// A client's TLS options.
 #[derive(Clone, Copy, Default)]
 pub struct TlsClientOptions<'a> {
     /// Certificates of the authorities that are trusted, PEM.
     pub authorities: &'a [u8],
-    /// Pass over authorities that cannot be used, as a system's list may have some.
+    /// Skip unusable CA certificates, which a system's list may contain.
     pub lenient: bool,
-    /// The client's own certificate and those that lead to its authority, PEM.
+    /// The client's certificate chain, PEM.
     pub certificate: Option<&'a [u8]>,
     /// The key of `certificate`, PKCS #8 in DER.
     pub private_key: Option<&'a [u8]>,
-    /// The name that servers must prove. Default: the host connected to.
+    /// The name that server certificates must match. Default: the host connected to.
     pub server_name: Option<&'a str>,
-    /// How much must be right.
+    /// How strictly the server is verified.
     pub verification: Verification,
 }
 
-/// Options that no TLS client can be made of.
+/// Invalid TLS client options.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TlsError {
-    /// A list of certificates is no PEM.
+    /// A list of certificates is not valid PEM.
     #[error("the {what} cannot be read: {cause}")]
     Pem {
         /// Which list.
@@ -66,18 +66,18 @@ pub enum TlsError {
     /// There is no authority, so no server could be trusted.
     #[error("there is no certificate among the authorities")]
     NoAuthority,
-    /// Certificate and key are not both there.
+    /// Only one of certificate and key is set.
     #[error("a certificate of the client needs its key, and the key its certificate")]
     Half,
     /// Neither a name nor an IP address.
     #[error("{0:?} is no name a server could have")]
     ServerName(String),
-    /// Certificate and key do not go together, or are of a kind that is not supported.
+    /// Certificate and key do not match, or are of a kind that is not supported.
     #[error("the certificate of the client cannot be used: {0}")]
     Certificate(rustls::Error),
 }
 
-/// Makes the TLS sessions of a client.
+/// Creates the TLS sessions of a client.
 #[derive(Clone)]
 pub struct TlsClient {
     config: ConfigSource,
@@ -143,7 +143,7 @@ impl TlsClient {
         }
     }
 
-    /// The name that the server at `address` (`host:port`) must prove.
+    /// The name that the server at `address` (`host:port`) must have in its certificate.
     pub(super) fn server_name(&self, address: &str) -> Result<ServerName<'static>, TlsError> {
         match &self.server_name {
             Some(name) => Ok(name.clone()),

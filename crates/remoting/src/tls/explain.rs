@@ -1,8 +1,8 @@
-//! What went wrong in TLS, for people: what it means here and what to do.
+//! Human-readable explanations of TLS errors, with advice.
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
-/// A clause that goes on after "cannot connect to host:port: ".
+/// A clause that follows "cannot connect to host:port: ".
 pub(crate) fn explain(error: &Error) -> String {
     match error {
         Error::InvalidCertificate(error) => format!("its certificate is not accepted: {}", explain_certificate(error)),
@@ -15,7 +15,7 @@ pub(crate) fn explain(error: &Error) -> String {
     }
 }
 
-/// A clause that goes on after "refused the connection from host:port: ".
+/// A clause that follows "refused the connection from host:port: ".
 pub(crate) fn explain_to_server(error: &Error) -> String {
     match error {
         Error::NoCertificatesPresented => "it has no client certificate, which is required".to_owned(),

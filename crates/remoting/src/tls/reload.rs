@@ -1,4 +1,4 @@
-//! A TLS configuration that follows its files.
+//! A TLS configuration that reloads when its files change.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The TLS of one connection: plain bytes to encrypted ones and back; the socket is another's.
+//! One connection's TLS encryption and decryption. The caller owns the socket.
 
 use std::io::{self, Read, Write};
 use std::sync::Arc;
@@ -16,14 +16,14 @@ pub(crate) struct TlsSession {
 }
 
 impl TlsSession {
-    /// Shakes hands with the server at `address`, `stream` being connected to it. The error goes on after "cannot connect to
-    /// address: ". Bytes that the server sends behind its part of the handshake are kept until the next bytes come: a server of
-    /// this protocol speaks only when spoken to.
+    /// Performs the handshake with the server at `address` over `stream`. The error text follows "cannot connect to
+    /// address: ". Bytes that the server sends after its part of the handshake stay buffered until the next read; in
+    /// this protocol the server never sends first.
     pub(crate) async fn connect(client: &TlsClient, address: &str, stream: &TcpStream) -> Result<Self, String> {
         let name = client.server_name(address).map_err(|error| error.to_string())?;
         let connection = ClientConnection::new(client.config().await, name);
         let mut connection = Connection::from(connection.map_err(|error| explain(&error))?);
-        // What is encrypted is taken at once, so a limit would only make large frames fail.
+        // Ciphertext is drained immediately, so a limit would only make large frames fail.
         connection.set_buffer_limit(None);
         loop {
             while connection.wants_write() {
@@ -46,7 +46,7 @@ impl TlsSession {
                 }
                 Ok(_) => {
                     if let Err(error) = connection.process_new_packets() {
-                        // The alert that tells the peer; if it does not arrive, the end of the connection does.
+                        // Send the alert. If it is lost, the peer still sees the connection close.
                         let _ = connection.write_tls(&mut Socket(stream));
                         return Err(explain(&error));
                     }
@@ -92,8 +92,8 @@ impl TlsSession {
         Ok(())
     }
 
-    /// Appends to `plain` what there is in `cipher`, the next bytes that came. Half records are kept for the next call. True: the peer
-    /// has said that it sends nothing more.
+    /// Decrypts the next received bytes, `cipher`, and appends them to `plain`. Partial records are kept for the next
+    /// call. Returns true if the peer sent `close_notify`.
     pub(crate) fn decrypt(&mut self, mut cipher: &[u8], plain: &mut Vec<u8>) -> Result<bool, Error> {
         let mut ended = false;
         while !cipher.is_empty() && !ended {
@@ -109,12 +109,12 @@ impl TlsSession {
         Ok(ended)
     }
 
-    /// Why the peer closed the connection, in case it said so before writing to it failed.
+    /// The peer's reason for closing, if it sent an alert before our write failed.
     pub(crate) fn last_words(&mut self, stream: &TcpStream) -> Option<String> {
         last_words(&mut self.connection, stream)
     }
 
-    /// Appends to `out` that nothing more is sent.
+    /// Appends `close_notify` to `out`.
     pub(crate) fn end(&mut self, out: &mut Vec<u8>) -> io::Result<()> {
         self.connection.send_close_notify();
         self.take_output(out)
@@ -137,7 +137,7 @@ fn last_words(connection: &mut Connection, stream: &TcpStream) -> Option<String>
     None
 }
 
-/// A socket as rustls wants it.
+/// Adapts a socket to the I/O traits that rustls needs.
 struct Socket<'a>(&'a TcpStream);
 
 impl Read for Socket<'_> {

@@ -1,4 +1,4 @@
-//! What a server's certificate must be.
+//! Verification of server certificates.
 
 use std::sync::Arc;
 
@@ -10,8 +10,8 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-/// The rules of the web, with two concessions: a certificate that is itself among the authorities is good, though it may sign others
-/// (OpenSSL, and so Node and Java, take it; self-signed ones are of this kind), and the name may be ignored.
+/// Web PKI rules with two exceptions. A certificate that is itself a trusted CA is accepted even if it can sign others,
+/// as self-signed ones often can (OpenSSL, and so Node, and Java accept it too). And the name may be ignored.
 #[derive(Debug)]
 pub(super) struct Verifier {
     rules: Option<Rules>,
@@ -38,7 +38,7 @@ impl Verifier {
         Some(Self { rules: Some(Rules { web, authorities, check_name }), schemes })
     }
 
-    /// Takes every certificate.
+    /// Accepts every certificate.
     pub(super) fn believing(provider: &CryptoProvider) -> Self {
         Self { rules: None, schemes: provider.signature_verification_algorithms.supported_schemes() }
     }
@@ -57,7 +57,7 @@ impl ServerCertVerifier for Verifier {
         match rules.web.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now) {
             Err(Error::InvalidCertificate(error)) => {
                 let known = || rules.authorities.iter().any(|authority| authority == end_entity);
-                // Found after its time was found good, and before its name is looked at.
+                // This error comes after the validity period check and before the name check.
                 if is_authority(&error) && known() {
                     if rules.check_name {
                         verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
@@ -86,7 +86,7 @@ impl ServerCertVerifier for Verifier {
     ) -> Result<HandshakeSignatureValid, Error> {
         match &self.rules {
             Some(rules) => rules.web.verify_tls12_signature(message, cert, dss),
-            // A certificate that anyone may have made proves nothing by its key.
+            // The key of an unverified certificate proves nothing.
             None => Ok(HandshakeSignatureValid::assertion()),
         }
     }
