@@ -1,4 +1,4 @@
-//! Why a broker does not start or does not end well.
+//! Errors of a broker's startup and shutdown.
 
 use std::io;
 use std::net::SocketAddr;
@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use rocketmq_auth::SecurityError;
 use rocketmq_store::StoreError;
 
-/// Why a broker does not start or does not end well.
+/// Why a broker failed to start or to shut down cleanly.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BrokerError {
@@ -23,7 +23,7 @@ pub enum BrokerError {
         #[source]
         source: io::Error,
     },
-    /// A name in the configuration is not one.
+    /// A name in the configuration is invalid.
     #[error("{key}={value}: {remark}")]
     BadName {
         /// The key in the configuration.
@@ -42,7 +42,7 @@ pub enum BrokerError {
         #[source]
         source: io::Error,
     },
-    /// At the end files under `config/` could not be written. All else ended in good order.
+    /// Files under `config/` could not be written at shutdown. Everything else stopped cleanly.
     #[error("not everything is on disk: {0}. What is missing there is lost with this process")]
     NotPersisted(String),
     /// The settings of replication contradict each other, or the directory.

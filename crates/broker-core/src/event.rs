@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use rocketmq_auth::AuditKind;
 
-/// An event names no more files.
+/// Maximum number of files listed in an event.
 const SHOWN_FILES: usize = 10;
 
 /// Something that the operator should know and that no response reports.
@@ -21,50 +21,51 @@ pub enum BrokerEvent {
         /// Who, from where, and what.
         text: String,
     },
-    /// A name server took the registration that failed before, or the first one.
+    /// A name server accepted the first registration, or one after a failure.
     Registered {
         /// Which name server.
         namesrv_addr: String,
     },
-    /// A name server did not take the registration. Tried again every 30 s.
+    /// Registration with a name server failed. Retried every 30 s.
     RegistrationFailed {
         /// Which name server.
         namesrv_addr: String,
         /// Why.
         cause: String,
     },
-    /// A configuration file could not be used at the start, so its `.bak` was: what was changed last may be missing.
+    /// A configuration file was unusable at startup, so its `.bak` was loaded. The latest changes may be missing.
     PreviousVersionLoaded {
         /// Which file under `config/`.
         file: &'static str,
         /// What is wrong with it.
         cause: String,
     },
-    /// A configuration file could not be written; what it should hold is kept in memory and tried again until it is written.
+    /// A configuration file could not be written. Its contents stay in memory and the write is retried until it
+    /// succeeds.
     PersistFailed {
         /// Which file under `config/`.
         file: &'static str,
         /// Why.
         cause: String,
     },
-    /// A configuration file that could not be written has everything again.
+    /// A configuration file that could not be written is up to date again.
     Persisted {
         /// Which file under `config/`.
         file: &'static str,
     },
-    /// A topic that is there was asked for with fewer queues; it keeps them, as there may be messages in them.
+    /// An update requested fewer queues than a topic has. It keeps them, because they may hold messages.
     QueuesKept {
         /// Which topic.
         topic: String,
-        /// How many queues were asked for.
+        /// How many queues were requested.
         asked: i32,
     },
-    /// The store refused a write: the disk is full or broken. Sends are answered SERVICE_NOT_AVAILABLE.
+    /// The store refused a write: the disk is full or broken. Sends get SERVICE_NOT_AVAILABLE.
     StoreFailed {
         /// Why.
         cause: String,
     },
-    /// Apache's broker left messages waiting in the directory that this one does not deliver. Told at the start.
+    /// Apache's broker left messages waiting in the directory that this one does not deliver. Reported at startup.
     LeftOver {
         /// What they wait for.
         what: &'static str,
@@ -73,17 +74,17 @@ pub enum BrokerEvent {
         /// How many there are at most.
         count: i64,
     },
-    /// One-way requests were refused, which no response can tell their senders. The first is told of at once, those that follow
-    /// with the next count.
+    /// Oneway requests were rejected, which no response can report to their senders. The first is reported immediately,
+    /// later ones with the next count.
     OnewaysRefused {
-        /// The topic they were for; empty when they were for none.
+        /// Their topic; empty if they had none.
         topic: String,
         /// Why.
         cause: String,
         /// How many since the last event with this topic and cause.
         count: u64,
     },
-    /// The port two below the broker's cannot be listened on, to which clients up to 4.5.0 send by default.
+    /// The broker cannot listen on its port minus 2, which clients up to 4.5.0 send to by default.
     VipPortNotListenedOn {
         /// Where it would be.
         address: SocketAddr,
@@ -144,12 +145,12 @@ pub enum BrokerEvent {
         /// What happened, and what to do.
         text: String,
     },
-    /// Others left files among those of the store. They are left alone.
+    /// The store's directories contain foreign files, which are ignored.
     StrayFiles {
         /// Which.
         files: Vec<PathBuf>,
     },
-    /// A connection ended because of what it sent.
+    /// A connection was closed because of what it sent.
     ConnectionRefused {
         /// The other end.
         peer: String,

@@ -15,9 +15,9 @@ pub const AUTO_CREATE_TOPIC_KEY_TOPIC: &str = "TBW102";
 pub const RMQ_SYS_SCHEDULE_TOPIC: &str = "SCHEDULE_TOPIC_XXXX";
 /// Where messages of transactions wait that are not decided yet.
 pub const TRANS_HALF_TOPIC: &str = "RMQ_SYS_TRANS_HALF_TOPIC";
-/// Where it is said which half messages ended.
+/// Holds the op messages that mark half messages as ended.
 pub const TRANS_OP_TOPIC: &str = "RMQ_SYS_TRANS_OP_HALF_TOPIC";
-/// Where half messages end up of which no producer could tell how their transaction ended.
+/// Holds half messages whose outcome no producer could report.
 pub const TRANS_CHECK_MAX_TIME_TOPIC: &str = "TRANS_CHECK_MAX_TIME_TOPIC";
 /// The group whose offsets record how far half and op messages are checked (`TransactionalMessageUtil#buildConsumerGroup`).
 pub const TRANS_CHECK_GROUP: &str = "CID_RMQ_SYS_TRANS";
@@ -167,8 +167,8 @@ pub fn validate_group(group: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks the name of a broker or a cluster. Apache's broker takes any, such as a host's with its dots; this one none that
-/// would end a property of the messages it is written into.
+/// Checks the name of a broker or a cluster. Apache's broker accepts any, such as a host name with dots; this one
+/// rejects those that would terminate the message property they are written into.
 pub fn validate_own(name: &str) -> Result<(), String> {
     if name.trim().is_empty() || name.contains(char::is_control) {
         return Err("it must not be blank and have no control characters".to_owned());

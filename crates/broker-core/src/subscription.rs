@@ -1,4 +1,5 @@
-//! What a consumer wants of a topic (`remoting/protocol/filter/FilterAPI.java`, `broker/filter/ExpressionMessageFilter.java`).
+//! A consumer's subscription to a topic (`remoting/protocol/filter/FilterAPI.java`,
+//! `broker/filter/ExpressionMessageFilter.java`).
 
 use rocketmq_codec::Refusal;
 use rocketmq_codec::body::SubscriptionData;
@@ -11,7 +12,7 @@ use crate::limits;
 /// Filters by an expression over the properties of messages (`common/filter/ExpressionType.java`).
 const SQL92: &str = "SQL92";
 
-/// A subscription with its filter made ready.
+/// A subscription with its compiled filter.
 #[derive(Debug)]
 pub struct Subscription {
     /// As the consumer sent it.
@@ -25,12 +26,12 @@ pub struct Subscription {
 pub enum Filter {
     /// Those with certain tags.
     Tags(TagFilter),
-    /// Those whose properties an SQL92 expression is true of.
+    /// Those whose properties match an SQL92 expression.
     Properties(Expression),
 }
 
 impl MessageFilter for Filter {
-    /// Of properties a tags code says nothing.
+    /// A tags code cannot rule out a property match.
     fn matches(&self, tags_code: i64) -> bool {
         match self {
             Self::Tags(tags) => tags.matches(tags_code),
@@ -50,13 +51,13 @@ impl MessageFilter for Filter {
 }
 
 impl Subscription {
-    /// Makes the filter of a subscription from a heartbeat.
+    /// Builds the filter of a subscription from a heartbeat.
     pub fn new(data: SubscriptionData) -> Self {
         let filter = filter_of(&data);
         Self { data, filter }
     }
 
-    /// The subscription of a pull that brings its own expression (`FilterAPI#build`).
+    /// The subscription of a pull that carries its own expression (`FilterAPI#build`).
     ///
     /// # Errors
     ///
@@ -79,7 +80,7 @@ impl Subscription {
         }
     }
 
-    /// Which messages it is for; `None` for all. One whose expression is wrong gets none, as no pull is answered with it.
+    /// Its filter; `None` matches all messages. An invalid expression also gives `None`, but no pull is served with it.
     pub fn filter(&self) -> Option<&Filter> {
         self.filter.as_ref().ok()?.as_ref()
     }

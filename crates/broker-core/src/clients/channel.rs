@@ -1,4 +1,4 @@
-//! What the core needs of a client's connection, whatever protocol it speaks.
+//! The core's protocol-independent interface to a client's connection.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,7 +10,7 @@ use rocketmq_codec::body::MessageQueueKey;
 use rocketmq_codec::header::{CheckTransactionStateRequestHeader, ResetOffsetRequestHeader};
 use rocketmq_codec::{Refusal, response_code};
 
-/// A connection to a client. A front end downcasts it to reach its own.
+/// A connection to a client. A front end downcasts it to its own connection type.
 pub trait ClientChannel: std::any::Any + Send + Sync + fmt::Debug {
     /// Unique within the process.
     fn id(&self) -> u64;
@@ -30,13 +30,13 @@ pub trait ClientChannel: std::any::Any + Send + Sync + fmt::Debug {
     /// rebalance.
     fn may_stay_in(&self, group: &str) -> bool;
 
-    /// Whether the client is so far behind with reading that it should get nothing more for now.
+    /// Whether the client has so much unread data that it should be sent nothing more for now.
     fn is_congested(&self) -> bool {
         self.outbound_bytes() > 4 * 1024 * 1024
     }
 }
 
-/// What the broker sends to clients unasked.
+/// Requests that the broker initiates to clients.
 #[derive(Debug)]
 pub enum Notification<'a> {
     /// The members of this group changed: rebalance.
@@ -45,11 +45,11 @@ pub enum Notification<'a> {
     CheckTransaction(CheckTransactionStateRequestHeader<'a>, &'a [u8]),
     /// Continue at other offsets.
     ResetOffsets {
-        /// What the administrator asked for.
+        /// The administrator's request.
         reset: &'a ResetOffsetRequestHeader<'a>,
         /// The new offsets.
         offsets: &'a BTreeMap<MessageQueueKey, i64>,
-        /// The administrator says that the members are written in C++, which read another format.
+        /// The request marks the members as C++ clients, which need a different format.
         for_cpp: bool,
     },
 }
@@ -59,7 +59,7 @@ pub enum Notification<'a> {
 pub struct ClientChannelInfo {
     /// Its connection.
     pub connection: Arc<dyn ClientChannel>,
-    /// What it calls itself, like `10.0.0.1@12345#7`.
+    /// Its self-assigned id, such as `10.0.0.1@12345#7`.
     pub client_id: String,
     /// Language code.
     pub language: u8,
@@ -69,7 +69,7 @@ pub struct ClientChannelInfo {
     pub last_update_ms: i64,
 }
 
-/// Refuses when one of the clients is too old to understand what it would be asked.
+/// Fails if any of the clients is too old to support the request.
 pub fn refuse_older_than(version: i32, clients: &[ClientChannelInfo]) -> Result<(), Refusal> {
     let Some(client) = clients.iter().find(|client| client.version < version) else { return Ok(()) };
     let (client_id, has) = (&client.client_id, client.version);

@@ -41,8 +41,8 @@ impl ConsumerGroupInfo {
         self.channels.values().map(|client| Arc::clone(&client.connection)).collect()
     }
 
-    /// Takes over what a heartbeat subscribes to; true when a topic was added or dropped. A higher version of a known
-    /// topic replaces it silently; without one it is `now_ms` (`SubscriptionData.java`), and newer than what is known.
+    /// Applies a heartbeat's subscriptions; true if a topic was added or dropped. A higher version of a known topic
+    /// replaces it silently. A missing version defaults to `now_ms` (`SubscriptionData.java`) and counts as newer.
     fn update_subscriptions(&mut self, wanted: &[SubscriptionData], now_ms: i64) -> bool {
         let mut changed = false;
         for subscription in wanted {
@@ -64,12 +64,12 @@ impl ConsumerGroupInfo {
     }
 }
 
-/// Members of a group to be told that its members changed.
+/// A membership change to notify a group's members of.
 #[derive(Debug)]
 pub struct Change {
     /// The group.
     pub group: String,
-    /// Its members since the change.
+    /// Its members after the change.
     pub members: Vec<Arc<dyn ClientChannel>>,
 }
 
@@ -104,8 +104,8 @@ pub struct ConsumerManager {
 }
 
 impl ConsumerManager {
-    /// Takes over one group of a heartbeat (`#registerConsumer`; `without_sub` is `#registerConsumerWithoutSub`). The
-    /// change is to be told to the members when the group wants that; broadcasting groups never do.
+    /// Applies one group of a heartbeat (`#registerConsumer`; `without_sub` is `#registerConsumerWithoutSub`). The
+    /// members must be notified of the change if the group has that enabled; broadcasting groups never are.
     pub fn register(&self, data: &ConsumerData, client: &ClientChannelInfo, without_sub: bool) -> Option<Change> {
         let mut groups = self.groups.write();
         let info = groups.entry(data.group_name.clone()).or_insert_with(|| ConsumerGroupInfo {
@@ -127,7 +127,7 @@ impl ConsumerManager {
             .then(|| Change { group: data.group_name.clone(), members: info.connections() })
     }
 
-    /// Removes a consumer that said goodbye (`#unregisterConsumer`).
+    /// Removes a consumer that unregistered (`#unregisterConsumer`).
     pub fn unregister(&self, group: &str, connection: &dyn ClientChannel) -> Option<Change> {
         let mut groups = self.groups.write();
         let info = groups.get_mut(group)?;
@@ -139,7 +139,7 @@ impl ConsumerManager {
         change
     }
 
-    /// Removes everything that came over a connection (`#doChannelCloseEvent`).
+    /// Removes all consumers registered on a connection (`#doChannelCloseEvent`).
     pub fn disconnected(&self, connection: &dyn ClientChannel) -> Vec<Change> {
         let mut changes = Vec::new();
         self.groups.write().retain(|group, info| {
@@ -189,7 +189,7 @@ impl ConsumerManager {
         self.groups.read().get(group).is_some_and(|info| !info.is_clustering())
     }
 
-    /// Whether a member of the group has registered over this very connection.
+    /// Whether a member of the group has registered on this connection.
     pub(crate) fn is_member(&self, group: &str, connection: &dyn ClientChannel) -> bool {
         self.groups.read().get(group).is_some_and(|info| info.channels.contains_key(&connection.id()))
     }
@@ -213,7 +213,7 @@ impl ConsumerManager {
             .collect()
     }
 
-    /// What the connected groups filter by properties, by topic and group.
+    /// The property filters of connected groups, by topic and group.
     pub fn filters_by_properties(&self) -> BTreeMap<(String, String), SubscriptionData> {
         let groups = self.groups.read();
         let of_group = groups.iter().flat_map(|(group, info)| info.subscriptions.values().map(move |of| (group, of)));

@@ -19,7 +19,7 @@ struct Producers {
 }
 
 impl Producers {
-    /// Forgets the clients that are in no group any more, of those that left one.
+    /// Removes those of the `left` clients that are no longer in any group.
     fn forget(&mut self, left: &[ClientChannelInfo]) {
         let mut seen = HashSet::new();
         for ClientChannelInfo { client_id, connection, .. } in left {
@@ -43,7 +43,7 @@ pub struct ProducerManager {
 }
 
 impl ProducerManager {
-    /// Adds a producer or notes that it lives.
+    /// Adds a producer or refreshes its heartbeat time.
     pub fn register(&self, group: &str, client: &ClientChannelInfo) {
         let mut producers = self.producers.lock();
         let Producers { groups, clients } = &mut *producers;
@@ -63,7 +63,7 @@ impl ProducerManager {
         }
     }
 
-    /// Removes a producer that said goodbye.
+    /// Removes a producer that unregistered.
     pub fn unregister(&self, group: &str, connection: &dyn ClientChannel) {
         let mut producers = self.producers.lock();
         let Some(channels) = producers.groups.get_mut(group) else { return };
@@ -74,7 +74,7 @@ impl ProducerManager {
         producers.forget(left.as_slice());
     }
 
-    /// Removes everything that came over a connection.
+    /// Removes all producers registered on a connection.
     pub fn disconnected(&self, connection: &dyn ClientChannel) {
         let mut producers = self.producers.lock();
         let mut left = Vec::new();
@@ -97,13 +97,14 @@ impl ProducerManager {
         left.into_iter().map(|client| client.connection).collect()
     }
 
-    /// Where a client can be reached that has a producer (`#findChannel`).
+    /// The channel of a client that has a producer (`#findChannel`).
     pub fn find(&self, client_id: &str) -> Option<Arc<dyn ClientChannel>> {
         self.producers.lock().clients.get(client_id).cloned()
     }
 
-    /// A producer of the group to ask, each in its turn, rather one that has read what it was sent (`#getAvailableChannel`).
-    /// Anyone can name a producer group, and a check carries the message, so the producer must have Pub on `topic`.
+    /// Picks a producer of the group for a transaction check: round robin, preferring uncongested ones
+    /// (`#getAvailableChannel`). Anyone can name a producer group, and a check carries the message, so the producer
+    /// must have Pub on `topic`.
     pub fn available(&self, group: &str, topic: &str) -> Option<Arc<dyn ClientChannel>> {
         let producers = self.producers.lock();
         let channels = producers.groups.get(group)?;

@@ -1,7 +1,7 @@
 //! Every name that Apache's 5.5.0 broker accepts in its configuration file: the fields of `BrokerConfig`,
 //! `MessageStoreConfig`, `NettyServerConfig` and `NettyClientConfig`, and those of `AuthConfig` that have no effect here.
 
-/// The names, separated by blanks.
+/// The names, separated by spaces.
 pub const APACHE_KEYS: &str = "\
     aclCacheExpiredSecond aclCacheMaxNum aclCacheRefreshSecond authConfigPath \
     statefulAuthenticationCacheExpiredSecond statefulAuthenticationCacheMaxNum \

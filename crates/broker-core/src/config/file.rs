@@ -8,10 +8,10 @@ use super::BrokerConfig;
 use super::apache_keys::APACHE_KEYS;
 use super::settings::SETTINGS;
 
-/// A configuration file that was understood.
+/// A parsed configuration file.
 #[derive(Debug)]
 pub struct BrokerConfigFile {
-    /// The settings, defaults where the file says nothing.
+    /// The settings, with defaults for missing keys.
     pub config: BrokerConfig,
     /// One line for each key that is unknown or has no effect here.
     pub warnings: Vec<String>,
@@ -21,7 +21,7 @@ pub struct BrokerConfigFile {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// The text cannot be that of a property file.
+    /// The text is not a valid properties file.
     #[error("{what}")]
     Malformed {
         /// Line, from 1.
@@ -29,16 +29,16 @@ pub enum ConfigError {
         /// What is wrong, and what to do.
         what: &'static str,
     },
-    /// The value is not of the kind that the key takes.
+    /// The value has the wrong type for the key.
     #[error("{key}={value}: {expected} expected{}", if value.contains('#') { "; a comment needs a line of its own" } else { "" })]
     BadValue {
         /// Line, from 1.
         line: usize,
         /// The key.
         key: String,
-        /// What the file says.
+        /// The value in the file.
         value: String,
-        /// What could stand there.
+        /// A description of the valid values.
         expected: &'static str,
     },
     /// A security setting is invalid. Its value is not quoted.
@@ -49,16 +49,16 @@ pub enum ConfigError {
         /// The key, and what is wrong.
         cause: String,
     },
-    /// Apache's broker can do this, this one cannot.
+    /// Apache's broker supports this, but this one does not.
     #[error("{key}={value} is not supported: only {key}={supported} is")]
     NotSupported {
         /// Line, from 1.
         line: usize,
         /// The key.
         key: String,
-        /// What the file says.
+        /// The value in the file.
         value: String,
-        /// The only value there is here.
+        /// The only supported value.
         supported: &'static str,
     },
 }
@@ -81,7 +81,7 @@ impl ConfigError {
     }
 }
 
-/// Keys for things that are not there: any other value than this one would be a promise that is not kept.
+/// Keys of unsupported features, with the only value that this broker can honour.
 const ONLY_VALUES: &[(&str, &str)] = &[
     ("configManagerVersion", "v1"),
     ("duplicationEnable", "false"),
@@ -111,7 +111,7 @@ impl BrokerConfigFile {
         for property in parse_properties(text)? {
             file.apply(property)?;
         }
-        // The commit log's directory follows the root, unless it is named itself.
+        // The commit log's directory defaults to one under the root.
         if !file.config.given.contains_key("storePathCommitLog") {
             file.config.store.commit_log_dir = file.config.store.root.join("commitlog");
         }
@@ -150,12 +150,12 @@ impl BrokerConfigFile {
 }
 
 pub(crate) fn bad_value(line: usize, key: String, value: &str, expected: &'static str) -> ConfigError {
-    // What stands before an @ may be a password.
+    // The part before an @ may be a password.
     let value = value.rsplit_once('@').map_or(value.to_owned(), |(_, host)| format!("***@{host}"));
     ConfigError::BadValue { line, key, value, expected }
 }
 
-/// What to say of a key that is none of this broker's.
+/// The warning for a key that this broker does not use.
 pub(crate) fn without_effect(key: &str) -> String {
     if APACHE_KEYS.split(' ').any(|name| name == key) {
         format!("{key}: a setting of Apache's broker that has no effect on this one")
@@ -168,8 +168,8 @@ pub(crate) fn without_effect(key: &str) -> String {
 }
 
 impl BrokerConfig {
-    /// All settings by their names in a `broker.conf`: as the file has them, else as they are. Those of Apache's without effect
-    /// here are among them if the file has them, but none that may hold a secret.
+    /// All settings by their `broker.conf` names: the file's value if given, otherwise the effective one. Includes
+    /// Apache's settings that have no effect here if the file has them, except those that may hold a secret.
     pub fn settings(&self) -> BTreeMap<String, String> {
         let own = SETTINGS.iter().map(|setting| (setting.key, (setting.show)(self)));
         let fixed = ONLY_VALUES.iter().map(|(key, value)| (*key, (*value).to_owned()));

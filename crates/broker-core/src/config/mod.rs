@@ -167,9 +167,9 @@ pub struct BrokerConfig {
     pub metrics_prom_exporter_host: IpAddr,
     /// `metricsPromExporterPort`: the port to serve metrics on; 0 picks a free port. Default: `5557`.
     pub metrics_prom_exporter_port: u16,
-    /// Pulls held at the same time by all clients; further ones are answered SYSTEM_BUSY. Default 65,536.
+    /// Maximum held pulls across all clients; further ones get SYSTEM_BUSY. Default 65,536.
     pub max_held_pulls: usize,
-    /// Bytes of replies that wait for a synchronous flush; further sends are answered SYSTEM_BUSY. Default 64 MiB.
+    /// Maximum bytes of responses waiting for a synchronous flush; further sends get SYSTEM_BUSY. Default 64 MiB.
     pub max_deferred_reply_bytes: usize,
     /// Slaves and failover.
     pub replication: ReplicationConfig,
@@ -177,18 +177,18 @@ pub struct BrokerConfig {
     pub store: StoreConfig,
     /// TLS, users and permissions.
     pub security: SecurityConfig,
-    /// Hears of failures and changes; nobody does by default.
+    /// Receives failures and state changes. Default: no listener.
     pub events: EventSink,
-    /// What a `broker.conf` says, for [`BrokerConfig::settings`].
+    /// The values given in `broker.conf`, for [`BrokerConfig::settings`].
     pub given: BTreeMap<String, String>,
 }
 
-/// What becomes of the metrics of a broker (`MetricsExporterType.java`).
+/// How a broker exports its metrics (`MetricsExporterType.java`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MetricsExporterType {
     /// Nothing.
     Disable,
-    /// Prometheus reads them.
+    /// Served for Prometheus to scrape.
     Prom,
 }
 
@@ -275,7 +275,7 @@ impl BrokerConfig {
         }
     }
 
-    /// The host that clients are told, see [`BrokerConfig::broker_ip1`].
+    /// The host advertised to clients, see [`BrokerConfig::broker_ip1`].
     pub fn advertised_host(&self) -> String {
         match (&self.broker_ip1, self.bind_address) {
             (Some(host), _) => host.clone(),
@@ -296,7 +296,7 @@ fn local_address() -> IpAddr {
         .map_or(IpAddr::V4(Ipv4Addr::LOCALHOST), |address: SocketAddr| address.ip())
 }
 
-/// The host's name, as `BrokerConfig.java` does; `DEFAULT_BROKER` where it cannot be told.
+/// The host's name, as `BrokerConfig.java` does; `DEFAULT_BROKER` if it cannot be determined.
 fn host_name() -> String {
     let from_environment = || std::env::var("HOSTNAME").or_else(|_| std::env::var("COMPUTERNAME")).ok();
     std::fs::read_to_string("/proc/sys/kernel/hostname")

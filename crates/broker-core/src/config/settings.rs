@@ -15,15 +15,15 @@ use crate::limits::MAX_QUEUES_PER_TOPIC;
 pub(crate) struct Setting {
     /// Its name, Apache's if Apache's broker has it.
     pub(crate) key: &'static str,
-    /// Takes a value over. The error says what could stand there.
+    /// Parses and applies a value. The error describes the valid values.
     pub(crate) set: fn(&mut BrokerConfig, &str) -> Result<(), &'static str>,
-    /// The value, nothing for one that is not set.
+    /// Formats the value; empty if it is not set.
     pub(crate) show: fn(&BrokerConfig) -> String,
-    /// Whether another value has its effect at once; else the broker must be started with it.
+    /// Whether a change takes effect immediately, without a restart.
     pub(crate) changes_while_running: bool,
 }
 
-/// What a `broker.conf` can say of a setting of this type.
+/// Parsing and formatting of a setting's type in a `broker.conf`.
 trait Value: Sized {
     fn read(text: &str) -> Result<Self, &'static str>;
     fn show(&self) -> String;
@@ -103,7 +103,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
         key: "timerPrecisionMs",
         set: |config, value| {
             let wanted_ms = i64::read(value)?;
-            // The next lower of those that there are (`MessageStoreConfig#setTimerPrecisionMs`).
+            // Rounds down to a supported precision (`MessageStoreConfig#setTimerPrecisionMs`).
             let precision_ms = [1_000, 500, 200].into_iter().find(|precision_ms| *precision_ms <= wanted_ms);
             config.timer_precision_ms = precision_ms.unwrap_or(100);
             Ok(())
@@ -115,7 +115,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     Setting {
         key: "timerRollWindowSlot",
         set: |config, value| {
-            // What is out of range is as long as the wheel allows (`TimerMessageStore`).
+            // An out-of-range value becomes the wheel's maximum (`TimerMessageStore`).
             const LONGEST: i64 = 7 * 24 * 3_600 - 60;
             let slots = i64::read(value)?;
             config.timer_roll_window_slot = if (2..=LONGEST).contains(&slots) { slots } else { LONGEST };
@@ -274,7 +274,7 @@ impl Value for u16 {
     }
 }
 
-/// As `Boolean.parseBoolean`, which however takes all else for false.
+/// As `Boolean.parseBoolean`, except that Java treats any other text as false.
 impl Value for bool {
     fn read(text: &str) -> Result<Self, &'static str> {
         text.to_ascii_lowercase().parse().map_err(|_error| "true or false")
@@ -289,7 +289,7 @@ impl Value for String {
     fn read(text: &str) -> Result<Self, &'static str> {
         match text {
             "" => Err("a value"),
-            // As `C:\new` has: `\n` is a line end.
+            // For example `C:\new`, where `\n` is a line break.
             text if text.contains(char::is_control) => Err(r"a value without line ends, with \ written as \\,"),
             text => Ok(text.to_owned()),
         }
@@ -358,7 +358,7 @@ impl Value for MetricsExporterType {
     }
 }
 
-/// What is not set unless it is named.
+/// A setting that is unset by default.
 impl<T: Value> Value for Option<T> {
     fn read(text: &str) -> Result<Self, &'static str> {
         T::read(text).map(Some)
@@ -380,14 +380,14 @@ impl Value for Duration {
     }
 }
 
-/// Name servers, as clients take them: separated by `;` or `,`, and of an endpoint (`http://host:port`) the last part
-/// (`common/utils/NameServerAddressUtils.java#getNameSrvAddrFromNamesrvEndpoint`).
+/// Name servers, as clients parse them: separated by `;` or `,`, using the last part of an endpoint
+/// (`http://host:port`) (`common/utils/NameServerAddressUtils.java#getNameSrvAddrFromNamesrvEndpoint`).
 impl Value for Vec<String> {
     fn read(text: &str) -> Result<Self, &'static str> {
         let address = |part: &str| {
             let address = if part.contains("://") { part.rsplit('/').next().unwrap_or_default() } else { part };
             let (host, port) = address.rsplit_once(':')?;
-            // A colon is in no host but an IPv6 address, which has brackets.
+            // Only an IPv6 address, in brackets, may contain a colon.
             let is_host = !host.contains(':') || (host.starts_with('[') && host.ends_with(']'));
             let is_host = is_host && !host.is_empty() && !host.contains(char::is_whitespace);
             (is_host && port.parse::<u16>().is_ok()).then(|| address.to_owned())
@@ -435,7 +435,7 @@ impl Value for Vec<Duration> {
             let unit = level.chars().last()?;
             let (_, unit_seconds) = DELAY_UNITS.into_iter().find(|(known, _)| *known == unit)?;
             let count: u64 = level.get(..level.len() - 1)?.parse().ok()?;
-            // A time of delivery is kept in milliseconds in a long.
+            // A delivery time is stored as milliseconds in a Java long.
             let seconds = count.checked_mul(unit_seconds).filter(|seconds| *seconds <= i64::MAX as u64 / 1_000);
             seconds.map(Duration::from_secs)
         };

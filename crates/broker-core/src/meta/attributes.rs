@@ -8,13 +8,13 @@ pub type Attributes = BTreeMap<String, String>;
 
 /// The topic attribute that says which kind of messages it is for.
 pub const MESSAGE_TYPE: &str = "message.type";
-/// The group attribute that says which percentage of its pops heeds the priorities of a topic.
+/// The group attribute that sets the percentage of its pops that respect the priorities of a topic.
 pub(crate) const PRIORITY_FACTOR: &str = "priority.factor";
 /// The attribute of a group that consumes lite topics.
 pub(crate) const LITE_BIND_TOPIC: &str = "lite.bind.topic";
 
 /// Kinds of messages a topic may be marked for (`TopicMessageType.java`); LITE needs light-weight topics, which are not
-/// there.
+/// supported.
 const MESSAGE_TYPES: [&str; 7] = ["UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY", "MIXED"];
 
 /// Reads `+key=value,-key` (`AttributeParser#parseToMap`). Keys keep their sign.

@@ -13,9 +13,9 @@ pub struct DelayOffsets {
     data_version: DataVersion,
     /// Level, from 1, to the offset of its first undelivered message.
     pub(crate) offset_table: BTreeMap<i32, i64>,
-    /// Commit log position to the milliseconds of each level from there on. Recovery computes due times from the current `messageDelayLevel`,
-    /// which is wrong for older messages if that has changed. Apache's broker ignores this field.
-    /// It can skip only standard JSON, so this is no map with numbers as keys.
+    /// Commit log position to the milliseconds of each level from there on. Recovery computes due times from the
+    /// current `messageDelayLevel`, which is wrong for older messages if that has changed. Apache's broker ignores this
+    /// field. It can skip only standard JSON, so this is not a map with numbers as keys.
     level_history: Vec<(i64, Vec<i64>)>,
 }
 

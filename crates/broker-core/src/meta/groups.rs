@@ -38,16 +38,16 @@ type Forbidden = BTreeMap<String, BTreeMap<String, i32>>;
 #[derive(Debug)]
 pub struct SubscriptionGroupManager {
     table: RwLock<HashMap<String, Arc<SubscriptionGroupConfig>>>,
-    /// Group to topic to bits of what is forbidden.
+    /// Forbidden-permission bits by group and topic.
     forbidden: ArcSwap<Forbidden>,
     data_version: Mutex<DataVersion>,
-    /// Held over check and change.
+    /// Held across check and update.
     changes: Mutex<()>,
     file: TableFile,
     auto_create: AtomicBool,
 }
 
-/// `config/subscriptionGroup.json`, as [`TableFile`] wants it; it is read as a [`SubscriptionGroupWrapper`].
+/// `config/subscriptionGroup.json`, as [`TableFile`] requires it; it is read as a [`SubscriptionGroupWrapper`].
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct GroupsFile<'a> {
@@ -57,7 +57,7 @@ struct GroupsFile<'a> {
 }
 
 impl SubscriptionGroupManager {
-    /// The system groups, and over them what `config/subscriptionGroup.json` holds.
+    /// The system groups, overlaid with `config/subscriptionGroup.json`.
     pub fn load(config: &BrokerConfig, file: TableFile) -> Result<Self, BrokerError> {
         let mut table: HashMap<String, Arc<SubscriptionGroupConfig>> = HashMap::new();
         for group in SYSTEM_GROUPS {
@@ -82,8 +82,7 @@ impl SubscriptionGroupManager {
         })
     }
 
-    /// The group's configuration; a group that is not there is created when that is allowed
-    /// (`#findSubscriptionGroupConfig`).
+    /// The group's configuration; a missing group is created when that is allowed (`#findSubscriptionGroupConfig`).
     pub fn find(&self, group: &str) -> Option<Arc<SubscriptionGroupConfig>> {
         if let Some(config) = self.get(group) {
             return Some(config);
@@ -128,7 +127,7 @@ impl SubscriptionGroupManager {
         self.changed(group, false);
     }
 
-    /// Whether [`SubscriptionGroupManager::update`] would take the attributes; the error is Apache's remark.
+    /// Whether [`SubscriptionGroupManager::update`] would accept the attributes; the error is Apache's remark.
     pub fn check_attributes(&self, config: &SubscriptionGroupConfig) -> Result<(), String> {
         let current = self.get(&config.group_name).map(|current| current.attributes.clone());
         attributes::alter_group_attributes(current, &config.attributes).map(drop)

@@ -17,15 +17,16 @@ use crate::error::BrokerError;
 use crate::persist::table_file::TableFile;
 use crate::persist::{Table, Written};
 
-/// Where `broker.conf` itself is, and what nobody may change from outside (`AdminBrokerProcessor#initConfigBlackList`).
+/// Keys that cannot be changed remotely, such as the path of `broker.conf`
+/// (`AdminBrokerProcessor#initConfigBlackList`).
 const BLACK_LIST: [&str; 3] = ["brokerConfigPath", "configBlackList", "rocketmqHome"];
 
-/// A value that came while the broker ran.
+/// A value set at runtime.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Update {
     value: String,
-    /// What `broker.conf` said then. Once it says something else, that is newer.
+    /// The value in `broker.conf` at that time. If the file's value changes, it takes precedence.
     instead_of: String,
 }
 
@@ -38,7 +39,7 @@ pub(crate) struct LiveConfig {
     file: TableFile,
 }
 
-/// Why settings are not changed: none of them are then.
+/// Why an update was rejected; no setting is changed then.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UpdateError {
     #[error("Can not update config in black list.")]
@@ -68,8 +69,7 @@ impl LiveConfig {
         self.current.load()
     }
 
-    /// Takes over the settings of a text as a `broker.conf` has it, all or none. Returns how they were and how
-    /// they are.
+    /// Applies settings in `broker.conf` format, all or none. Returns the old and the new configuration.
     pub(crate) fn update(&self, text: &str) -> Result<[Arc<BrokerConfig>; 2], UpdateError> {
         let mut updates = self.updates.lock();
         let before = self.current.load_full();

@@ -1,7 +1,7 @@
 //! Locks on queues that orderly consumers hold (`broker/client/rebalance/RebalanceLockManager.java`).
 //!
-//! Unlike Apache's broker, this one keeps them in `config/queueLocks.json`. Members go on consuming what they have fetched while the
-//! broker restarts, so a lock that is forgotten lets two members consume one queue.
+//! Unlike Apache's broker, this one keeps them in `config/queueLocks.json`. Members keep consuming what they have
+//! fetched while the broker restarts, so a lost lock lets two members consume one queue.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -88,7 +88,7 @@ impl RebalanceLockManager {
         self.file.when_written(then);
     }
 
-    /// Gives up the locks that `client_id` holds; those of others stay.
+    /// Releases the locks that `client_id` holds; those of others stay.
     pub fn unlock_batch(&self, group: &str, queues: &[MessageQueue], client_id: &str) {
         let mut groups = self.groups.lock();
         let Some(locks) = groups.get_mut(group) else { return };
@@ -103,7 +103,7 @@ impl RebalanceLockManager {
         }
     }
 
-    /// Whether nobody of the group holds a queue now (`RebalanceLockManager#isLockAllExpired`).
+    /// Whether no member of the group holds a queue now (`RebalanceLockManager#isLockAllExpired`).
     pub fn is_lock_all_expired(&self, group: &str) -> bool {
         let now = self.clock.uptime();
         self.groups.lock().get(group).is_none_or(|locks| locks.values().all(|entry| entry.expires < now))

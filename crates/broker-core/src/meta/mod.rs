@@ -111,7 +111,7 @@ impl Meta {
             request_modes: RequestModes::load(table_file("messageRequestMode.json"))?,
             locks: RebalanceLockManager::load(Arc::clone(clock), table_file("queueLocks.json")),
             offsets: ConsumerOffsetManager::load(&config, file("consumerOffset.json").after_flush_of(store))?,
-            // Without the file, the queues only open early.
+            // Without the file, the only effect is that blocked queues open early.
             order_infos: Snapshot::new(batches.load().ok().flatten().unwrap_or_default(), batches, None),
             delay_offsets: Snapshot::new(delays.load()?.unwrap_or_default(), delays, Some(delays_lost)),
             consumer_filters: ConsumerFilters::load(file("consumerFilter.json")),
@@ -158,7 +158,7 @@ impl Meta {
         self.broker_id() == Some(MASTER_ID)
     }
 
-    /// Registers under a new id. By the epoch, name servers tell the master from a deposed one.
+    /// Registers under a new id. Name servers use the epoch to distinguish the master from a deposed one.
     pub(crate) fn publish_role(&self, broker_id: i64, epoch: i32) {
         // First, so that a deposed master never registers as 0 with the epoch of its successor.
         self.broker_id.store(broker_id, Ordering::Release);
@@ -166,7 +166,7 @@ impl Meta {
         self.routes.publish(None);
     }
 
-    /// Records where the broker listens. The first call counts.
+    /// Records where the broker listens. Later calls have no effect.
     pub(crate) fn advertise(&self, local: SocketAddr) {
         self.advertised.get_or_init(|| Advertised::new(&self.config(), local));
     }

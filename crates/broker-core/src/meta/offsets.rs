@@ -33,13 +33,13 @@ struct ConsumerOffsetFile {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Group to topic to offsets: so that a commit needs no key built.
+    /// Offsets by group and topic; nested so that a commit need not build a key.
     groups: HashMap<String, HashMap<String, Offsets>>,
     /// Resets that no pull has received yet.
     resets: HashMap<String, HashMap<String, Offsets>>,
     data_version: DataVersion,
     commits: u64,
-    /// Group, topic and queue of the pending resets that a held pull was answered with.
+    /// Group, topic and queue of the pending resets that were returned to a held pull.
     announced: HashSet<(String, String, i32)>,
 }
 
@@ -47,7 +47,7 @@ struct State {
 #[derive(Debug)]
 pub struct ConsumerOffsetManager {
     table: Mutex<State>,
-    /// Whether there are resets: asked with every pull.
+    /// Whether there are resets: checked on every pull.
     has_resets: AtomicBool,
     dirty: AtomicBool,
     /// Held during a write.
@@ -113,7 +113,7 @@ impl ConsumerOffsetManager {
         self.dirty.store(true, Ordering::Release);
     }
 
-    /// Sets where a group goes on: its next pull of the queue is told, and until then its own commits do not count
+    /// Resets a group's offset. Its next pull of the queue receives the reset, and until then its commits are ignored
     /// (`#assignResetOffset`).
     pub fn reset(&self, group: &str, topic: &str, queue_id: i32, offset: i64) {
         let mut table = self.table.lock();
@@ -135,7 +135,8 @@ impl ConsumerOffsetManager {
         self.dirty.store(true, Ordering::Release);
     }
 
-    /// The pending reset, for a held pull. It stays pending, because that pull may be of a member that has given the queue up.
+    /// The pending reset, for a held pull. It stays pending, because that pull may come from a member that has released
+    /// the queue.
     pub(crate) fn announce_reset(&self, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
         let mut table = self.has_resets.load(Ordering::Acquire).then(|| self.table.lock())?;
         let offset = *table.resets.get(group)?.get(topic)?.get(&queue_id)?;
@@ -164,7 +165,7 @@ impl ConsumerOffsetManager {
         (!was_announced || offset != pull_offset).then_some(offset)
     }
 
-    /// The committed offset. A negative one says that there is none (`#queryOffset`).
+    /// The committed offset. A negative one means none (`#queryOffset`).
     pub fn query(&self, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
         let table = self.table.lock();
         table.groups.get(group)?.get(topic)?.get(&queue_id).copied().filter(|offset| *offset >= 0)
@@ -222,7 +223,7 @@ impl ConsumerOffsetManager {
         }
     }
 
-    /// Takes over the master's offsets, lower ones too.
+    /// Adopts the master's offsets, lower ones too.
     pub(crate) fn replace(&self, offset_table: BTreeMap<String, Offsets>) {
         let (groups, mut table) = (by_group(offset_table), self.table.lock());
         if table.groups != groups || !table.resets.is_empty() {
@@ -248,7 +249,7 @@ impl ConsumerOffsetManager {
 fn by_group(offset_table: BTreeMap<String, Offsets>) -> HashMap<String, HashMap<String, Offsets>> {
     let mut groups: HashMap<_, HashMap<_, _>> = HashMap::new();
     for (key, offsets) in offset_table {
-        // Neither name can contain the separator, so a key without it belongs to nobody.
+        // Neither name can contain the separator, so a key without it is invalid.
         if let Some((topic, group)) = key.split_once('@') {
             groups.entry(group.to_owned()).or_default().insert(topic.to_owned(), offsets);
         }

@@ -1,4 +1,4 @@
-//! Requests to publish the broker's topics. Whoever registers with the name servers receives them.
+//! Requests to publish the broker's topics, consumed by the task that registers with the name servers.
 
 use tokio::sync::mpsc;
 
@@ -9,7 +9,7 @@ pub type Published = Box<dyn FnOnce() + Send>;
 /// The receiving end of [`RouteUpdates`].
 pub type RouteRequests = mpsc::UnboundedReceiver<Option<Published>>;
 
-/// Asks for registrations.
+/// Requests registrations.
 #[derive(Debug, Clone)]
 pub struct RouteUpdates(mpsc::UnboundedSender<Option<Published>>);
 
@@ -20,7 +20,7 @@ impl RouteUpdates {
         (Self(sender), receiver)
     }
 
-    /// Asks for a registration now. A stopping broker registers no more, and calls `then` at once.
+    /// Requests a registration now. A stopping broker registers no more, and calls `then` at once.
     pub fn publish(&self, then: Option<Published>) {
         if let Err(mpsc::error::SendError(Some(then))) = self.0.send(then) {
             then();

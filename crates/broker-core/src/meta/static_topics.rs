@@ -20,7 +20,8 @@ struct Mappings {
     data_version: DataVersion,
 }
 
-/// All static topics. Those of Apache's that this broker cannot serve as such stay in the file; their queues are like any others.
+/// All static topics. Mappings written by Apache's broker that this one cannot serve stay in the file, and their queues
+/// are treated as plain ones.
 #[derive(Debug)]
 pub struct StaticTopics {
     mappings: Mutex<Mappings>,
@@ -50,12 +51,12 @@ impl StaticTopics {
         Ok(Self { mappings: Mutex::new(mappings), file: file.loaded() })
     }
 
-    /// How the topic's queues are told apart, if it is a static one.
+    /// The topic's queue mapping, if it is a static topic.
     pub fn mapping(&self, topic: &str) -> Option<TopicQueueMappingDetail> {
         self.mappings.lock().topic_queue_mapping_info_map.get(topic).cloned()
     }
 
-    /// What name servers are told.
+    /// The mappings to register with the name servers.
     pub fn infos(&self, broker_name: &str) -> BTreeMap<String, TopicQueueMappingInfo> {
         let mappings = self.mappings.lock();
         let served =

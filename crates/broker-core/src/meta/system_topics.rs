@@ -15,13 +15,13 @@ pub(super) fn plain(name: &str, queue_nums: i32, perm: i32) -> TopicConfig {
     }
 }
 
-/// What a topic is made after that a send creates.
+/// The template for topics that a send creates.
 pub(super) fn auto_create_template(config: &BrokerConfig) -> TopicConfig {
     let permission = perm::INHERIT | perm::READ | perm::WRITE;
     plain(names::AUTO_CREATE_TOPIC_KEY_TOPIC, config.default_topic_queue_nums, permission)
 }
 
-/// What every broker has from the start (`TopicConfigManager#init`).
+/// The topics that every broker starts with (`TopicConfigManager#init`).
 pub(super) fn system_topics(config: &BrokerConfig) -> Vec<TopicConfig> {
     const READ_WRITE: i32 = perm::READ | perm::WRITE;
     let named_after = |name: &str, queue_nums: i32, enabled: bool| {

@@ -8,25 +8,25 @@ use rocketmq_store::{MessageStore, QueueHandle, StoreError};
 
 use crate::stats::topic::TopicStats;
 
-/// Most queues of a topic whose handles are kept with it. How many a topic has is whatever a client or a file says, up to
-/// `i32::MAX`, and must not become memory.
+/// Maximum number of cached queue handles per topic. The queue count comes from a client or a file, up to `i32::MAX`,
+/// so it must not size an allocation.
 const KEPT_QUEUES: usize = 1024;
 
-/// How many of them, those with the lowest ids, lie in the topic itself: where there are so many topics that none is in a cache,
-/// each access to memory counts that has to wait for the one before.
+/// How many of them, lowest ids first, are stored inline. With so many topics that none is in the CPU cache, each
+/// dependent load counts.
 const INLINE_QUEUES: usize = 4;
 
-/// One version of a topic's configuration with handles of its queues. A change of the configuration makes a new one.
+/// One version of a topic's configuration with handles of its queues. A change of the configuration creates a new one.
 #[derive(Debug)]
 pub struct Topic {
     pub(super) config: TopicConfig,
-    /// Version of the table that the topic came with: once it is written a restart knows the topic.
+    /// The table version that added the topic. Once that is written, the topic survives a restart.
     pub(super) since: u64,
-    /// Those with the lowest ids, from the first use on.
+    /// Handles of the lowest queue ids, created on first use.
     queues: [OnceLock<QueueHandle>; INLINE_QUEUES],
-    /// Those behind.
+    /// Handles of the remaining queues.
     more_queues: OnceLock<Box<[OnceLock<QueueHandle>]>>,
-    /// From the first use on. All versions share them.
+    /// Created on first use, and shared by all versions.
     stats: OnceLock<Arc<TopicStats>>,
     is_system: bool,
 }
@@ -70,17 +70,17 @@ impl Topic {
         })
     }
 
-    /// What was counted of it, if anything was.
+    /// Its counters, if they exist.
     pub(crate) fn known_stats(&self) -> Option<&TopicStats> {
         self.stats.get().map(|stats| &**stats)
     }
 
-    /// What is counted of it.
+    /// Its counters, created on first use.
     pub fn stats(&self) -> &Arc<TopicStats> {
         self.stats.get_or_init(|| Arc::new(TopicStats::new(self.is_system)))
     }
 
-    /// Tells the CPU that a message is on its way to a queue.
+    /// Prefetches a queue for an upcoming put.
     pub fn prefetch_queue(&self, queue_id: i32) {
         self.stats().prefetch(queue_id);
         if let Some(queue) = usize::try_from(queue_id).ok().and_then(|index| self.kept_queue(index)) {

@@ -24,16 +24,16 @@ use crate::{limits, names};
 /// All topics of the broker, in memory and in `config/topics.json`.
 #[derive(Debug)]
 pub struct TopicConfigManager {
-    /// Names stand in the table itself, unless they are long.
+    /// Names are stored inline unless they are long.
     table: RwLock<HashMap<SmolStr, Arc<Topic>>>,
-    /// Advances with every change of the table; lets a connection keep a topic without asking again.
+    /// Advances with every change of the table; lets a connection cache a topic lookup.
     generation: AtomicU64,
     /// The master epoch in controller mode, else 0.
     epoch: AtomicI32,
     data_version: Mutex<DataVersion>,
-    /// Held over check and change.
+    /// Held across check and update.
     changes: Mutex<()>,
-    /// Names of what is new or changed since name servers were told; `None` when they must be told everything.
+    /// Topics added or changed since the last registration; `None` if a full registration is needed.
     unpublished: Mutex<Option<BTreeSet<SmolStr>>>,
     file: TableFile,
     auto_create_topic_enable: AtomicBool,
@@ -47,7 +47,7 @@ pub struct TopicConfigManager {
     routes: RouteUpdates,
 }
 
-/// `config/topics.json`, as [`TableFile`] wants it; it is read as a [`TopicConfigSerializeWrapper`].
+/// `config/topics.json`, as [`TableFile`] requires it; it is read as a [`TopicConfigSerializeWrapper`].
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct TopicsFile<'a> {
@@ -55,19 +55,19 @@ struct TopicsFile<'a> {
     data_version: DataVersion,
 }
 
-/// What name servers have to know, see [`TopicConfigManager::take_changes`].
+/// The topic changes to register, see [`TopicConfigManager::take_changes`].
 #[derive(Debug)]
 pub struct TopicChanges {
     /// The version of the table.
     pub data_version: DataVersion,
-    /// What is new or changed since the news before; `None` when that is not all: at first, and after a topic went.
+    /// Topics added or changed since the last call; `None` if a delta is not enough: initially, and after a deletion.
     pub changed: Option<BTreeMap<String, TopicConfig>>,
-    /// All topics, when asked for or when the changes are not all.
+    /// All topics, if requested or if a delta is not enough.
     pub all: Option<BTreeMap<String, TopicConfig>>,
 }
 
 impl TopicConfigManager {
-    /// The system topics, and over them what `config/topics.json` holds.
+    /// The system topics, overlaid with `config/topics.json`.
     pub(crate) fn load(config: &BrokerConfig, file: TableFile, routes: RouteUpdates) -> Result<Self, BrokerError> {
         let system = system_topics(config);
         let own_system_topics = system.iter().map(|topic| topic.topic_name.clone()).collect();
@@ -105,7 +105,7 @@ impl TopicConfigManager {
     pub fn select(&self, topic: &str) -> Option<Arc<Topic>> {
         let table = self.table.read();
         let found = table.get(topic)?;
-        // All of it at once, not line by line as it is used.
+        // Prefetch all of it, rather than miss on each cache line.
         prefetch_bytes(Arc::as_ptr(found).cast(), size_of::<Topic>());
         Some(Arc::clone(found))
     }
@@ -149,7 +149,7 @@ impl TopicConfigManager {
         (configs(&topics), data_version)
     }
 
-    /// What name servers are to be told now.
+    /// Takes the changes to register with the name servers.
     pub fn take_changes(&self, everything: bool) -> TopicChanges {
         let (changed, all, data_version) = {
             let _unchanged = self.changes.lock();
@@ -168,7 +168,7 @@ impl TopicConfigManager {
         self.data_version.lock().clone()
     }
 
-    /// Whether a restart knows the topic.
+    /// Whether the topic would survive a restart.
     pub fn is_on_disk(&self, topic: &Topic) -> bool {
         self.file.is_written(topic.since)
     }
@@ -178,7 +178,7 @@ impl TopicConfigManager {
         self.file.when_written(then);
     }
 
-    /// Makes the topic after a template that may be inherited from, as a producer's first send to it does
+    /// Creates the topic from an inheritable template, as a producer's first send to it does
     /// (`#createTopicInSendMessageMethod`). `None` when the template does not allow it.
     pub fn create_in_send_message(
         &self,
@@ -234,7 +234,7 @@ impl TopicConfigManager {
         }
     }
 
-    /// Adds a topic that no administrator asked for, and publishes it; `changes` is held.
+    /// Adds a topic automatically, and publishes it; `changes` is held.
     fn create(&self, config: TopicConfig, reserve: usize) -> Result<Arc<Topic>, Refusal> {
         self.check_not_deleting(&config.topic_name)?;
         self.check_room(std::slice::from_ref(&config), reserve)?;
@@ -262,14 +262,14 @@ impl TopicConfigManager {
         Ok(())
     }
 
-    /// Creates a topic or changes one. `config.attributes` are changes (`+key` sets, `-key` deletes) against those it has;
-    /// `has_messages_from` tells whether there are any in its queues from that number on. Returns whether anything changed;
-    /// the error is Apache's remark.
+    /// Creates a topic or changes one. `config.attributes` are changes (`+key` sets, `-key` deletes) against those it
+    /// has; `has_messages_from` returns whether any queue from that id on has messages. Returns whether anything
+    /// changed; the error is Apache's remark.
     ///
-    /// Messages in a queue that is taken away can be read no more, and `createTopic` of clients, which services call at each
-    /// start, asks for the same as `mqadmin updateTopic` (`MQClientAPIImpl#createTopic`). So as many queues to read as to write
-    /// are a least number. Two different numbers, which only an administrator asks for, are taken as they are: fewer queues to
-    /// write than to read are the first step to take queues away, and once those are empty equal numbers are the second.
+    /// Messages in a removed queue become unreadable, and the clients' `createTopic`, which services call at every
+    /// start, sends the same request as `mqadmin updateTopic` (`MQClientAPIImpl#createTopic`). So equal read and write
+    /// queue counts are treated as a minimum. Unequal counts, which only an administrator requests, are applied as
+    /// given. To remove queues, first lower the write count, and once they are empty set equal counts.
     pub fn update(&self, mut config: TopicConfig, has_messages_from: impl Fn(i32) -> bool) -> Result<bool, String> {
         let _changing = self.changes.lock();
         self.check_not_deleting(&config.topic_name).map_err(|refusal| refusal.remark)?;
@@ -293,13 +293,14 @@ impl TopicConfigManager {
         Ok(changes)
     }
 
-    /// Whether [`TopicConfigManager::update`] would take the attributes; the error is Apache's remark.
+    /// Whether [`TopicConfigManager::update`] would accept the attributes; the error is Apache's remark.
     pub fn check_attributes(&self, config: &TopicConfig) -> Result<(), String> {
         let current = self.select(&config.topic_name).map(|current| current.config.attributes.clone());
         attributes::alter_topic_attributes(current, &config.attributes).map(drop)
     }
 
-    /// Applies changed settings to the system topics. One that no changed setting describes stays as an administrator left it.
+    /// Applies changed settings to the system topics. Topics that the changes do not affect keep any edits by an
+    /// administrator.
     pub(crate) fn reconfigure(&self, before: &BrokerConfig, config: &BrokerConfig) {
         self.auto_create_topic_enable.store(config.auto_create_topic_enable, Ordering::Relaxed);
         let _changing = self.changes.lock();
@@ -319,7 +320,7 @@ impl TopicConfigManager {
         }
     }
 
-    /// Has name servers told of all topics again, as something new: what the broker permits has changed.
+    /// Registers all topics again under a new version, because the broker's permission has changed.
     pub fn republish_all(&self) {
         let _changing = self.changes.lock();
         *self.unpublished.lock() = None;
@@ -355,7 +356,7 @@ impl TopicConfigManager {
         }
     }
 
-    /// Gives up the handles of a topic's queues: those of queues that were deleted take no messages any more.
+    /// Drops a topic's cached queue handles, because handles of deleted queues reject puts.
     pub fn forget_queues(&self, topic: &str) {
         let _changing = self.changes.lock();
         if let Some(topic) = self.table.write().get_mut(topic) {
@@ -398,7 +399,7 @@ impl TopicConfigManager {
         }
     }
 
-    /// Marks topics as ordered that a name server says are (`#updateOrderTopicConfig`).
+    /// Marks topics as ordered as reported by a name server (`#updateOrderTopicConfig`).
     pub fn mark_order_topics<'a>(&self, topics: impl Iterator<Item = &'a str>) {
         let _changing = self.changes.lock();
         for topic in topics {
@@ -410,7 +411,8 @@ impl TopicConfigManager {
 
     /// Puts a configuration into the table; `changes` is held.
     fn put(&self, config: TopicConfig) -> Arc<Topic> {
-        // Before the topic can be seen: who sends to it must not take an older version for the one that has it.
+        // Before the topic becomes visible, so that a sender cannot mistake an older table version for the one that
+        // contains it.
         let existing = self.select(&config.topic_name);
         let version = self.file.changed(&config.topic_name, existing.is_none());
         self.bytes.fetch_add(json_bytes(&config), Ordering::Relaxed);

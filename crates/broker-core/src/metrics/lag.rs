@@ -36,7 +36,7 @@ impl Lag {
     }
 }
 
-/// Name of a metric, what it is, and its value.
+/// Name of a metric, its help text, and its value.
 type Gauge = (&'static str, &'static str, fn(&Lag) -> i64);
 
 /// How many messages a group has popped from a queue and not acknowledged. They lie before its offset, unlike those of a pull or of an
@@ -54,7 +54,7 @@ pub(super) fn write_lags(core: &Core, page: &mut Page) {
         .into_iter()
         // Broadcasting members keep their offsets to themselves, so their lag is unknown here.
         .filter(|(group, _)| !core.clients.consumers.is_broadcasting(group))
-        // What cannot be read now is left out.
+        // Unreadable entries are omitted.
         .filter_map(|(group, topic)| lag(core, group, topic))
         .collect();
     let gauges: [Gauge; 6] = [

@@ -4,7 +4,8 @@ use crate::context::Core;
 use crate::stats::item::{Part, StatsData, StatsItem};
 use crate::stats::topic::{GroupStats, QueueStats};
 
-/// What was counted under a name of Apache's and a key; `None` if that is nothing. Names of topics and groups have no `@`.
+/// The counters for one of Apache's stat names and a key; `None` if there are none. Topic and group names contain no
+/// `@`.
 pub fn stats_data(core: &Core, name: &str, key: &str) -> Option<StatsData> {
     let sampler = core.stats.sampler.lock();
     let part = if name.ends_with("_SIZE") { Part::Bytes } else { Part::Sum };
@@ -43,7 +44,7 @@ pub fn stats_data(core: &Core, name: &str, key: &str) -> Option<StatsData> {
         ("GROUP_GET_NUMS" | "GROUP_GET_SIZE", [topic, group]) => of_group(topic, group, &|group| see(&group.gets)),
         ("GROUP_GET_LATENCY", [queue, topic, group]) => of_queue(topic, queue, group, &|queue| see(&queue.get_latency)),
         ("SNDBCK_PUT_NUMS", [topic, group]) => of_group(topic, group, &|group| see(&group.send_backs)),
-        // The owner, who comes first, is known to brokers that are sold.
+        // The first part, the owner, is only set by commercial brokers.
         ("SNDBCK2DLQ_TIMES", [_, topic, group, "SEND_BACK_TO_DLQ"]) => {
             of_group(topic, group, &|group| see(&group.dead_letters))
         }

@@ -1,6 +1,6 @@
-//! What Prometheus reads, by the names and labels of Apache's metrics, so that dashboards made for those show this broker
-//! (`broker/metrics/BrokerMetricsManager.java`, `store/metrics/DefaultStoreMetricsManager.java`). One goes on where Apache's stop: the lag
-//! of groups that are not connected.
+//! Prometheus metrics with Apache's names and labels, so that existing dashboards work
+//! (`broker/metrics/BrokerMetricsManager.java`, `store/metrics/DefaultStoreMetricsManager.java`). Unlike Apache's, they
+//! include the lag of disconnected groups.
 
 use rocketmq_codec::language_code;
 
@@ -13,7 +13,8 @@ use crate::stats::health::Health;
 use crate::stats::page::{Kind, PLACE, Page, flag};
 use crate::stats::topic::{SIZE_BOUNDS, TopicStats};
 
-/// Apache's broker tells how many requests wait for each of these. Here none waits: the event loops serve what they read.
+/// Apache's broker reports a request queue length for each of these. Here it is always 0: event loops serve requests
+/// directly.
 const PROCESSORS: [&str; 12] = [
     "send",
     "async_put",
@@ -29,10 +30,10 @@ const PROCESSORS: [&str; 12] = [
     "reply",
 ];
 
-/// Classes of how long timer messages still wait, in seconds (`TimerMetrics#timerDist`).
+/// Buckets for the remaining delay of timer messages, in seconds (`TimerMetrics#timerDist`).
 const TIMER_BOUNDS: [i64; 8] = [5, 60, 300, 900, 3_600, 14_400, 28_800, 86_400];
 
-/// Name of a metric, what it is, and its value for a topic.
+/// Name of a metric, its help text, and its value for a topic.
 type Total = (&'static str, &'static str, fn(&TopicStats) -> u64);
 
 /// All metrics as they are now.
@@ -120,7 +121,7 @@ fn write_transactions(core: &Core, page: &mut Page, topics: &[std::sync::Arc<Top
 fn write_storage(core: &Core, page: &mut Page) {
     let store = &core.store;
     let mut gauge = |name, help, value: i64| page.metric(name, Kind::Gauge, help).add(&PLACE, value as f64);
-    // What cannot be measured is left out.
+    // Omitted if it cannot be measured.
     if let Ok(disk) = store.disk_usage() {
         let used = disk.total_bytes.saturating_sub(disk.free_bytes);
         gauge("rocketmq_storage_size_bytes", "Used bytes of the disk with the store", used as i64);
@@ -267,7 +268,7 @@ fn message_type(topic: &Topic) -> &str {
     }
 }
 
-/// What Apache calls a version of the protocol, from `V4_0_0` on; two numbers belong to each release (`MQVersion.java`).
+/// Apache's name for a protocol version, from `V4_0_0` on; two numbers belong to each release (`MQVersion.java`).
 fn version_name(version: i32) -> String {
     const V4_0_0: i32 = 213;
     let since = version - V4_0_0;

@@ -1,5 +1,6 @@
-//! What a broker tells of its work: 28 (`AdminBrokerProcessor#prepareRuntimeInfo`, `DefaultMessageStore#getRuntimeInfo`,
-//! `StoreStatsService#getRuntimeInfo`). Apache's exporter and `mqadmin clusterList` need each of the fields and their form.
+//! A broker's runtime info, request code 28 (`AdminBrokerProcessor#prepareRuntimeInfo`,
+//! `DefaultMessageStore#getRuntimeInfo`, `StoreStatsService#getRuntimeInfo`). Apache's exporter and
+//! `mqadmin clusterList` depend on every field and its format.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -38,7 +39,7 @@ pub fn runtime_info(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
         ("remainTransientStoreBufferNumbs", i32::MAX.to_string()),
     ];
     table.extend(facts.map(|(key, value)| (key.to_owned(), value)));
-    // Requests are served by the event loops that read them; no queue of a thread pool is between.
+    // Event loops serve requests directly, with no thread pool queue.
     for pool in ["send", "pull", "litePull", "query", "ack"] {
         for fact in ["Size", "Capacity", "HeadWaitTimeMills"] {
             table.insert(format!("{pool}ThreadPoolQueue{fact}"), "0".to_owned());
@@ -50,7 +51,7 @@ pub fn runtime_info(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
     Ok(table)
 }
 
-/// What the store says of its files and disks.
+/// File and disk statistics of the store.
 fn store_facts(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
     let store = &core.store;
     let earliest = store.earliest_store_time().map_err(Refusal::system_error)?.unwrap_or(-1);
@@ -81,7 +82,7 @@ fn store_facts(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
     Ok(facts)
 }
 
-/// What was counted of puts and gets.
+/// Put and get counters.
 fn counted_facts(core: &Core) -> impl Iterator<Item = (String, String)> {
     let (now, mornings) = (core.stats.totals(), core.stats.history.mornings());
     let minute = core.stats.put_times.last_minute();
@@ -142,10 +143,10 @@ fn timer_facts(core: &Core) -> Result<[(String, String); 5], Refusal> {
     Ok(facts.map(|(key, value)| (key.to_owned(), value)))
 }
 
-/// How long a put waits now for those before it. Apache tells how long the put in flight has been in the lock.
+/// How long a put currently waits for the lock. Apache reports how long the current put has held it.
 fn put_lock_wait(core: &Core) -> Duration {
     let began = core.clock.uptime();
-    // Whether it would be refused is not asked here.
+    // Only the time matters here, not the result.
     let _ = core.store.writable();
     core.clock.uptime() - began
 }

@@ -12,7 +12,8 @@ use crate::names;
 use crate::persist::Written;
 use crate::services::runner::Attempt;
 
-/// Deletes a topic with its offsets, queues, waiting messages and POP retry topics (`#deleteTopic`). Calls `then` when the name servers know.
+/// Deletes a topic with its offsets, queues, waiting messages and POP retry topics (`#deleteTopic`). Calls `then` once
+/// the name servers are updated.
 pub fn topic(core: &Arc<Core>, topic: &str, then: Written) -> Result<(), Refusal> {
     if topic.trim().is_empty() {
         return Err(invalid("The specified topic is blank.".to_owned()));
@@ -39,7 +40,7 @@ pub fn topic(core: &Arc<Core>, topic: &str, then: Written) -> Result<(), Refusal
     }
     core.checkpoints.discard(|source| topics.iter().any(|topic| *topic == source.topic));
     core.meta.order_infos.lock().forget(|_, deleted| deleted == topic);
-    // Waiting consumers learn that their queues are gone, so that they start over in a new topic of the same name.
+    // Notify waiting consumers that their queues are gone, so that they start over in a new topic of the same name.
     core.waiters.wake_if(|interest| topics.contains(&interest.subscription.data.topic));
     delete_when_written(core, topics, then);
     Ok(())
@@ -68,7 +69,8 @@ fn delete_when_written(core: &Arc<Core>, topics: Vec<String>, then: Written) {
         let delete = move |core: &Core| {
             // After a crash, old offsets would skip the first messages of a new topic of this name.
             save_offsets(core)?;
-            // The store records a deletion only for a topic with queues, and waiting messages go by that record.
+            // The store records a deletion only for a topic with queues, and waiting messages are checked against that
+            // record.
             for topic in topics
                 .iter()
                 .filter(|topic| names::validate_topic(topic).is_ok() && core.store.find_queue(topic, 0).is_ok())

@@ -71,7 +71,7 @@ pub fn unregister(core: &Core, connection: &dyn ClientChannel, leaving: &Unregis
     }
 }
 
-/// A connection is gone, and with it the clients on it.
+/// Removes the clients of a closed connection.
 pub fn forget_clients(core: &Core, connection: &dyn ClientChannel) {
     core.waiters.wake_if(|interest| interest.channel.id() == connection.id());
     core.clients.producers.disconnected(connection);

@@ -1,5 +1,5 @@
-//! What clients and administrators can ask of a broker, as typed operations. None blocks on a write to the disk: what has to wait for one returns
-//! a ticket or takes a callback.
+//! Typed operations for clients and administrators. None blocks on a disk write: those that must wait for one return a
+//! ticket or take a callback.
 
 pub mod access;
 mod background;

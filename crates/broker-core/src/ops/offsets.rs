@@ -62,7 +62,7 @@ pub fn commit(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>) -> Re
     Ok(core.meta.offsets.commit(&commit.consumer_group, &commit.topic, queue_id, offset))
 }
 
-/// A group goes on where another one is, with a topic or with all that the other one has. (`#cloneGroupOffset`)
+/// Copies one group's offsets to another, for one topic or for all. (`#cloneGroupOffset`)
 pub fn clone_group(core: &Core, source: &str, target: &str, topic: Option<&str>, is_offline: bool) {
     let topics = topic.map_or_else(|| core.meta.offsets.topics_of(source), |topic| vec![topic.to_owned()]);
     for topic in topics.iter().filter(|topic| core.meta.topics.contains(topic)) {
@@ -77,7 +77,7 @@ pub fn clone_group(core: &Core, source: &str, target: &str, topic: Option<&str>,
     }
 }
 
-/// Bytes of physical memory; `None` where that cannot be told.
+/// Bytes of physical memory; `None` if unknown.
 fn physical_bytes() -> Option<i64> {
     let text = std::fs::read_to_string("/proc/meminfo").ok()?;
     let line = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;

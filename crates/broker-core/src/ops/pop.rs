@@ -41,7 +41,7 @@ pub struct Popped {
     pub rest: i64,
     /// It stopped before the end of a long run of messages that the filter skips.
     pub(super) is_incomplete: bool,
-    /// Those of one queue are consecutive. Empty if nothing was found.
+    /// Messages of one queue are consecutive. Empty if nothing was found.
     pub messages: Vec<PoppedMessage>,
 }
 
@@ -158,7 +158,7 @@ pub(super) fn check_invisible_time(invisible_time: i64) -> Result<(), Refusal> {
 fn close_queues(core: &Core, request: &PopRequest, taken: &[Taken<'_>], popped: &mut Popped) {
     let (group, topic, now_ms) = (&*request.group, request.topic(), core.clock.now_ms());
     let mut infos = core.meta.order_infos.lock();
-    // Only the pop time tells the handles of two deliveries apart.
+    // Only the pop time distinguishes the handles of two deliveries.
     while taken.iter().any(|taken| {
         infos.batch(group, topic, taken.source.queue_id).is_some_and(|previous| previous.pop_time == popped.pop_time)
     }) {
@@ -193,7 +193,7 @@ struct Batch<'a> {
     result: GetResult,
 }
 
-/// A pop or a peek on its way through the queues.
+/// The state of a pop or peek as it reads the queues.
 struct Reading<'a> {
     core: &'a Core,
     request: &'a PopRequest,
@@ -264,7 +264,7 @@ impl<'a> Reading<'a> {
         Ok(offset)
     }
 
-    /// Reads one batch, and returns the offset behind it.
+    /// Reads one batch, and returns the offset after it.
     fn read_queue(&mut self, topic: &'a PopTopic, queue_id: i32, mut offset: i64) -> Result<i64, Refusal> {
         let Core { store, meta, waiters, .. } = self.core;
         let (name, filter) = (topic.topic.name(), PopFilter::of(self.request, topic));

@@ -21,7 +21,7 @@ use crate::services::pop::{Redelivery, SourceName, is_retry_for};
 /// Acknowledges messages in one write. A handle that is acknowledged already, replaced or expired has no effect.
 ///
 /// # Errors
-/// That of the first handle that names no message; the others are acknowledged all the same.
+/// The error of the first handle that names no message; the others are acknowledged anyway.
 pub fn ack(core: &Core, group: &str, topic: &str, handles: &[ReceiptHandle<'_>]) -> Result<Ticket, Refusal> {
     let (ticket, invalid) = ack_existing(core, group, topic, handles)?;
     invalid.map_or(Ok(ticket), Err)
@@ -118,7 +118,7 @@ fn change<'a>(
 pub fn dead_letter(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle<'_>) -> Result<Ticket, Refusal> {
     let (source, (min, max)) = locate(core, group, topic, handle)?;
     check_offset(&source, handle, min..max)?;
-    // The commit log offset in a handle is the client's word, and could name a message of any topic.
+    // The commit log offset in a handle is untrusted client input, and could name a message of any topic.
     let entries = core.store.entries(&source.topic, source.queue_id, handle.queue_offset, 1).map_err(store_error)?;
     let position = entries
         .first()

@@ -41,7 +41,7 @@ pub fn pop_or_hold(
     Ok(None)
 }
 
-/// Whether a pop would find a message. Returns `None` if the request is held until one does.
+/// Whether a pop would find a message. Returns `None` if the request is held until one would.
 pub fn notify_or_hold(
     core: &Arc<Core>,
     channel: &Arc<dyn ClientChannel>,
@@ -107,8 +107,8 @@ fn hold(
     Ok(())
 }
 
-/// Responds once the checkpoints are durable. If they never are, the messages are delivered all the same: the group's offset is not
-/// durable either then, so the worst outcome is a duplicate.
+/// Responds once the checkpoints are durable. If they never are, the messages are delivered anyway: the group's offset
+/// is not durable either then, so the worst outcome is a duplicate.
 fn deliver(core: &Core, popped: Popped, ticket: Ticket, records: &[u8], respond: OnPopped) {
     if ticket.is_ready() {
         return respond(Ok(popped), records);
@@ -117,7 +117,8 @@ fn deliver(core: &Core, popped: Popped, ticket: Ticket, records: &[u8], respond:
     core.writer.acknowledge(ticket, records.len(), Box::new(move |_durable| respond(Ok(popped), &records)));
 }
 
-/// What a waiter has to look at again without an arrival: messages that came while it joined the line, unconfirmed ones, closed queues.
+/// What a waiter must recheck without an arrival: messages that arrived while it was being queued, unconfirmed
+/// messages, and blocked queues.
 fn recheck(core: &Core, request: &PopRequest, takes_messages: bool) -> Result<Recheck, Refusal> {
     let (now, mut recheck, mut is_ready) = (core.clock.uptime(), Recheck::default(), false);
     for source in check_pop(core, request)? {
@@ -134,7 +135,8 @@ fn recheck(core: &Core, request: &PopRequest, takes_messages: bool) -> Result<Re
                 recheck.at = Some(recheck.at.map_or(opens, |at| at.min(opens)));
                 continue;
             }
-            // A notification cannot move past what its filter skips, so any message behind that may be the one to wait for.
+            // A notification cannot move past what its filter skips, so any message after that may be the one to wait
+            // for.
             let hidden = |offset| {
                 let entries = core.store.entries(name, queue_id, offset, 1).map_err(store_error)?;
                 Ok::<_, Refusal>(
@@ -201,7 +203,7 @@ impl Waiter for HeldPop {
 
     fn take_turn(self: Box<Self>, records: &mut Vec<u8>) -> bool {
         let Some(core) = self.core.upgrade().filter(|_| self.interest.channel.is_open()) else { return true };
-        // Messages for a client that does not read would only wait for their invisible time.
+        // Messages sent to a client that is not reading would just sit out their invisible time.
         if self.interest.channel.is_congested() || core.stopping.load(Ordering::Acquire) {
             self.respond.without_messages(Ok(()));
             return true;

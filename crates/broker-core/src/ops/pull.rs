@@ -79,7 +79,7 @@ pub type OnPulled = Box<dyn FnMut(Result<Pulled, Refusal>, &[u8]) + Send>;
 /// A pull with [`pull_sys_flag::CATCH_UP`] may get this many times the usual count. The limit in bytes stays.
 const CATCH_UP_FACTOR: usize = 16;
 
-/// A pull that may be read.
+/// A pull that has passed its checks.
 pub(super) struct Accepted {
     pub(super) permitted: Permitted,
     /// The offset of a reset, which the pull gets instead of messages.

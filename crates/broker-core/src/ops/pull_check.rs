@@ -22,7 +22,7 @@ mod forbidden_type {
     pub(super) const SUBSCRIPTION: i32 = 5;
 }
 
-/// Everything a permitted pull is about.
+/// The context of a permitted pull.
 pub(super) struct Permitted {
     pub(super) topic: Arc<Topic>,
     pub(super) subscription: Arc<Subscription>,
@@ -99,7 +99,7 @@ pub(super) fn refuse_unless_filtered_by(core: &Core, expression_type: &str) -> R
     Err(Refusal::new(response_code::SYSTEM_ERROR, remark))
 }
 
-/// The subscription that the group's heartbeats brought.
+/// The subscription from the group's heartbeats.
 fn check_subscription(
     core: &Core,
     asked: &PullMessageRequestHeader<'_>,

@@ -50,7 +50,7 @@ pub fn pull_or_hold(
         offset: asked.queue_offset,
         deadline,
     };
-    // A proxy forwards the flag but only one response. It is no member of the group.
+    // A proxy forwards the flag but only one response. It is not a member of the group.
     let streams = request.has_flag(pull_sys_flag::STREAM)
         && core.meta.is_master()
         && core.clients.consumers.is_member(&asked.consumer_group, &**channel);
@@ -81,7 +81,7 @@ struct Credit {
 }
 
 impl HeldPull {
-    /// Whether the pull stays held after it has delivered these messages. If so, it moves behind them.
+    /// Whether the pull stays held after it has delivered these messages. If so, it advances past them.
     fn spend_credit(&mut self, Pulled { code, header, count, .. }: &Pulled, bytes: usize, now: Duration) -> bool {
         let (asked, count) = (&mut self.request.header, i32::try_from(*count).unwrap_or(i32::MAX));
         let Some(credit) = &mut self.credit else { return false };
@@ -118,7 +118,7 @@ impl Waiter for HeldPull {
             Err(overload("the connection takes no more"))
         } else {
             match read_again(&core, &self.request, usize::MAX, records) {
-                // Nothing of what arrived matches the subscription.
+                // None of the new messages matches the subscription.
                 Ok(pulled) if pulled.code == response_code::PULL_RETRY_IMMEDIATELY => {
                     self.wait_from(pulled.header.next_begin_offset);
                     Ok(pulled)
@@ -132,7 +132,7 @@ impl Waiter for HeldPull {
                         ..pulled
                     })
                 }
-                // What arrived is not confirmed yet.
+                // The new messages are not confirmed yet.
                 Ok(pulled)
                     if pulled.code == response_code::PULL_NOT_FOUND
                         && pulled.header.max_offset > self.interest.offset =>

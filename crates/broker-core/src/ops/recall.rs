@@ -77,7 +77,7 @@ pub(crate) fn delete_key<'k>(config: &BrokerConfig, topic: &str, unique_key: &'k
     if config.append_topic_for_timer_delete_key { format!("{topic}+{unique_key}").into() } else { unique_key.into() }
 }
 
-/// What a producer is given to recall a timer message with (`common/producer/RecallMessageHandle.java`).
+/// The handle with which a producer recalls a timer message (`common/producer/RecallMessageHandle.java`).
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct RecallHandle {
     pub(crate) topic: String,
@@ -96,12 +96,12 @@ impl RecallHandle {
         if topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX) {
             return None;
         }
-        // The begin of a slot would be taken for the end of the one before.
+        // The start of a slot would be mistaken for the end of the previous one.
         let deliver_ms = due_ms.parse::<i64>().ok()? + 1;
         Some(URL_SAFE.encode(format!("v1 {topic} {broker_name} {deliver_ms} {message_id}")))
     }
 
-    /// What a handle says; `None` if it is none.
+    /// Decodes a handle; `None` if it is invalid.
     pub(crate) fn decode(text: &str) -> Option<Self> {
         let text = String::from_utf8(URL_SAFE.decode(text).ok()?).ok()?;
         let mut parts = text.split(' ');
@@ -113,7 +113,7 @@ impl RecallHandle {
         Some(Self {
             topic: topic.to_owned(),
             broker_name: broker_name.to_owned(),
-            // What is no number is a time that is past, as there.
+            // As in Java, a non-numeric value counts as a time in the past.
             deliver_ms: deliver_ms.parse().unwrap_or(-1),
             message_id: message_id.to_owned(),
         })
@@ -132,7 +132,7 @@ mod tests {
         let [topic, broker_name, message_id] = ["T", "b", "ID"].map(str::to_owned);
         let handle = RecallHandle { topic, broker_name, deliver_ms: 5_001, message_id };
         assert_eq!(RecallHandle::decode(&text), Some(handle));
-        // Java's decoder does without the padding as well.
+        // Java's decoder also accepts missing padding.
         assert!(RecallHandle::decode(text.trim_end_matches('=')).is_some());
         for bad in ["", "v1 T b 5001 ID", "djEgVCBi", "\u{e9}"] {
             assert_eq!(RecallHandle::decode(bad), None, "{bad}");

@@ -1,5 +1,6 @@
-//! Resets of offsets (`broker/processor/AdminBrokerProcessor.java#resetOffset`). The broker keeps the new offsets for the pulls to come
-//! (`#resetOffsetInner`), or tells the members of the group (`broker/client/net/Broker2Client.java#resetOffset`).
+//! Resets of offsets (`broker/processor/AdminBrokerProcessor.java#resetOffset`). The broker keeps the new offsets for
+//! upcoming pulls (`#resetOffsetInner`), or notifies the members of the group
+//! (`broker/client/net/Broker2Client.java#resetOffset`).
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -116,7 +117,7 @@ fn offsets_for_members(core: &Core, asked: &ResetOffsetRequestHeader<'_>) -> Res
     Ok(offsets)
 }
 
-/// Where a group goes on that is to consume what was stored from a time on; a negative one means what comes from now on.
+/// The offset of the first message stored at or after a time; a negative time means the end of the queue.
 fn offset_at(core: &Core, topic: &str, queue_id: i32, timestamp: i64) -> Result<i64, Refusal> {
     let offset = if timestamp < 0 {
         core.store.max_offset(topic, queue_id)

@@ -56,7 +56,7 @@ pub struct SendBatch {
 pub struct AddedSend {
     /// The queue that it is for.
     pub queue_id: i32,
-    /// What recalls it, if it is a timer message.
+    /// Its recall handle, if it is a timer message.
     pub recall_handle: Option<String>,
     no_wait: bool,
     awaits_topic: bool,
@@ -121,8 +121,9 @@ impl SendBatch {
         self.requests = 0;
     }
 
-    /// Checks the reply to a request and stores it at once, if replies are stored (`ReplyMessageProcessor.java`). Returns its queue and where it
-    /// went. A reply that cannot be stored must still reach its client, so that is no refusal.
+    /// Checks the reply to a request and stores it at once, if replies are stored (`ReplyMessageProcessor.java`).
+    /// Returns its queue and its offsets. A reply that cannot be stored must still reach its client, so that is not an
+    /// error.
     pub fn store_reply(
         &mut self,
         core: &Core,
@@ -228,7 +229,7 @@ impl SendBatch {
         })
     }
 
-    /// Copies the message's unique id to where its response finds it; a message without one gets one.
+    /// Copies the message's unique id for its response, generating one if it is missing.
     fn keep_uniq_key(&mut self, core: &Core, known: Option<Range<usize>>) -> Range<usize> {
         let start = self.uniq_keys.len();
         let known = known.and_then(|range| self.properties.get(range)).map(Cow::Borrowed).or_else(|| {
@@ -245,7 +246,7 @@ impl SendBatch {
         start..self.uniq_keys.len()
     }
 
-    /// `SendMessageProcessor#sendBatchMessage`: each message is stored with exactly the properties that it brings.
+    /// `SendMessageProcessor#sendBatchMessage`: each message is stored with exactly its own properties.
     fn add_batch(
         &mut self,
         core: &Core,
@@ -311,7 +312,7 @@ impl SendBatch {
     }
 }
 
-/// What the header of a send says of its message or messages, without properties.
+/// Builds a message, without properties, from the header of a send.
 fn message_to<'q>(
     core: &Core,
     queue: &'q QueueHandle,
@@ -321,7 +322,7 @@ fn message_to<'q>(
     PutMessage {
         queue,
         flag: header.flag,
-        // Half messages are told by where they are (`TransactionalMessageBridge#parseHalfMessageInner`).
+        // Half messages are identified by their topic (`TransactionalMessageBridge#parseHalfMessageInner`).
         sys_flag: with_multi_tags(sys_flag::with_transaction_type(header.sys_flag, 0), topic),
         born_timestamp: header.born_timestamp,
         born_host: (*peer).into(),

@@ -90,8 +90,8 @@ pub fn send_back(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Re
     Ok(ticket)
 }
 
-/// Counts a message of a topic that a group sent back, and that waits in a delay level or is a dead letter. Where it waits is
-/// counted as well, a dead letter is not counted as a message of its topic, and neither as one that came to the broker
+/// Counts a message that a group sent back to a delay level or as a dead letter. The delay queue's counter is updated
+/// too. A dead letter does not count toward its topic, and neither kind toward the broker's incoming messages
 /// (`AbstractSendMessageProcessor#consumerSendMsgBack`).
 fn count_send_back(core: &Core, group: &str, topic: &str, delay_level: i32, bytes: usize) {
     if let Some(topic) = core.meta.topics.select(topic) {

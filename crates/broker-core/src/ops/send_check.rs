@@ -94,7 +94,7 @@ fn create_topic(core: &Core, header: &SendMessageRequestHeaderV2<'_>) -> Result<
     created
 }
 
-/// Where a message sent to a retry topic goes when it is not to be retried any more.
+/// The dead letter topic for a message sent to a retry topic with no attempts left.
 pub(super) fn dead_letter_topic(
     core: &Core,
     topic: &Topic,
@@ -103,7 +103,7 @@ pub(super) fn dead_letter_topic(
     let group = topic.name().strip_prefix(names::RETRY_GROUP_TOPIC_PREFIX).unwrap_or_default();
     let config = core.meta.groups.find(group).ok_or_else(|| no_such_group(group))?;
     let max_reconsume_times = header.max_reconsume_times.unwrap_or(config.retry_max_times);
-    // A group with locks consumes in order; its messages must not come again behind later ones.
+    // A group with locks consumes in order; its messages must not be redelivered after later ones.
     if header.reconsume_times.unwrap_or_default() <= max_reconsume_times && core.meta.locks.is_lock_all_expired(group) {
         return Ok(None);
     }
@@ -125,7 +125,8 @@ pub(super) fn refuse_unsupported(parsed: &ParsedProperties) -> Result<(), Refusa
     Ok(())
 }
 
-/// The queue in which a message of a producer waits, and its properties changed for that; `None` for one that is delivered at once.
+/// The queue in which a sent message waits, with its properties rewritten for that; `None` if it is delivered
+/// immediately.
 pub(crate) fn queue_of_sent(
     core: &Core,
     parsed: &ParsedProperties,

@@ -9,7 +9,8 @@ use crate::meta::live_config::UpdateError;
 use crate::persist::Written;
 use crate::pipeline::parsed_properties::BrokerProperties;
 
-/// Applies lines of a broker.conf, all or none. Calls `then` when they are on disk and the name servers know of changed routes.
+/// Applies lines of a broker.conf, all or none. Calls `then` when they are on disk and the name servers have any
+/// changed routes.
 pub fn update(core: &Core, text: &str, mut then: Written) -> Result<(), Refusal> {
     let [before, config] = core.meta.live_config.update(text).map_err(|error| {
         let is_forbidden = matches!(error, UpdateError::BlackList);

@@ -14,12 +14,13 @@ use crate::pipeline::half_message::{immunity_ms, origin, prepared_ms};
 use crate::pipeline::routing::destination;
 use crate::pipeline::writer::Ticket;
 
-/// Delivers a half message, or discards it. The op message that ends it is stored in the same append, behind the delivered message.
+/// Delivers a half message, or discards it. The op message that ends it is stored in the same append, after the
+/// delivered message.
 pub fn end(core: &Core, end: &EndTransactionRequestHeader<'_>) -> Result<Ticket, Refusal> {
     let is_commit = match end.commit_or_rollback {
         sys_flag::TRANSACTION_COMMIT => true,
         sys_flag::TRANSACTION_ROLLBACK => false,
-        // The producer does not know yet; the broker will ask.
+        // The producer does not know yet; the broker will check later.
         _ => return Ok(Ticket::default()),
     };
     let mut buffer = Vec::new();
@@ -99,7 +100,8 @@ fn check_end(core: &Core, end: &EndTransactionRequestHeader<'_>, half: &MessageR
     Err(Refusal::system_error(wrong))
 }
 
-/// Has a half message that was given up checked again, by its offset message id (`AdminBrokerProcessor#resumeCheckHalfMessage`).
+/// Resumes the checks of an abandoned half message, by its offset message id
+/// (`AdminBrokerProcessor#resumeCheckHalfMessage`).
 pub fn resume_check(core: &Core, id: &str) -> Result<Ticket, Refusal> {
     let (_, offset) = decode_offset_id(id).map_err(Refusal::system_error)?;
     let mut bytes = Vec::new();

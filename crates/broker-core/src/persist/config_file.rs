@@ -46,7 +46,8 @@ impl ConfigFile {
         }
     }
 
-    /// For a file of offsets. They must not reach the disk before the messages they pass, or before the retries and deliveries made of those.
+    /// For a file of offsets. They must not reach the disk before the messages they pass, or before the retries and
+    /// deliveries derived from those.
     pub fn after_flush_of(self, store: &Arc<MessageStore>) -> Self {
         Self { flush_first: Some(Arc::clone(store)), ..self }
     }
@@ -65,8 +66,7 @@ impl ConfigFile {
         self.clock.now_ms()
     }
 
-    /// What the file holds, or its `.bak` when the file is missing or damaged, which the operator is told. `None` when there
-    /// is neither.
+    /// Loads the file, or its `.bak` if the file is missing or damaged, which is reported. `None` if neither exists.
     pub fn load<T: DeserializeOwned>(&self) -> Result<Option<T>, BrokerError> {
         let loaded = self.file.load(|bytes| json::from_slice::<T>(&utf8(bytes)));
         let loaded = loaded.map_err(|source| BrokerError::ConfigFile { path: self.file.path().to_owned(), source })?;
@@ -78,14 +78,15 @@ impl ConfigFile {
         }))
     }
 
-    /// Replaces the file. The error says which file it is and why; the operator is notified of the first one, and when it is over.
+    /// Replaces the file. The error names the file and the cause; the first failure and the recovery are reported as
+    /// events.
     pub fn persist(&self, bytes: &[u8]) -> Result<(), String> {
         let flushed = self.flush_first.as_ref().map_or(Ok(()), |store| store.flush()).map_err(io::Error::other);
         self.note(flushed.and_then(|()| self.file.persist(bytes)))
     }
 
-    /// As [`ConfigFile::persist`], of `end` behind byte `at`; see [`config_file::ConfigFile::replace_end`]. Nobody hears of an
-    /// error: all of the file is written next.
+    /// As [`ConfigFile::persist`], but writes only `end` from byte `at` on; see
+    /// [`config_file::ConfigFile::replace_end`]. Errors are not reported, because the whole file is written next.
     pub fn replace_end(&self, at: u64, end: &[u8]) -> io::Result<()> {
         self.file.replace_end(at, end)?;
         let _ = self.note(Ok(()));
@@ -112,14 +113,14 @@ impl ConfigFile {
         }
     }
 
-    /// Says that `what` is missing from the file and why, if the last write failed.
+    /// If the last write failed, describes that `what` is unsaved and why.
     pub fn unsaved_changes(&self, what: &str) -> Option<String> {
         let failure = self.failure.lock();
         failure.as_ref().map(|cause| format!("config/{} cannot be written ({cause}) and lacks {what}", self.name))
     }
 }
 
-/// The text of a file in UTF-16, as editors on Windows save it, in UTF-8; any other as it is.
+/// Converts UTF-16, as Windows editors save it, to UTF-8; other text is unchanged.
 fn utf8(bytes: &[u8]) -> Cow<'_, [u8]> {
     let read: fn([u8; 2]) -> u16 = match bytes {
         [0xFF, 0xFE, ..] | [b'{', 0, ..] => u16::from_le_bytes,

@@ -11,19 +11,19 @@ use rocketmq_env::Unparker;
 use super::Written;
 use super::config_file::ConfigFile;
 
-/// The file of a table that changes one by one, written by a thread of its own: no event loop waits for the disk, and what
-/// is changed during one write shares the next. What cannot be written is tried again until it can.
+/// The file of a table that changes entry by entry. A dedicated thread writes it, so no event loop waits for the disk,
+/// and changes during one write are batched into the next. Failed writes are retried until they succeed.
 ///
-/// What is new is added to the file where the table ends in it, so that it costs the same however large the table is. Any other
-/// change writes all of it. The text must be that of [`rocketmq_codec::json::to_vec_pretty`], with the table as the last member but one: only the
-/// version stands behind it.
+/// New entries are inserted at the end of the table in the file, so the cost is independent of the table's size. Any
+/// other change rewrites the file. The text must come from [`rocketmq_codec::json::to_vec_pretty`], with the table as
+/// the second-to-last member, followed only by the version.
 pub struct TableFile {
     file: ConfigFile,
     /// Number of the table's newest version.
     newest: AtomicU64,
     /// The one in the file.
     written: AtomicU64,
-    /// By name what has changed since.
+    /// Unwritten changes, by entry name.
     unwritten: Mutex<BTreeMap<String, Change>>,
     /// Where in the file the table ends; `None` when all of it has to be written.
     table_end: Mutex<Option<usize>>,
@@ -35,7 +35,7 @@ pub struct TableFile {
 #[derive(Debug)]
 struct Change {
     version: u64,
-    /// The file has nothing of that name.
+    /// The file has no entry of this name.
     is_new: bool,
 }
 
@@ -62,7 +62,7 @@ impl TableFile {
         }
     }
 
-    /// For a table that is as the file has it, and needs none while it is empty.
+    /// For a table that matches its file, and needs no file while it is empty.
     pub fn loaded(self) -> Self {
         self.written.store(1, Ordering::Release);
         self
@@ -78,7 +78,7 @@ impl TableFile {
         self.written.load(Ordering::Acquire) >= version
     }
 
-    /// An entry of the table changes, is new or goes: it is written soon. Returns the number of the table's version.
+    /// Records that an entry was changed, added or removed, and schedules a write. Returns the table's new version.
     pub fn changed(&self, name: &str, is_new: bool) -> u64 {
         let mut unwritten = self.unwritten.lock();
         let version = self.newest.fetch_add(1, Ordering::AcqRel) + 1;
@@ -89,7 +89,7 @@ impl TableFile {
         version
     }
 
-    /// What has to be written of the table as it is now; nobody may change it meanwhile.
+    /// The pending write for the table's current state. The table must not change concurrently.
     pub fn due(&self) -> PendingWrite {
         let unwritten = self.unwritten.lock();
         let adds = self.table_end.lock().is_some() && unwritten.values().all(|change| change.is_new);
@@ -108,8 +108,8 @@ impl TableFile {
         waiting.push((newest, then));
     }
 
-    /// Writes what has changed since, of which `text` makes the file or, for what is added, one with nothing else in its table.
-    /// Returns whether all is written. For one thread at a time.
+    /// Writes the pending changes. `text` renders the whole file or, for additions, one with only the new entries.
+    /// Returns whether everything is written. Must not be called concurrently.
     pub fn write(&self, text: impl Fn() -> (PendingWrite, Vec<u8>)) -> bool {
         if self.is_written(self.newest.load(Ordering::Acquire)) {
             return true;

@@ -70,7 +70,7 @@ impl PendingAcks {
         let timed_out = if config.replication.ack_rule() == AckRule::MasterOnly {
             (response_code::FLUSH_DISK_TIMEOUT, "")
         } else {
-            // Clients take FLUSH_SLAVE_TIMEOUT for "stored", but a failover may truncate the message.
+            // Clients treat FLUSH_SLAVE_TIMEOUT as "stored", but a failover may truncate the message.
             let code = if config.replication.controller_mode {
                 response_code::SERVICE_NOT_AVAILABLE
             } else {

@@ -13,7 +13,7 @@ use crate::clients::channel::ClientChannel;
 const MAX_THREADS: usize = 4;
 /// Reads that can wait for a thread or for their client.
 const MAX_QUEUED: usize = 65_536;
-/// When to look again at a client that was congested. Sockets drain in real time, whatever the broker's clock.
+/// When to recheck a client that was congested. Sockets drain in real time, whatever the broker's clock.
 const POSTPONE: Duration = Duration::from_millis(2);
 /// A thread ends after this long without work.
 const IDLE: Duration = Duration::from_secs(1);
@@ -23,7 +23,7 @@ pub(crate) type Read = Box<dyn FnOnce(&mut Vec<u8>) + Send>;
 
 type Job = (Arc<dyn ClientChannel>, Read);
 
-/// A pool that has no threads while nobody reads a backlog.
+/// A thread pool that shrinks to zero when idle.
 #[derive(Default)]
 pub(crate) struct BacklogReaders {
     state: Mutex<State>,
@@ -59,7 +59,7 @@ impl BacklogReaders {
     fn work(&self) {
         let mut buffer = Vec::new();
         while let Some(read) = self.next() {
-            // A thread that a panic ended would still count, and the last one would leave all jobs waiting.
+            // A thread killed by a panic would still be counted, and losing the last one would strand all jobs.
             if catch_unwind(AssertUnwindSafe(|| read(&mut buffer))).is_err() {
                 tracing::error!("reading a backlog panicked; the request gets no response");
             }

@@ -9,7 +9,8 @@ use crate::stats::puts::Puts;
 
 /// A batch that held more than this frees its memory when it is cleared.
 const KEEP_BYTES: usize = 1024 * 1024;
-/// Properties that only inform. They are left out, in this order, if the broker's copy of a message would not fit otherwise.
+/// Informational properties. They are left out, in this order, if the broker's copy of a message would not fit
+/// otherwise.
 const OPTIONAL: [&str; 7] = [
     name::TIMER_ENQUEUE_MS,
     name::TIMER_DEQUEUE_MS,
@@ -35,7 +36,7 @@ pub(crate) struct InnerMessage<'a> {
     pub(crate) prepared_transaction_offset: i64,
     pub(crate) body: &'a [u8],
     pub(crate) properties: String,
-    /// Whether it is counted as a message of its topic: what the broker writes for itself alone is not.
+    /// Whether it counts in its topic's statistics; the broker's internal records do not.
     pub(crate) is_counted: bool,
 }
 
@@ -77,7 +78,7 @@ impl<'a> InnerMessage<'a> {
     }
 }
 
-/// Encoded records with what they are counted as. Its memory is reused.
+/// Encoded records with their statistics. Its memory is reused.
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
     pub(crate) records: PutBatch,

@@ -1,4 +1,4 @@
-//! Half messages: they wait in a queue of their own until their transaction has ended, which an op message says then
+//! Half messages: they wait in a dedicated queue until an op message records the end of their transaction
 //! (`broker/transaction/queue/TransactionalMessageBridge.java`).
 
 use std::collections::HashMap;
@@ -13,21 +13,22 @@ use super::delivery::{read_record, store_error};
 use super::writer::Writer;
 use crate::config::BrokerConfig;
 
-/// So many ends are remembered at least.
+/// Minimum number of outcomes remembered.
 const REMEMBERED: usize = 65_536;
 
-/// Offset at which a half message was stored first, and when it was born, to the transaction bits of its end.
+/// Maps a half message's original offset and born time to the transaction flag of its outcome.
 type Ends = HashMap<(i64, i64), i32>;
 
-/// How transactions ended lately. A producer that was asked while it was about to tell ends its transaction twice.
+/// Recent transaction outcomes. A producer that is checked just before it reports the outcome ends its transaction
+/// twice.
 #[derive(Debug, Default)]
 pub(crate) struct LatestEnds {
-    /// The newest ones and those before; both together are forgotten by halves.
+    /// The current and the previous generation; the older one is evicted as a whole.
     ends: Mutex<[Ends; 2]>,
 }
 
 impl LatestEnds {
-    /// Notes an end, unless there was one, which is returned.
+    /// Records an outcome, or returns the existing one.
     pub(crate) fn note(&self, half: &MessageRecord<'_>, how: i32) -> Option<i32> {
         let key = (origin(half), half.born_timestamp);
         let [newest, before] = &mut *self.ends.lock();
@@ -55,18 +56,19 @@ impl LatestEnds {
     }
 }
 
-/// The offset at which a half message was stored first. It moves when a producer is asked, who may end it by either offset.
+/// The offset at which a half message was first stored. Each check moves it, and the producer may end it by either
+/// offset.
 pub(crate) fn origin(half: &MessageRecord<'_>) -> i64 {
     let first = properties::get(&half.properties, properties::name::TRANSACTION_PREPARED_QUEUE_OFFSET);
     first.and_then(|offset| offset.parse().ok()).filter(|offset| *offset >= 0).unwrap_or(half.queue_offset)
 }
 
-/// How often a producer was asked about it.
+/// How many times the transaction was checked.
 pub(crate) fn checks(half: &MessageRecord<'_>) -> i32 {
     properties::get(&half.properties, name::TRANSACTION_CHECK_TIMES).and_then(|checks| checks.parse().ok()).unwrap_or(0)
 }
 
-/// For how many milliseconds its producer does not want to be asked, if it says so.
+/// The check immunity time that the producer set, in milliseconds, if any.
 pub(crate) fn immunity_ms(config: &BrokerConfig, half: &MessageRecord<'_>) -> Option<i64> {
     let seconds = properties::get(&half.properties, name::CHECK_IMMUNITY_TIME_IN_SECONDS)?;
     Some(seconds.parse::<i64>().map_or(config.transaction_time_out, |seconds| seconds.saturating_mul(1_000)))

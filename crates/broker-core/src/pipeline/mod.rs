@@ -1,4 +1,4 @@
-//! The path of messages into the store, and from there to whoever waits for them.
+//! The path of messages into the store, and from there to waiting consumers.
 
 pub(crate) mod acks;
 pub(crate) mod backlog_readers;

@@ -9,16 +9,16 @@ const LITE_TOPIC: &str = "__LITE_TOPIC";
 /// Property that picks the queue by a number.
 pub(crate) const PRIORITY: &str = "_SYS_MSG_PRIORITY_";
 
-/// What the properties say that decides how a message is handled.
+/// The properties that decide how a message is handled.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct ParsedProperties {
     /// Where UNIQ_KEY's value is in the edited text; `None` when the message has none.
     pub(crate) uniq_key: Option<Range<usize>>,
     /// DELAY, 0 when absent or not a number.
     pub(crate) delay_level: i32,
-    /// One of the timer properties is there.
+    /// A timer property is present.
     pub(crate) is_timer: bool,
-    /// TIMER_OUT_MS is there: it has waited.
+    /// TIMER_OUT_MS is present: it has already waited.
     pub(crate) has_waited: bool,
     /// TRAN_MSG=true: half message of a transaction.
     pub(crate) is_half: bool,
@@ -34,7 +34,7 @@ pub(crate) struct ParsedProperties {
     pub(crate) priority: Option<i32>,
 }
 
-/// What every message gets: region, trace switch, cluster.
+/// Properties added to every message: region, trace switch, cluster.
 #[derive(Debug)]
 pub(crate) struct BrokerProperties {
     text: String,
@@ -76,7 +76,7 @@ impl BrokerProperties {
 }
 
 impl ParsedProperties {
-    /// Those of a message as it is stored.
+    /// Parses the properties of a stored message.
     pub(crate) fn of(properties: &str) -> Self {
         let mut parsed = Self::default();
         for (name, value) in rocketmq_codec::message::properties::iter(properties) {

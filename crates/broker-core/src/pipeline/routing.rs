@@ -78,12 +78,13 @@ fn timer_queue(
     Ok(Some((names::TIMER_TOPIC, 0)))
 }
 
-/// The start of the timer slot for a delivery time. Apache's broker delivers a slot when it has passed, so this lies before that time.
+/// The start of the timer slot for a delivery time. Apache's broker delivers a slot when it has passed, so this is
+/// earlier than that time.
 pub(crate) fn slot_start_ms(config: &BrokerConfig, deliver_ms: i64) -> i64 {
     (deliver_ms - 1) / config.timer_precision_ms * config.timer_precision_ms
 }
 
-/// When a message wants to be delivered that came at `from_ms`, both milliseconds since the epoch.
+/// The requested delivery time of a message that arrived at `from_ms`, both in milliseconds since the epoch.
 pub(crate) fn asked_ms(properties: &str, from_ms: i64) -> Result<i64, ParseIntError> {
     let names = [name::TIMER_DELAY_SEC, name::TIMER_DELAY_MS, name::TIMER_DELIVER_MS];
     match properties::get_each(properties, names) {
@@ -93,13 +94,13 @@ pub(crate) fn asked_ms(properties: &str, from_ms: i64) -> Result<i64, ParseIntEr
     }
 }
 
-/// Notes in the properties where a message goes that waits elsewhere.
+/// Records a waiting message's destination in its properties.
 pub(crate) fn set_destination(properties: &mut String, topic: &str, queue_id: i32) {
     properties::set(properties, properties::name::REAL_TOPIC, topic);
     properties::set(properties, properties::name::REAL_QUEUE_ID, &queue_id.to_string());
 }
 
-/// Where a message goes that waits elsewhere.
+/// A waiting message's destination.
 pub(crate) fn destination(properties: &str) -> Option<(&str, i32)> {
     let [topic, queue_id] =
         properties::get_each(properties, [properties::name::REAL_TOPIC, properties::name::REAL_QUEUE_ID]);

@@ -29,7 +29,7 @@ pub struct Ticket {
     awaits_flush: bool,
     /// The term in which slaves have to confirm it, if they have to.
     awaits_slaves: Option<u32>,
-    /// A restart would not know the topic yet (`TopicConfigManager#createTopicInSendMessageMethod` writes it first).
+    /// The topic is not on disk yet (`TopicConfigManager#createTopicInSendMessageMethod` writes it first).
     awaits_topic: bool,
 }
 
@@ -60,7 +60,7 @@ impl Ticket {
     }
 }
 
-/// Appends messages to the store, whoever they come from.
+/// Appends messages from any source to the store.
 pub struct Writer {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) store: Arc<MessageStore>,
@@ -189,7 +189,7 @@ impl Writer {
             return self.message_illegal();
         }
         if let StoreError::TopicDeleted { topic } = error {
-            // A client that sends again, as clients do, sends to the new queue.
+            // The client's retry then goes to the new queue.
             self.meta.topics.forget_queues(topic);
             return Refusal::new(response_code::SERVICE_NOT_AVAILABLE, error.to_string());
         }

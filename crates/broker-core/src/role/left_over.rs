@@ -1,5 +1,5 @@
-//! What Apache's broker left waiting in the store's directory and this one does not deliver. The operator hears of it at the
-//! start: nothing else would tell that these messages are there.
+//! Waiting messages that Apache's broker left in the store and that this one does not deliver. They are reported at
+//! startup, because nothing else would reveal them.
 
 use std::path::Path;
 
@@ -13,7 +13,7 @@ use crate::event::BrokerEvent;
 use crate::names;
 use crate::stats::timers::TimerMetrics;
 
-/// Most bytes that are read of a file.
+/// Maximum bytes read from a file.
 const MAX_FILE_BYTES: u64 = 64 * 1024 * 1024;
 
 /// Reports timer messages, Apache's POP checkpoints among them, that wait while timers are off. A file that cannot be read counts as missing.

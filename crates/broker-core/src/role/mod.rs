@@ -1,4 +1,4 @@
-//! The life of the core: opened, master or slave, closed.
+//! The core's lifecycle: open, master or slave, closed.
 
 mod change;
 mod left_over;
@@ -62,7 +62,7 @@ impl Runtime {
         &self.core
     }
 
-    /// Takes the role that the settings name, now that it is known where it listens.
+    /// Assumes the configured role, once the listen address is known.
     pub fn start(&self, local: SocketAddr) -> Result<(), BrokerError> {
         let started = self.take_fixed_role();
         self.core.meta.advertise(local);

@@ -1,5 +1,5 @@
-//! What a slave takes over from its master: the log, tables and progress (`SlaveSynchronize`). All of it blocks, and is for one
-//! caller at a time.
+//! What a slave copies from its master: the log, tables and progress (`SlaveSynchronize`). All calls block and must not
+//! run concurrently.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -22,8 +22,8 @@ use crate::pipeline::routing::destination;
 use crate::services::housekeeping::persist_tables;
 use crate::services::runner::Attempt;
 
-/// How far the master's consumers and services are. It counts only once the slave's log has reached `log_end`: before that it would
-/// skip messages whose retries or deliveries the slave lacks.
+/// The progress of the master's consumers and services. It applies only once the slave's log has reached `log_end`:
+/// before that it would skip messages whose retries or deliveries the slave lacks.
 #[derive(Debug)]
 pub struct Progress {
     /// Offsets of groups and of the transaction checker, by `topic@group`.
@@ -79,7 +79,7 @@ impl Runtime {
         waiters.wake_arrived(&mut Vec::new());
     }
 
-    /// Durably cuts the log at `position`, with everything that points behind it.
+    /// Durably truncates the log at `position`, with everything that points past it.
     pub fn truncate(&self, position: i64) -> Result<(), String> {
         let Core { store, meta, waiters, timers, latest_ends, clock, .. } = &*self.core;
         let bytes = store.max_physical_offset() - position;

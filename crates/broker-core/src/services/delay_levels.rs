@@ -21,7 +21,7 @@ use crate::pipeline::writer::Writer;
 
 /// The group that deliveries are counted for (`MixAll.java`).
 const GROUP: &str = "SCHEDULE_CONSUMER";
-/// No level that waits at all is shorter, so a new message is seen before it is due.
+/// No non-zero delay level is shorter, so a new message is seen before it is due.
 const POLL: Duration = Duration::from_secs(1);
 
 /// The levels that can have messages: those configured now, and those of earlier settings.
@@ -105,8 +105,8 @@ fn deliver(writer: &Writer, level: i32) -> Attempt<Duration> {
     Ok(next)
 }
 
-/// Lets a message wait for the rest of its delay as a timer, if it can: it is in the way of retention, or of the newer messages of a level
-/// that was shortened.
+/// Moves a message to the timer wheel for the rest of its delay, if possible, because it blocks retention or the newer
+/// messages of a shortened level.
 fn move_to_timers(
     config: &BrokerConfig,
     delivery: &mut Delivery<'_>,

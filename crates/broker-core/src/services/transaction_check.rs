@@ -26,9 +26,9 @@ use crate::pipeline::half_message::{checks, immunity_ms, origin, prepared_ms};
 use crate::pipeline::routing::destination;
 use crate::pipeline::writer::Writer;
 
-/// Half messages that nobody can be asked about stay where they are until each round has to scan this many entries behind them.
+/// Half messages with no producer to check stay in place until each round has to scan this many entries after them.
 const MAX_RESCAN: i64 = 65_536;
-/// A transaction of a group that stays away for so long is given up.
+/// A transaction is abandoned if its producer group stays disconnected for this long.
 const MAX_WAIT_FOR_PRODUCER: Duration = Duration::from_secs(30 * 24 * 3_600);
 
 /// The service.
@@ -41,20 +41,20 @@ pub(crate) struct TransactionCheck {
 
 /// What to do with an open transaction.
 enum Verdict {
-    /// Its time has not come, nor that of the messages behind it.
+    /// Neither it nor any later message is due for a check.
     TooYoung,
-    /// Nobody can be asked now, so no check is counted.
+    /// No producer is available, so no check is counted.
     Postpone,
     Ask(Arc<dyn ClientChannel>),
     GiveUp(&'static str),
 }
 
-/// What the op messages say that are not done with.
+/// The contents of the op messages that are still needed.
 #[derive(Debug, Default)]
 struct Ops {
     /// Offsets of half messages that ended.
     ended: HashSet<i64>,
-    /// Of each op message its offset, the last half message that it names, and when it was stored.
+    /// For each op message: its offset, the last half message that it names, and its store time.
     read: Vec<(i64, i64, i64)>,
 }
 
@@ -152,7 +152,7 @@ impl TransactionCheck {
         })
     }
 
-    /// Copies a half message or gives it up, and moves the offset past it.
+    /// Copies a half message or abandons it, and moves the offset past it.
     fn apply(&self, queue_id: i32, entry: &QueueEntry, mut verdict: Verdict) -> Result<(), Refusal> {
         let Writer { clock, meta, stats, .. } = &*self.writer;
         let (mut delivery, mut buffer, mut copy) = (Delivery::new(&self.writer), Vec::new(), None);
@@ -210,7 +210,7 @@ pub(crate) fn waits_before(writer: &Writer, position: i64) -> Result<bool, Store
 }
 
 impl Ops {
-    /// Reads the op messages from where they are not done with (`#fillOpRemoveMap`).
+    /// Reads the op messages that are still needed (`#fillOpRemoveMap`).
     fn read(writer: &Writer, queue_id: i32) -> Result<Self, StoreError> {
         let mut ops = Self::default();
         let Some((mut next, end)) = unchecked(writer, OPS, queue_id)? else { return Ok(ops) };
@@ -244,8 +244,8 @@ fn unchecked(writer: &Writer, topic: &str, queue_id: i32) -> Result<Option<(i64,
     Ok(Some((writer.meta.offsets.query(GROUP, topic, queue_id).unwrap_or(min).max(min).min(max), max)))
 }
 
-/// Asks how the transaction of a half message ended, of which a copy was `stored` (39, `AbstractTransactionalMessageCheckListener.java`).
-/// The response is a request, 37.
+/// Sends a transaction check for a half message whose copy was `stored` (code 39,
+/// `AbstractTransactionalMessageCheckListener.java`). The producer replies with its own request, code 37.
 fn ask_for_end(
     config: &BrokerConfig,
     producer: &dyn ClientChannel,

@@ -17,7 +17,7 @@ pub(crate) struct HalfMessages {
 }
 
 impl HalfMessages {
-    /// Counts half messages for a topic that began to wait, or below 0 those that wait no more.
+    /// Adjusts a topic's count of waiting half messages by `change`.
     pub(crate) fn add(&mut self, topic: &str, change: i64, now_ms: i64) {
         match self.transaction_count.get_mut(topic) {
             Some(metric) => metric.add(change, now_ms),

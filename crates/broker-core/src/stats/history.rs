@@ -1,5 +1,5 @@
-//! The totals of the last ten minutes, second by second, and those of the last mornings (`store/StoreStatsService.java`,
-//! `store/stats/BrokerStats.java`).
+//! The totals of the last ten minutes, second by second, and at the start of recent days
+//! (`store/StoreStatsService.java`, `store/stats/BrokerStats.java`).
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -9,29 +9,29 @@ use rocketmq_env::Clock;
 
 /// How often [`History::sample`] is to be called.
 pub(crate) const SAMPLING: Duration = Duration::from_secs(1);
-/// Rates are told of so many samples.
+/// Rate windows, in samples.
 const WINDOWS: [usize; 3] = [10, 60, 600];
 const MAX_SAMPLES: usize = 601;
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 
-/// What was counted since the start, at one moment.
+/// A snapshot of the counters since startup.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Totals {
-    /// Messages stored, whoever they are from.
+    /// Messages stored, from any source.
     pub messages_put: u64,
-    /// Messages given to consumers.
+    /// Messages delivered to consumers.
     pub messages_got: u64,
     /// Pulls that found messages.
     pub(crate) gets_found: u64,
     /// Pulls that found none.
     pub(crate) gets_missed: u64,
-    /// Messages stored that Apache's broker counts, but for those in topics of the system.
+    /// Messages stored that Apache's broker counts, excluding system topics.
     pub(crate) user_messages_put: u64,
-    /// Messages given to consumers, but for those in topics of the system.
+    /// Messages delivered to consumers, excluding system topics.
     pub(crate) user_messages_got: u64,
-    /// Timer messages that began to wait.
+    /// Timer messages enqueued.
     pub(crate) timers_entered: u64,
-    /// Timer messages that waited no more.
+    /// Timer messages dequeued.
     pub(crate) timers_left: u64,
 }
 
@@ -47,7 +47,7 @@ struct Samples {
     mornings: Mornings,
 }
 
-/// The totals when days began; zeros for a day on which the broker did not run yet.
+/// The totals at the start of recent days; zeros if the broker was not running yet.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Mornings {
     pub(crate) yesterday: Totals,
@@ -64,7 +64,7 @@ impl History {
         self.0.lock().mornings
     }
 
-    /// Remembers the totals of now, and at midnight of local time as those of the morning.
+    /// Records the current totals, and at local midnight also as the day's starting totals.
     pub(crate) fn sample(&self, clock: &dyn Clock, totals: Totals) {
         let day = local_day(clock);
         let mut samples = self.0.lock();
@@ -78,7 +78,7 @@ impl History {
         samples.by_second.push_back((clock.uptime(), totals));
     }
 
-    /// How many a second `count` rose by in the last 10, 60 and 600 seconds; `None` for a time longer than the broker runs.
+    /// The per-second rate of `count` over the last 10, 60 and 600 seconds; `None` for a window longer than the uptime.
     pub(crate) fn rates(&self, count: impl Fn(&Totals) -> u64) -> [Option<f64>; 3] {
         let samples = &self.0.lock().by_second;
         WINDOWS.map(|window| {
@@ -113,7 +113,7 @@ mod tests {
             Self { clock, history: History::new(clock), messages_put: 0 }
         }
 
-        /// Stores and takes samples for so many seconds.
+        /// Stores and takes samples for this many seconds.
         fn run(&mut self, seconds: u64, messages_a_second: u64) {
             for _ in 0..seconds {
                 self.messages_put += messages_a_second;

@@ -1,4 +1,4 @@
-//! Counters of which it is known how they grew within the last minute, hour and day (`common/stats/StatsItem.java`).
+//! Counters that track their growth over the last minute, hour and day (`common/stats/StatsItem.java`).
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -6,16 +6,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use serde::Serialize;
 
-/// Minute, hour and day: how far apart the looks at the counters are, in milliseconds, and how many of them are kept.
+/// Minute, hour and day: the sampling interval in milliseconds, and the number of samples kept.
 const SPANS: [(i64, usize); 3] = [(10_000, 7), (600_000, 7), (3_600_000, 25)];
 
-/// Something that is counted.
+/// A sampled counter.
 #[derive(Debug, Default)]
 pub struct StatsItem {
     times: AtomicU64,
     sum: AtomicU64,
     bytes: AtomicU64,
-    /// What the looks of each span found, without those that found nothing new; nothing for what was never counted.
+    /// The samples of each span, omitting unchanged ones; `None` if nothing was ever counted.
     history: Mutex<Option<Box<[Vec<Found>; 3]>>>,
 }
 
@@ -40,10 +40,10 @@ struct Found {
     counts: Counts,
 }
 
-/// How much came within a span of time (`StatsSnapshot.java`, `BrokerStatsItem.java`).
+/// The increase over a time span (`StatsSnapshot.java`, `BrokerStatsItem.java`).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
 pub(crate) struct Growth {
-    /// Of each time that something was counted.
+    /// Average per counted event.
     avgpt: f64,
     sum: u64,
     /// A second.
@@ -59,25 +59,25 @@ pub struct StatsData {
     stats_minute: Growth,
 }
 
-/// When the counters were looked at, for each span, in milliseconds of the clock's uptime.
+/// When the counters were sampled, for each span, in milliseconds of the clock's uptime.
 #[derive(Debug)]
 pub struct Sampler([VecDeque<i64>; 3]);
 
-/// A look at the counters.
+/// One sampling of the counters.
 #[derive(Debug)]
 pub(crate) struct Sample {
     at_ms: i64,
-    /// For the spans whose turn it is the first look that is kept.
+    /// For each span that is due, the time of its oldest kept sample.
     kept_since_ms: [Option<i64>; 3],
 }
 
 impl Sampler {
-    /// As if there had been one before the first: then everything was 0 (`StatsItem#samplingInSeconds`).
+    /// Starts with an implicit sample of zeros (`StatsItem#samplingInSeconds`).
     pub(crate) fn new(now_ms: i64) -> Self {
         Self(SPANS.map(|(step_ms, _)| VecDeque::from([now_ms - step_ms])))
     }
 
-    /// Notes a look, if it is time for one.
+    /// Starts a sample if one is due.
     pub(crate) fn next(&mut self, now_ms: i64) -> Option<Sample> {
         let mut kept_since_ms = [None; 3];
         for ((sampler, (step_ms, kept)), since_ms) in self.0.iter_mut().zip(SPANS).zip(&mut kept_since_ms) {
@@ -94,7 +94,7 @@ impl Sampler {
 }
 
 impl StatsItem {
-    /// Counts something that came `times` times.
+    /// Counts `times` events.
     pub fn add(&self, times: u64, sum: u64, bytes: u64) {
         for (counter, value) in [(&self.times, times), (&self.sum, sum), (&self.bytes, bytes)] {
             if value > 0 {
@@ -118,7 +118,7 @@ impl StatsItem {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Remembers what the counters say.
+    /// Records the counters' current values.
     pub(crate) fn sample(&self, sample: &Sample) {
         let counts = self.counts();
         if counts == Counts::default() {
@@ -130,18 +130,18 @@ impl StatsItem {
             if found.last().is_none_or(|last| last.counts != counts) {
                 found.push(Found { at_ms: sample.at_ms, counts });
             }
-            // The newest of those before says what it began with.
+            // The newest earlier sample is the baseline.
             let old = found.partition_point(|found| found.at_ms <= since_ms).saturating_sub(1);
             found.drain(..old);
         }
     }
 
-    /// How much came a second within the last minute.
+    /// The per-second rate over the last minute.
     pub fn tps(&self, sampler: &Sampler) -> f64 {
         self.data(sampler, Part::Sum).unwrap_or_default().stats_minute.tps
     }
 
-    /// How it grew; `None` for what was never counted.
+    /// Its growth; `None` if nothing was ever counted.
     pub(crate) fn data(&self, sampler: &Sampler, part: Part) -> Option<StatsData> {
         if self.counts() == Counts::default() {
             return None;
@@ -160,7 +160,7 @@ impl StatsItem {
 
 /// (`StatsItem#computeStatsData`)
 fn growth(sampler: &VecDeque<i64>, found: &[Found], part: Part) -> Growth {
-    // An item begins with the look before the first that found anything.
+    // An item starts at the sample before its first non-zero one.
     let before_first =
         found.first().map(|first| sampler.partition_point(|at_ms| *at_ms < first.at_ms).saturating_sub(1));
     let (Some(begin_ms), Some(end_ms)) = (before_first.and_then(|index| sampler.get(index)), sampler.back()) else {
@@ -184,7 +184,7 @@ fn growth(sampler: &VecDeque<i64>, found: &[Found], part: Part) -> Growth {
 mod tests {
     use super::*;
 
-    /// Sampler at the item every second up to a time.
+    /// Samples the item every second up to a time.
     fn look_until(item: &StatsItem, sampler: &mut Sampler, from_s: i64, to_s: i64) {
         for second in from_s..=to_s {
             if let Some(sample) = sampler.next(second * 1_000) {
@@ -209,7 +209,7 @@ mod tests {
             let data = item.data(sampler, part).unwrap();
             [data.stats_minute, data.stats_hour, data.stats_day]
         };
-        // As with Apache's items, the time before something came counts from the look before on.
+        // As with Apache's items, the idle time before the first event counts from the preceding sample.
         look_until(&item, &mut sampler, 10, 10);
         assert_eq!(data(&sampler, Part::Sum), [grown(6, 10, 1.5), none, none]);
         assert_eq!(data(&sampler, Part::Bytes), [grown(600, 10, 150.0), none, none]);

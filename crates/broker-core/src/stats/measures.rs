@@ -1,4 +1,4 @@
-//! What is measured while somebody reads the metrics: how long things took, in Apache's classes.
+//! Latency histograms with Apache's buckets, kept only while metrics are served.
 
 use std::borrow::{Borrow, Cow};
 use std::collections::BTreeMap;
@@ -12,17 +12,17 @@ use rocketmq_env::Clock;
 use super::page::{Kind, PLACE, Page, flag};
 use crate::persist::Written;
 
-/// Requests by code, by what they were answered, and how.
+/// A request's code, response code and response mode.
 pub type Served = (i32, i32, ResponseMode);
 
-/// How a request is answered.
+/// When a request gets its response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ResponseMode {
-    /// In the read that brought it.
+    /// While handling the read that contained it.
     AtOnce,
     /// It is a pull that waited for messages.
     Held,
-    /// No response is wanted.
+    /// No response is expected.
     Oneway,
 }
 
@@ -32,23 +32,23 @@ pub struct Measures {
     clock: Arc<dyn Clock>,
     /// Requests, in milliseconds (`remoting/metrics/RemotingMetricsManager.java`).
     requests: Histogram<Served>,
-    /// The making of topics and of groups, in milliseconds: by whether it succeeded, and whether the topic is one of the system.
+    /// Topic and group creation time in milliseconds, by success and by whether it is a system topic.
     topic_creations: Histogram<(bool, bool)>,
     group_creations: Histogram<bool>,
-    /// By topic, for how many seconds timer messages are to wait from their birth on.
+    /// The delay of timer messages from their born time, in seconds, by topic.
     pub(crate) delays: Histogram<String>,
-    /// By topic, how many seconds after its birth a half message was committed.
+    /// Seconds from a half message's born time to its commit, by topic.
     pub(crate) commits: Histogram<String>,
 }
 
-/// How often which values came, by what they belong to.
+/// Histograms by key.
 #[derive(Debug)]
 pub(crate) struct Histogram<K> {
     bounds: &'static [f64],
     all: Mutex<BTreeMap<K, Spread>>,
 }
 
-/// How many values are in each class, those above all bounds in the last, and their sum.
+/// The count of each bucket, the last for values above all bounds, and the sum of the values.
 #[derive(Debug, Clone)]
 struct Spread {
     counts: Vec<u64>,
@@ -116,7 +116,7 @@ impl Measures {
         }
     }
 
-    /// Counts the requests that one read brought, which are answered together.
+    /// Counts the requests of one read, whose responses are sent together.
     pub fn served(&self, served: &[Served], took: Duration) {
         self.requests.add_to_each(served, milliseconds(took));
     }
@@ -153,14 +153,14 @@ impl Measures {
     }
 }
 
-/// What is being made.
+/// What is being created.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Created {
     Topics { is_system: bool },
     Groups,
 }
 
-/// The making of topics or groups: measured until it is dropped, and failed unless it is heard that it succeeded.
+/// Times a topic or group creation until it is dropped. It counts as failed unless success is reported.
 #[derive(Debug)]
 pub(crate) struct Creation {
     measures: Option<Arc<Measures>>,
@@ -170,13 +170,13 @@ pub(crate) struct Creation {
 }
 
 impl Creation {
-    /// It begins; nobody measures it without `measures`.
+    /// Starts timing; does nothing without `measures`.
     pub fn begin(measures: Option<&Arc<Measures>>, made: Created) -> Self {
         let began = measures.map_or(Duration::ZERO, |measures| measures.clock.uptime());
         Self { measures: measures.cloned(), made, began, succeeded: false }
     }
 
-    /// It ends when `then` is told how.
+    /// Stops timing when `then` is called with the result.
     pub fn until(mut self, then: Written) -> Written {
         Box::new(move |written| {
             self.succeeded = written.is_ok();

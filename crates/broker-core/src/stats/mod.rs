@@ -1,5 +1,6 @@
-//! What the broker counts, under the names of Apache's (`store/stats/BrokerStatsManager.java`, `store/StoreStatsService.java`).
-//! Requests add to counters that they find with their topic; a thread looks at these now and then, and so knows how they grow.
+//! The broker's statistics, under Apache's names (`store/stats/BrokerStatsManager.java`,
+//! `store/StoreStatsService.java`). Requests update counters stored with their topic, and a thread samples them
+//! periodically to compute rates.
 
 pub(crate) mod half_messages;
 pub mod health;
@@ -32,7 +33,7 @@ use puts::Puts;
 use timers::TimerStats;
 use topic::TopicStats;
 
-/// What is counted of the broker as a whole; the counters of topics and groups are in [`topic::TopicStats`].
+/// Broker-wide statistics; the counters of topics and groups are in [`topic::TopicStats`].
 #[derive(Debug)]
 pub struct BrokerStats {
     clock: Arc<dyn Clock>,
@@ -54,7 +55,7 @@ pub struct BrokerStats {
     pub(crate) history: History,
 }
 
-/// What the store was asked for, whoever asked.
+/// Store operations from any source.
 #[derive(Debug, Default)]
 struct StoreCounters {
     messages_put: AtomicU64,
@@ -66,22 +67,22 @@ struct StoreCounters {
     longest_get_ms: AtomicU64,
 }
 
-/// Counters of which there is one a broker.
+/// Broker-wide counters.
 #[derive(Debug, Default)]
 pub struct BrokerItems {
-    /// Messages that came, but for some that the broker writes for itself.
+    /// Messages received, excluding some of the broker's internal records.
     pub puts: StatsItem,
-    /// The same without those in topics of the system.
+    /// The same, excluding system topics.
     pub(crate) user_puts: StatsItem,
-    /// Messages that consumers got.
+    /// Messages delivered to consumers.
     pub gets: StatsItem,
-    /// The same without those in topics of the system.
+    /// The same, excluding system topics.
     pub(crate) user_gets: StatsItem,
     /// How many milliseconds it took to register consumers.
     pub(crate) consumer_registrations: StatsItem,
     /// How many milliseconds it took to register producers.
     pub(crate) producer_registrations: StatsItem,
-    /// Connections that were made, that ended, and of these the ones that failed or said nothing for too long.
+    /// Connections opened, connections closed, and of those the ones that failed or were idle.
     pub connects: StatsItem,
     pub(crate) closes: StatsItem,
     pub(crate) exceptions: StatsItem,
@@ -121,7 +122,7 @@ impl BrokerStats {
         self.store.failed_puts.fetch_add(requests as u64, Ordering::Relaxed);
     }
 
-    /// Counts puts that succeeded. They began at `began_ms`, since the epoch, and whoever waits is about to hear of it.
+    /// Counts successful puts that began at `began_ms`, since the epoch, and are about to be acknowledged.
     pub(crate) fn count(&self, puts: &Puts, began_ms: i64) {
         let took_ms = self.since(began_ms);
         let (mut requests, mut messages, mut user_messages) = (0, 0, 0);
@@ -178,8 +179,8 @@ impl BrokerStats {
         }
     }
 
-    /// Milliseconds since a time, as Apache's broker counts them: from one reading of the wall clock to the next. Of many short
-    /// times some have one millisecond, so that the average is right.
+    /// Milliseconds since a time, as the difference of two wall clock readings, like Apache's broker. Some
+    /// sub-millisecond durations count as 1, so the average is right.
     pub fn since(&self, began_ms: i64) -> u64 {
         u64::try_from(self.clock.now_ms() - began_ms).unwrap_or(0)
     }
@@ -215,7 +216,7 @@ impl BrokerStats {
         self.store.longest_get_ms.load(Ordering::Relaxed)
     }
 
-    /// A look at the counters, if it is time for one. The caller passes it on to the counters of the topics.
+    /// Samples the counters if that is due. The caller passes the sample on to the counters of the topics.
     pub(crate) fn sample(&self) -> Option<Sample> {
         let sample = self.sampler.lock().next(uptime_ms(&*self.clock))?;
         self.broker.items().iter().for_each(|item| item.sample(&sample));

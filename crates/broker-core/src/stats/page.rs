@@ -11,7 +11,7 @@ pub(crate) enum Kind {
     Summary,
 }
 
-/// Metrics one behind the other, all with the labels of the broker.
+/// A page of metrics, all with the broker's labels.
 #[derive(Debug)]
 pub(crate) struct Page {
     text: String,
@@ -38,7 +38,7 @@ impl Page {
             Kind::Histogram => "histogram",
             Kind::Summary => "summary",
         };
-        // A string takes whatever is written.
+        // Writing to a string cannot fail.
         let _ = writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}");
         Metric { page: self, name }
     }
@@ -66,7 +66,7 @@ impl Metric<'_> {
         self.sample("", labels, value.into());
     }
 
-    /// All samples of a histogram: `counts` are those up to each of the `bounds`, and the last one those above.
+    /// All samples of a histogram: `counts` has one bucket for each of the `bounds`, and a last one for larger values.
     pub(crate) fn add_histogram(&mut self, labels: &[(&str, &str)], bounds: &[f64], counts: &[u64], sum: f64) {
         let mut total = 0;
         for (index, count) in counts.iter().enumerate() {
@@ -78,7 +78,7 @@ impl Metric<'_> {
         self.add_summary(labels, total, sum);
     }
 
-    /// How many there were, and their sum.
+    /// The count and sum of a summary.
     pub(crate) fn add_summary(&mut self, labels: &[(&str, &str)], count: u64, sum: f64) {
         self.sample("_count", labels, count as f64);
         self.sample("_sum", labels, sum);

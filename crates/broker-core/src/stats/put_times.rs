@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
-/// What took as long or longer is one.
+/// Durations of this length or more share one bucket.
 const LONGEST_MS: usize = 10_000;
-/// Apache's names for the classes, and below how many milliseconds each ends.
+/// Apache's bucket names, with their exclusive upper bounds in milliseconds.
 const CLASSES: [(&str, usize); 13] = [
     ("[<=0ms]", 1),
     ("[0~10ms]", 10),
@@ -32,11 +32,11 @@ pub(crate) struct PutTimes {
     last_minute: Mutex<LastMinute>,
 }
 
-/// What is told of the minute before.
+/// The statistics of the previous minute.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct LastMinute {
     by_class: [u64; CLASSES.len()],
-    /// So many milliseconds 99 % of the puts took at most.
+    /// The p99 put latency in milliseconds.
     pub(crate) p99_ms: usize,
     /// The same of 99.9 %.
     pub(crate) p999_ms: usize,
@@ -50,7 +50,7 @@ impl Default for PutTimes {
 }
 
 impl PutTimes {
-    /// Counts puts that took so long.
+    /// Counts puts that took `took_ms`.
     pub(crate) fn add(&self, took_ms: u64, puts: usize) {
         let index = usize::try_from(took_ms).unwrap_or(usize::MAX).min(LONGEST_MS);
         if let Some(count) = self.by_ms.get(index) {
@@ -93,7 +93,7 @@ impl PutTimes {
 }
 
 impl LastMinute {
-    /// How many puts each class had, with a blank behind each.
+    /// The count of each bucket, each followed by a space.
     pub(crate) fn classes(&self) -> String {
         CLASSES.iter().zip(self.by_class).map(|((name, _), count)| format!("{name}:{count} ")).collect()
     }

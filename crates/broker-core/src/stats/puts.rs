@@ -1,4 +1,4 @@
-//! What a batch of messages is counted as once it is stored.
+//! The statistics to record for a batch once it is stored.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ pub(crate) struct Puts {
     pub(super) halves: Vec<SmolStr>,
 }
 
-/// Puts to the same topic that follow each other.
+/// Consecutive puts to one topic.
 #[derive(Debug)]
 pub(super) struct Run {
     pub(super) topic: Arc<TopicStats>,
@@ -46,7 +46,7 @@ impl Puts {
                 self.runs.push(Run { topic, level_queue, requests: 1, messages, bytes, sizes: Sizes::default() });
             }
         }
-        // Those of a batch count as equally long.
+        // The messages of a batch count as equal in size.
         let size = bytes / messages.max(1);
         let class = SIZE_BOUNDS.iter().take_while(|bound| size > **bound).count();
         if let Some(count) = self.runs.last_mut().and_then(|run| run.sizes.get_mut(class)) {

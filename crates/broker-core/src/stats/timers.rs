@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::persist::config_file::ConfigFile;
 use crate::persist::snapshot::Snapshot;
 
-/// What the file says.
+/// The contents of the file.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TimerMetrics {
@@ -28,14 +28,14 @@ pub(crate) struct Metric {
     time_stamp: i64,
 }
 
-/// How far the timer service is.
+/// The timer service's progress.
 #[derive(Debug, Default)]
 pub struct Progress {
     /// The next message of the timer topic to be read.
     pub(crate) queue_offset: i64,
-    /// What was due by then, in milliseconds since the epoch, is delivered.
+    /// Messages due by this time, in milliseconds since the epoch, are delivered.
     pub(crate) delivered_ms: i64,
-    /// Messages that came into the wheel, and that left it, since the start.
+    /// Messages enqueued into and dequeued from the wheel since startup.
     pub(crate) entered: u64,
     pub(crate) left: u64,
     /// The same by topic.
@@ -56,7 +56,7 @@ impl Counts {
 }
 
 impl Metric {
-    /// Counts messages that came, or below 0 messages that went.
+    /// Adjusts the count by `change`.
     pub(crate) fn add(&mut self, change: i64, now_ms: i64) {
         self.count += change;
         self.time_stamp = now_ms;
@@ -68,7 +68,7 @@ impl Metric {
 pub struct TimerStats {
     /// The messages that wait.
     pub metrics: Snapshot<TimerMetrics>,
-    /// How far the service is.
+    /// The service's progress.
     pub progress: Mutex<Progress>,
 }
 

@@ -1,4 +1,4 @@
-//! What is counted of a topic and of the groups that read it. It is kept with the topic, and goes with it.
+//! Statistics of a topic and of the groups that read it. They are stored with the topic and deleted with it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -9,13 +9,13 @@ use smol_str::SmolStr;
 
 use super::item::{Sample, StatsItem};
 
-/// So many queues, those with the lowest ids, are counted without a lock.
+/// This many queues, those with the lowest ids, are counted without a lock.
 const INLINE_QUEUES: usize = 4;
 
-/// Bounds of the classes of sizes that messages are counted in, in bytes (`BrokerMetricsManager#initMetricsView`).
+/// Bounds of the message size buckets, in bytes (`BrokerMetricsManager#initMetricsView`).
 pub(crate) const SIZE_BOUNDS: [u64; 6] = [1 << 10, 4 << 10, 512 << 10, 1 << 20, 2 << 20, 4 << 20];
 
-/// How many messages are in each class; those in the last are larger than all bounds.
+/// The message count of each bucket; the last is for sizes above all bounds.
 pub(crate) type Sizes = [u64; SIZE_BOUNDS.len() + 1];
 
 /// The counters of a topic.
@@ -40,7 +40,7 @@ pub struct TopicStats {
 /// The counters of a group on a topic.
 #[derive(Debug, Default)]
 pub struct GroupStats {
-    /// Messages that it got, and their bytes.
+    /// Messages delivered to it, and their bytes.
     pub gets: StatsItem,
     /// Messages that it sent back.
     pub(crate) send_backs: StatsItem,
@@ -58,7 +58,7 @@ pub(crate) struct QueueStats {
     pub(crate) get_latency: StatsItem,
     /// Messages that a service of the broker took out of it, and their bytes.
     pub taken: StatsItem,
-    /// Where the next pull goes on.
+    /// Where the next pull continues.
     pulled_to: AtomicI64,
 }
 
@@ -67,7 +67,7 @@ impl TopicStats {
         Self { is_system, ..Self::default() }
     }
 
-    /// Tells the CPU that a message for a queue is about to be counted.
+    /// Prefetches a queue's counters.
     pub(crate) fn prefetch(&self, queue_id: i32) {
         prefetch(std::ptr::from_ref(&self.puts).cast());
         if let Some(latency) = usize::try_from(queue_id).ok().and_then(|index| self.put_latencies.get(index)) {
@@ -82,12 +82,12 @@ impl TopicStats {
         }
     }
 
-    /// How many messages were put of each class of sizes.
+    /// The number of messages put in each size bucket.
     pub(crate) fn sizes(&self) -> Sizes {
         self.sizes.each_ref().map(|total| total.load(Ordering::Relaxed))
     }
 
-    /// Shows the counters of all groups.
+    /// Calls `see` with the counters of each group.
     pub(crate) fn each_group(&self, mut see: impl FnMut(&str, &GroupStats)) {
         self.groups.read().iter().for_each(|(group, counters)| see(group, counters));
     }
@@ -105,7 +105,7 @@ impl TopicStats {
         add_to(&self.level_puts, queue_id, requests, messages, bytes);
     }
 
-    /// Counts what a group does, for which `count` is shown its counters.
+    /// Calls `count` to update a group's counters.
     pub(crate) fn count_group(&self, group: &str, count: impl Fn(&GroupStats)) {
         if let Some(known) = self.groups.read().get(group) {
             return count(known);
@@ -137,12 +137,12 @@ impl TopicStats {
         self.with_group(group, pulled_to).unwrap_or(-1)
     }
 
-    /// Sampler at the counters of a group.
+    /// Calls `see` with a group's counters.
     pub fn with_group<T>(&self, group: &str, see: impl FnOnce(&GroupStats) -> Option<T>) -> Option<T> {
         see(self.groups.read().get(group)?)
     }
 
-    /// Sampler at how long puts to a queue took.
+    /// Calls `see` with a queue's put latency.
     pub(crate) fn with_put_latency<T>(&self, queue_id: i32, see: impl FnOnce(&StatsItem) -> Option<T>) -> Option<T> {
         match usize::try_from(queue_id).ok().and_then(|index| self.put_latencies.get(index)) {
             Some(latency) => see(latency),
@@ -150,7 +150,7 @@ impl TopicStats {
         }
     }
 
-    /// Sampler at what was put to the queue of a delay level.
+    /// Calls `see` with the puts to a delay level's queue.
     pub(crate) fn with_level_puts<T>(&self, queue_id: i32, see: impl FnOnce(&StatsItem) -> Option<T>) -> Option<T> {
         see(self.level_puts.read().get(&queue_id)?)
     }
@@ -160,7 +160,7 @@ impl TopicStats {
         self.groups.write().remove(group);
     }
 
-    /// Remembers what all counters say.
+    /// Records the current values of all counters.
     pub(crate) fn sample(&self, sample: &Sample) {
         self.puts.sample(sample);
         self.put_latencies.iter().for_each(|latency| latency.sample(sample));
@@ -185,7 +185,7 @@ impl GroupStats {
 }
 
 impl QueueStats {
-    /// Notes where the next pull goes on.
+    /// Records where the next pull continues.
     pub(crate) fn note_pulled_to(&self, offset: i64) {
         self.pulled_to.store(offset, Ordering::Relaxed);
     }

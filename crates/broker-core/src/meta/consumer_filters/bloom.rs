@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Of `maxErrorRateOfBloomFilter` 20 and `expectConsumerNumUseFilter` 32: how many bits there are, and how many a group has.
+/// Total bits and bits per group, for `maxErrorRateOfBloomFilter` 20 and `expectConsumerNumUseFilter` 32.
 const BITS: i32 = 112;
 const BITS_OF_GROUP: i32 = 3;
 

@@ -1,5 +1,6 @@
-//! Which groups filter by properties, as `config/consumerFilter.json` has it (`broker/filter/ConsumerFilterManager.java`). This broker
-//! evaluates expressions when it is asked for messages; Apache's, if it takes over the directory, can do so for these groups when it stores them.
+//! Which groups filter by properties, as `config/consumerFilter.json` has it
+//! (`broker/filter/ConsumerFilterManager.java`). This broker evaluates expressions at read time; Apache's, if it takes
+//! over the directory, can do so for these groups when it stores them.
 
 mod bloom;
 
@@ -15,7 +16,7 @@ use bloom::BloomFilterData;
 
 /// A group that does not subscribe any more is forgotten after this (`filterDataCleanTimeSpan`).
 const KEEP_DEAD_MS: i64 = 24 * 3600 * 1000;
-/// Groups count as gone since so long before a start.
+/// At startup, groups count as having disconnected this long ago.
 const GONE_BEFORE_START_MS: i64 = 30_000;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -35,12 +36,12 @@ struct FilterDataMapByTopic {
 #[serde(rename_all = "camelCase", default)]
 struct ConsumerFilterData {
     bloom_filter_data: BloomFilterData,
-    /// When the group had this expression first, ms.
+    /// When the group first used this expression, in ms.
     born_time: i64,
     client_version: i64,
     consumer_group: String,
     dead: bool,
-    /// When the group was last seen to have it, ms; 0 while it has.
+    /// When the group last used it, in ms; 0 while it is in use.
     dead_time: i64,
     expression: String,
     expression_type: String,
@@ -77,7 +78,7 @@ pub struct ConsumerFilters {
 }
 
 impl ConsumerFilters {
-    /// Reads the file; nobody is connected yet.
+    /// Reads the file; no group is connected yet.
     pub(crate) fn load(file: ConfigFile) -> Self {
         let mut table: ConsumerFilterFile = file.load_or_reset();
         let groups = table.filter_data_by_topic.values_mut().flat_map(|topic| topic.group_filter_data.values_mut());

@@ -1,7 +1,8 @@
 //! The in-sync set as its master sees it (`AutoSwitchHAService`).
 //!
-//! The controller may elect any member, so the master waits for every replica that the controller may take for one. A slave counts from
-//! before it is proposed, and until the controller has confirmed its removal. That is why a deposed master can acknowledge nothing.
+//! The controller may elect any member, so the master waits for every replica that the controller may consider a
+//! member. A slave counts from before it is proposed, and until the controller has confirmed its removal. That is why a
+//! deposed master can acknowledge nothing.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use rocketmq_codec::body::SyncStateSet;
 #[derive(Debug)]
 pub(super) struct InSyncSet {
     own_id: i64,
-    /// What the controller said last.
+    /// The set that the controller last confirmed.
     pub(super) agreed: SyncStateSet,
     /// A change whose outcome is unknown.
     pub(super) proposed: Option<BTreeSet<i64>>,
@@ -42,7 +43,7 @@ impl InSyncSet {
         all.copied().filter(|id| *id != self.own_id)
     }
 
-    /// Takes over what the controller says, if that is newer; returns whether it is.
+    /// Adopts the controller's set if it is newer, and returns whether it was.
     pub(super) fn update(&mut self, set: &SyncStateSet) -> bool {
         let is_newer = set.sync_state_set_epoch > self.agreed.sync_state_set_epoch;
         if is_newer {
@@ -52,7 +53,8 @@ impl InSyncSet {
         is_newer
     }
 
-    /// The change to request. One whose outcome is unknown is repeated. Removals go alone, so that a refused newcomer cannot block them.
+    /// The change to request. One whose outcome is unknown is retried. Removals are proposed separately, so that a
+    /// refused newcomer cannot block them.
     pub(super) fn propose(
         &mut self,
         keeping_up: &BTreeSet<i64>,

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-/// Who is at the other end of a link. Each replica has one vote, however many links it has.
+/// The identity of a link's peer. Each replica has one vote, however many links it has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Voter {
     Broker(i64),
@@ -20,7 +20,7 @@ pub struct Link {
     pub broker_id: Option<i64>,
     /// Up to where the log was sent.
     pub sent: i64,
-    /// Up to where the slave says it has the log.
+    /// The position that the slave has acknowledged.
     pub acked: i64,
     pub(super) is_learner: bool,
     /// Where the transfer began.

@@ -23,7 +23,7 @@ use crate::config::{BrokerConfig, ReplicationConfig};
 use in_sync::InSyncSet;
 pub use link::Link;
 
-/// A slave that is further behind does not start to join the in-sync set, because sends would wait so long for it.
+/// A slave that is further behind does not start to join the in-sync set, because sends would wait too long for it.
 const MAX_JOINING_LAG: Duration = Duration::from_secs(1);
 const REPLACED: &str = "the role has changed, or another slave with the same id has connected";
 
@@ -32,13 +32,13 @@ const REPLACED: &str = "the role has changed, or another slave with the same id 
 pub struct Upstream {
     /// The master's replication port; empty before the first link.
     pub address: String,
-    /// Start of the master's commit log, as last heard.
+    /// Start of the master's commit log, as last reported.
     pub log_start: i64,
     /// Its end.
     pub log_end: i64,
-    /// When the last frame came, in milliseconds since the epoch.
+    /// When the last frame arrived, in milliseconds since the epoch.
     pub last_read_ms: i64,
-    /// When the last report went.
+    /// When the last report was sent.
     pub last_write_ms: i64,
 }
 
@@ -56,7 +56,7 @@ pub struct Replicas {
     clock: Arc<dyn Clock>,
     store: Arc<MessageStore>,
     waiters: Arc<QueueWaiters>,
-    /// Rises whenever this broker stops being the master.
+    /// Incremented whenever this broker stops being the master.
     term: AtomicU32,
     are_too_few: AtomicBool,
     state: Mutex<State>,
@@ -239,7 +239,7 @@ impl Replicas {
         self.settle(state);
     }
 
-    /// Draws the consequences of a change: moves the confirm offset and completes acknowledgements.
+    /// After a change, moves the confirm offset and completes acknowledgements.
     fn settle(&self, mut state: MutexGuard<'_, State>) {
         if !state.is_master {
             return;

@@ -1,7 +1,7 @@
 //! Waiters that compete for the same messages (`broker/longpolling/PopLongPollingService.java`).
 //!
-//! They stand in line. An arrival gives the first one a turn, and each passes it on until one finds nothing, so the cost of an arrival
-//! does not grow with the number of idle consumers.
+//! They form a FIFO line. An arrival gives the first one a turn, and each passes it on until one finds nothing, so the
+//! cost of an arrival does not grow with the number of idle consumers.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::{Ordering, fence};
@@ -16,7 +16,7 @@ use crate::names;
 /// Deadlines within this time share a round of the expiry service.
 const MIN_PAUSE: Duration = Duration::from_millis(10);
 
-/// Who competes with whom.
+/// Identifies the waiters that compete with each other.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LineKey {
     pub(crate) topic: SmolStr,
@@ -115,8 +115,8 @@ impl QueueWaiters {
         self.count.load(Ordering::SeqCst) >= self.limit
     }
 
-    /// Puts a waiter at the end of its line, or back at the front after a turn in vain. `look` runs once the waiter is in line, so that it
-    /// sees whatever arrived too early to wake it.
+    /// Puts a waiter at the end of its line, or back at the front after a turn that found nothing. `look` runs once the
+    /// waiter is in line, so that it sees whatever arrived too early to wake it.
     pub(crate) fn wait_in_line(
         &self,
         key: &LineKey,

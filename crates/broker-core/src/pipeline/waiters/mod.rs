@@ -1,4 +1,4 @@
-//! Whoever waits for a message to arrive in a queue (`broker/longpolling/PullRequestHoldService.java`).
+//! Requests that wait for a message to arrive in a queue (`broker/longpolling/PullRequestHoldService.java`).
 
 mod lines;
 
@@ -57,7 +57,7 @@ pub(crate) trait Waiter: Send {
 
 /// Why a waiter was not added.
 pub(crate) enum NotWaiting {
-    /// The queue has grown since it looked.
+    /// The queue has grown since the waiter read it.
     Arrived,
     /// Too many wait.
     Full,
@@ -145,16 +145,16 @@ impl QueueWaiters {
         Ok(())
     }
 
-    /// Notes what arrived. Called on the path of every put, so it does next to nothing while no waiter waits.
+    /// Records arrivals. Called on every put, so it is nearly free when there are no waiters.
     pub(crate) fn note_arrivals<'q, 'a>(&self, arrivals: impl Iterator<Item = (&'q Arc<Queue>, &'a Arrival)>) {
-        // With the fence in `wait`: either this sees the waiter, or the waiter sees the queue's new end.
+        // Pairs with the fence in `wait`: either this sees the waiter, or the waiter sees the queue's new end.
         fence(Ordering::SeqCst);
         if self.count.load(Ordering::SeqCst) == 0 {
             return;
         }
         let mut pending = self.arrivals.lock();
         for (queue, arrival) in arrivals {
-            // A burst has few queues and tags as a rule; past a few the search would cost more than a longer list.
+            // A burst usually has few queues and tags; beyond a few, searching would cost more than a longer list.
             let known = pending
                 .iter_mut()
                 .rev()
@@ -172,7 +172,7 @@ impl QueueWaiters {
         self.has_arrivals.store(true, Ordering::Release);
     }
 
-    /// Wakes the waiters for which messages have arrived. Whoever appended calls it, after responding to its own client.
+    /// Wakes the waiters for which messages have arrived. The appender calls it, after responding to its own client.
     pub fn wake_arrived(&self, buffer: &mut Vec<u8>) {
         if !self.has_arrivals.load(Ordering::Acquire) {
             return;

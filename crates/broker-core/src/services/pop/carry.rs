@@ -9,12 +9,13 @@ use crate::pipeline::delivery::CHUNK;
 use crate::pipeline::writer::Writer;
 use crate::services::runner::Attempt;
 
-/// A checkpoint is carried forward when more records lie behind it than this plus 8 for each open one. That bounds a replay.
+/// A checkpoint is carried forward when more records follow it than this plus 8 for each open one. That bounds a
+/// replay.
 const REPLAY_RECORDS: i64 = 200_000;
-/// A checkpoint that is due sooner than this delays nothing much at Apache's broker.
+/// A checkpoint that is due sooner than this causes little delay in Apache's broker.
 const MIN_TIMER_COPY_MS: i64 = 5_000;
 
-/// Carries one batch of checkpoints that make a replay long or are in the way of retention; false if there is none.
+/// Carries one batch of checkpoints that make a replay long or block retention; false if there is none.
 pub(super) fn carry_forward(writer: &Writer, state: &mut State) -> Attempt<bool> {
     let (store, window) = (&writer.store, REPLAY_RECORDS + 8 * state.in_flight.len() as i64);
     for (index, start) in state.log.replay_starts(&state.in_flight).into_iter().enumerate() {

@@ -144,7 +144,7 @@ fn indexes(bits: u32) -> impl Iterator<Item = u32> {
 pub(super) struct Place {
     /// Its queue of the revive topic.
     pub(super) lane: usize,
-    /// The record is at this offset or behind it.
+    /// The record is at this offset or after it.
     pub(super) offset: i64,
     /// It was read from the topic, so Apache's broker may have left acks for it in the timer wheel.
     pub(super) is_replayed: bool,

@@ -1,10 +1,12 @@
 //! Popped messages that are not acknowledged yet (`PopBufferMergeService.java`, `PopReviveService.java`).
 //!
-//! The revive topic is the truth: a pop appends a checkpoint to it, and an acknowledgement or a revival appends an ack. Memory holds the
-//! checkpoints that are still open, and is rebuilt from the topic whenever the broker becomes writable.
+//! The revive topic is the source of truth: a pop appends a checkpoint to it, and an acknowledgement or a revival
+//! appends an ack. Memory holds the checkpoints that are still open, and is rebuilt from the topic whenever the broker
+//! becomes writable.
 //!
-//! Apache's broker sends the same records through the timer wheel, which writes each twice and makes revivals late. It reads these all the
-//! same, and those that it left in the wheel are merged here when they come out. See also [`carry::hand_over`].
+//! Apache's broker sends the same records through the timer wheel, which writes each twice and makes revivals late. It
+//! can still read ours, and those that it left in the wheel are merged here when they come out. See also
+//! [`carry::hand_over`].
 
 mod carry;
 mod in_flight;
@@ -47,7 +49,7 @@ pub(crate) struct Taken<'a> {
     pub(crate) next_offset: i64,
 }
 
-/// What the handles of a new checkpoint say, and the proof of its write.
+/// The handle fields of a new checkpoint, and the ticket of its write.
 pub(crate) struct Receipt {
     pub(crate) pop_time: i64,
     pub(crate) revive_queue_id: i32,
@@ -239,7 +241,8 @@ impl Checkpoints {
         Ok(stored.ticket)
     }
 
-    /// Ends checkpoints for good. Memory forgets them even if the write fails: a restart then redelivers their messages.
+    /// Closes checkpoints permanently. Memory forgets them even if the write fails: a restart then redelivers their
+    /// messages.
     fn close(&self, state: &mut State, checkpoints: &[Checkpoint]) -> Result<(), Refusal> {
         let (mut records, mut outcome) = (Records::new(&self.writer), Ok(()));
         for Checkpoint { source, start_offset, pop_time, .. } in checkpoints {

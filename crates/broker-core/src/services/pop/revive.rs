@@ -121,7 +121,7 @@ fn revive(checkpoints: &Checkpoints, due: &[Checkpoint]) -> Attempt {
             let before = delivery.batch.records.len();
             match copy_messages(writer, &mut delivery, checkpoint, &mut buffer) {
                 Ok(()) => copied.push(checkpoint.clone()),
-                // One group's trouble must not hold up the others.
+                // One group's failure must not hold up the others.
                 Err(error) => {
                     delivery.batch.records.truncate(before);
                     checkpoints.lock()?.in_flight.reschedule(checkpoint, uptime_ms(writer) + INTERVAL_MS);
@@ -207,7 +207,7 @@ pub(crate) fn is_retry_for(message_properties: &[u8], retry_topic: &str, group: 
     }
 }
 
-/// The retry topic, once a restart would know it: pops would not find the copies otherwise.
+/// The retry topic, once it is on disk: pops would not find the copies otherwise.
 fn ensure_retry_topic(writer: &Writer, original: &Topic, group: &str, retry: RetryKind) -> Attempt<Arc<Topic>> {
     let (topics, config) = (&writer.meta.topics, writer.meta.config());
     let kind = match retry {

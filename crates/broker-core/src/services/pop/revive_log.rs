@@ -14,11 +14,11 @@ use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::Delivery;
 use crate::pipeline::writer::{Ticket, Writer};
 
-/// Checkpoints go to a queue by their invisible time, up to so many seconds. Apache's broker revives each queue in order, so a long one
-/// would delay the short ones behind it.
+/// Checkpoints go to a queue by their invisible time, up to these bounds in seconds. Apache's broker revives each queue
+/// in order, so a long one would delay the short ones after it.
 const LANE_SECONDS: [i64; 7] = [5, 15, 30, 60, 300, 1_800, 7_200];
 
-/// In the timer wheel a checkpoint is due so long before its messages are (`PopAckConstants.ackTimeInterval`).
+/// In the timer wheel a checkpoint is due this long before its messages are (`PopAckConstants.ackTimeInterval`).
 pub(super) const CHECKPOINT_LEAD_MS: i64 = 1_000;
 
 /// One queue of a revive topic.
@@ -75,7 +75,7 @@ impl ReviveLog {
         Place { lane, offset: self.lanes[lane].next, is_replayed: false }
     }
 
-    /// Moves past records that memory already reflects. Behind an unread record of someone else they are left to the reader.
+    /// Moves past records that memory already reflects. After an unread foreign record they are left to the reader.
     pub(super) fn skip(&mut self, stored: &Stored) {
         for &(lane, offset) in &stored.offsets {
             let next = &mut self.lanes[lane].next;
@@ -109,8 +109,8 @@ impl ReviveLog {
         Ok(false)
     }
 
-    /// Records that the groups' offsets include the pops up to these records. The mark is in the same table as those offsets, so after a
-    /// crash or a failover it tells exactly which pops the table lacks.
+    /// Records that the groups' offsets include the pops up to these records. The mark is in the same table as those
+    /// offsets, so after a crash or a failover it shows exactly which pops the table lacks.
     pub(super) fn mark_offsets_moved(&self, writer: &Writer, lane: usize, stored: &Stored) {
         if let Some((_, offset)) = stored.offsets.last() {
             self.lanes[lane].commit(writer, names::POP_OFFSETS_GROUP, offset + 1);
@@ -150,7 +150,7 @@ impl Lane {
     }
 }
 
-/// Whether the message at a queue offset, or the first one left behind it, lies before a position of the commit log.
+/// Whether the message at a queue offset, or the first one left after it, lies before a position of the commit log.
 pub(super) fn is_before(
     store: &MessageStore,
     topic: &str,
@@ -161,7 +161,7 @@ pub(super) fn is_before(
     Ok(store.entries(topic, queue_id, offset, 1)?.iter().any(|entry| entry.physical_offset < position))
 }
 
-/// The offset of a queue's first message at or behind a position of the commit log.
+/// The offset of a queue's first message at or after a position of the commit log.
 pub(super) fn first_offset_from(
     store: &MessageStore,
     topic: &str,
@@ -261,7 +261,7 @@ impl<'w> Records<'w> {
             _ => (BATCH_ACK_TAG, -1, offsets),
         };
         let body = self.ack_body(&checkpoint.source.name, checkpoint.start_offset, checkpoint.pop_time, offset, batch);
-        // The copy knows nothing of this ack, so another follows it through the wheel.
+        // The timer copy does not include this ack, so a second ack follows it through the wheel.
         if let Some(due_ms) = checkpoint.timer_copy().filter(|_| self.writer.meta.config().timer_wheel_enable) {
             let behind_copy_ms = (due_ms - CHECKPOINT_LEAD_MS / 2).max(self.writer.clock.now_ms() + 10);
             self.schedule(&log.lanes[lane], tag, &body, behind_copy_ms)?;
@@ -269,7 +269,8 @@ impl<'w> Records<'w> {
         self.push(log, lane, tag, &body)
     }
 
-    /// Adds an ack as Apache's broker writes it, for a checkpoint that may still be in the timer wheel: it comes out behind that.
+    /// Adds an ack as Apache's broker writes it, for a checkpoint that may still be in the timer wheel: it comes out
+    /// after the checkpoint.
     pub(super) fn timed_ack(
         &mut self,
         log: &ReviveLog,
@@ -305,7 +306,7 @@ impl<'w> Records<'w> {
         })
     }
 
-    /// The record has no `UNIQ_KEY`: that keeps it out of the key index, and tells it from the records of others.
+    /// The record has no `UNIQ_KEY`: that keeps it out of the key index, and distinguishes it from foreign records.
     fn push(&mut self, log: &ReviveLog, lane: usize, tag: &str, body: &[u8]) -> Result<(), Refusal> {
         let message = self.message(&log.lanes[lane], body, tagged(tag, self.writer.clock.now_ms()));
         self.lanes.push((self.delivery.batch.records.len(), lane));
@@ -339,7 +340,7 @@ impl<'w> Records<'w> {
     }
 }
 
-/// Apache's broker takes the latest delivery time that it has read for the present.
+/// Apache's broker treats the latest delivery time that it has read as the current time.
 fn tagged(tag: &str, deliver_ms: i64) -> String {
     let mut text = String::with_capacity(64);
     properties::append(&mut text, name::TAGS, tag);

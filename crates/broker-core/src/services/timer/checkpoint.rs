@@ -10,7 +10,7 @@ use rocketmq_env::{Fs, OpenMode};
 /// Apache maps a page.
 const FILE_BYTES: usize = 4_096;
 
-/// What the file says.
+/// The contents of the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Checkpoint {
     /// Messages due before this time, milliseconds since the epoch, were delivered.
@@ -27,7 +27,7 @@ pub(super) struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// Whether the message at this offset of the timer topic, whose slot starts at `out_ms`, is done with.
+    /// Whether the message at this offset of the timer topic, whose slot starts at `out_ms`, was delivered.
     pub(super) fn has_delivered(&self, queue_offset: i64, out_ms: i64) -> bool {
         queue_offset < self.queue_offset && out_ms < self.read_ms
     }
@@ -67,7 +67,7 @@ pub(super) struct CheckpointFile {
 }
 
 impl CheckpointFile {
-    /// What it says; zeros if it is missing.
+    /// Reads the checkpoint; zeros if the file is missing.
     pub(super) fn load(&self) -> io::Result<Checkpoint> {
         let bytes = match self.fs.read(&self.path, 1024 * 1024) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
@@ -76,7 +76,7 @@ impl CheckpointFile {
         Ok(Checkpoint::decode(&bytes))
     }
 
-    /// Replaces what it says, durably. It fits into one block of any disk, so that no half of it is ever there.
+    /// Durably replaces the checkpoint. It fits in one block of any disk, so the write cannot be torn.
     pub(super) fn write(&self, checkpoint: &Checkpoint) -> io::Result<()> {
         let file = match self.fs.open(&self.path, OpenMode::ReadWrite) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {

@@ -1,4 +1,4 @@
-//! The way out of the wheel (`TimerMessageStore#dequeue`).
+//! Dequeues messages from the wheel (`TimerMessageStore#dequeue`).
 
 use std::collections::{HashSet, VecDeque};
 use std::mem;
@@ -106,7 +106,7 @@ impl Timers {
                 match read_record(&self.writer.store, unit.physical_offset, &mut buffer)? {
                     Some(message) => {
                         open.recalled.extend(recalled_by(&message));
-                        // A recall leaves last: a restart must still find it.
+                        // A recall marker is dequeued last, so that a restart still finds it.
                         let latest = time * self.precision_ms + PRECISIONS_MS[0];
                         due = if is_recall { slot_end_ms(&message) } else { due_ms(&message) }.min(latest);
                     }

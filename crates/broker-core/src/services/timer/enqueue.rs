@@ -1,4 +1,4 @@
-//! The way into the wheel (`TimerMessageStore#enqueue`, `#doEnqueue`).
+//! Enqueues messages into the wheel (`TimerMessageStore#enqueue`, `#doEnqueue`).
 
 use std::sync::Arc;
 

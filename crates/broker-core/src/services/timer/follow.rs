@@ -26,7 +26,7 @@ impl Timers {
             self.adopt(read_ms, queue_offset);
         }
         if self.checkpoint.is_copy && self.checkpoint_due.is_some() {
-            // First the deliveries that it vouches for.
+            // Flush the deliveries that it covers first.
             self.writer.store.flush()?;
             self.checkpoint_file.write(&self.checkpoint)?;
             self.checkpoint_due = None;
@@ -36,7 +36,7 @@ impl Timers {
         Ok(CHECKPOINT_INTERVAL)
     }
 
-    /// Gives up the wheel, which may point to records that were truncated.
+    /// Discards the wheel, which may point to records that were truncated.
     pub(crate) fn log_truncated(&mut self) -> Attempt {
         let max_offset = self.writer.store.max_offset(names::TIMER_TOPIC, 0)?;
         if self.queue_offset > 0 {

@@ -15,7 +15,7 @@ use rocketmq_log::{Appender, Cursor, LogError, Segments, Space};
 pub(super) const DAMAGED_LOG: &str = "the timer log is damaged";
 pub(super) const UNIT_BYTES: usize = 52;
 const BLANK_BYTES: usize = 16;
-/// Magic of what fills the end of a file.
+/// Magic of the padding at the end of a file.
 const BLANK_MAGIC: i32 = 0xCBD4_3194_u32.cast_signed();
 
 /// Bits of [`Unit::magic`].
@@ -25,9 +25,9 @@ pub(super) mod magic {
     pub(crate) const ROLL: i32 = 2;
     /// It recalls another message of its slot.
     pub(crate) const DELETE: i32 = 4;
-    /// It was in the slot before, of which a part is delivered. Apache's broker does not look at this bit.
+    /// Re-added from a partly delivered slot. Apache's broker ignores this bit.
     pub(crate) const REST: i32 = 8;
-    /// All that Apache takes for right.
+    /// All bits that Apache accepts.
     pub(super) const KNOWN: i32 = 0xF;
 }
 
@@ -37,7 +37,7 @@ pub(super) struct Unit {
     /// Where the unit before it in its slot is; -1 for the first.
     pub(super) before: i64,
     pub(super) magic: i32,
-    /// Begin of the slot in which this was written, milliseconds since the epoch.
+    /// Start of the slot in which this was written, milliseconds since the epoch.
     pub(super) written_ms: i64,
     /// From there to its own slot.
     pub(super) delay_ms: i32,
@@ -54,7 +54,7 @@ impl Unit {
         self.written_ms.saturating_add(self.delay_ms.into())
     }
 
-    /// What it adds to the messages that are waited for.
+    /// Its contribution to the count of waiting messages.
     pub(super) fn count(&self) -> i32 {
         if self.magic & magic::DELETE == 0 { 1 } else { -1 }
     }
@@ -88,7 +88,7 @@ impl Unit {
     }
 }
 
-/// The log. Units are gathered and written together.
+/// The log. Units are buffered and written together.
 #[derive(Debug)]
 pub(super) struct TimerLog {
     files: Appender,
@@ -97,7 +97,7 @@ pub(super) struct TimerLog {
 }
 
 impl TimerLog {
-    /// Opens what is there; it ends with its last file until [`cut`](TimerLog::cut) says better.
+    /// Opens the existing files. The log ends with its last file until [`cut`](TimerLog::cut) sets the real end.
     pub(super) fn open(fs: Arc<dyn Fs>, directory: PathBuf, file_bytes: u64) -> Result<Self, LogError> {
         let open = || Segments::open(Arc::clone(&fs), directory.clone(), file_bytes);
         let segments = match open() {
@@ -161,7 +161,7 @@ impl TimerLog {
         self.files.reader().cursor()
     }
 
-    /// The first unit at or behind `at`, with its place; `None` at the end of what is whole.
+    /// The first unit at or after `at`, with its position; `None` at the end of the valid data.
     pub(super) fn next(&self, reader: &mut Cursor<'_>, mut at: i64) -> Result<Option<(i64, Unit)>, LogError> {
         loop {
             if let Some(unit) = unit_at(reader, at)? {

@@ -1,5 +1,6 @@
 //! Timer messages: each waits in one topic, and is indexed by a wheel with a slot for each second until it is due
-//! (`store/timer/TimerMessageStore.java`). The topic is the truth: wheel and log are rebuilt from it if they cannot be trusted.
+//! (`store/timer/TimerMessageStore.java`). The topic is the source of truth: wheel and log are rebuilt from it if they
+//! cannot be trusted.
 
 mod checkpoint;
 mod dequeue;
@@ -31,7 +32,7 @@ use wheel::Wheel;
 const MIN_FILE_BYTES: u64 = 1024;
 /// How often the checkpoint is written while messages arrive (`timerFlushIntervalMs`).
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
-/// A round ends after so many batches, so that a backlog delays neither a stop nor the checkpoint.
+/// A round ends after this many batches, so that a backlog delays neither a stop nor the checkpoint.
 const BATCHES_PER_ROUND: usize = 256;
 
 /// The timer service and its files.
@@ -179,7 +180,7 @@ impl Timers {
         }
     }
 
-    /// Stores the messages of a slot again whose files retention wants to delete; false if there is none.
+    /// Rewrites the messages of a slot whose files retention wants to delete; false if there is none.
     fn carry_forward(&mut self, now_ms: i64) -> Attempt<bool> {
         let wanted = self.writer.store.wanted_log_start();
         if wanted > self.carried_to {
@@ -196,7 +197,7 @@ impl Timers {
         self.checkpoint_due.get_or_insert(self.checkpointed + CHECKPOINT_INTERVAL);
     }
 
-    /// Makes everything durable, and then the checkpoint that says so (`TimerFlushService`).
+    /// Makes everything durable, and then the checkpoint that records it (`TimerFlushService`).
     fn write_checkpoint(&mut self) -> Attempt {
         // First the deliveries: a slot that has left the wheel is not delivered again after a power cut.
         self.writer.store.flush()?;

@@ -20,8 +20,8 @@ use crate::stats::timers::Counts;
 const OTHER_PRECISION: &str = "timerPrecisionMs has changed, or the wheel is damaged";
 
 impl Timers {
-    /// Cuts what the log has beyond the checkpoint, which is read from the topic again, and enters in the wheel what Apache's broker
-    /// had written only to the log. Returns why the files cannot be trusted, if they cannot.
+    /// Truncates the log at the checkpoint, since the rest is read from the topic again, and enters in the wheel what
+    /// Apache's broker had written only to the log. Returns why the files cannot be trusted, if they cannot.
     pub(super) fn recover(&mut self) -> Result<Option<&'static str>, StoreError> {
         let store = &self.writer.store;
         let max_offset = store.max_offset(names::TIMER_TOPIC, 0)?;

@@ -1,4 +1,4 @@
-//! `timerwheel`: for each moment the messages that are due then, as places in the log (`store/timer/TimerWheel.java`).
+//! `timerwheel`: for each time slot, the log positions of the messages due in it (`store/timer/TimerWheel.java`).
 //!
 //! ```text
 //! 0                  8       16     24      28
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use rocketmq_env::{File, Fs, OpenMode};
 
 const SLOT_BYTES: usize = 32;
-/// Those of two weeks, if they are a second apart.
+/// Two weeks of one-second slots.
 const SLOTS: i64 = 2 * 7 * 24 * 3_600;
 const WHEEL_BYTES: u64 = SLOTS as u64 * SLOT_BYTES as u64;
 
@@ -43,7 +43,8 @@ pub(super) struct Wheel {
 }
 
 impl Wheel {
-    /// Reads the slots from `first` on. A file that is missing or cut short is an empty wheel, and made with the first flush.
+    /// Reads the slots from `first` on. A file that is missing or truncated is an empty wheel, and is created by the
+    /// first flush.
     pub(super) fn load(fs: Arc<dyn Fs>, path: PathBuf, first: i64) -> io::Result<Self> {
         let (mut slots, mut newest) = (BTreeMap::new(), None::<(i64, Slot)>);
         let file = match fs.open(&path, OpenMode::ReadWrite) {
@@ -95,8 +96,8 @@ impl Wheel {
         &self.slots
     }
 
-    /// Enters a unit that is at that place of the log as the slot's last; `count` is -1 if it recalls a message. Returns how many there
-    /// are.
+    /// Appends the unit at log position `place` to the slot; `count` is -1 if it recalls a message. Returns the slot's
+    /// message count.
     pub(super) fn add(&mut self, time: i64, place: i64, count: i32) -> i32 {
         let slot = self.slots.entry(time).or_insert(Slot { first: place, last: place, count: 0, magic: 0 });
         slot.last = place;
@@ -112,7 +113,8 @@ impl Wheel {
         }
     }
 
-    /// Takes away what lies at or behind `end` of the log; `before` tells what came before a unit in its slot, and what it counted.
+    /// Removes the units at or after log position `end`. `before` returns a unit's predecessor in its slot, and its
+    /// count.
     pub(super) fn cut<E>(&mut self, end: i64, mut before: impl FnMut(i64) -> Result<(i64, i32), E>) -> Result<(), E> {
         let mut emptied = Vec::new();
         for (time, slot) in self.slots.iter_mut().filter(|(_, slot)| slot.last >= end) {
@@ -168,7 +170,7 @@ impl Wheel {
     }
 
     fn write_changes(&self, file: &dyn File) -> io::Result<()> {
-        // Slots behind each other are written by one call.
+        // Adjacent slots are written with one call.
         let (mut start, mut bytes) = (0, Vec::new());
         for time in &self.changed {
             let at = time.rem_euclid(SLOTS) as u64 * SLOT_BYTES as u64;
