@@ -28,21 +28,21 @@ use crate::metrics_server::serve_metrics;
 use crate::security::Security;
 use crate::tasks::Tasks;
 
-/// How long a stop waits for replies to be taken by their readers and for messages to reach the disk.
+/// How long a shutdown waits for clients to read their responses and for messages to reach the disk.
 const STOP_GRACE: Duration = Duration::from_secs(3);
 
-/// What a broker did and how it ended.
+/// Statistics of a broker's run and shutdown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShutdownSummary {
     /// Messages stored since the start.
     pub messages_put: u64,
-    /// Messages given to consumers since the start.
+    /// Messages delivered to consumers since the start.
     pub messages_got: u64,
     /// Pulls that were held and got a response at the end.
     pub held_pulls_answered: usize,
     /// Connections that were open and closed at the end.
     pub connections_closed: usize,
-    /// Name servers that took note of the end.
+    /// Name servers that confirmed the unregistration.
     pub name_servers_told: usize,
     /// End of the commit log, all of which is on disk.
     pub commit_log_end: i64,
@@ -92,7 +92,7 @@ impl Broker {
     ) -> Result<Broker, BrokerError> {
         let core = runtime.core();
         let (config, clock) = (core.meta.config(), Arc::clone(&core.clock));
-        // Only now, because the store's lock guards the file of the users too.
+        // Only now, because the store's lock guards the user file too.
         let SecurityConfig { acl, name_server_credentials, .. } = &config.security;
         let access = AccessControl::open(acl.clone(), fs, &config.store.root.join("config"), &mut warnings)?;
         let credentials = name_server_credentials.as_ref().or(acl.inner_credentials.as_ref());
@@ -120,7 +120,7 @@ impl Broker {
         if let Some(address) = vip_address(local_address) {
             match listen(address) {
                 Ok(server) => servers.push(server),
-                // Next to a port that was picked for port 0 there may be anybody.
+                // The port next to an ephemeral one may be in use by any process.
                 Err(_) if config.listen_port == 0 => {}
                 Err(error) => {
                     config.events.emit(BrokerEvent::VipPortNotListenedOn { address, cause: error.to_string() })
@@ -187,7 +187,7 @@ impl Broker {
         self.grpc.as_ref().map(|grpc| grpc.address)
     }
 
-    /// What clients are told to connect to, `host:port`.
+    /// The `host:port` advertised to clients.
     pub fn advertised_addr(&self) -> String {
         self.runtime.core().meta.advertised().address()
     }
@@ -217,11 +217,11 @@ impl Broker {
         self.runtime.set_writable(writable)
     }
 
-    /// Stops the broker: refuses new connections and sends, unregisters, responds to what waits, closes the connections, writes the tables,
-    /// and flushes and closes the store.
+    /// Stops the broker: refuses new connections and sends, unregisters, responds to held requests, closes the
+    /// connections, writes the tables, and flushes and closes the store.
     ///
     /// # Errors
-    /// Those of [`Runtime::close`].
+    /// The errors of [`Runtime::close`].
     pub async fn shutdown(&self) -> Result<ShutdownSummary, BrokerError> {
         let core = self.runtime.core();
         let began = core.clock.uptime();
@@ -265,7 +265,7 @@ impl Broker {
     }
 }
 
-/// Serves the metrics if they are wanted, and returns where.
+/// Serves the metrics if they are enabled, and returns the address.
 fn start_metrics(core: &Arc<Core>, loops: &EventLoops, tasks: &Tasks) -> Result<Option<SocketAddr>, BrokerError> {
     let config = core.meta.config();
     if config.metrics_exporter_type != MetricsExporterType::Prom {

@@ -1,4 +1,5 @@
-//! Who sent a request whose effect lasts, such as a held pull or a heartbeat. Its rights are checked again when users change.
+//! The sender of a request with a lasting effect, such as a held pull or a heartbeat. Its rights are checked again when
+//! users change.
 
 use std::net::IpAddr;
 use std::sync::Arc;

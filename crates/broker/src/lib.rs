@@ -1,7 +1,7 @@
 //! The broker on the network: the remoting and gRPC front ends and the links to other servers, around `rocketmq-broker-core`.
 //!
-//! The sends of one socket read are collected into a batch, stored by one append and answered together. The thread that stored them then
-//! answers the pulls that waited for them.
+//! The sends of one socket read are collected into a batch, stored by one append and acknowledged together. The thread
+//! that stored them then serves the pulls that waited for them.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! The listening socket of an HTTP server: that for metrics, or that for gRPC.
+//! The listening socket of the metrics or gRPC server.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,7 +10,7 @@ use rocketmq_env::{Clock, explain_open, sleep};
 use rocketmq_remoting::EventLoops;
 use tokio::net::{TcpListener, TcpStream};
 
-/// How long nothing is accepted after a failure, such as too many open files.
+/// Pause after a failed accept, such as for too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 pub(crate) struct Listener {

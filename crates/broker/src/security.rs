@@ -1,4 +1,4 @@
-//! Wiring: what a broker makes of its security settings.
+//! Wiring: applies a broker's security settings.
 
 use std::sync::Arc;
 

@@ -64,7 +64,7 @@ impl MasterHandshake {
     }
 }
 
-/// What precedes bytes of the log. Without bytes it is a heartbeat.
+/// The header before a chunk of the log. A frame with no data is a heartbeat.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Header {
     pub(super) position: i64,
@@ -82,7 +82,7 @@ impl Header {
         out.extend(confirm_offset.to_be_bytes());
     }
 
-    /// Splits a whole frame off the start of `input`, if there is one.
+    /// Splits a complete frame off the start of `input`, if there is one.
     pub(super) fn split<'i>(input: &mut &'i [u8], has_epochs: bool) -> Attempt<Option<(Self, &'i [u8])>> {
         let Some((head, rest)) = input.split_at_checked(if has_epochs { 36 } else { 12 }) else { return Ok(None) };
         let decode = || {
@@ -103,7 +103,7 @@ impl Header {
     }
 }
 
-/// A slave's report of how far it has the log.
+/// Writes a slave's report of its log position.
 pub(super) fn write_report(position: i64, has_epochs: bool, out: &mut Vec<u8>) {
     if has_epochs {
         out.extend(TRANSFER.to_be_bytes());

@@ -1,4 +1,4 @@
-//! The broker among other servers.
+//! The broker's links to other servers.
 
 mod controller;
 mod frames;

@@ -56,7 +56,7 @@ impl Node {
         self.core.meta.config().events.emit(BrokerEvent::ReplicationProblem { text });
     }
 
-    /// Gives `work` the time for which a link may be silent.
+    /// Runs `work` with the link's idle timeout.
     pub(super) async fn in_time<T>(&self, work: impl Future<Output = Attempt<T>>) -> Attempt<T> {
         tokio::select! {
             outcome = work => outcome,

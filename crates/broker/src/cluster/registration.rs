@@ -21,28 +21,29 @@ use tokio::task::JoinSet;
 
 /// How long a response waits for the name servers to learn of a change. Clients time out after 3 s.
 const ROUND_PATIENCE: Duration = Duration::from_secs(2);
-/// How long a name server has to answer the unregistration.
+/// How long a name server has to respond to the unregistration.
 const UNREGISTER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a broker in controller mode checks that each name server still knows it.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// What a round of registrations tells.
+/// The contents of one round of registrations.
 struct Round {
     number: u64,
     data_version: DataVersion,
-    /// The body with all topics, made when it is needed.
+    /// The body with all topics, built lazily.
     whole: OnceLock<Vec<u8>>,
-    /// `None` when a topic went: what is left out of a registration stays as it is. Nor needs one what is told anyway.
+    /// `None` after a topic deletion, because topics omitted from an increment stay registered. Also `None` when the
+    /// full table makes it unnecessary.
     increment: Option<Increment>,
-    /// The whole is told in any case: behind the increment, with whose version it changes nothing that is known.
+    /// Always send the full table too. It follows the increment with the same version, so it changes no known topic.
     everything: bool,
 }
 
-/// The topics that changed since the round before. A name server takes over every topic of a registration with a new
-/// version, so that one that brings all topics undoes `wipeWritePerm` for all of them
+/// The topics that changed since the round before. A name server overwrites every topic in a registration with a new
+/// version, so a full registration would undo `wipeWritePerm` for all of them
 /// (`BrokerController#registerIncrementBrokerData`, `RouteInfoManager#registerBroker`).
 struct Increment {
-    /// The version of the round before; for a name server that has another one this is not enough.
+    /// The previous round's version. A name server with any other version needs the full table.
     since: DataVersion,
     body: Vec<u8>,
 }
@@ -55,7 +56,7 @@ pub(crate) struct Registrar {
     grpc_advertisement: Option<String>,
     client: Arc<Client>,
     clock: Arc<dyn Clock>,
-    /// For each name server, the number of the last round that it has answered or failed.
+    /// For each name server, the number of the last round that it has completed or failed.
     finished: watch::Sender<Vec<u64>>,
     /// A slave's master, as a name server named it last.
     pub(crate) master: watch::Sender<Option<String>>,
@@ -99,7 +100,7 @@ impl Registrar {
         let _ = self.finished.subscribe().wait_for(condition).await;
     }
 
-    /// Sends the latest round to one name server, again and again. Only changes of the outcome are events.
+    /// Sends the latest round to one name server in a loop. Only changes of the outcome are events.
     async fn serve(self: Arc<Self>, index: usize, address: String, mut rounds: watch::Receiver<Option<Arc<Round>>>) {
         let mut worked = None;
         let probes = self.meta.config().replication.controller_mode;
@@ -138,8 +139,8 @@ impl Registrar {
         }
     }
 
-    /// Registers with everything at once and every `registerNameServerPeriod`, whatever is asked for in between: what a name
-    /// server lost comes back (`BrokerController#start`, `forceRegister`). Runs until dropped.
+    /// Sends a full registration immediately and every `registerNameServerPeriod`, regardless of requests in between,
+    /// to restore anything a name server lost (`BrokerController#start`, `forceRegister`). Runs until dropped.
     pub(crate) async fn run(self: Arc<Self>, mut requests: RouteRequests) {
         let (rounds, mut tasks) = (watch::Sender::new(None), JoinSet::new());
         for (index, address) in self.meta.config().namesrv_addrs.iter().enumerate() {
@@ -149,7 +150,7 @@ impl Registrar {
         let mut previous = None;
         let mut everything_due = self.clock.uptime();
         for number in 1.. {
-            // What was asked for meanwhile is in the tables already, so one round does for all.
+            // Changes requested meanwhile are already in the tables, so one round covers them all.
             while let Ok(then) = requests.try_recv() {
                 waiting.extend(then);
             }
@@ -218,7 +219,7 @@ impl Registrar {
                 return Ok(());
             }
         }
-        // For one that missed the round before; the topics may be newer by now.
+        // For a name server that missed the round before; the topics may be newer by now.
         let whole = || {
             let (topics, data_version) = self.meta.topics.snapshot();
             self.body(&data_version, topics)
@@ -226,8 +227,8 @@ impl Registrar {
         self.register(address, round.whole.get_or_init(whole), true).await
     }
 
-    /// Whether the name server took the table of this version and still has it: not one that missed a round, that was
-    /// started anew or that forgot this broker. (`BrokerOuterAPI#needRegister`)
+    /// Whether the name server has this version of the table; false if it missed a round, restarted or expired this
+    /// broker. (`BrokerOuterAPI#needRegister`)
     async fn has_version(&self, address: &str, version: &DataVersion) -> Result<bool, String> {
         let response = self.query_version(address, version).await?;
         Ok(response.code == response_code::SUCCESS && response.ext_field("changed") == Some("false"))

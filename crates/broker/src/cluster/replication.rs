@@ -21,7 +21,7 @@ use super::node::Node;
 use super::slave::follow_registered;
 use crate::tasks::Tasks;
 
-/// How long a stopping master waits for its slaves to catch up, and how often it looks.
+/// How long a stopping master waits for its slaves to catch up, and how often it checks.
 const STOP_GRACE: Duration = Duration::from_secs(1);
 const STOP_POLL: Duration = Duration::from_millis(5);
 
@@ -33,7 +33,8 @@ pub(crate) struct Replication {
 }
 
 impl Replication {
-    /// `main_tasks` run on the broker's main event loops; `registered_master` is the master that the name servers name.
+    /// `main_tasks` run on the broker's main event loops; `registered_master` is the master according to the name
+    /// servers.
     pub(crate) fn start(
         node: Node,
         main_tasks: &Tasks,

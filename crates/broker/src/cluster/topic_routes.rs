@@ -1,4 +1,4 @@
-//! Looks up the routes of topics on the name servers, for clients that do not ask those themselves.
+//! Looks up the routes of topics on the name servers, for clients that do not query them directly.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};

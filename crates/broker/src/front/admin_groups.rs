@@ -47,7 +47,7 @@ pub(super) fn get_all_subscription_group_config(Call { core, request, out, .. }:
     })
 }
 
-/// A group that is not there is made, where that is allowed (`#getSubscriptionGroup`).
+/// A missing group is created if that is allowed (`#getSubscriptionGroup`).
 pub(super) fn get_subscription_group_config(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let group = field(request, "group")?;
     let Some(config) = core.meta.groups.find(group) else {
@@ -57,7 +57,7 @@ pub(super) fn get_subscription_group_config(Call { core, request, out, .. }: Cal
     succeed_with_json(request, out, &*config)
 }
 
-/// Tells whether a group may read a topic, after changing that if asked to.
+/// Returns whether a group may read a topic, after applying any requested change.
 pub(super) fn update_and_get_group_forbidden(Call { core, connection, request, .. }: Call<'_>) -> Handled {
     let (group, topic) = (field(request, "group")?, field(request, "topic")?);
     if let Some(readable) = request.ext.get("readable") {

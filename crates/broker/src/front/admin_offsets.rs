@@ -102,7 +102,7 @@ pub(super) fn query_consume_time_span(Call { core, request, out, .. }: Call<'_>)
     succeed_with_json(request, out, &QueryConsumeTimeSpanBody { consume_time_span_set })
 }
 
-/// By queue, how far the slowest group is; `i64::MAX` where the group `compareGroup` is behind it.
+/// The slowest group's offset in each queue; `i64::MAX` where the group `compareGroup` is behind it.
 pub(super) fn query_correction_offset(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let topic = field(request, "topic")?;
     let left_out = request.ext.get("filterGroups").unwrap_or_default();
@@ -112,7 +112,7 @@ pub(super) fn query_correction_offset(Call { core, request, out, .. }: Call<'_>)
             continue;
         }
         for (queue_id, offset) in core.meta.offsets.on_topic(&group, topic) {
-            // What is older than the queue says nothing.
+            // Offsets below the start of the queue are ignored.
             if offset >= core.store.min_offset(topic, queue_id).map_err(Refusal::system_error)? {
                 let slowest = correction_offsets.entry(queue_id).or_insert(offset);
                 *slowest = offset.min(*slowest);
@@ -127,7 +127,7 @@ pub(super) fn query_correction_offset(Call { core, request, out, .. }: Call<'_>)
     succeed_with_json(request, out, &QueryCorrectionOffsetBody { correction_offsets })
 }
 
-/// A group goes on where another one is, with a topic or with all that the other one has. (`#cloneGroupOffset`)
+/// Copies one group's offsets to another, for one topic or for all. (`#cloneGroupOffset`)
 pub(super) fn clone_group_offset(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let (source, target) = (field(request, "srcGroup")?, field(request, "destGroup")?);
     let topic = request.ext.get("topic").filter(|topic| !topic.trim().is_empty());

@@ -11,7 +11,7 @@ pub(super) fn get_broker_config(Call { core, request, out, .. }: Call<'_>) -> Ha
     let mut settings = core.meta.config().settings();
     settings
         .extend(core.meta.config().security.public_settings().into_iter().map(|(key, value)| (key.to_owned(), value)));
-    // As they came out, for port 0 and where no host was given.
+    // The effective values, in case of port 0 or no configured host.
     settings.insert("brokerIP1".to_owned(), core.meta.advertised().host.clone());
     settings.insert("listenPort".to_owned(), core.meta.advertised().port.to_string());
     let text: String = settings.iter().map(|(key, value)| format!("{key}={value}\n")).collect();

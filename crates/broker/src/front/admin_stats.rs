@@ -1,4 +1,4 @@
-//! What is going on, for administrators: 28, 61, 202, 203, 204, 300, 315, 328, 908.
+//! Runtime status for administrators: 28, 61, 202, 203, 204, 300, 315, 328, 908.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use super::context::Call;
 
-/// Above so many queues a response with an entry for each, of at least 96 bytes, does not fit into a frame.
+/// Above this many queues a response with an entry for each, of at least 96 bytes, does not fit into a frame.
 pub(super) const MAX_RESPONSE_QUEUES: i64 = (MAX_FRAME_BYTES / 96) as i64;
 
 /// `remoting/protocol/body/Connection.java`.
@@ -122,7 +122,7 @@ pub(super) fn get_topic_stats_info(Call { core, request, out, .. }: Call<'_>) ->
     succeed_with_json(request, out, &TopicStatsTable { offset_table, topic_put_tps })
 }
 
-/// How something that is counted grew within a minute, an hour and a day (`#ViewBrokerStatsData`).
+/// A counter's growth over a minute, an hour and a day (`#ViewBrokerStatsData`).
 pub(super) fn view_broker_stats_data(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let (name, key) = (field(request, "statsName")?, field(request, "statsKey")?);
     let data = stats_data(core, name, key);
@@ -130,7 +130,7 @@ pub(super) fn view_broker_stats_data(Call { core, request, out, .. }: Call<'_>) 
     succeed_with_json(request, out, &data)
 }
 
-/// By topic, how many timer messages wait.
+/// The number of pending timer messages by topic.
 pub(super) fn get_timer_metrics(Call { core, request, out, .. }: Call<'_>) -> Handled {
     if !core.meta.config().timer_wheel_enable {
         return Err(Refusal::system_error("The timer message store is null"));
@@ -194,7 +194,7 @@ pub(super) fn query_topic_consume_by_who(Call { core, request, out, .. }: Call<'
     succeed_with_json(request, out, &GroupList { group_list })
 }
 
-/// How many queues a topic has is whatever somebody asked for: a response about too many is not even begun.
+/// Clients control a topic's queue count, so reject an oversized response before building it.
 pub(super) fn check_stats_queues(count: i64) -> Handled {
     if count > MAX_RESPONSE_QUEUES {
         let remark =

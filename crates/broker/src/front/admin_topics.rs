@@ -118,7 +118,7 @@ pub(super) fn clean_expired_consume_queue(Call { core, connection, request, .. }
     Ok(())
 }
 
-/// Expired commit log files go in the next rounds, whatever the hour. (`#deleteExpiredCommitLog`)
+/// Expired commit log files are deleted in the next rounds, at any hour. (`#deleteExpiredCommitLog`)
 pub(super) fn delete_expired_commit_log(Call { core, request, out, .. }: Call<'_>) -> Handled {
     core.store.delete_expired_files();
     succeed_empty(request, out)

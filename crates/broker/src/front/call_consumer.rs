@@ -1,4 +1,5 @@
-//! What administrators ask of a consumer through its broker: 223, 307, 309 (`broker/processor/AdminBrokerProcessor.java#callConsumer`,
+//! Admin requests that the broker forwards to a consumer: 223, 307, 309
+//! (`broker/processor/AdminBrokerProcessor.java#callConsumer`,
 //! `broker/client/net/Broker2Client.java#getConsumeStatus`).
 
 use std::collections::BTreeMap;
@@ -19,9 +20,9 @@ use super::client_calls::{CALL_TIMEOUT, CallError, ClientCalls};
 use super::context::Call;
 use crate::grpc::channel::GrpcChannel;
 
-/// How long a client may take to tell its offsets.
+/// How long a client may take to report its offsets.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
-/// From these versions on clients answer 221 (V3_0_7_SNAPSHOT), and 307 and 309 (V3_1_8_SNAPSHOT).
+/// From these versions on clients support 221 (V3_0_7_SNAPSHOT), and 307 and 309 (V3_1_8_SNAPSHOT).
 const VERSION_STATUS: i32 = 28;
 const VERSION_CALLS: i32 = 62;
 
@@ -37,7 +38,7 @@ struct GetConsumerStatusBody {
     message_queue_table: Offsets,
 }
 
-/// Asks the members of a group, or one of them, how far they are with a topic.
+/// Queries the offsets on a topic from all members of a group, or from one.
 pub(super) fn get_consumer_status(Call { front, core, connection, request, .. }: Call<'_>) -> Handled {
     let asked: GetConsumerStatusRequestHeader<'_> = header(request)?;
     let members = core.clients.consumers.members(&asked.group);
@@ -61,7 +62,7 @@ pub(super) fn get_consumer_status(Call { front, core, connection, request, .. }:
     let asker = Asker::of(connection, request);
     tokio::spawn(async move {
         let mut body = GetConsumerStatusBody::default();
-        // All were asked at once. Those that do not answer are left out, as there.
+        // All requests are already in flight. As in Java, members that do not respond are omitted.
         for (client_id, call) in calls {
             if let Ok(answer) = call.answer().await
                 && answer.code == response_code::SUCCESS
@@ -76,12 +77,12 @@ pub(super) fn get_consumer_status(Call { front, core, connection, request, .. }:
     Ok(())
 }
 
-/// What a consumer does at the moment.
+/// A consumer's running info.
 pub(super) fn get_consumer_running_info(Call { front, core, connection, request, .. }: Call<'_>) -> Handled {
     call_consumer(core, &front.client_calls, connection, request, &[], &[])
 }
 
-/// Has a consumer consume one stored message, whatever its offsets are.
+/// Makes a consumer consume one stored message, regardless of its offsets.
 pub(super) fn consume_message_directly(Call { front, core, connection, request, .. }: Call<'_>) -> Handled {
     let msg_id = field(request, "msgId")?;
     let (_, offset) = decode_offset_id(msg_id).map_err(Refusal::system_error)?;
@@ -99,7 +100,7 @@ pub(super) fn consume_message_directly(Call { front, core, connection, request, 
     call_consumer(core, &front.client_calls, connection, request, &more, &record)
 }
 
-/// Passes a request on to the consumer that it names, with `more` fields, and what that answers back.
+/// Forwards a request, with `more` fields, to the consumer that it names, and relays the response.
 fn call_consumer(
     core: &Core,
     calls: &Arc<ClientCalls>,

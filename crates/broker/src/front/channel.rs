@@ -109,7 +109,7 @@ impl ClientChannel for RemotingChannel {
     }
 }
 
-/// The number of the next request to a client.
+/// The opaque of the next request to a client.
 pub(super) fn next_opaque() -> i32 {
     static NEXT: AtomicI32 = AtomicI32::new(0);
     NEXT.fetch_add(1, Ordering::Relaxed) & i32::MAX
@@ -122,7 +122,7 @@ pub(super) struct ResetOffsetBody<'a> {
     pub(super) offset_table: &'a BTreeMap<MessageQueueKey, i64>,
 }
 
-/// The same as clients in C++ read it (`ResetOffsetBodyForC.java`).
+/// The same in the format of C++ clients (`ResetOffsetBodyForC.java`).
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ResetOffsetBodyForC<'a> {

@@ -1,5 +1,5 @@
-//! Calls to clients that are answered (`broker/client/net/Broker2Client.java#callClient`). A caller goes on when the response is there; no
-//! thread waits for it.
+//! Requests to clients that expect a response (`broker/client/net/Broker2Client.java#callClient`). Callers await the
+//! response; no thread blocks.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,12 +14,12 @@ use tokio::sync::oneshot;
 
 use super::channel::{RemotingChannel, next_opaque};
 
-/// How long a client may take.
+/// The timeout of a client's response.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// No more calls wait at the same time.
+/// Maximum number of calls in flight.
 const MAX_CALLS: usize = 65_536;
 
-/// What a client answered.
+/// A client's response.
 #[derive(Debug)]
 pub(crate) struct ClientResponse {
     pub(crate) code: i32,
@@ -47,7 +47,7 @@ struct Waiting {
     answer: oneshot::Sender<ClientResponse>,
 }
 
-/// The calls that wait, by their opaque.
+/// The calls in flight, by opaque.
 #[derive(Debug)]
 pub(crate) struct ClientCalls {
     waiting: Mutex<HashMap<i32, Waiting>>,
@@ -59,7 +59,7 @@ impl ClientCalls {
         Self { waiting: Mutex::default(), clock: Arc::clone(clock) }
     }
 
-    /// Gives a response to whoever waits for it. A late one is dropped.
+    /// Passes a response to its caller. A late one is dropped.
     pub(crate) fn answered(&self, connection: &Connection, answer: &Command<'_>) {
         let mut calls = self.waiting.lock();
         if calls.get(&answer.opaque).is_none_or(|call| call.connection_id != connection.id()) {
@@ -78,7 +78,7 @@ impl ClientCalls {
         }
     }
 
-    /// Ends the calls to a connection that is gone.
+    /// Fails the calls to a closed connection.
     pub(crate) fn disconnected(&self, connection: &Connection) {
         self.waiting.lock().retain(|_, call| call.connection_id != connection.id());
     }
@@ -98,7 +98,7 @@ impl ClientCall {
     /// Waits for the response.
     pub(crate) async fn answer(mut self) -> Result<ClientResponse, CallError> {
         tokio::select! {
-            // A response that is here counts, however late somebody looks.
+            // A response that has arrived wins over the timeout, however late this is polled.
             biased;
             answer = &mut self.answer => answer.map_err(|_dropped| CallError::Disconnected),
             () = &mut self.timeout => Err(CallError::TimedOut(self.limit)),
@@ -113,7 +113,7 @@ impl Drop for ClientCall {
 }
 
 impl ClientCalls {
-    /// Sends a request to a client, with what `fill` adds. It has to answer within `limit`.
+    /// Sends a request to a client, with what `fill` adds. It has to respond within `limit`.
     pub(crate) fn call(
         self: &Arc<Self>,
         client: &dyn ClientChannel,
@@ -138,7 +138,7 @@ impl ClientCalls {
         let timeout = sleep(&self.clock, limit);
         let call = ClientCall { calls: Arc::clone(self), opaque, answer, limit, timeout };
         connection.send(&request);
-        // One that ended before the call was noted tells nobody of its end any more.
+        // If the connection closed before the call was registered, no disconnect will fail it.
         if client.is_open() { Ok(call) } else { Err(CallError::Disconnected) }
     }
 }

@@ -1,4 +1,4 @@
-//! How far groups are with topics: 208, 317 (`AdminBrokerProcessor#getConsumeStats`, `#fetchAllConsumeStatsInBroker`).
+//! Consumption progress of groups: 208, 317 (`AdminBrokerProcessor#getConsumeStats`, `#fetchAllConsumeStatsInBroker`).
 
 use std::collections::BTreeMap;
 
@@ -39,7 +39,7 @@ struct ConsumeStatsList {
     broker_addr: String,
     /// For each group one map, with the topics of the group.
     consume_stats_list: Vec<BTreeMap<String, Vec<ConsumeStats>>>,
-    /// Messages that are not consumed.
+    /// Unconsumed messages.
     total_diff: i64,
     /// Messages that were pulled and are not consumed.
     total_inflight_diff: i64,
@@ -58,7 +58,7 @@ pub(super) fn get_consume_stats(Call { core, request, out, .. }: Call<'_>) -> Ha
     succeed_with_json(request, out, &all)
 }
 
-/// The same of all groups; of topics that are ordered alone, if that is asked.
+/// The same for all groups; only for ordered topics, if requested.
 pub(super) fn get_broker_consume_stats(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let is_order = field(request, "isOrder")?.eq_ignore_ascii_case("true");
     let advertised = core.meta.advertised();
@@ -89,7 +89,7 @@ pub(super) fn get_broker_consume_stats(Call { core, request, out, .. }: Call<'_>
     succeed_with_json(request, out, &list)
 }
 
-/// How far a group is with the first queues of a topic; `queues` counts those of the whole response.
+/// A group's progress on the first queues of a topic; `queues` counts those of the whole response.
 fn consume_stats(
     core: &Core,
     group: &str,
@@ -102,7 +102,8 @@ fn consume_stats(
     let mut stats = ConsumeStats::default();
     for queue_id in 0..queue_nums {
         let committed = core.meta.offsets.query(group, topic.name(), queue_id).unwrap_or(0);
-        // A pop moves the offset at once. Tools take these differences for lag and in-flight count, so they must include what it took.
+        // A pop moves the offset at once. Tools show these differences as lag and in-flight count, so they must include
+        // the popped messages.
         let consumer_offset = (committed - popped_in_flight(core, group, topic.name(), queue_id)).max(0);
         let wrapper = OffsetWrapper {
             broker_offset: core.store.max_offset(topic.name(), queue_id).map_err(Refusal::system_error)?,
@@ -118,8 +119,9 @@ fn consume_stats(
     Ok(stats)
 }
 
-/// The topics of `topicList` (with `;` between), whoever subscribes to them; else `topic`, or all that the group committed
-/// on, without those that a connected group does not subscribe to any more. (`#getTopicsForCollectingConsumeStats`)
+/// The topics of `topicList` (separated by `;`), regardless of subscriptions; else `topic`, or all that the group
+/// committed on, without those that a connected group does not subscribe to any more.
+/// (`#getTopicsForCollectingConsumeStats`)
 fn topics_for_consume_stats(core: &Core, request: &Command<'_>, group: &str) -> Vec<String> {
     let given = |name| request.ext.get(name).filter(|value| !value.trim().is_empty());
     if let Some(list) = given("topicList") {

@@ -23,7 +23,7 @@ pub(crate) struct Front {
     pub(crate) access: Arc<AccessControl>,
     pub(super) audit: Arc<AuditLog>,
     pub(crate) user_changes: SerialQueue,
-    /// Notified when a controller says that the role has changed.
+    /// Notified when a controller reports that the role has changed.
     pub(crate) role_hint: Arc<Notify>,
     pub(super) client_calls: Arc<ClientCalls>,
     pub(crate) refused_oneways: RefusedOneways,

@@ -17,7 +17,7 @@ use super::table::{Class, Row};
 pub(super) fn admit(call: Call<'_>, row: Option<&Row>) -> Handled {
     let Call { front, core, connection, request, .. } = call;
     let config = front.access.config();
-    // Controllers do not sign it, and nothing in it is believed.
+    // Controllers do not sign it, and nothing in it is trusted.
     let is_hint = || request.code == request_code::NOTIFY_BROKER_ROLE_CHANGED && core.epochs.is_some();
     if !config.authentication_enabled || is_hint() {
         return handle(call, row);

@@ -1,5 +1,5 @@
-//! One-way requests that were refused. No response can tell of them, so the operator is notified of them: the first of a kind at once,
-//! then how many there were, at intervals.
+//! Rejected oneway requests. No response can report them, so they become events: the first of each kind immediately,
+//! then periodic counts.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -10,16 +10,16 @@ use rocketmq_codec::{Command, Refusal};
 
 /// How often [`RefusedOneways::report_counts`] is to be called.
 pub(crate) const COUNTING: Duration = Duration::from_secs(10);
-/// Topics are whatever strangers send: those beyond so many kinds are counted together.
+/// Topics are untrusted input, so kinds beyond this many are counted together.
 const MAX_KINDS: usize = 64;
 const FURTHER_TOPICS: &str = "(further ones)";
-/// More of a text from a request is not repeated.
+/// Text from a request is truncated to this length.
 const MAX_CHARS: usize = 300;
 
 /// Topic and response code.
 type Kind = (String, i32);
 
-/// What was refused lately and not told yet, by kind.
+/// Recent rejections that are not reported yet, by kind.
 #[derive(Debug)]
 pub(crate) struct RefusedOneways {
     events: EventSink,
@@ -39,7 +39,7 @@ impl RefusedOneways {
 
     /// Records a refused request.
     pub(crate) fn note_request(&self, request: &Command<'_>, refusal: &Refusal) {
-        // The first is that of a send (`SendMessageRequestHeaderV2.java`), the last that of a message sent back.
+        // The first field is the topic of a send (`SendMessageRequestHeaderV2.java`), the last that of a send-back.
         let topic = ["b", "topic", "originTopic"].iter().find_map(|name| request.ext.get(name));
         self.note(topic.unwrap_or_default(), refusal);
     }
@@ -61,7 +61,8 @@ impl RefusedOneways {
         self.events.emit(BrokerEvent::OnewaysRefused { topic: kind.0, cause, count: 1 });
     }
 
-    /// Tells how many followed. A kind of which none did is forgotten, so that the next is told of at once.
+    /// Reports the counts since the last call. A kind with none is dropped, so that its next rejection is reported
+    /// immediately.
     pub(crate) fn report_counts(&self) {
         let mut due = Vec::new();
         self.kinds.lock().retain(|(topic, _), unreported| {
@@ -75,7 +76,7 @@ impl RefusedOneways {
     }
 }
 
-/// The beginning of a text that came with a request, as far as it suits a line.
+/// Truncates text from a request to fit one log line.
 fn one_line(text: &str) -> String {
     text.chars()
         .take_while(|character| *character != '\n')

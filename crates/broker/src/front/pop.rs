@@ -166,7 +166,7 @@ impl Response {
         let is_orderly = popped.revive_queue_id == ORDERLY_REVIVE_QUEUE;
         for batch in popped.messages.chunk_by(|a, b| (a.retry, a.queue_id) == (b.retry, b.queue_id)) {
             let PoppedMessage { retry, queue_id, start_offset, .. } = batch[0];
-            // Java's client goes by the name of the topic, also if it asked for a retry topic itself.
+            // Java's client decides by the topic's name, even if it requested a retry topic itself.
             let is_retry_topic = self.topic.starts_with(rocketmq_broker_core::names::RETRY_GROUP_TOPIC_PREFIX);
             let kind = if retry == RetryKind::None && is_retry_topic {
                 1 + u8::from(self.topic.contains('+'))

@@ -53,7 +53,7 @@ pub(super) fn batch_ack_message(call: Call<'_>) -> Handled {
                 physical_offset: None,
             }));
         }
-        // As Apache's broker does, it passes over messages that no longer exist.
+        // As Apache's broker does, it skips messages that no longer exist.
         ticket = ticket
             .and(pop_ack::ack_existing(call.core, &same_topic[0].consumer_group, &same_topic[0].topic, &handles)?.0);
     }

@@ -10,11 +10,11 @@ use rocketmq_remoting::reply::{Handled, header};
 
 use super::context::Call;
 
-/// Once the responses to one read of a connection have so many bytes, further pulls get no more than
+/// Once the responses to one read of a connection have this many bytes, further pulls get no more than
 /// [`CROWDED_TRANSFER_BYTES`] each, so that a burst of pulls cannot grow the heap.
 const CROWDED_REPLY_BYTES: usize = 32 * 1024 * 1024;
 
-/// What Apache's broker gives at most for messages on disk (`maxTransferBytesOnMessageInDisk`).
+/// Apache's limit for messages on disk (`maxTransferBytesOnMessageInDisk`).
 const CROWDED_TRANSFER_BYTES: usize = 65_536;
 
 pub(super) fn pull_message(mut call: Call<'_>) -> Handled {

@@ -8,11 +8,11 @@ use rocketmq_store::IndexKey;
 
 use super::context::Call;
 
-/// Ext field that says that the key is a unique one (`MixAll#UNIQUE_MSG_QUERY_FLAG`).
+/// Ext field that marks the key as a unique key (`MixAll#UNIQUE_MSG_QUERY_FLAG`).
 const UNIQUE_KEY_QUERY: &str = "_UNIQUE_KEY_QUERY";
 /// Type of a query by tag (`MessageConst#INDEX_TAG_TYPE`).
 const TAG_TYPE: &str = "T";
-/// A response gets no more messages once it has so many bytes: Apache's clients take frames of 16 MiB.
+/// A response gets no more messages once it has this many bytes: Apache's clients accept frames of 16 MiB.
 const MAX_RESPONSE_BYTES: usize = 15 * 1024 * 1024;
 
 pub(super) fn query_message(Call { core, request, out, .. }: Call<'_>) -> Handled {
@@ -51,7 +51,7 @@ pub(super) fn query_message(Call { core, request, out, .. }: Call<'_>) -> Handle
     })
 }
 
-/// The records at these places, the last first, as many as a response takes.
+/// The records at these offsets, newest first, as many as fit in a response.
 fn newest_records(core: &Core, places: &[i64]) -> Result<Vec<Vec<u8>>, Refusal> {
     let mut records: Vec<Vec<u8>> = Vec::new();
     let mut bytes = 0;

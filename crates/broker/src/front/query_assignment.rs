@@ -1,4 +1,4 @@
-//! Which queues a consumer gets that leaves it to the broker (`clientRebalance=false`): 400
+//! Broker-side queue assignment for consumers (`clientRebalance=false`): 400
 //! (`broker/processor/QueryAssignmentProcessor.java`).
 
 use std::sync::Arc;
@@ -17,10 +17,11 @@ use rocketmq_remoting::reply::{Handled, json_body};
 use super::admin_stats::MAX_RESPONSE_QUEUES;
 use super::context::Call;
 
-/// How long a name server has. A client waits 3 s (`RebalanceImpl#QUERY_ASSIGNMENT_TIMEOUT`), which leaves time for another.
+/// The timeout per name server. A client waits 3 s (`RebalanceImpl#QUERY_ASSIGNMENT_TIMEOUT`), which leaves time for
+/// another.
 const ROUTE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Shares out the topic's queues on all brokers, so the name servers are asked for them; the response comes after theirs.
+/// Assigns the topic's queues across all brokers, so it fetches the route from the name servers before responding.
 pub(super) fn query_assignment(Call { front, core, connection, request, .. }: Call<'_>) -> Handled {
     let asked: QueryAssignmentRequestBody = json_body(request)?;
     if asked.message_model.is_none() {
@@ -32,7 +33,7 @@ pub(super) fn query_assignment(Call { front, core, connection, request, .. }: Ca
     let (client, config, connection) =
         (front.name_server_client.upgrade(), Arc::clone(&core.meta.config()), Arc::clone(connection));
     let (serialize_type, opaque, is_oneway) = (request.serialize_type, request.opaque, request.is_oneway());
-    // Requests are served on an event loop, so there is one to go on with.
+    // Requests are served on an event loop, so a runtime is available.
     tokio::spawn(async move {
         let queues = match client {
             Some(client) => readable_queues(&client, &config.namesrv_addrs, &asked.topic).await,
@@ -47,7 +48,7 @@ pub(super) fn query_assignment(Call { front, core, connection, request, .. }: Ca
         let head = Head::response(response_code::SUCCESS, opaque);
         let mut frame = FrameWriter::begin(&mut out, serialize_type, head);
         frame.begin_body().extend_from_slice(&json::to_vec(&body));
-        // There are no more queues than a frame holds, as a rule: their names may be long.
+        // The queues usually fit in a frame, but long names can exceed it.
         if frame.finish().is_ok() && !is_oneway {
             connection.send(&out);
         }
@@ -68,8 +69,8 @@ async fn readable_queues(client: &Client, namesrv_addrs: &[String], topic: &str)
     None
 }
 
-/// `None` for more queues than a response holds: how many a route names is whatever somebody asked for, and must not become
-/// memory.
+/// `None` if there are more queues than fit in a response. Clients control the count in a route, so it must not size an
+/// allocation.
 fn queues_of(topic: &str, route: &TopicRouteData) -> Option<Vec<MessageQueue>> {
     let readable = || route.queue_datas.iter().filter(|data| data.perm & perm::READ != 0);
     if readable().map(|data| i64::from(data.read_queue_nums.max(0))).sum::<i64>() > MAX_RESPONSE_QUEUES {
@@ -89,8 +90,8 @@ fn queues_of(topic: &str, route: &TopicRouteData) -> Option<Vec<MessageQueue>> {
     Some(queues)
 }
 
-/// The queues of the client that asks, of all `queues`; `client_ids` are those of its group. Both are sorted. `None`: it is to
-/// keep those it has.
+/// The requesting client's share of `queues`; `client_ids` are the members of its group. Both are sorted. `None` means
+/// that it keeps its current queues.
 fn assign_queues(
     asked: &QueryAssignmentRequestBody,
     mode: &RequestMode,
@@ -134,7 +135,7 @@ fn allocate(
     let per_client = queues.len().checked_div(members)?;
     match strategy {
         _ if queues.is_empty() => None,
-        // `AllocateMessageQueueAveragely`: runs, of which the first are longer by one if it does not come out even.
+        // `AllocateMessageQueueAveragely`: contiguous ranges; the first ones are one longer if there is a remainder.
         "AVG" => Some(index.map_or_else(Vec::new, |index| {
             let longer = queues.len() % members;
             let start = index * per_client + index.min(longer);
@@ -154,7 +155,7 @@ mod tests {
 
     use super::*;
 
-    /// The ids of the queues that each client gets, of so many queues.
+    /// The ids of the queues that each client gets, out of `queue_count`.
     fn shares(strategy: &str, queue_count: i32, client_ids: &[&str]) -> Vec<Vec<i32>> {
         shares_in(MessageRequestMode::Pull, 0, strategy, queue_count, client_ids)
     }

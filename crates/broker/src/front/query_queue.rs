@@ -1,4 +1,4 @@
-//! What is in a consume queue: 321 (`AdminBrokerProcessor#queryConsumeQueue`).
+//! The entries of a consume queue: 321 (`AdminBrokerProcessor#queryConsumeQueue`).
 
 use rocketmq_codec::body::SubscriptionData;
 use rocketmq_codec::{Head, Refusal, json, response_code};
@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::context::Call;
 
-/// A response has no more units: each takes up to some 200 bytes.
+/// Maximum units in a response; each takes up to about 200 bytes.
 const MAX_UNITS: usize = 65_536;
 
 /// `QueryConsumeQueueResponseBody.java`.
@@ -34,7 +34,7 @@ struct ConsumeQueueData {
     tags_code: i64,
 }
 
-/// The units from an index on, with what a group filters by.
+/// The units from an index on, with a group's filter.
 pub(super) fn query_consume_queue(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let number = |name| field(request, name)?.parse::<i64>().map_err(Refusal::system_error);
     let topic = field(request, "topic")?;

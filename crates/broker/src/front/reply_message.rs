@@ -1,5 +1,5 @@
-//! Replies to requests: 324 and 325 (`broker/processor/ReplyMessageProcessor.java`). Whoever made a request is the client of a producer, and gets
-//! the reply through its connection (326).
+//! Replies to requests: 324 and 325 (`broker/processor/ReplyMessageProcessor.java`). The requester is a producer's
+//! client, and gets the reply through its connection (326).
 
 use std::sync::Arc;
 
@@ -15,13 +15,14 @@ use super::context::{Call, Front};
 use super::deferred::send_when_acknowledged;
 use super::send::{send_request, write_broker_fields};
 
-/// Stores a reply and gives it to the client that waits for it. The replier is answered when that has said that it got it.
+/// Stores a reply and forwards it to the waiting client. The replier gets its response once that client has
+/// acknowledged it.
 pub(super) fn send_reply_message(Call { front, core, connection, session, request, .. }: Call<'_>) -> Handled {
     let reply = send_request(connection, request)?;
     let (queue_id, stored) = session.batch.store_reply(core, &reply)?;
     let pushed = push_reply(front, &reply);
     let (asker, core, connection) = (Asker::of(connection, request), Arc::clone(core), Arc::clone(connection));
-    // Requests are served on an event loop, so there is one to go on with.
+    // Requests are served on an event loop, so a runtime is available.
     tokio::spawn(async move {
         let refusal = match pushed {
             Ok((client_id, call)) => match call.answer().await {
@@ -54,7 +55,7 @@ pub(super) fn send_reply_message(Call { front, core, connection, session, reques
     Ok(())
 }
 
-/// Sends a reply to the client that it names; the error is what the replier is told (`#pushReplyMessage`).
+/// Sends a reply to the client that it names; the error is returned to the replier (`#pushReplyMessage`).
 fn push_reply(
     Front { core, client_calls, .. }: &Front,
     SendRequest { header, body, peer }: &SendRequest<'_>,

@@ -43,7 +43,7 @@ pub(super) fn send_message(Call { core, connection, session, request, .. }: Call
     Ok(())
 }
 
-/// Stores the session's batch and responds to its sends: into `out`, or later if their tickets say so.
+/// Stores the session's batch and responds to its sends: into `out`, or later if their tickets require it.
 pub(super) fn store_batch(front: &Front, connection: &Arc<Connection>, session: &mut Session, out: &mut Vec<u8>) {
     if session.pending_sends.is_empty() {
         return;
@@ -97,7 +97,8 @@ fn write_send_reply(config: &BrokerConfig, host: &HostAddr, batch: &SendBatch, s
     });
     write_broker_fields(config, &mut frame);
     if let Err(error) = frame.finish() {
-        // The ids of a batch of some 500,000 messages; it is stored, but nobody can be told where.
+        // The ids of a batch of about 500,000 messages overflow the frame. It is stored, but its offsets cannot be
+        // returned.
         write_send_refusal(config, &Refusal::system_error(error), send.serialize_type, send.opaque, out);
     }
 }
@@ -113,7 +114,7 @@ pub(super) fn write_send_refusal(
     let head = Head { remark: Some(&refusal.remark), ..Head::response(refusal.code, opaque) };
     let mut frame = FrameWriter::begin(out, serialize_type, head);
     write_broker_fields(config, &mut frame);
-    // A remark is far below the frame limit, so there is nothing that could fail.
+    // A remark is far below the frame limit, so this cannot fail.
     let _ = frame.finish();
 }
 

@@ -101,7 +101,7 @@ impl Service for Front {
     }
 }
 
-/// What a request counts as that was dealt with, and what it wrote. A pull or pop that is held counts when it is answered.
+/// Classifies a handled request by its result and response. A held pull or pop is counted when it gets its response.
 fn served(request: &Command<'_>, handled: &Handled, answer: &[u8]) -> Option<Served> {
     let is_pull = matches!(
         request.code,
@@ -110,7 +110,7 @@ fn served(request: &Command<'_>, handled: &Handled, answer: &[u8]) -> Option<Ser
     let code = match handled {
         Err(refusal) => refusal.code,
         Ok(()) if is_pull && answer.is_empty() => return None,
-        // Others that wrote nothing are answered when something is on disk, or a client has answered.
+        // Other requests that wrote nothing get their response after a disk write or a client's response.
         Ok(()) => Command::decode(answer).map_or(response_code::SUCCESS, |answer| answer.code),
     };
     Some((request.code, code, if request.is_oneway() { ResponseMode::Oneway } else { ResponseMode::AtOnce }))

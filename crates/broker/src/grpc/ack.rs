@@ -82,7 +82,7 @@ impl InFlight<'_> {
     }
 }
 
-/// Push consumers repeat an ack until it succeeds or its handle is called invalid.
+/// Push consumers repeat an ack until it succeeds or its handle is reported as invalid.
 fn status_of(refusal: Refusal) -> Status {
     match refusal.code {
         response_code::MESSAGE_ILLEGAL | response_code::NO_MESSAGE | response_code::INVALID_PARAMETER => {
@@ -122,7 +122,7 @@ pub(super) async fn change_invisible_duration(
         call.grpc.acknowledged(ticket).await?;
         Ok(handle.to_string())
     };
-    // Java takes over the handle of the response before it looks at the status.
+    // Java adopts the response's handle before it checks the status.
     let (status, receipt_handle) = match changed.await {
         Ok(handle) => (Status::ok(), handle),
         Err(status) => (status, request.receipt_handle),

@@ -21,7 +21,7 @@ use super::leases::RELEASE_MS;
 use super::outgoing::to_message;
 use super::proto::{Duration, Message};
 
-/// Who receives, and what.
+/// The receiving client and its subscription.
 pub(super) struct Receiver {
     pub(super) core: Arc<Core>,
     pub(super) runtime: Handle,

@@ -17,7 +17,7 @@ use super::status::{Outcome, ensure};
 
 const MAX_CLIENTS: usize = 65_536;
 
-/// The user is a part of it, so that nobody can act as another user's client by claiming its id.
+/// Includes the user, so that no one can impersonate another user's client by claiming its id.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct ClientKey {
     pub(super) user: SmolStr,
@@ -29,7 +29,7 @@ pub(super) struct Client {
     pub(super) key: ClientKey,
     /// Its id as a channel of the core.
     pub(super) number: u64,
-    /// When the broker first heard of it, in ms since the epoch.
+    /// When the broker first saw it, in ms since the epoch.
     pub(super) started_ms: i64,
     pub(super) is_gone: AtomicBool,
     /// Never held during a call to the core, which may call back.
@@ -45,7 +45,7 @@ pub(super) struct ClientState {
     pub(super) last_seen: Duration,
     /// Whether the connection of that request has closed.
     pub(super) is_disconnected: Arc<AtomicBool>,
-    /// Until this real uptime, its access point is taken to lead to this broker.
+    /// Until this real uptime, its access point is assumed to lead to this broker.
     pub(super) access_point_until: Duration,
     /// The core wants it removed from its groups.
     pub(super) is_expired: bool,
@@ -56,7 +56,7 @@ pub(super) struct ClientState {
     pub(super) user_agent: Option<Ua>,
     /// Known from its settings.
     pub(super) client_type: Option<ClientType>,
-    /// The topics whose transactions it is asked about.
+    /// The topics for which it receives transaction checks.
     pub(super) published_topics: BTreeSet<String>,
     pub(super) group: Option<String>,
     pub(super) subscriptions: BTreeMap<String, SubscriptionData>,

@@ -12,7 +12,7 @@ use super::proto::{Code, Encoding, Message, MessageType, Status, SystemPropertie
 use super::status::{Outcome, ensure};
 
 const MAX_USER_PROPERTIES: usize = 128;
-/// Of user properties, tag and keys together.
+/// Limit on user properties, tag and keys combined.
 const MAX_USER_PROPERTY_BYTES: usize = 16 * 1024;
 const MAX_MESSAGE_GROUP_BYTES: usize = 63;
 const MAX_MESSAGE_ID_BYTES: usize = 255;
@@ -40,7 +40,7 @@ pub(super) fn check<'a>(core: &Core, message: &'a Message) -> Outcome<Checked<'a
     let is_valid = is_text(id) && id.len() <= MAX_MESSAGE_ID_BYTES && !id.contains(' ');
     ensure!(is_valid, IllegalMessageId, "a message id has 1 to {MAX_MESSAGE_ID_BYTES} bytes and no white space");
     properties.add(name::UNIQ_KEY, id);
-    // By this group the broker finds the producers that it can ask about a transaction.
+    // The broker uses this group to find producers for transaction checks.
     properties.add(name::PRODUCER_GROUP, name_of(&message.topic));
     let now_ms = core.clock.now_ms();
     let born_ms = system.born_timestamp.map_or(now_ms, |born| born.ms());
@@ -114,7 +114,7 @@ fn add_user_properties(properties: &mut Properties, message: &Message, system: &
     Ok(())
 }
 
-/// Adds the properties that give a message its type, and returns that. Of several, the last one here counts.
+/// Adds the properties that give a message its type, and returns that. If there are several, the last one here wins.
 fn add_type(properties: &mut Properties, core: &Core, system: &SystemProperties, now_ms: i64) -> Outcome<MessageType> {
     let mut message_type = MessageType::Normal;
     if let Some(priority) = system.priority {

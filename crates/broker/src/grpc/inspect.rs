@@ -1,4 +1,5 @@
-//! What administrators ask of a gRPC consumer through the remoting port: its running info (307), and to consume one message (309).
+//! Admin requests to a gRPC consumer through the remoting port: get its running info (307), and consume one message
+//! (309).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -54,7 +55,7 @@ impl GrpcChannel {
         Box::pin(async move { Ok(client.running_info(&clock, with_stack).await) })
     }
 
-    /// Has the consumer's listener run on a record.
+    /// Runs the consumer's listener on a record.
     pub(crate) fn consume_directly(&self, clock: Arc<dyn Clock>, record: &[u8]) -> Pending {
         let (client, record) = (Arc::clone(&self.client), record.to_vec());
         Box::pin(async move { client.consume_directly(&clock, record).await })

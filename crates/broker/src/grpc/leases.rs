@@ -22,7 +22,7 @@ pub(super) const MAX_LEASES: usize = 65_536;
 #[derive(Debug)]
 struct Lease {
     topic: SmolStr,
-    /// Of the handle that the client has.
+    /// The pop time of the client's handle.
     first_pop_time: i64,
     /// The current handle, without the broker's name.
     handle: ReceiptHandle<'static>,

@@ -70,7 +70,8 @@ fn heartbeat_of(state: &ClientState) -> HeartbeatData {
         subscription_data_set: state.subscriptions.values().cloned().collect(),
         unit_mode: false,
     });
-    // A producer's group is the topic. Without a stream it could not be asked about transactions, and each try would count.
+    // A producer's group is the topic. Without a stream it could not receive transaction checks, and each attempt would
+    // count.
     let topics = state.published_topics.iter().filter(|_| state.telemetry.is_some());
     HeartbeatData {
         consumer_data_set: consumer.into_iter().collect(),

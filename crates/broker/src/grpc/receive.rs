@@ -117,7 +117,7 @@ fn not_found() -> Status {
     Status::new(Code::MessageNotFound, "no new message")
 }
 
-/// How long to wait for messages. Go's simple consumer says that only by its deadline.
+/// How long to wait for messages. Go's simple consumer conveys it only through its deadline.
 fn wait_of(call: &Call, request: &ReceiveMessageRequest) -> Outcome<Duration> {
     let asked = request.long_polling_timeout.map_or(Ok(MAX_WAIT), |asked| {
         let negative = |_| Status::new(Code::IllegalPollingTime, "long_polling_timeout cannot be negative");

@@ -71,7 +71,7 @@ fn not_found(topic: &str) -> Status {
     Status::new(Code::TopicNotFound, format!("topic {topic} does not exist: {remedy}"))
 }
 
-/// Whether the caller may have a topic created. As on the remoting port, that takes the permission to send to it.
+/// Whether the caller may auto-create a topic. As on the remoting port, that requires the permission to send to it.
 pub(super) fn may_create(call: &Call, topic: &str) -> bool {
     let address = call.connection.peer.ip();
     call.identity
@@ -235,7 +235,8 @@ pub(super) async fn query_assignment(call: &Call, request: QueryAssignmentReques
     let mut brokers = find_brokers(call, topic, own_endpoints(grpc, access_point, leads_here).await).await?;
     brokers.retain(|(data, _)| data.perm & perm::READ != 0 && data.read_queue_nums > 0);
     ensure!(!brokers.is_empty(), Forbidden, "topic {topic} has no readable queue");
-    // The SDK for Node.js, which calls itself HTTP, keeps receiving from a failed master unless the broker's name changes.
+    // The SDK for Node.js, which reports its language as HTTP, keeps receiving from a failed master unless the broker's
+    // name changes.
     if call.language == language_code::HTTP && grpc.core.meta.config().replication.controller_mode {
         for (_, Broker { name, endpoints, .. }) in &mut brokers {
             let addresses = endpoints.iter().flat_map(|endpoints| &endpoints.addresses);

@@ -1,4 +1,4 @@
-//! Accepts gRPC connections, spreads them over the event loops, and ends them in good order.
+//! Accepts gRPC connections, spreads them over the event loops, and shuts them down gracefully.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;

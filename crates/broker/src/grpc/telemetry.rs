@@ -144,7 +144,7 @@ fn join_as_producer(call: &Call, publishing: &mut Publishing) -> Outcome<(Arc<Cl
     let topics = publishing.topics.iter().map(name).collect::<Outcome<Vec<_>>>()?;
     let client = touch(call)?;
     {
-        // Topics that it was found to send transactions to stay.
+        // Keep the topics that it has sent transactions to.
         let published = &mut client.state.lock().published_topics;
         if published.len() + topics.len() > 2 * MAX_TOPICS {
             published.clear();

@@ -1,4 +1,4 @@
-//! EndTransaction, and who is asked about a transaction that has not ended.
+//! EndTransaction, and the choice of producers for transaction checks.
 
 use rocketmq_auth::Actions;
 use rocketmq_broker_core::names;
@@ -14,7 +14,7 @@ use super::membership::{MAX_TOPICS, register_client};
 use super::proto::{Code, EndTransactionRequest, Status, StatusResponse, TransactionResolution, TransactionSource};
 use super::status::Outcome;
 
-/// Makes the caller one of the producers that are asked about a topic's transactions, even if its settings omit the topic.
+/// Registers the caller for a topic's transaction checks, even if its settings omit the topic.
 pub(super) fn accept_checks(call: &Call, topic: &str) -> Outcome<()> {
     let Some(client) = call.grpc.clients.get(&call.client) else { return Ok(()) };
     let is_new = {

@@ -127,7 +127,7 @@ impl ControllerApi {
             .map_or(0, |last| last.number)
     }
 
-    /// Closes the connections, by which the controllers learn at once that this broker is gone.
+    /// Closes the connections, so that the controllers learn immediately that this broker is gone.
     pub(crate) fn close(&self) {
         self.client.close();
     }

@@ -45,7 +45,7 @@ pub(super) async fn load_or_apply(api: &ControllerApi) -> Attempt<i64> {
     Ok(id)
 }
 
-/// The id in a file, and the check code behind it.
+/// The id in a file, and the check code after it.
 fn read(file: &ConfigFile, prefix: &str) -> Attempt<Option<(i64, String)>> {
     let Some(loaded) = file.load(|bytes| String::from_utf8(bytes.to_vec()))? else { return Ok(None) };
     let text = loaded.value.trim();

@@ -68,7 +68,7 @@ impl Member<'_> {
     async fn run(mut self, hint: &Notify) {
         let node = &*self.api.node;
         let (Node { core, config, .. }, mut retry) = (node, Retry::new(node, "controller", MAX_RETRY_PAUSE));
-        // Anybody can send a hint, so hints never interrupt two rounds in a row.
+        // Any peer can send a hint, so hints never interrupt two rounds in a row.
         let mut may_interrupt = true;
         loop {
             let mut is_hinted = false;
@@ -140,7 +140,7 @@ impl Member<'_> {
         Ok(broker_id)
     }
 
-    /// Asks for an election. The next poll tells its outcome.
+    /// Requests an election. The next poll shows the outcome.
     async fn elect(&self, broker_id: i64) -> Attempt<OwnedCommand> {
         let ReplicaGroupHeader { cluster_name, broker_name } = self.api.group();
         self.api
@@ -152,7 +152,7 @@ impl Member<'_> {
             .await
     }
 
-    /// Asks who the master is and acts on it. Returns whether there is one.
+    /// Queries the current master and acts on the result. Returns whether there is one.
     async fn poll(&mut self, id: i64) -> Attempt<bool> {
         let response = self.api.call(CONTROLLER_GET_REPLICA_INFO, &self.api.group(), &[]).await?;
         self.is_registered &= response.code != response_code::CONTROLLER_BROKER_METADATA_NOT_EXIST;

@@ -18,7 +18,7 @@ use sender::Sender;
 
 /// Each has a buffer of one frame.
 const MAX_CONNECTIONS: usize = 256;
-/// A slave that cannot be served retries for ever, so the same problem is reported only this often.
+/// A slave that cannot be served retries forever, so the same problem is reported only this often.
 const REPEAT_AFTER: Duration = Duration::from_secs(60);
 
 /// Accepts slaves until it is dropped.
@@ -47,7 +47,7 @@ pub(super) async fn serve_slaves(node: Arc<Node>, listener: TcpListener) {
     }
 }
 
-/// Serves one connection, and returns what to tell the operator about its end.
+/// Serves one connection, and returns the reason to report for its end.
 async fn serve(node: Arc<Node>, socket: TcpStream, peer: SocketAddr) -> Option<String> {
     let (stream, broker_id) = match node.in_time(admit(&node, socket, peer.ip())).await {
         Ok(admitted) => admitted,

@@ -30,7 +30,7 @@ pub(super) struct Sender<'n> {
 }
 
 impl<'n> Sender<'n> {
-    /// Shakes hands, and waits for the report that says where to begin.
+    /// Performs the handshake, and waits for the report with the start position.
     pub(super) async fn open(
         node: &'n Node,
         mut stream: ByteStream,
@@ -64,7 +64,7 @@ impl<'n> Sender<'n> {
             0 => start,
             acked if (start..=end).contains(&acked) => acked,
             acked => {
-                // A frame that does not begin at its end makes any slave say what is wrong.
+                // Any slave reports the mismatch when a frame does not start at the end of its log.
                 let control = epochs.and_then(|epochs| Some((*epochs.first()?, 0)));
                 Header { position: acked.clamp(start, end), len: 0, control }.write(&mut stream.output);
                 // The slave may have hung up already; the cause below matters more.
@@ -109,7 +109,7 @@ impl<'n> Sender<'n> {
         }
     }
 
-    /// Writes the next frame, if there is anything to say.
+    /// Writes the next frame, if there is anything to send.
     fn write_frame(&mut self, is_heartbeat_due: bool) -> Attempt {
         let (Node { core, config, .. }, position) = (self.node, self.position);
         let file_bytes = core.store.config().commit_log_segment_bytes as i64;

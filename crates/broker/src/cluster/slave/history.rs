@@ -1,7 +1,7 @@
 //! Opens a link, and makes sure that the master's log continues this one.
 //!
-//! Lengths prove nothing, and epochs not always: Apache's broker does not note one that follows an empty one. So a slave asks for its
-//! last records again, and compares them.
+//! Lengths prove nothing, and epochs not always: Apache's broker does not record one that follows an empty one. So a
+//! slave requests its last records again, and compares them.
 
 use rocketmq_broker_core::role::slave::Progress;
 use rocketmq_remoting::ByteStream;
@@ -61,8 +61,8 @@ pub(super) async fn open_link<'n>(
     }
 }
 
-/// Shakes hands and cuts what the master does not have (`AutoSwitchHAClient#doTruncate`). Returns the master's epochs, and whether
-/// this log has one of them.
+/// Performs the handshake and truncates what the master does not have (`AutoSwitchHAClient#doTruncate`). Returns the
+/// master's epochs, and whether this log has one of them.
 async fn truncate_by_epochs(
     node: &Node,
     broker_id: i64,

@@ -18,7 +18,7 @@ use tables::Tables;
 const MAX_RETRY_PAUSE: Duration = Duration::from_secs(1);
 const NO_MASTER: &str = "no name server knows a master with this brokerName";
 
-/// Follows the master that the name servers name, until it is dropped.
+/// Follows the master reported by the name servers, until it is dropped.
 pub(super) async fn follow_registered(node: &Node, mut master: watch::Receiver<Option<String>>) {
     let id = node.core.meta.config().broker_id;
     loop {

@@ -1,4 +1,4 @@
-//! The slave's end of a link: receives the log, and reports how far it has it (`DefaultHAClient`, `AutoSwitchHAClient`).
+//! The slave's end of a link: receives the log, and reports its position (`DefaultHAClient`, `AutoSwitchHAClient`).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -36,7 +36,7 @@ pub(super) struct Receiver<'n> {
 }
 
 impl<'n> Receiver<'n> {
-    /// Asks for the log from the record at `position` on.
+    /// Requests the log from the record at `position` on.
     pub(super) fn start(
         node: &'n Node,
         mut stream: ByteStream,
@@ -46,7 +46,7 @@ impl<'n> Receiver<'n> {
     ) -> Attempt<Self> {
         let (core, mut pending) = (&node.core, Vec::new());
         if position == 0 {
-            // A report of 0 means an empty log, so any other asks from its second byte on.
+            // A report of 0 means an empty log, so a non-empty log requests from its second byte.
             core.store.read_log(0, 1, &mut pending)?;
         }
         stream.input.reserve(READ_BYTES);
@@ -67,7 +67,7 @@ impl<'n> Receiver<'n> {
         })
     }
 
-    /// Reports the end of this log and ends the link, so that the master can tell its operator too.
+    /// Reports the end of this log and ends the link, so that the master can report the problem too.
     pub(super) async fn give_up(mut self, cause: &str) -> Failure {
         write_report(self.first_end, self.node.config.controller_mode, &mut self.stream.output);
         // `cause` matters more than a failure to send this.
@@ -143,7 +143,7 @@ impl<'n> Receiver<'n> {
         Ok(taken > 0)
     }
 
-    /// Appends the whole records that have arrived, and returns their queues that the topic table lacks.
+    /// Appends the complete records that have arrived, and returns their queues that the topic table lacks.
     pub(super) fn append(&mut self) -> Attempt<BTreeSet<(String, i32)>> {
         let (Node { core, runtime, .. }, mut unknown) = (self.node, BTreeSet::new());
         // An epoch is on disk before its first byte.

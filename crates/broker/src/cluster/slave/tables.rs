@@ -14,7 +14,7 @@ use rocketmq_env::sleep;
 use super::master_api::MasterApi;
 use crate::cluster::node::{Attempt, Node, Retry, parsed};
 
-/// A native master tells with one small response that nothing has changed; Apache's sends all tables each time.
+/// A native master reports in one small response that nothing has changed; Apache's sends all tables each time.
 const NATIVE_INTERVAL: Duration = Duration::from_millis(250);
 const APACHE_INTERVAL: Duration = Duration::from_secs(3);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -106,7 +106,7 @@ impl<'a> Tables<'a> {
             *progress_due = core.clock.uptime() + PROGRESS_INTERVAL;
             let progress = api.progress().await?;
             core.writer.replicas.upstream.lock().log_end = progress.log_end;
-            // An older one stays, or a slave that is always behind would never reach any.
+            // Keep an older snapshot, or a slave that always lags would never reach any.
             self.progress.lock().get_or_insert(progress);
         }
         self.adopt_due_progress()
