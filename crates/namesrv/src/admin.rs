@@ -1,4 +1,4 @@
-//! What administrators ask beside routes (`namesrv/processor/DefaultRequestProcessor.java`): 100 to 102, 219, 318, 319.
+//! Admin requests other than routes (`namesrv/processor/DefaultRequestProcessor.java`): 100 to 102, 219, 318, 319.
 
 use std::sync::Arc;
 
@@ -89,14 +89,14 @@ impl NameServerService {
         self.answer_when_kept(from, request, out)
     }
 
-    /// Answers when what was changed is on disk. No event loop waits for that.
+    /// Responds once the change is on disk, without blocking an event loop.
     fn answer_when_kept(&self, from: &Arc<Connection>, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
         if !self.kept.has_file() {
             return succeed_empty(request, out);
         }
         let kept = Arc::clone(&self.kept);
         let persist = |then: Written| {
-            // Requests are served on an event loop, so there is one to go on with.
+            // Requests are served on an event loop, so a runtime is available.
             tokio::task::spawn_blocking(move || {
                 then(kept.persist().map_err(|error| {
                     format!(

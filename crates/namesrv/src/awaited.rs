@@ -1,5 +1,5 @@
-//! Clients that asked for topics nobody has yet, and hear of them at once. Apache's name server has nothing of the kind: its
-//! clients ask again, every 30 s.
+//! Clients that requested a topic that does not exist yet, and are notified as soon as it does. Apache's name server
+//! has no such feature: its clients poll every 30 s.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use rocketmq_codec::header::GetRouteInfoRequestHeader;
 use rocketmq_codec::{FLAG_ONEWAY, FrameWriter, Head, SerializeType, request_code};
 use rocketmq_remoting::Connection;
 
-/// So many requests are remembered, and names up to this length; who asks beyond that hears nothing and has to ask again.
+/// Limits on the number of remembered requests and on name length. Clients beyond them are not notified and must poll.
 const MAX_AWAITED: usize = 10_000;
 const MAX_TOPIC_BYTES: usize = 255;
 
@@ -24,7 +24,7 @@ pub(crate) struct AwaitedTopics {
 }
 
 impl AwaitedTopics {
-    /// A client wants to hear of a topic.
+    /// Registers a client for a topic's notification.
     pub(crate) fn add(&mut self, topic: &str, client: &Arc<Connection>) {
         if self.count >= MAX_AWAITED || topic.len() > MAX_TOPIC_BYTES {
             return;
@@ -49,13 +49,13 @@ impl AwaitedTopics {
         }
     }
 
-    /// The topics that have appeared since the last call, with those who waited for them.
+    /// The topics that have appeared since the last call, with their waiting clients.
     pub(crate) fn take_appeared(&mut self) -> Vec<(String, Clients)> {
         std::mem::take(&mut self.appeared)
     }
 }
 
-/// Sends those who waited for a topic a oneway request: they may ask for its route (105) now.
+/// Sends the waiting clients a oneway request: they can fetch the topic's route (105) now.
 pub(crate) fn tell(topics: Vec<(String, Clients)>) {
     let mut frame_bytes = Vec::new();
     for (topic, clients) in topics {

@@ -1,4 +1,4 @@
-//! Who may send what. Lookups are open, as on Apache's name server; with credentials configured, all else needs them.
+//! Access control. Lookups are open, as on Apache's name server; with credentials configured, all else needs them.
 
 use std::sync::{Arc, OnceLock};
 

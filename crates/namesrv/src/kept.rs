@@ -1,4 +1,4 @@
-//! What administrators give the name server to keep: names and values by namespace (`namesrv/kvconfig/KVConfigManager.java`), and
+//! The name server's persistent state: key-value pairs by namespace (`namesrv/kvconfig/KVConfigManager.java`), and
 //! settings that change while it runs.
 
 use std::collections::BTreeMap;
@@ -16,12 +16,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::{NameServerConfig, limits};
 
-/// Topics whose queues each have their place, with `broker:queues;...` (`NamesrvUtil.java`).
+/// The namespace of ordered topics, with `broker:queues;...` (`NamesrvUtil.java`).
 pub(crate) const ORDER_TOPIC_CONFIG: &str = "ORDER_TOPIC_CONFIG";
-/// What nobody may change from outside (`DefaultRequestProcessor#initConfigBlackList`).
+/// Keys that cannot be changed remotely (`DefaultRequestProcessor#initConfigBlackList`).
 pub(crate) const BLACK_LIST: [&str; 4] = ["configBlackList", "configStorePath", "kvConfigPath", "rocketmqHome"];
 
-/// `kvConfig.json`, in Apache's form but for the settings.
+/// `kvConfig.json`, in Apache's format except for the settings.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Table {
@@ -33,13 +33,13 @@ pub(crate) struct Table {
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Settings {
-    /// Whether 206 is answered.
+    /// Whether 206 is served.
     pub(crate) enable_all_topic_list: bool,
-    /// Whether 224 and 311 to 313 are answered.
+    /// Whether 224 and 311 to 313 are served.
     pub(crate) enable_topic_list: bool,
-    /// Whether routes tell the order of a topic's queues.
+    /// Whether routes include the order of a topic's queues.
     pub(crate) order_message_enable: bool,
-    /// Whether brokers hear which topics are ordered.
+    /// Whether registration responses list the ordered topics.
     pub(crate) return_order_topic_config_to_broker: bool,
 }
 
@@ -54,7 +54,7 @@ impl Default for Settings {
     }
 }
 
-/// Why settings are not changed: none of them are then.
+/// Why an update was rejected; no setting is changed then.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UpdateError {
     #[error("Can not update config in black list.")]
@@ -80,7 +80,7 @@ impl Settings {
         Self::NAMES.into_iter().zip(values)
     }
 
-    /// With the changes of a text of `name=value` lines.
+    /// Applies `name=value` lines.
     fn changed(mut self, text: &str) -> Result<Self, UpdateError> {
         for line in text.lines().filter(|line| !line.trim().is_empty()) {
             let (name, value) = line.split_once('=').unwrap_or((line, ""));
@@ -96,7 +96,7 @@ impl Settings {
     }
 }
 
-/// What is kept, in memory and, if there is a directory, in a file.
+/// The persistent state, in memory and, if a directory is configured, in a file.
 #[derive(Debug)]
 pub(crate) struct Kept {
     table: RwLock<Table>,
@@ -105,7 +105,7 @@ pub(crate) struct Kept {
 }
 
 impl Kept {
-    /// What `kvConfig.json` in the directory has.
+    /// Loads `kvConfig.json` from the directory.
     pub(crate) fn load(config: &NameServerConfig) -> io::Result<Self> {
         let file = |directory: &Path| ConfigFile::new(Arc::new(OsFs), directory.join("kvConfig.json"));
         let file = config.directory.as_deref().map(file);

@@ -1,9 +1,8 @@
-//! The name server: which brokers there are and which of them have queues of which topic
-//! (`org.apache.rocketmq.namesrv`).
+//! The name server: the registry of brokers and topic routes (`org.apache.rocketmq.namesrv`).
 //!
-//! Brokers register every 30 s with all their topics (103); clients ask for the route of a topic (105). All that is in
-//! memory and comes back with the next registration; only what administrators put is in a file. A broker whose connection ends is forgotten at once, one that is
-//! silent for 120 s with the next scan.
+//! Brokers register every 30 s with all their topics (103); clients request the route of a topic (105). Routes are kept
+//! in memory and restored by the next registration; only administrators' data is in a file. A broker whose connection
+//! closes is removed immediately, and one that is silent for 120 s by the next scan.
 
 #![forbid(unsafe_code)]
 
@@ -40,9 +39,9 @@ pub struct NameServerConfig {
     pub listen: SocketAddr,
     /// `scanNotActiveBrokerInterval`, default 5 s.
     pub scan_not_active_broker_interval: Duration,
-    /// `enableAllTopicList`: whether 206 is answered, default true.
+    /// `enableAllTopicList`: whether 206 is served, default true.
     pub enable_all_topic_list: bool,
-    /// `enableTopicList`: whether 224 is answered, default true.
+    /// `enableTopicList`: whether 224 is served, default true.
     pub enable_topic_list: bool,
     /// Where KV configuration and changed settings are kept, in `kvConfig.json`; by default in memory alone.
     pub directory: Option<PathBuf>,
@@ -108,7 +107,7 @@ pub enum NameServerError {
     /// Its controller does not start.
     #[error(transparent)]
     Controller(#[from] ControllerError),
-    /// What it keeps can neither be read from `kvConfig.json` nor from its `.bak`.
+    /// Neither `kvConfig.json` nor its `.bak` can be read.
     #[error("cannot read {}", path.display())]
     Kept {
         /// The file.
@@ -119,7 +118,7 @@ pub enum NameServerError {
     },
 }
 
-/// A running name server. Dropping it stops accepting; [`NameServer::shutdown`] ends it in good order.
+/// A running name server. Dropping it stops accepting; [`NameServer::shutdown`] stops it gracefully.
 pub struct NameServer {
     server: Server,
     service: Arc<NameServerService>,
@@ -195,7 +194,7 @@ impl NameServer {
         self.server.local_addr()
     }
 
-    /// Stops accepting, lets replies go out for up to a second, closes all connections. Returns how many those were.
+    /// Stops accepting, lets replies go out for up to a second, closes all connections. Returns their number.
     pub async fn shutdown(&self) -> usize {
         let _ = self.stop.send(true);
         if let Some(controller) = &self.service.controller {

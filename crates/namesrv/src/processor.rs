@@ -27,9 +27,9 @@ use crate::{NameServerConfig, limits};
 
 /// Clients from this version on get routes in strict JSON (V4_9_4).
 const VERSION_STRICT_JSON: i32 = 401;
-/// Field of 105 by which a client asks to be told when a topic that is unknown appears; none of Apache's.
+/// An extension field of 105, with which a client requests a notification when an unknown topic appears.
 const TELL_WHEN_KNOWN: &str = "tellWhenKnown";
-/// Apache's hint behind the remark of an unknown topic (`common/help/FAQUrl.java`).
+/// Apache's hint after the remark of an unknown topic (`common/help/FAQUrl.java`).
 const SUGGEST_TODO: &str = "\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.";
 
 /// `GetBrokerMemberGroupResponseBody.java`.
@@ -39,7 +39,7 @@ struct GetBrokerMemberGroupResponseBody {
     broker_member_group: BrokerMemberGroup,
 }
 
-/// All state of a name server and how it answers.
+/// A name server's state and request handling.
 pub(crate) struct NameServerService {
     pub(crate) config: NameServerConfig,
     pub(crate) kept: Arc<Kept>,
@@ -102,7 +102,7 @@ impl NameServerService {
         })
     }
 
-    /// Forgets brokers that did not register in time and ends their connections (`#scanNotActiveBroker`).
+    /// Removes brokers that did not register in time and closes their connections (`#scanNotActiveBroker`).
     pub(crate) fn scan_not_active_broker(&self) {
         for connection in self.tables.write().expire(self.clock.uptime()) {
             connection.close("no registration for too long");
@@ -169,14 +169,14 @@ impl NameServerService {
         succeed_with_body(request, out, &body)
     }
 
-    /// A client that wants to hear of a topic is remembered when there is none.
+    /// If there is no route, registers a client that wants a notification.
     fn route_or_wait(&self, topic: &str, from: &Arc<Connection>, request: &Command<'_>) -> Option<TopicRouteData> {
         let route = self.tables.read().pickup_topic_route_data(topic);
         if route.is_some() || request.ext.get(TELL_WHEN_KNOWN) != Some("true") {
             return route;
         }
         let mut tables = self.tables.write();
-        // It may have come between the locks.
+        // The topic may have appeared between the two locks.
         let route = tables.pickup_topic_route_data(topic);
         if route.is_none() {
             tables.awaited.add(topic, from);
@@ -184,7 +184,8 @@ impl NameServerService {
         route
     }
 
-    /// Topics by whether they and their subscriptions belong to a unit (`RouteInfoManager#getUnitTopics` and those behind it).
+    /// Topics by whether they and their subscriptions belong to a unit (`RouteInfoManager#getUnitTopics` and the
+    /// methods after it).
     fn unit_topics(&self, request: &Command<'_>, out: &mut Vec<u8>, is_meant: fn(bool, bool) -> bool) -> Handled {
         enabled(self.kept.settings().enable_topic_list)?;
         succeed_with_json(request, out, &self.tables.read().unit_topics(is_meant))
@@ -266,7 +267,7 @@ impl NameServerService {
     }
 }
 
-/// `None` without a body: then Apache's name server goes on with null.
+/// `None` without a body: Apache's name server continues with null.
 fn optional_body<T: serde::de::DeserializeOwned>(request: &Command<'_>) -> Result<Option<T>, Refusal> {
     if request.body.is_empty() { Ok(None) } else { json_body(request).map(Some) }
 }

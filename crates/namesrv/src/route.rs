@@ -14,10 +14,10 @@ use rocketmq_remoting::reply::Handled;
 use crate::awaited::AwaitedTopics;
 use crate::limits;
 
-/// A broker that says nothing for so long is forgotten, unless it asked for another time.
+/// A broker that is silent for this long is removed, unless it requested another timeout.
 const DEFAULT_BROKER_CHANNEL_EXPIRED: Duration = Duration::from_secs(120);
 
-/// Cluster and address: what a broker process is known by.
+/// Cluster and address, which identify a broker process.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct BrokerAddrInfo {
     cluster_name: String,
@@ -40,7 +40,7 @@ struct BrokerLiveInfo {
     ha_server_addr: String,
 }
 
-/// What a broker says of itself (103).
+/// A broker's registration (103).
 pub(crate) struct Registration<'a> {
     pub(crate) cluster_name: &'a str,
     pub(crate) broker_addr: &'a str,
@@ -51,7 +51,7 @@ pub(crate) struct Registration<'a> {
     /// Milliseconds; `None` is the default of 120 s.
     pub(crate) timeout: Option<i64>,
     pub(crate) enable_acting_master: Option<bool>,
-    /// The body has all topics of the broker: it has no others any more.
+    /// The body lists all of the broker's topics, so any others are removed.
     pub(crate) has_all_topics: bool,
     pub(crate) body: RegisterBrokerBody,
 }
@@ -89,8 +89,8 @@ impl RouteTables {
         limits::check("brokers on one connection", others.count() + 1, limits::MAX_BROKERS_PER_CONNECTION)
     }
 
-    /// Takes over a broker's registration. `None`: refused, because a broker that is not known yet came with exactly one
-    /// topic, which must be an increment to a registration that got lost.
+    /// Applies a broker's registration. Returns `None` (rejected) if an unknown broker registers exactly one topic,
+    /// which must be an increment to a lost registration.
     pub(crate) fn register_broker(
         &mut self,
         registration: Registration<'_>,
@@ -249,14 +249,14 @@ impl RouteTables {
         }
     }
 
-    /// Notes that a broker lives and returns the version it registered with.
+    /// Refreshes a broker's liveness and returns the version it registered with.
     pub(crate) fn touch_broker(&mut self, address: &BrokerAddrInfo, now: Duration) -> Option<DataVersion> {
         let live = self.live.get_mut(address)?;
         live.last_update = now;
         Some(live.data_version.clone())
     }
 
-    /// Removes or restores the right to write of all topics on a broker. Returns how many those are.
+    /// Removes or restores the write permission of all topics on a broker. Returns their number.
     pub(crate) fn change_write_perm(&mut self, broker_name: &str, add: bool) -> i32 {
         let mut count = 0;
         for data in self.topics.values_mut().filter_map(|queues| queues.get_mut(broker_name)) {
@@ -321,7 +321,7 @@ impl RouteTables {
         connections
     }
 
-    /// Where the topic is (105); `None` when no registered broker has it.
+    /// The topic's route (105); `None` when no registered broker has it.
     pub(crate) fn pickup_topic_route_data(&self, topic: &str) -> Option<TopicRouteData> {
         let queues = self.topics.get(topic)?;
         let broker_datas: Vec<_> = queues.keys().filter_map(|name| self.brokers.get(name)).cloned().collect();
@@ -357,7 +357,8 @@ impl RouteTables {
         TopicList { broker_addr: None, topic_list: self.topics.keys().cloned().collect() }
     }
 
-    /// Topics of which `is_meant(unit, unit_sub)`, by the flags of the first broker that has them (`TopicSysFlag.java`).
+    /// Topics for which `is_meant(unit, unit_sub)` holds, by the flags of the first broker that has them
+    /// (`TopicSysFlag.java`).
     pub(crate) fn unit_topics(&self, is_meant: fn(bool, bool) -> bool) -> TopicList {
         let has_flags = |queues: &BTreeMap<String, QueueData>| {
             let flags = queues.values().next().map_or(0, |data| data.topic_sys_flag);
