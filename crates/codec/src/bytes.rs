@@ -1,4 +1,4 @@
-//! A cursor over big-endian bytes that answers `None` instead of reading past the end, and text from bytes.
+//! A cursor over big-endian bytes that returns `None` instead of reading past the end, and UTF-8 decoding.
 
 use std::borrow::Cow;
 use std::str;
@@ -82,8 +82,8 @@ pub(crate) fn overwrite(bytes: &mut [u8], at: usize, value: &[u8]) {
     }
 }
 
-/// Calls `at` with each place of a byte, and with the end. Eight bytes at a look: what is between them is too short for a
-/// vectorised search to pay.
+/// Calls `at` with each position of `byte`, and with the end. Scans eight bytes at a time: the gaps are too short for a
+/// vectorised search to pay off.
 #[inline]
 pub(crate) fn each_place(bytes: &[u8], byte: u8, mut at: impl FnMut(usize)) {
     const ONES: u64 = 0x0101_0101_0101_0101;
@@ -103,7 +103,8 @@ pub(crate) fn each_place(bytes: &[u8], byte: u8, mut at: impl FnMut(usize)) {
     at(bytes.len());
 }
 
-/// Where the first of two byte values is, eight bytes at a look: the strings searched are too short for a vectorised search to pay.
+/// The position of the first of two byte values. Scans eight bytes at a time: the strings are too short for a
+/// vectorised search to pay off.
 #[inline]
 pub(crate) fn find_either(bytes: &[u8], first: u8, second: u8) -> Option<usize> {
     const ONES: u64 = 0x0101_0101_0101_0101;

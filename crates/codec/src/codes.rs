@@ -1,6 +1,6 @@
-//! The numbers of the protocol: what is asked, how it is answered, who speaks.
+//! Protocol constants: request, response and language codes.
 
-/// Constants, and the way from a number to its name.
+/// Declares constants, and a lookup from number to name.
 macro_rules! named {
     ($($(#[$meta:meta])* pub const $name:ident: i32 = $code:literal;)*) => {
         $($(#[$meta])* pub const $name: i32 = $code;)*

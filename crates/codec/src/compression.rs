@@ -26,15 +26,15 @@ pub enum CompressionError {
         /// The limit.
         max: usize,
     },
-    /// The bytes are not what the flag says.
+    /// The data does not match the flag's compression type.
     #[error("malformed {kind:?} data: {what}")]
     Malformed {
         /// What they should be.
         kind: CompressionType,
-        /// What the decoder says.
+        /// The decoder's error message.
         what: String,
     },
-    /// Type bits of the sysFlag that mean nothing.
+    /// Undefined type bits in the sysFlag.
     #[error("unknown compression type {0} in the sysFlag")]
     UnknownType(i32),
     /// The compressor failed, which for in-memory data means it ran out of memory or was given a bad level.
@@ -42,7 +42,7 @@ pub enum CompressionError {
     Compress {
         /// The compressor.
         kind: CompressionType,
-        /// What it says.
+        /// The compressor's error message.
         what: String,
     },
 }
@@ -61,7 +61,7 @@ impl CompressionType {
 /// How a body with this sysFlag is compressed; `None` when it is not. Type bits of zero mean zlib, as before types were known.
 ///
 /// # Errors
-/// [`CompressionError::UnknownType`] for type bits nobody has defined.
+/// [`CompressionError::UnknownType`] for undefined type bits.
 pub fn from_sys_flag(flag: i32) -> Result<Option<CompressionType>, CompressionError> {
     if flag & sys_flag::COMPRESSED == 0 {
         return Ok(None);
@@ -89,7 +89,8 @@ pub fn compress(kind: CompressionType, level: i32, data: &[u8]) -> Result<Vec<u8
 /// Inflates. Memory grows with what is really inflated, never with what the data claims.
 ///
 /// # Errors
-/// [`CompressionError::TooLarge`] as soon as more than `max_bytes` come out, [`CompressionError::Malformed`] for bad or cut data.
+/// [`CompressionError::TooLarge`] as soon as more than `max_bytes` come out, [`CompressionError::Malformed`] for
+/// corrupt or truncated data.
 pub fn decompress(kind: CompressionType, data: &[u8], max_bytes: usize) -> Result<Vec<u8>, CompressionError> {
     let mut out = Vec::new();
     decompress_into(kind, data, max_bytes, &mut out)?;
@@ -125,8 +126,8 @@ pub(crate) fn decompress_into(
     outcome
 }
 
-/// The size of the next piece of output to make room for: what is there once more, at least a few kilobytes, at most to the limit
-/// and one byte, the byte that tells that there is too much.
+/// How much more output to allocate: doubles the size, by at least a few kilobytes, up to one byte past the limit so
+/// that an overflow is detected.
 fn next_room(done: usize, data_len: usize, max_bytes: usize) -> usize {
     let wanted = done.max(data_len.saturating_mul(4)).max(4096);
     wanted.min(max_bytes.saturating_sub(done).saturating_add(1))

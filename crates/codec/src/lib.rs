@@ -1,7 +1,7 @@
 //! Bytes to values and back: remoting frames, headers, JSON bodies, message records, ids and compression.
 //!
-//! No I/O, no clock, no async. Every decoder takes bytes from strangers: lengths are checked against what is there before anything
-//! is read or allocated, nesting is bounded, inflation is capped, and no input panics.
+//! No I/O, no clock, no async. Every decoder treats its input as untrusted: lengths are checked against the available
+//! bytes before anything is read or allocated, nesting is bounded, inflation is capped, and no input panics.
 //!
 //! - [`frame_length`] finds the end of a frame in a read buffer, [`Command::decode`] reads it, [`FrameWriter`] writes one;
 //! - [`header`] has the typed `extFields` of each request and response code, [`body`] the JSON bodies, [`json`] Apache's JSON dialect;

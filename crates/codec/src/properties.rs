@@ -1,4 +1,4 @@
-//! Java's property files (`java.util.Properties#load`): `key=value`, `key: value`, `key value`, comments behind `#` or
+//! Java's property files (`java.util.Properties#load`): `key=value`, `key: value`, `key value`, comments after `#` or
 //! `!`, lines continued by a backslash, and the escapes `\t \n \r \f \uXXXX`.
 
 /// A text that is not a property file.
@@ -18,9 +18,9 @@ pub struct Property {
     pub line: usize,
     /// Its name.
     pub key: String,
-    /// What stands behind, with the blanks at its end.
+    /// The value, with trailing whitespace.
     pub value: String,
-    /// There is a backslash in the value that stands for nothing, as that of `C:\data` does.
+    /// The value has a backslash that is not a valid escape, as in `C:\data`.
     pub has_lone_backslash: bool,
 }
 
@@ -34,7 +34,7 @@ pub fn parse_properties(text: &str) -> Result<Vec<Property>, PropertiesError> {
             let what = "there are zeros between the characters, as in UTF-16 that was read as something else: save it as UTF-8";
             return Err(PropertiesError { line: index + 1, what });
         }
-        // A byte-order mark, wherever texts were put together.
+        // Also strip byte-order marks, which concatenated files have in the middle.
         let line = line.trim_start_matches(|character: char| character.is_whitespace() || character == '\u{feff}');
         if continued.is_none() && (line.is_empty() || line.starts_with(['#', '!'])) {
             continue;
@@ -77,7 +77,7 @@ fn split_pair(line: usize, text: &str) -> Result<Property, PropertiesError> {
     Ok(Property { line, key, value, has_lone_backslash })
 }
 
-/// The text that is meant, and whether a backslash in it stands for nothing; `None` where Java refuses the file.
+/// The unescaped text, and whether it had a backslash that is not a valid escape; `None` if Java rejects the file.
 fn unescape(text: &str) -> Option<(String, bool)> {
     let mut units = Vec::with_capacity(text.len());
     let mut has_lone_backslash = false;
@@ -92,7 +92,7 @@ fn unescape(text: &str) -> Option<(String, bool)> {
                 Some('u') => {
                     let digits = characters.as_str().get(..4);
                     let digits = digits.filter(|digits| digits.bytes().all(|byte| byte.is_ascii_hexdigit()))?;
-                    // Two of them make a character beyond the first 65,536.
+                    // A surrogate pair takes two of these escapes.
                     units.push(u16::from_str_radix(digits, 16).ok()?);
                     characters.nth(3);
                     continue;

@@ -10,7 +10,7 @@ use crate::{FrameWriter, Head, SerializeType, response_code};
 pub struct Refusal {
     /// Response code.
     pub code: i32,
-    /// Explanation for people.
+    /// A human-readable explanation.
     pub remark: String,
     /// Why a pull is forbidden (`ForbiddenType.java`).
     pub forbidden_type: Option<i32>,
@@ -22,24 +22,24 @@ impl Refusal {
         Self { code, remark: remark.into(), forbidden_type: None }
     }
 
-    /// SYSTEM_ERROR, for what Apache's servers answer with an exception's text.
+    /// SYSTEM_ERROR, where Apache's servers respond with an exception's text.
     pub fn system_error(error: impl Display) -> Self {
         Self::new(response_code::SYSTEM_ERROR, error.to_string())
     }
 
-    /// That requests with this code are not known here.
+    /// The refusal of an unsupported request code.
     pub fn not_supported(request_code: i32) -> Self {
         Self::new(response_code::REQUEST_CODE_NOT_SUPPORTED, format!(" request type {request_code} not supported"))
     }
 
-    /// Appends it as the answer to the request with that opaque.
+    /// Appends it as the response to the request with that opaque.
     pub fn write(&self, out: &mut Vec<u8>, serialize_type: SerializeType, opaque: i32) {
         let head = Head { remark: Some(&self.remark), ..Head::response(self.code, opaque) };
         let mut frame = FrameWriter::begin(out, serialize_type, head);
         if let Some(forbidden_type) = self.forbidden_type {
             frame.ext_i32("forbiddenType", forbidden_type);
         }
-        // A remark is far below the frame limit, so there is nothing that could fail.
+        // A remark is far below the frame limit, so this cannot fail.
         let _ = frame.finish();
     }
 }

@@ -1,4 +1,4 @@
-//! Which queues a consumer gets when a broker shares them out.
+//! Broker-side queue assignment.
 
 use serde::{Deserialize, Serialize};
 
@@ -22,10 +22,10 @@ pub struct QueryAssignmentRequestBody {
     pub client_id: String,
     /// Its group.
     pub consumer_group: String,
-    /// Whether the queues are shared out or everybody gets all.
+    /// Whether the queues are divided among the members or each gets all.
     #[serde(deserialize_with = "known_or_null", skip_serializing_if = "Option::is_none")]
     pub message_model: Option<MessageModel>,
-    /// How they are shared out: `AVG`, `AVG_BY_CIRCLE`.
+    /// The allocation strategy: `AVG`, `AVG_BY_CIRCLE`.
     pub strategy_name: String,
     /// Topic.
     pub topic: String,
@@ -35,7 +35,7 @@ pub struct QueryAssignmentRequestBody {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct QueryAssignmentResponseBody {
-    /// The queues; `None` when they cannot be told, so that the client keeps those it has.
+    /// The queues; `None` when they cannot be determined, so that the client keeps those it has.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message_queue_assignments: Option<Vec<MessageQueueAssignment>>,
 }

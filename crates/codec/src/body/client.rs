@@ -1,4 +1,4 @@
-//! What clients say of themselves: heartbeats, subscriptions, locks.
+//! Client bodies: heartbeats, subscriptions, locks.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::message::java_string_hash;
 java_enum! {
     /// How a consumer gets its messages (`ConsumeType.java`).
     pub enum ConsumeType {
-        /// It pulls when it likes.
+        /// It pulls on demand.
         ConsumeActively = "CONSUME_ACTIVELY",
         /// Push consumer.
         ConsumePassively = "CONSUME_PASSIVELY",
@@ -56,7 +56,7 @@ pub struct HeartbeatData {
     pub client_id: String,
     /// Consumer groups of the client.
     pub consumer_data_set: Vec<ConsumerData>,
-    /// Not 0 marks the second form of heartbeat: hash of the subscriptions.
+    /// A hash of the subscriptions; non-zero marks a V2 heartbeat.
     pub heartbeat_fingerprint: i32,
     /// Producer groups of the client.
     pub producer_data_set: Vec<ProducerData>,
@@ -105,7 +105,8 @@ pub struct SubscriptionData {
     pub expression_type: String,
     /// The expression, `*` for everything.
     pub sub_string: String,
-    /// Milliseconds of its making; a newer one replaces an older. 0 when it is absent: then it was made when it came.
+    /// Creation time in milliseconds; a newer subscription replaces an older one. 0 if absent, which means the time of
+    /// arrival.
     pub sub_version: i64,
     /// The tags, empty for everything.
     pub tags_set: BTreeSet<String>,

@@ -1,4 +1,4 @@
-//! Where things are: routes, clusters, lists.
+//! Cluster bodies: routes, clusters, lists.
 
 use std::collections::{BTreeMap, BTreeSet};
 

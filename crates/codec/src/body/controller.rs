@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct SyncStateSet {
     /// Broker ids, the master's included.
     pub sync_state_set: BTreeSet<i64>,
-    /// Rises with every change.
+    /// Increases with every change.
     pub sync_state_set_epoch: i32,
 }
 
@@ -57,11 +57,11 @@ pub struct ReplicasInfo {
     /// Absent while there is no master.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub master_broker_id: Option<i64>,
-    /// Rises with every election.
+    /// Increases with every election.
     pub master_epoch: i32,
     /// The other replicas.
     pub not_in_sync_replicas: Vec<ReplicaIdentity>,
-    /// Rises with every change of the in-sync set.
+    /// Increases with every change of the in-sync set.
     pub sync_state_set_epoch: i32,
 }
 

@@ -16,14 +16,14 @@ java_enum! {
     }
 }
 
-/// When a message that was consumed in vain comes again, `GroupRetryPolicy.java`.
+/// When a failed message is redelivered, `GroupRetryPolicy.java`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct GroupRetryPolicy {
-    /// Waiting times from a table.
+    /// Delays from a table.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub customized_retry_policy: Option<CustomizedRetryPolicy>,
-    /// Waiting times that grow.
+    /// Exponential backoff.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exponential_retry_policy: Option<ExponentialRetryPolicy>,
     /// Which of the two.
@@ -41,7 +41,7 @@ impl Default for GroupRetryPolicy {
     }
 }
 
-/// Waiting times in milliseconds, one per attempt, `CustomizedRetryPolicy.java`.
+/// Delays in milliseconds, one per attempt, `CustomizedRetryPolicy.java`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CustomizedRetryPolicy {
@@ -58,7 +58,7 @@ impl Default for CustomizedRetryPolicy {
     }
 }
 
-/// Waiting times that grow by a factor, `ExponentialRetryPolicy.java`.
+/// Delays that grow by a factor, `ExponentialRetryPolicy.java`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ExponentialRetryPolicy {
@@ -110,11 +110,11 @@ pub struct SubscriptionGroupConfig {
     pub consume_timeout_minute: i32,
     /// Name.
     pub group_name: String,
-    /// Waiting times between attempts.
+    /// Delays between attempts.
     pub group_retry_policy: GroupRetryPolicy,
     /// Unit bits.
     pub group_sys_flag: i32,
-    /// Whether members hear of each other's coming and going.
+    /// Whether members are notified of membership changes.
     pub notify_consumer_ids_changed_enable: bool,
     /// Attempts before the dead letter queue.
     pub retry_max_times: i32,

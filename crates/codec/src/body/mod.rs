@@ -1,7 +1,8 @@
 //! JSON bodies (`remoting/protocol/body`, `heartbeat`, `route`, `subscription`).
 //!
-//! Structs declare their members in alphabetical order of the JSON names, so that they come out as Apache writes them. Reading
-//! ignores unknown members and gives absent ones Java's default, except that where Java takes the time of the moment it is 0 here.
+//! Structs declare their members in alphabetical order of the JSON names, so that they come out as Apache writes them.
+//! Reading ignores unknown members and gives absent ones Java's default, except that a default of the current time is 0
+//! here.
 
 mod acl;
 mod assignment;
@@ -27,13 +28,13 @@ pub use topic::*;
 
 use serde::{Deserialize, Deserializer};
 
-/// An enum that travels by the name of its constant.
+/// An enum that is serialized as the name of its constant.
 pub(crate) trait JavaEnum: Sized {
     /// The constant of that name.
     fn from_name(name: &str) -> Option<Self>;
 }
 
-/// Reads an enum member; an unknown name is null, as fastjson has it.
+/// Reads an enum member; an unknown name is null, as in fastjson.
 pub(crate) fn known_or_null<'de, D: Deserializer<'de>, T: JavaEnum>(deserializer: D) -> Result<Option<T>, D::Error> {
     Ok(Option::<String>::deserialize(deserializer)?.and_then(|name| T::from_name(&name)))
 }

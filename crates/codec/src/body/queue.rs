@@ -15,7 +15,7 @@ pub struct MessageQueue {
     pub queue_id: i32,
 }
 
-/// The members, alphabetical; apart from [`MessageQueue`] because its order of comparison is another.
+/// The members in alphabetical order; separate from [`MessageQueue`], whose field order sets its comparison order.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Out<'a> {
@@ -50,8 +50,8 @@ impl From<In> for MessageQueue {
     }
 }
 
-/// A [`MessageQueue`] as map key: written as a raw object, `{{"brokerName":"b","queueId":0,"topic":"T"}:10}`, which is no JSON but what
-/// Apache exchanges; read as that or as a string holding the object.
+/// A [`MessageQueue`] as map key: written as a raw object, `{{"brokerName":"b","queueId":0,"topic":"T"}:10}`, which is
+/// not valid JSON but is what Apache sends; read as that or as a string holding the object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct MessageQueueKey(pub MessageQueue);
 

@@ -28,7 +28,7 @@ pub enum RegisterBodyError {
     /// It does not inflate.
     #[error("cannot inflate the register body: {0}")]
     Compression(#[from] CompressionError),
-    /// A part of it, or all, is no JSON.
+    /// A part of it, or all, is not valid JSON.
     #[error("cannot read {part} of the register body: {source}")]
     Json {
         /// Which part.
@@ -85,7 +85,8 @@ fn part_json<T: serde::de::DeserializeOwned>(part: &'static str, bytes: &[u8]) -
     json::from_slice(bytes).map_err(|source| RegisterBodyError::Json { part, source })
 }
 
-/// `TopicConfig.java#decode`: name, read queues, write queues, permissions, filter type, attributes as JSON, with blanks between.
+/// `TopicConfig.java#decode`: name, read queues, write queues, permissions, filter type, attributes as JSON, separated
+/// by spaces.
 fn parse_topic(line: &[u8]) -> Result<TopicConfig, RegisterBodyError> {
     let text = String::from_utf8_lossy(line);
     let mut parts = text.splitn(6, ' ');

@@ -9,13 +9,13 @@ use super::{java_enum, known_or_null};
 
 /// Permission bits of topics and brokers (`PermName.java`).
 pub mod perm {
-    /// Queues can be handed out before others.
+    /// Its queues take priority.
     pub const PRIORITY: i32 = 0x8;
     /// Consumers may read.
     pub const READ: i32 = 0x4;
     /// Producers may write.
     pub const WRITE: i32 = 0x2;
-    /// Topics may be created in its image.
+    /// It can be the template for new topics.
     pub const INHERIT: i32 = 0x1;
 }
 
@@ -60,7 +60,7 @@ impl DataVersion {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TopicConfig {
-    /// `message.type` and its likes.
+    /// `message.type` and similar.
     pub attributes: BTreeMap<String, String>,
     /// Whether queues must not move while a broker is away.
     pub order: bool,
@@ -169,11 +169,11 @@ pub struct LogicQueueMappingItem {
     /// Generation.
     #[serde(rename = "gen")]
     pub generation: i32,
-    /// Begin in the logical queue.
+    /// Start in the logical queue.
     pub logic_offset: i64,
     /// Physical queue.
     pub queue_id: i32,
-    /// Begin in the physical queue.
+    /// Start in the physical queue.
     pub start_offset: i64,
     /// When it ended, -1 while open.
     pub time_of_end: i64,

@@ -32,7 +32,7 @@ pub(super) fn compress(data: &[u8]) -> Result<Vec<u8>, CompressionError> {
     encoder.finish().map_err(|error| failed(error.to_string()))
 }
 
-/// Inflates one frame or several behind each other; skippable frames are skipped.
+/// Inflates one frame or several concatenated ones; skippable frames are skipped.
 pub(super) fn decompress(data: &[u8], max_bytes: usize, out: &mut Vec<u8>) -> Result<(), CompressionError> {
     let mut reader = Reader::new(data);
     let limit = out.len().saturating_add(max_bytes);
@@ -55,7 +55,7 @@ fn read_u32(reader: &mut Reader<'_>) -> Result<u32, CompressionError> {
     reader.array().map(u32::from_le_bytes).ok_or_else(cut)
 }
 
-/// What a frame's descriptor says.
+/// A frame's descriptor.
 struct Descriptor {
     linked_blocks: bool,
     block_checksums: bool,

@@ -11,7 +11,8 @@ use super::{CompressionError, CompressionType, next_room};
 thread_local! {
     /// Inflating state is tens of kilobytes; one per thread serves all bodies.
     static INFLATE: RefCell<Decompress> = RefCell::new(Decompress::new(true));
-    /// Deflating state is hundreds of kilobytes, dearer to map and clear than a small body is to compress; kept with its level.
+    /// Deflating state is hundreds of kilobytes, and costs more to map and clear than compressing a small body; cached
+    /// with its level.
     static DEFLATE: RefCell<Option<(u32, Compress)>> = const { RefCell::new(None) };
 }
 

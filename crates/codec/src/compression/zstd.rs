@@ -23,8 +23,8 @@ pub(super) fn compress(data: &[u8], level: i32) -> Result<Vec<u8>, CompressionEr
     Ok(out)
 }
 
-/// Decodes in one call into as much room as seems enough, and again into more when it was not. Other than the streaming decoder this
-/// needs no window buffer, whose size the data would dictate.
+/// Decodes in one call into an estimated size, and retries with more if that was too small. Unlike the streaming
+/// decoder this needs no window buffer, whose size the data would dictate.
 pub(super) fn decompress(data: &[u8], max_bytes: usize, out: &mut Vec<u8>) -> Result<(), CompressionError> {
     let declared = match zstd_safe::get_frame_content_size(data) {
         Ok(Some(declared)) if declared > max_bytes as u64 => return Err(CompressionError::TooLarge { max: max_bytes }),
@@ -32,7 +32,7 @@ pub(super) fn decompress(data: &[u8], max_bytes: usize, out: &mut Vec<u8>) -> Re
         Err(_) => None,
     };
     if data.is_empty() {
-        // To the library no bytes are no frames, and fine.
+        // The library accepts empty input as zero frames.
         let what = "it is empty".to_owned();
         return Err(CompressionError::Malformed { kind: CompressionType::Zstd, what });
     }

@@ -11,7 +11,7 @@ use crate::header::{Header, HeaderError};
 /// A decoded frame, borrowing from its bytes (`RemotingCommand.java`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Command<'a> {
-    /// Encoding of the header; answers use the same.
+    /// Encoding of the header; responses use the same.
     pub serialize_type: SerializeType,
     /// Request code or response code.
     pub code: i32,
@@ -23,11 +23,11 @@ pub struct Command<'a> {
     pub opaque: i32,
     /// Bit 0 response, bit 1 oneway.
     pub flag: i32,
-    /// Human-readable explanation, mostly of errors; the binary form cannot tell an empty one from none.
+    /// Human-readable explanation, mostly of errors; the binary form cannot distinguish an empty one from none.
     pub remark: Option<Cow<'a, str>>,
     /// The header's named fields.
     pub ext: ExtFields<'a>,
-    /// Everything behind the header.
+    /// Everything after the header.
     pub body: &'a [u8],
 }
 
@@ -35,7 +35,8 @@ impl<'a> Command<'a> {
     /// Decodes exactly one frame, `frame` being the bytes that [`super::frame_length`] delimits.
     ///
     /// # Errors
-    /// [`FrameError`] when the bytes are no frame; the connection they came from cannot be trusted any further.
+    /// [`FrameError`] when the bytes are not a valid frame; the connection they came from cannot be trusted any
+    /// further.
     pub fn decode(frame: &'a [u8]) -> Result<Command<'a>, FrameError> {
         let need = super::frame_length(frame, usize::MAX)?.unwrap_or(PREFIX_BYTES);
         if need != frame.len() {
@@ -55,12 +56,12 @@ impl<'a> Command<'a> {
         }
     }
 
-    /// Whether this answers a request.
+    /// Whether this is a response.
     pub fn is_response(&self) -> bool {
         self.flag & FLAG_RESPONSE != 0
     }
 
-    /// Whether this request wants no answer.
+    /// Whether this request expects no response.
     pub fn is_oneway(&self) -> bool {
         self.flag & FLAG_ONEWAY != 0
     }

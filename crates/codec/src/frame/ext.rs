@@ -30,7 +30,7 @@ impl Default for ExtFields<'_> {
 impl<'a> ExtFields<'a> {
     /// Checks the map block of a binary header; nothing is copied.
     pub(super) fn from_binary(block: &'a [u8]) -> Result<Self, FrameError> {
-        // Lengths and text of ordinary fields are all ASCII, so one vectorised look saves a check per field.
+        // Lengths and text of ordinary fields are all ASCII, so one vectorised scan saves a check per field.
         let ascii = block.is_ascii();
         let mut reader = Reader::new(block);
         while reader.remaining() != 0 {

@@ -20,7 +20,7 @@ pub const VERSION: i32 = 513;
 /// Flag bit of a response.
 pub const FLAG_RESPONSE: i32 = 1;
 
-/// Flag bit of a request that wants no response.
+/// Flag bit of a request that expects no response.
 pub const FLAG_ONEWAY: i32 = 2;
 
 /// Flag bit of a response that more responses to the same request follow. Ours: only a request that asks for it gets one

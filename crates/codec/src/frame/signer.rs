@@ -4,9 +4,9 @@
 //! content    the values of all ext fields but Signature, in the order of their names, then the body; nothing between them
 //! Signature  base64(HMAC-SHA1(secret key, content))
 //! ```
-//! A broker makes the content again from the ext fields it has read, so what is signed here are the fields of the finished
-//! frame as `RemotingCommand.java#decode` will see them: an empty value of a binary header is null there, and
-//! `StringBuilder#append` makes the text `null` of it.
+//! A broker rebuilds the signed content from the ext fields it has read, so what is signed here are the fields of the
+//! finished frame as `RemotingCommand.java#decode` will see them: an empty value of a binary header is null there, and
+//! `StringBuilder#append` turns it into the text `null`.
 
 use std::fmt;
 
@@ -38,7 +38,7 @@ impl Command<'_> {
         self.ext.get(ACCESS_KEY)
     }
 
-    /// The header fields without the sender's credentials, which whoever receives them could replay.
+    /// The header fields without the sender's credentials, which a recipient could replay.
     pub fn unsigned_fields(&self) -> impl Iterator<Item = (&str, &str)> {
         self.ext.iter().filter(|(name, _)| ![ACCESS_KEY, SECURITY_TOKEN, SIGNATURE].contains(name))
     }
@@ -99,8 +99,9 @@ impl Signer {
         claimed.is_some_and(|claimed| self.mac.clone().chain_update(content).verify_slice(&claimed).is_ok())
     }
 
-    /// Has `field` write the fields that a signed frame has; returns how long the signature is, which is the last of them and is to
-    /// be overwritten. They come first in a frame: so written, the one-letter fields of a send are in order already.
+    /// Writes the signing fields through `field`, and returns the length of the signature, a placeholder that comes
+    /// last and is overwritten later. These fields come first in a frame, so that the one-letter fields of a send are
+    /// already sorted.
     pub(super) fn write_fields(&self, mut field: impl FnMut(&str, &str)) -> usize {
         field(ACCESS_KEY, &self.access_key);
         if let Some(token) = &self.security_token {
@@ -133,7 +134,7 @@ impl Signer {
         self.sign_unordered(fields, command.body)
     }
 
-    /// The order is that of the bytes, Java's that of UTF-16 units; names of header fields are ASCII.
+    /// Sorts by bytes, whereas Java sorts by UTF-16 units; header field names are ASCII, so they agree.
     fn sign_unordered(&self, mut fields: Vec<(&[u8], &[u8])>, body: &[u8]) -> [u8; SIGNATURE_BYTES] {
         fields.sort_unstable_by_key(|(name, _)| *name);
         let mut mac = self.mac.clone();
@@ -150,7 +151,7 @@ impl fmt::Debug for Signer {
     }
 }
 
-/// Names and values of a block of binary ext fields, empty values as the text that Java makes of null.
+/// Names and values of a block of binary ext fields, empty values as Java's text for null.
 fn fields(block: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     let mut reader = Reader::new(block);
     std::iter::from_fn(move || {

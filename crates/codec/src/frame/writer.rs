@@ -24,9 +24,9 @@ pub struct Head<'a> {
 }
 
 impl Head<'_> {
-    /// A request of a server: version [`VERSION`], and language JAVA, as Apache's servers say. Clients of 4.0 cannot read a
-    /// JSON header with a language that they do not know (`LanguageCode.java`, fastjson 1.2.12), and take the connection for
-    /// broken.
+    /// A request of a server: version [`VERSION`], and language JAVA, as Apache's servers send. Clients of 4.0 cannot
+    /// read a JSON header with a language that they do not know (`LanguageCode.java`, fastjson 1.2.12), and treat the
+    /// connection as broken.
     pub fn request(code: i32, opaque: i32) -> Self {
         Head { code, language: language_code::JAVA, version: VERSION, opaque, flag: 0, remark: None }
     }
@@ -59,8 +59,8 @@ pub struct FrameWriter<'o> {
 impl<'o> FrameWriter<'o> {
     /// Starts a frame at the end of `out`.
     ///
-    /// A code that does not fit the 16 bits of the binary header (POP and its family) makes the frame JSON; frames say themselves
-    /// what they are, and Apache's own binary writer would send a different code.
+    /// A code that does not fit the 16 bits of the binary header (POP and its family) makes the frame JSON; each frame
+    /// declares its encoding, and Apache's own binary writer would send a different code.
     pub fn begin(out: &'o mut Vec<u8>, serialize_type: SerializeType, head: Head<'o>) -> Self {
         let start = out.len();
         let (code, version) = (i16::try_from(head.code), i16::try_from(head.version));
@@ -103,7 +103,7 @@ impl<'o> FrameWriter<'o> {
         self.out.extend_from_slice(&[0; 4]);
     }
 
-    /// Has the frame signed when it is finished. To be called before any field is appended.
+    /// Signs the frame when it is finished. Must be called before any field is appended.
     pub fn sign_with(&mut self, signer: &'o Signer) {
         let length = signer.write_fields(|name, value| self.ext_str(name, value));
         let closing_quote = usize::from(self.serialize_type == SerializeType::Json);
@@ -231,7 +231,7 @@ impl<'o> FrameWriter<'o> {
         }
     }
 
-    /// The members behind `extFields`, alphabetical as Apache's writer has them.
+    /// The members after `extFields`, alphabetical as Apache's writer has them.
     fn close_json(&mut self) {
         if self.ext != 0 {
             self.out.push(b'}');

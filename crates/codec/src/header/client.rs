@@ -10,9 +10,9 @@ headers! {
     pub struct UnregisterClientRequestHeader<'a> {
         /// Client id.
         client_id: Cow<'a, str> = "clientID" or Cow::Borrowed(""),
-        /// Producer group that goes away.
+        /// Producer group to unregister.
         producer_group: Option<Cow<'a, str>> = "producerGroup",
-        /// Consumer group that goes away.
+        /// Consumer group to unregister.
         consumer_group: Option<Cow<'a, str>> = "consumerGroup",
     }
 

@@ -1,4 +1,4 @@
-//! What a broker asks of its clients, and what administrators ask through it: 220 to 223, 326.
+//! Requests from a broker to its clients, and admin requests that it forwards: 220 to 223, 326.
 
 use std::borrow::Cow;
 
@@ -13,11 +13,11 @@ headers! {
         topic: Cow<'a, str> = "topic",
         /// Queue; negative for all.
         queue_id: i32 = "queueId" or -1,
-        /// Where that queue goes on; absent or -1 leaves it to the timestamp.
+        /// The queue's new offset; if absent or -1, the timestamp decides.
         offset: Option<i64> = "offset",
-        /// Milliseconds since the epoch from which on messages are consumed; negative for those that come from now on.
+        /// The time to consume from, in milliseconds since the epoch; negative for new messages only.
         timestamp: i64 = "timestamp" or 0,
-        /// Whether a group may skip messages by it.
+        /// Whether the reset may skip messages.
         is_force: bool = "isForce" or false,
     }
 
@@ -28,7 +28,7 @@ headers! {
         topic: Cow<'a, str> = "topic",
         /// Consumer group.
         group: Cow<'a, str> = "group",
-        /// Id of the one client that is asked; all of the group when absent or blank.
+        /// Id of the one client to query; all of the group when absent or blank.
         client_addr: Option<Cow<'a, str>> = "clientAddr",
     }
 
@@ -41,7 +41,7 @@ headers! {
         topic: Cow<'a, str> = "topic",
         /// Template of that topic.
         default_topic: Cow<'a, str> = "defaultTopic",
-        /// Queues asked for.
+        /// The requested queue count.
         default_topic_queue_nums: i32 = "defaultTopicQueueNums",
         /// Queue.
         queue_id: i32 = "queueId",
@@ -53,7 +53,7 @@ headers! {
         flag: i32 = "flag",
         /// Property string.
         properties: Option<Cow<'a, str>> = "properties",
-        /// How often the message was consumed in vain.
+        /// The number of failed consume attempts.
         reconsume_times: Option<i32> = "reconsumeTimes",
         /// Unit mode.
         unit_mode: bool = "unitMode" or false,

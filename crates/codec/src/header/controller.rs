@@ -61,9 +61,9 @@ headers! {
         master_broker_id: Option<i64> = "masterBrokerId",
         /// `host:port` clients connect to.
         master_address: Option<Cow<'a, str>> = "masterAddress",
-        /// Rises with every election.
+        /// Increases with every election.
         master_epoch: Option<i32> = "masterEpoch",
-        /// Rises with every change of the in-sync set. Apache's response to 1004 has it in the body only.
+        /// Increases with every change of the in-sync set. Apache's response to 1004 has it in the body only.
         sync_state_set_epoch: Option<i32> = "syncStateSetEpoch",
     }
 

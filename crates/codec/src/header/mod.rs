@@ -3,8 +3,8 @@
 //! Field names on the wire are exactly those of the Java classes. An absent optional field is `None`; an absent primitive has Java's
 //! default. The fields every `RpcRequestHeader` inherits are apart, in [`RpcRequestHeader`], readable from and writable into any command.
 //!
-//! Required is what the handler of the request in Apache's servers fails without. That is less than `@CFNotNull` says, which they do
-//! not enforce: the lack of such a field is logged (`RemotingCommand#decodeCommandCustomHeaderDirectly`, `FastCodesHeader`).
+//! A field is required if Apache's handler fails without it. That is fewer than `@CFNotNull` marks, which is not
+//! enforced: a missing field is only logged (`RemotingCommand#decodeCommandCustomHeaderDirectly`, `FastCodesHeader`).
 
 mod client;
 mod client_call;
@@ -49,7 +49,7 @@ pub trait EncodeHeader {
     fn encode(&self, writer: &mut FrameWriter<'_>);
 }
 
-/// Ext fields that do not make the header they should.
+/// Ext fields that do not form a valid header.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum HeaderError {
     /// A required field is absent.

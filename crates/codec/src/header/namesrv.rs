@@ -18,7 +18,7 @@ headers! {
         ha_server_addr: Cow<'a, str> = "haServerAddr" or Cow::Borrowed(""),
         /// 0 for the master.
         broker_id: i64 = "brokerId",
-        /// After how many milliseconds without word the broker is taken for dead.
+        /// The broker is considered dead after this many milliseconds without a heartbeat.
         heartbeat_timeout_millis: Option<i64> = "heartbeatTimeoutMillis",
         /// Whether a slave may act as master.
         enable_acting_master: Option<bool> = "enableActingMaster",
@@ -28,7 +28,7 @@ headers! {
         body_crc32: i32 = "bodyCrc32" or 0,
         /// Zone of the broker.
         zone_name: Option<Cow<'a, str>> = "__ZONE_NAME",
-        /// Whether the body has all topics of the broker, so that it has no others any more; none of Apache's.
+        /// An extension: whether the body lists all of the broker's topics, so that any others are removed.
         all_topics: Option<bool> = "allTopics",
     }
 
@@ -66,7 +66,7 @@ headers! {
 
     /// Response header of 322, `QueryDataVersionResponseHeader.java`.
     pub struct QueryDataVersionResponseHeader {
-        /// Whether the broker must register anew.
+        /// Whether the broker must register again.
         changed: bool = "changed",
     }
 
@@ -86,9 +86,9 @@ headers! {
         max_offset: Option<i64> = "maxOffset",
         /// End of what is replicated.
         confirm_offset: Option<i64> = "confirmOffset",
-        /// After how many milliseconds without word the broker is taken for dead (the spelling is Apache's).
+        /// The broker is considered dead after this many milliseconds without a heartbeat (the spelling is Apache's).
         heartbeat_timeout_mills: Option<i64> = "heartbeatTimeoutMills",
-        /// Its turn to become master; the lowest comes first.
+        /// Its election priority; the lowest wins.
         election_priority: Option<i32> = "electionPriority",
     }
 

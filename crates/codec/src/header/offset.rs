@@ -94,7 +94,7 @@ headers! {
         queue_id: i32 = "queueId",
     }
 
-    /// Response header of 14, 29, 30 and 31: `QueryConsumerOffsetResponseHeader.java` and its likes.
+    /// Response header of 14, 29, 30 and 31: `QueryConsumerOffsetResponseHeader.java` and similar classes.
     pub struct OffsetResponseHeader {
         /// The offset.
         offset: i64 = "offset",

@@ -14,7 +14,7 @@ headers! {
         topic: Cow<'a, str> = "topic",
         /// Queue; negative for all.
         queue_id: i32 = "queueId" or 0,
-        /// Messages wanted at most.
+        /// Maximum number of messages.
         max_msg_nums: i32 = "maxMsgNums" or 0,
         /// Milliseconds until an unacknowledged message is redelivered.
         invisible_time: i64 = "invisibleTime" or 0,

@@ -14,7 +14,7 @@ pub mod pull_sys_flag {
     pub const SUBSCRIPTION: i32 = 0x4;
     /// A filter class is in use.
     pub const CLASS_FILTER: i32 = 0x8;
-    /// A lite pull consumer asks.
+    /// The request comes from a lite pull consumer.
     pub const LITE_PULL_MESSAGE: i32 = 0x10;
     /// Ours, which Apache's broker ignores: the consumer is behind, and takes more messages than the broker's usual count.
     pub const CATCH_UP: i32 = 0x100;
@@ -35,7 +35,7 @@ headers! {
         queue_id: i32 = "queueId",
         /// First offset wanted.
         queue_offset: i64 = "queueOffset",
-        /// Messages wanted at most.
+        /// Maximum number of messages.
         max_msg_nums: i32 = "maxMsgNums",
         /// [`pull_sys_flag`] bits.
         sys_flag: i32 = "sysFlag",
@@ -45,13 +45,13 @@ headers! {
         suspend_timeout_millis: i64 = "suspendTimeoutMillis" or 0,
         /// Filter expression.
         subscription: Option<Cow<'a, str>> = "subscription",
-        /// Version of the subscription: milliseconds of its making. 0 is satisfied with any.
+        /// The subscription's version: its creation time in milliseconds. 0 accepts any.
         sub_version: i64 = "subVersion" or 0,
         /// `TAG` or `SQL92`.
         expression_type: Option<Cow<'a, str>> = "expressionType",
         /// Bytes wanted at most.
         max_msg_bytes: Option<i32> = "maxMsgBytes",
-        /// Absent for an SDK, else what kind of proxy asks.
+        /// Absent for an SDK, otherwise the kind of proxy.
         request_source: Option<i32> = "requestSource",
         /// Client behind a proxy (the spelling is Apache's).
         proxy_froward_client_id: Option<Cow<'a, str>> = "proxyFrowardClientId",

@@ -11,7 +11,7 @@ headers! {
         topic: Cow<'a, str> = "topic",
         /// Key, unique key or tag.
         key: Cow<'a, str> = "key",
-        /// Messages wanted at most; not needed for a unique key.
+        /// Maximum number of messages; not needed for a unique key.
         max_num: Option<i32> = "maxNum",
         /// First store timestamp, in milliseconds.
         begin_timestamp: i64 = "beginTimestamp",
@@ -19,7 +19,7 @@ headers! {
         end_timestamp: i64 = "endTimestamp",
         /// What `key` is: `K` (default), `U` or `T`, a tag.
         index_type: Option<Cow<'a, str>> = "indexType",
-        /// Where to go on, in a kind of index that is not in files.
+        /// The continuation key, for an index that is not file-based.
         last_key: Option<Cow<'a, str>> = "lastKey",
     }
 

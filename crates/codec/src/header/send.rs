@@ -25,7 +25,7 @@ headers! {
         flag: i32 = "flag",
         /// Property string.
         properties: Option<Cow<'a, str>> = "properties",
-        /// How often the message was consumed in vain.
+        /// The number of failed consume attempts.
         reconsume_times: Option<i32> = "reconsumeTimes",
         /// Unit mode.
         unit_mode: Option<bool> = "unitMode",
@@ -56,7 +56,7 @@ headers! {
         flag: i32 = "h",
         /// Property string.
         properties: Option<Cow<'a, str>> = "i",
-        /// How often the message was consumed in vain.
+        /// The number of failed consume attempts.
         reconsume_times: Option<i32> = "j",
         /// Unit mode.
         unit_mode: Option<bool> = "k",
@@ -81,7 +81,7 @@ headers! {
         transaction_id: Option<Cow<'a, str>> = "transactionId",
         /// Id of an inner batch.
         batch_uniq_id: Option<Cow<'a, str>> = "batchUniqId",
-        /// What takes a timer message back.
+        /// The handle for recalling a timer message.
         recall_handle: Option<Cow<'a, str>> = "recallHandle",
     }
 
@@ -89,7 +89,7 @@ headers! {
     pub struct RecallMessageRequestHeader<'a> {
         /// Topic of the message.
         topic: Cow<'a, str> = "topic",
-        /// What the answer to its send had.
+        /// The handle from the send response.
         recall_handle: Cow<'a, str> = "recallHandle",
         /// Producer group.
         producer_group: Option<Cow<'a, str>> = "producerGroup",

@@ -33,7 +33,7 @@ headers! {
     pub struct GetRouteInfoRequestHeader<'a> {
         /// Topic.
         topic: Cow<'a, str> = "topic",
-        /// Answer with quoted keys.
+        /// Respond with quoted keys.
         accept_standard_json_only: Option<bool> = "acceptStandardJsonOnly",
     }
 

@@ -1,4 +1,4 @@
-//! Ends of transactions: 37, and questions for them: 39.
+//! Transactions: ending them (37) and checking their state (39).
 
 use std::borrow::Cow;
 
@@ -13,15 +13,15 @@ headers! {
         tran_state_table_offset: i64 = "tranStateTableOffset",
         /// Commit log offset of the half message.
         commit_log_offset: i64 = "commitLogOffset",
-        /// Transaction bits, see [`crate::message::sys_flag`]; 0 when nobody knows yet.
+        /// Transaction bits, see [`crate::message::sys_flag`]; 0 if the outcome is unknown.
         commit_or_rollback: i32 = "commitOrRollback",
-        /// Whether the broker had asked.
+        /// Whether this responds to a transaction check.
         from_transaction_check: bool = "fromTransactionCheck" or false,
     }
 
     /// Request header of CHECK_TRANSACTION_STATE (39), `CheckTransactionStateRequestHeader.java`.
     pub struct CheckTransactionStateRequestHeader<'a> {
-        /// That of all half messages.
+        /// The topic of all half messages.
         topic: Option<Cow<'a, str>> = "topic",
         /// Offset of the half message in its queue.
         tran_state_table_offset: i64 = "tranStateTableOffset",
@@ -33,7 +33,7 @@ headers! {
         transaction_id: Option<Cow<'a, str>> = "transactionId",
         /// Offset id of the half message.
         offset_msg_id: Option<Cow<'a, str>> = "offsetMsgId",
-        /// Name of the broker that asks.
+        /// Name of the broker that sends the check.
         broker_name: Option<Cow<'a, str>> = "bname",
     }
 }

@@ -7,7 +7,7 @@ use serde::de::{self, DeserializeOwned, IntoDeserializer, Visitor};
 
 use super::scan::{MAX_DEPTH, ScanError, Scanner};
 
-/// A text that is neither JSON nor what fastjson takes for it, or does not fit the type it should have.
+/// A text that is neither JSON nor fastjson's dialect, or does not fit the type it should have.
 #[derive(Debug, thiserror::Error)]
 pub enum JsonError {
     /// The text is malformed, even by fastjson's standards.
@@ -20,7 +20,7 @@ pub enum JsonError {
         /// What was expected or found.
         what: &'static str,
     },
-    /// The text is well-formed and says something else than expected.
+    /// The text is well-formed but has an unexpected structure.
     #[error("unexpected JSON in line {line}: {what}")]
     Shape {
         /// Line, from 1.
@@ -30,9 +30,9 @@ pub enum JsonError {
     },
 }
 
-/// Reads a body or a file, tolerating what fastjson writes and reads: integer and object map keys without quotes, numbers and
-/// booleans in quotes, numbers where text is expected, null for a member with a default; comments, single quotes, a byte-order
-/// mark, commas that are too many or missing. Of equal members the last one counts. Nesting is bounded.
+/// Reads a body or a file, tolerating what fastjson writes and reads: integer and object map keys without quotes,
+/// numbers and booleans in quotes, numbers where text is expected, null for a member with a default; comments, single
+/// quotes, a byte-order mark, extra or missing commas. Of duplicate members the last one wins. Nesting is bounded.
 ///
 /// # Errors
 /// [`JsonError`], with the line.
@@ -49,7 +49,7 @@ pub fn from_slice<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, JsonError> {
 #[derive(Debug, thiserror::Error)]
 #[error("{what}")]
 struct Misfit {
-    /// Where the innermost value begins that is wrong.
+    /// Where the innermost invalid value begins.
     at: Option<usize>,
     what: String,
 }
@@ -123,7 +123,7 @@ fn parse_list<'a>(scanner: &mut Scanner<'a>, depth: usize) -> Result<Value<'a>, 
 }
 
 fn parse_object<'a>(scanner: &mut Scanner<'a>, depth: usize) -> Result<Value<'a>, ScanError> {
-    /// No type has more members; maps have, and take the last of equal keys by themselves.
+    /// No struct has more members. Maps may, and handle duplicate keys themselves.
     const MOST_MEMBERS: usize = 32;
     scanner.expect(b'{')?;
     let mut members: Vec<(Cow<'a, str>, Node<'a>)> = Vec::new();
@@ -175,7 +175,7 @@ fn visit_number<'de, V: Visitor<'de>>(text: &str, visitor: V) -> Result<V::Value
 }
 
 impl<'de> Node<'de> {
-    /// Hands over the value as what it is, or as what `adapted` makes of it, and adds to an error where it is.
+    /// Passes the value to the visitor, as is or converted by `adapted`, and adds its position to any error.
     fn visit<V: Visitor<'de>>(
         self,
         visitor: V,
@@ -195,7 +195,7 @@ impl<'de> Node<'de> {
     }
 }
 
-/// What a number is wanted from: a number, or its text in quotes.
+/// Deserializes a number from a number or a quoted one.
 macro_rules! deserialize_numbers {
     ($($method:ident)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {

@@ -7,7 +7,7 @@ use crate::bytes::find_either;
 /// Containers nested deeper than this are refused, whatever is in them.
 pub(crate) const MAX_DEPTH: usize = 64;
 
-/// Where and why a text is no JSON.
+/// Where and why a text is not valid JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ScanError {
     pub(crate) at: usize,
@@ -23,12 +23,12 @@ pub(crate) enum Token<'a> {
     Raw(&'a str),
 }
 
-/// Reads values from the front of a text. Blanks before a token are skipped.
+/// Reads values from the front of a text. Whitespace before a token is skipped.
 #[derive(Debug)]
 pub(crate) struct Scanner<'a> {
     text: &'a str,
     at: usize,
-    /// Whether comments and the blanks of fastjson2 are skipped too.
+    /// Whether comments and fastjson2's extra whitespace are skipped too.
     tolerant: bool,
 }
 
@@ -40,7 +40,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// One that skips what fastjson2 skips between tokens: comments, a byte-order mark, more kinds of blanks.
+    /// One that skips what fastjson2 skips between tokens: comments, a byte-order mark, more kinds of whitespace.
     pub(crate) fn tolerant(bytes: &'a [u8]) -> Result<Self, ScanError> {
         Ok(Self { tolerant: true, ..Self::new(bytes)? })
     }
@@ -53,7 +53,7 @@ impl<'a> Scanner<'a> {
         Err(ScanError { at: self.at, what })
     }
 
-    /// The next byte that is no blank, which stays unread.
+    /// Peeks at the next non-whitespace byte.
     #[inline]
     pub(crate) fn peek(&mut self) -> Option<u8> {
         loop {
@@ -65,7 +65,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Skips a comment, a byte-order mark, a form feed or a non-breaking blank, if one is next.
+    /// Skips a comment, a byte-order mark, a form feed or a non-breaking space, if one is next.
     fn skip_filler(&mut self) -> bool {
         let rest = self.text.get(self.at..).unwrap_or_default();
         let length = if let Some(comment) = rest.strip_prefix("//") {
@@ -93,7 +93,7 @@ impl<'a> Scanner<'a> {
         if self.eat(byte) { Ok(()) } else { self.fail("expected another character here") }
     }
 
-    /// The text must be over.
+    /// Fails unless the text has ended.
     pub(crate) fn end(&mut self) -> Result<(), ScanError> {
         if self.peek().is_none() { Ok(()) } else { self.fail("text behind the end") }
     }

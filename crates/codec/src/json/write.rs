@@ -16,8 +16,8 @@ pub fn to_vec<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     write(value, Dialect::default())
 }
 
-/// Writes a value as JSON that every parser reads: integer map keys quoted. Apache answers route requests (105) with it when the
-/// asker's version is at least V4_9_4 (401) or it sets `acceptStandardJsonOnly`.
+/// Writes a value as JSON that every parser reads: integer map keys quoted. Apache uses it for route responses (105)
+/// when the client's version is at least V4_9_4 (401) or it sets `acceptStandardJsonOnly`.
 ///
 /// # Panics
 /// Never, as for [`to_vec`].

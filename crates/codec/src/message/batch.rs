@@ -1,4 +1,4 @@
-//! The body of SEND_BATCH_MESSAGE (320): messages without topic, one behind the other (`MessageDecoder.java#encodeMessage`).
+//! The body of SEND_BATCH_MESSAGE (320): consecutive messages without a topic (`MessageDecoder.java#encodeMessage`).
 
 use std::borrow::Cow;
 

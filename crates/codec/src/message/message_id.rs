@@ -56,12 +56,12 @@ impl fmt::Debug for IdText {
     }
 }
 
-/// Text that is no message id.
+/// Text that is not a message id.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("malformed message id {0:?}")]
 pub struct MessageIdError(String);
 
-/// The id of an address and the twelve bytes behind it.
+/// The id of an address and the twelve bytes after it.
 fn id_of(ip: IpAddr, tail: [u8; 12]) -> IdText {
     let mut bytes = [0; MAX_ID_BYTES];
     let ip_bytes = match ip {
@@ -86,7 +86,7 @@ pub fn offset_id(store_host: &HostAddr, physical_offset: i64) -> IdText {
     id_of(store_host.ip, tail)
 }
 
-/// What an offset message id says.
+/// Decodes an offset message id.
 ///
 /// # Errors
 /// [`MessageIdError`] when the text is not 32 or 56 hex digits.
@@ -115,14 +115,14 @@ fn unhex(id: &str) -> Option<([u8; MAX_ID_BYTES], bool)> {
     Some((bytes, v6))
 }
 
-/// What a client's unique id says (`MessageClientIDSetter.java`).
+/// The fields of a client's unique id (`MessageClientIDSetter.java`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UniqueId {
     /// Address of the client.
     pub ip: IpAddr,
     /// Low 16 bits of its process id.
     pub pid: u16,
-    /// A number that tells apart the users of the id within a process; in Java the hash of the class loader.
+    /// A number that distinguishes generators within a process; in Java the hash of the class loader.
     pub loader: i32,
     /// Milliseconds since the month began; a month has more of them than a signed number holds.
     pub elapsed_ms: u32,
@@ -163,7 +163,7 @@ impl UniqueId {
     }
 }
 
-/// Makes unique ids. Shared by threads; 65536 ids per millisecond before one could come again.
+/// Generates unique ids. Shared by threads; 65536 ids per millisecond before one could repeat.
 #[derive(Debug)]
 pub struct UniqueIdGenerator {
     ip: IpAddr,

@@ -1,7 +1,7 @@
 //! The property string: `name 0x01 value 0x02`, repeated (`MessageDecoder.java#string2messageProperties`).
 //!
-//! Reading is as tolerant as Java's: the last separator may be absent, and an entry without name, without value or without 0x01 is
-//! passed over. Of equal names the last counts.
+//! Reading is as tolerant as Java's: the last separator may be absent, and an entry without name, without value or
+//! without 0x01 is skipped. Of duplicate names the last wins.
 
 use std::ops::Range;
 
@@ -9,14 +9,14 @@ use crate::bytes::{each_place, text};
 
 /// Between name and value.
 pub const NAME_VALUE_SEPARATOR: char = '\u{1}';
-/// Behind each value.
+/// After each value.
 pub const PROPERTY_SEPARATOR: char = '\u{2}';
 
 /// Names of properties (`MessageConst.java`).
 pub mod name {
     /// Tag of the message.
     pub const TAGS: &str = "TAGS";
-    /// Keys, joined by a blank.
+    /// Keys, joined by a space.
     pub const KEYS: &str = "KEYS";
     /// Whether the sender waits for the store.
     pub const WAIT: &str = "WAIT";
@@ -32,11 +32,11 @@ pub mod name {
     pub const TRANSACTION_PREPARED: &str = "TRAN_MSG";
     /// Unique id of a half message.
     pub const TRANSACTION_ID: &str = "__transactionId__";
-    /// How often a producer was asked how the transaction ended.
+    /// How many times the transaction was checked.
     pub const TRANSACTION_CHECK_TIMES: &str = "TRANSACTION_CHECK_TIMES";
-    /// Offset of a half message when it was stored first: it moves when it is looked at.
+    /// A half message's original offset; each check moves it.
     pub const TRANSACTION_PREPARED_QUEUE_OFFSET: &str = "TRAN_PREPARED_QUEUE_OFFSET";
-    /// Seconds after its birth in which nobody is asked how the transaction ended.
+    /// Seconds after its born time during which the transaction is not checked.
     pub const CHECK_IMMUNITY_TIME_IN_SECONDS: &str = "CHECK_IMMUNITY_TIME_IN_SECONDS";
     /// Producer group of a half message.
     pub const PRODUCER_GROUP: &str = "PGROUP";
@@ -52,7 +52,7 @@ pub mod name {
     pub const TRACE_SWITCH: &str = "TRACE_ON";
     /// The client's unique id.
     pub const UNIQ_KEY: &str = "UNIQ_KEY";
-    /// How often it was consumed in vain.
+    /// The number of failed consume attempts.
     pub const RECONSUME_TIME: &str = "RECONSUME_TIME";
     /// Limit of attempts.
     pub const MAX_RECONSUME_TIMES: &str = "MAX_RECONSUME_TIMES";
@@ -80,7 +80,7 @@ pub mod name {
     pub const TIMER_DELAY_MS: &str = "TIMER_DELAY_MS";
     /// When to deliver.
     pub const TIMER_DELIVER_MS: &str = "TIMER_DELIVER_MS";
-    /// Begin of the slot in which a timer message is due; who has it does not wait again.
+    /// Start of the slot in which a timer message is due; a message that has it does not wait again.
     pub const TIMER_OUT_MS: &str = "TIMER_OUT_MS";
     /// When a timer message went into the wheel.
     pub const TIMER_ENQUEUE_MS: &str = "TIMER_ENQUEUE_MS";
@@ -88,15 +88,15 @@ pub mod name {
     pub const TIMER_DEQUEUE_MS: &str = "TIMER_DEQUEUE_MS";
     /// How often it went through the wheel before its time.
     pub const TIMER_ROLL_TIMES: &str = "TIMER_ROLL_TIMES";
-    /// Unique key of the timer message that this one takes back.
+    /// Unique key of the timer message that this one recalls.
     pub const TIMER_DEL_UNIQKEY: &str = "TIMER_DEL_UNIQKEY";
-    /// When the message was made.
+    /// When the message was created.
     pub const BORN_TIMESTAMP: &str = "BORN_TIMESTAMP";
     /// Client that waits for a reply to this request; a reply has it too.
     pub const REPLY_TO_CLIENT: &str = "REPLY_TO_CLIENT";
-    /// What request and reply have in common.
+    /// The id that links a request and its reply.
     pub const CORRELATION_ID: &str = "CORRELATION_ID";
-    /// When the broker gave a reply to the client that waits for it.
+    /// When the broker pushed a reply to the client that waits for it.
     pub const PUSH_REPLY_TIME: &str = "PUSH_REPLY_TIME";
     /// `reply` in a reply.
     pub const MESSAGE_TYPE: &str = "MSG_TYPE";
@@ -122,7 +122,7 @@ pub fn get<'a>(properties: &'a str, name: &str) -> Option<&'a str> {
     value
 }
 
-/// The values of several properties in one look, each the last if there are several. A name must not be empty.
+/// The values of several properties in one pass, each the last if there are several. A name must not be empty.
 pub fn get_each<'a, const N: usize>(properties: &'a str, names: [&str; N]) -> [Option<&'a str>; N] {
     find_each(properties.as_bytes(), names).map(|found| properties.get(found?))
 }
@@ -132,7 +132,7 @@ pub fn bytes_of_each<'a, const N: usize>(properties: &'a [u8], names: [&str; N])
     find_each(properties, names).map(|found| properties.get(found?))
 }
 
-/// Inlined where names are known, whose lengths are then, too: each message passes here twice.
+/// Inlined so that the names and their lengths are constants: each message passes here twice.
 #[inline]
 fn find_each<const N: usize>(properties: &[u8], names: [&str; N]) -> [Option<Range<usize>>; N] {
     let (mut start, mut found) = (0, [const { None }; N]);
@@ -151,7 +151,7 @@ fn find_each<const N: usize>(properties: &[u8], names: [&str; N]) -> [Option<Ran
 
 #[inline]
 fn has_name(entry: &[u8], name: &[u8]) -> bool {
-    // Two bytes tell most others apart.
+    // Two bytes rule out most other names.
     entry.first() == name.first()
         && entry.get(name.len()) == Some(&(NAME_VALUE_SEPARATOR as u8))
         && entry.starts_with(name)
@@ -168,7 +168,7 @@ pub fn append(properties: &mut String, name: &str, value: &str) {
     properties.push(PROPERTY_SEPARATOR);
 }
 
-/// Takes all properties of that name away; whether there were any.
+/// Removes all properties of that name, and returns whether there were any.
 pub fn remove(properties: &mut String, name: &str) -> bool {
     if get(properties, name).is_none() {
         return false;
@@ -192,18 +192,18 @@ pub fn java_string_hash(text: &str) -> i32 {
     java_string_hash_on(0, text)
 }
 
-/// The Java hash of a string that goes on with `text` behind a part of that `hash`.
+/// Continues the Java hash `hash` of a prefix with `text`.
 pub fn java_string_hash_on(hash: i32, text: &str) -> i32 {
     if text.is_ascii() { ascii_hash_on(hash, text.as_bytes()) } else { text.encode_utf16().fold(hash, hash_step) }
 }
 
-/// The same for bytes that need not be text: what is not UTF-8 counts as what Java reads instead.
+/// The same for arbitrary bytes; invalid UTF-8 is hashed as Java decodes it.
 pub fn java_bytes_hash_on(hash: i32, bytes: &[u8]) -> i32 {
     if bytes.is_ascii() { ascii_hash_on(hash, bytes) } else { java_string_hash_on(hash, &text(bytes)) }
 }
 
 fn ascii_hash_on(hash: i32, bytes: &[u8]) -> i32 {
-    // Four at a time: one multiplication waits for the one before, not four.
+    // Four bytes at a time, so that the dependency chain has one multiplication instead of four.
     let (fours, rest) = bytes.as_chunks::<4>();
     let hash = fours.iter().fold(hash, |hash, [a, b, c, d]| {
         let low = i32::from(*a) * 29_791 + i32::from(*b) * 961 + i32::from(*c) * 31 + i32::from(*d);

@@ -1,4 +1,4 @@
-//! A pulled body made ready for lazy reading: bodies inflated, unwanted tags dropped, and a table of positions.
+//! A pulled body prepared for lazy reading: bodies inflated, unwanted tags dropped, and a table of positions.
 
 use std::collections::HashSet;
 
@@ -27,8 +27,7 @@ impl TagSet {
         properties::get(properties, properties::name::TAGS).is_some_and(|tag| self.0.contains(tag))
     }
 
-    /// Whether a stored record is wanted, by the tag that it has itself. One that cannot be read is: whoever decodes it hears
-    /// why not.
+    /// Whether a stored record's own tag matches. An unreadable record matches, so that its decoder reports the error.
     pub fn matches_record(&self, record: &[u8]) -> bool {
         let Ok(parts) = RecordParts::of(record) else { return true };
         let [tag] = properties::bytes_of_each(parts.properties, [properties::name::TAGS]);
@@ -41,7 +40,7 @@ impl TagSet {
 pub struct PullLimits {
     /// One inflated body.
     pub max_body_bytes: usize,
-    /// The whole of `out`; positions in the table are 32 bits, so more than [`u32::MAX`] is never made.
+    /// The whole of `out`; positions in the table are 32 bits, so more than [`u32::MAX`] is never produced.
     pub max_total_bytes: usize,
 }
 
@@ -68,7 +67,7 @@ pub struct PulledMessage {
     pub queue_offset: i64,
 }
 
-/// A pulled body that is wrong from some point on; what came before is in the table.
+/// A pulled body that is invalid from some point on; earlier messages are in the table.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("pulled body is bad at byte {offset}: {source}")]
 pub struct PulledError {
@@ -79,21 +78,22 @@ pub struct PulledError {
     pub source: RecordError,
 }
 
-/// Whether [`decode_pulled`] would give this stored record as it is, if it wants all tags: it is whole, its body is not
-/// compressed, and it is no batch to be unwrapped. Its text is not looked at.
+/// Whether [`decode_pulled`] would return this stored record unchanged, given no tag filter: it is complete,
+/// uncompressed, and not a batch to be unwrapped. Its text is not validated.
 pub fn is_plain(record: &[u8]) -> bool {
     RecordParts::of(record).is_ok_and(|parts| {
         parts.record.len() == record.len() && parts.sys_flag & (sys_flag::COMPRESSED | sys_flag::INNER_BATCH) == 0
     })
 }
 
-/// Decodes a pulled body, records one behind the other, into `out` and `table`, appending to both.
+/// Decodes a pulled body, a sequence of records, into `out` and `table`, appending to both.
 ///
 /// Records whose tag is not in `tags` are left out; compressed bodies come out inflated, with lengths and sysFlag to match (the body CRC
 /// stays that of the stored body); a batch to be unwrapped (sysFlag 0x40 and 0x80) becomes its messages, with consecutive offsets.
 ///
 /// # Errors
-/// [`PulledError`] names the first bad record; the messages before it are in `out` and `table`, of the bad one there is nothing.
+/// [`PulledError`] names the first bad record; the messages before it are in `out` and `table`, and nothing of the bad
+/// one is.
 pub fn decode_pulled(
     body: &[u8],
     tags: Option<&TagSet>,

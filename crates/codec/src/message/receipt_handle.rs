@@ -1,7 +1,7 @@
 //! The receipt handle of a popped message (`ExtraInfoUtil.java`, `common/consumer/ReceiptHandle.java`).
 //!
-//! Its fields are separated by blanks: start offset, pop time, invisible time, revive queue, retry kind, broker, queue, queue offset, and
-//! optionally the commit log offset.
+//! Its fields are separated by spaces: start offset, pop time, invisible time, revive queue, retry kind, broker, queue,
+//! queue offset, and optionally the commit log offset.
 
 use std::fmt;
 use std::str::FromStr;
@@ -115,7 +115,7 @@ impl fmt::Display for ReceiptHandle<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { start_offset, pop_time, invisible_time, revive_queue_id, queue_id, queue_offset, .. } = self;
         write!(f, "{start_offset} {pop_time} {invisible_time} {revive_queue_id} {}", self.retry as u8)?;
-        // A blank in the broker's name would shift the fields behind it.
+        // A space in the broker's name would shift the following fields.
         for (index, word) in self.broker_name.split(' ').enumerate() {
             write!(f, "{}{word}", if index == 0 { ' ' } else { '_' })?;
         }

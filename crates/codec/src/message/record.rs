@@ -50,7 +50,7 @@ pub struct MessageRecord<'a> {
     pub store_timestamp: i64,
     /// The broker.
     pub store_host: HostAddr,
-    /// How often it was consumed in vain.
+    /// The number of failed consume attempts.
     pub reconsume_times: i32,
     /// Commit log offset of the half message.
     pub prepared_transaction_offset: i64,
@@ -71,7 +71,7 @@ impl MessageRecord<'_> {
     }
 }
 
-/// Bytes that are no record, or fields that make none.
+/// Bytes or fields that do not form a valid record.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum RecordError {
     /// More bytes are needed.
@@ -85,7 +85,7 @@ pub enum RecordError {
     /// The filler at the end of a file, `length` bytes that hold nothing.
     #[error("blank filler of {length} bytes")]
     Blank {
-        /// Bytes from the filler's begin to the end of the file.
+        /// Bytes from the filler's start to the end of the file.
         length: i32,
     },
     /// Neither a record nor a filler.
@@ -128,7 +128,7 @@ pub fn body_crc(body: &[u8]) -> i32 {
     (crc32fast::hash(body) & 0x7FFF_FFFF).cast_signed()
 }
 
-/// Decodes the record at the start of `buf` and says how many bytes it takes.
+/// Decodes the record at the start of `buf` and returns its length in bytes.
 ///
 /// # Errors
 /// [`RecordError`]; [`RecordError::Blank`] for the filler at the end of a file.
@@ -144,7 +144,7 @@ pub fn decode_record(buf: &[u8], check_crc: bool) -> Result<(MessageRecord<'_>, 
     Ok((message, parts.record.len()))
 }
 
-/// A stored record that is whole, with its lengths looked at and nothing else: for whoever needs little of it.
+/// A complete stored record with only its lengths validated, for callers that need few fields.
 #[derive(Clone, Copy, Debug)]
 pub struct RecordParts<'a> {
     /// The record.
@@ -164,10 +164,10 @@ pub struct RecordParts<'a> {
 }
 
 impl<'a> RecordParts<'a> {
-    /// Those of the record at the start of `buf`.
+    /// Splits the record at the start of `buf`.
     ///
     /// # Errors
-    /// Those of [`decode_record`] without a check of the CRC.
+    /// The errors of [`decode_record`] without the CRC check.
     pub fn of(buf: &'a [u8]) -> Result<Self, RecordError> {
         let have = buf.len();
         let (Some(length), Some(magic)) = (i32_at(buf, 0), i32_at(buf, 4)) else {
@@ -183,7 +183,7 @@ impl<'a> RecordParts<'a> {
             return Err(bad_length);
         };
         let record = buf.get(..total).ok_or(RecordError::Short { need: total, have })?;
-        // Unlike a missing rest of the buffer, parts that leave the record can never become right.
+        // Unlike a short buffer, parts that overrun the record cannot be fixed by more data.
         let cut = || RecordError::Parts { total, parts: total + 1 };
         let sys_flag = i32_at(record, SYS_FLAG_AT).ok_or_else(cut)?;
         let [born_host, store_host] = [sys_flag::BORN_HOST_V6, sys_flag::STORE_HOST_V6];
@@ -263,7 +263,7 @@ pub struct RecordFields<'a> {
     pub born_host: HostAddr,
     /// The broker.
     pub store_host: HostAddr,
-    /// How often it was consumed in vain.
+    /// The number of failed consume attempts.
     pub reconsume_times: i32,
     /// Commit log offset of the half message.
     pub prepared_transaction_offset: i64,
@@ -282,7 +282,7 @@ pub struct RecordLayout {
     pub total_size: usize,
     /// Begin of the body.
     pub body_offset: usize,
-    /// Begin of the property string.
+    /// Start of the property string.
     pub properties_offset: usize,
 }
 
@@ -349,8 +349,8 @@ fn store_timestamp_at(sys_flag: i32) -> usize {
     BORN_HOST_AT + host::encoded_len(sys_flag & sys_flag::BORN_HOST_V6 != 0)
 }
 
-/// Turns the record at `start..` of `out`, whose compressed body begins `body_offset` in and has been replaced by `body_length` plain
-/// bytes, into one that says so.
+/// Updates the header of a record whose compressed body, at `body_offset`, has been replaced by `body_length` plain
+/// bytes.
 pub(super) fn mark_inflated(record: &mut [u8], flag: i32, body_offset: usize, body_length: usize) {
     let total = record.len() as u32;
     overwrite(record, 0, &total.to_be_bytes());
