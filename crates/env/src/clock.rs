@@ -17,10 +17,10 @@ pub trait Clock: Send + Sync + Debug {
     /// How far local time is ahead of UTC at the wall time `at_ms`, in milliseconds (summer time included).
     fn utc_offset_ms(&self, at_ms: i64) -> i64;
 
-    /// Monotonic time since this clock was made.
+    /// Monotonic time since this clock was created.
     fn uptime(&self) -> Duration;
 
-    /// The operating system's time at which [`uptime`](Clock::uptime) will be `at`; `None` if this clock is moved by hand. A
+    /// The operating system's time at which [`uptime`](Clock::uptime) will be `at`; `None` if this clock is virtual. A
     /// thread can wait for it without a timer.
     fn instant_at(&self, _at: Duration) -> Option<Instant> {
         None
@@ -30,7 +30,7 @@ pub trait Clock: Send + Sync + Debug {
     /// from the next `advance`, if that time is past). Wakers run outside of the clock's locks.
     fn wake_at(&self, at: Duration, waker: Waker) -> TimerId;
 
-    /// Forgets a timer. Without effect if it has fired.
+    /// Cancels a timer. Has no effect if it has fired.
     fn cancel(&self, timer: TimerId);
 }
 
@@ -40,13 +40,13 @@ pub fn sleep(clock: &Arc<dyn Clock>, duration: Duration) -> Sleep {
     sleep_until(clock, clock.uptime().saturating_add(duration))
 }
 
-/// The same, but until [`uptime`](Clock::uptime) is `at`. What is done at intervals counts them from the time at which it looked: a
-/// clock that is moved by hand may have moved since, and stand still now.
+/// The same, but until [`uptime`](Clock::uptime) is `at`. Periodic tasks compute this from the time they last read,
+/// because a virtual clock may have advanced since and then stopped.
 pub fn sleep_until(clock: &Arc<dyn Clock>, at: Duration) -> Sleep {
     Sleep { clock: Arc::clone(clock), at, registered: None }
 }
 
-/// Made by [`sleep`] and [`sleep_until`].
+/// Created by [`sleep`] and [`sleep_until`].
 #[derive(Debug)]
 #[must_use = "futures do nothing unless polled"]
 pub struct Sleep {
@@ -69,7 +69,7 @@ impl Future for Sleep {
             let waker = context.waker().clone();
             let timer = self.clock.wake_at(self.at, waker.clone());
             self.registered = Some((timer, waker));
-            // The clock may have been moved past that time just before, and would not wake anybody.
+            // The clock may have just advanced past that time, and would then never fire the timer.
             if self.clock.uptime() >= self.at {
                 self.cancel();
                 return Poll::Ready(());

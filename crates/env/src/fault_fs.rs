@@ -4,11 +4,11 @@
 //! an fsync of the directory. A power cut keeps any subset of the sectors written since (a sector may be torn), and any
 //! prefix of each directory's unsynced changes. What survives is chosen by a seed, so a run can be repeated.
 //!
-//! A sync that fails is that of Linux: what was dirty can be read from then on and is never written, later syncs succeed, and
-//! of other handles of the file the next sync fails as well.
+//! A failed sync behaves as on Linux: the dirty data stays readable but is never written, later syncs succeed, and the
+//! next sync on each other handle of the file fails too.
 //!
-//! What is written through a mapping is written bytes like any others: the pages are dirty until the file is synced. Where it
-//! has no space reserved the test panics, as there a process is ended by SIGBUS once the disk is full.
+//! Writes through a mapping are like any others: the pages are dirty until the file is synced. A mapped write to
+//! unreserved space panics, because a real process would get SIGBUS on a full disk.
 
 mod handle;
 mod world;
@@ -25,21 +25,21 @@ pub(crate) use handle::FaultMap;
 use handle::Handle;
 use world::World;
 
-/// The file system; clones share their files. Itself it is the test's view, which outlives power cuts; what is tested gets
-/// the view of a [`process`](FaultFs::process), which does not.
+/// The file system; clones share their files. This value is the test's view, which outlives power cuts. The code under
+/// test gets a [`process`](FaultFs::process) view, which does not.
 #[derive(Debug, Clone, Default)]
 pub struct FaultFs {
     world: Arc<Mutex<World>>,
-    /// The life of the machine in which this view works; `None` = any.
+    /// The machine boot in which this view is valid; `None` for any.
     epoch: Option<u64>,
 }
 
-/// The kinds of calls that can be told to fail.
+/// The kinds of calls that can be made to fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[expect(missing_docs, reason = "named after the calls")]
 pub enum Operation {
     Open,
-    /// Of a new file; comes after an [`Operation::Open`].
+    /// Creating a file; follows an [`Operation::Open`].
     Create,
     Read,
     Write,
@@ -55,9 +55,9 @@ pub enum Operation {
     Rename,
     Allocate,
     MapForWriting,
-    /// Of pages of a mapping.
+    /// Populating the pages of a mapping.
     BringIn,
-    /// A write through a mapping, which cannot fail. The end of everything comes in the middle of it.
+    /// A write through a mapping, which cannot fail. A crash interrupts it midway.
     MappedWrite,
 }
 
@@ -90,7 +90,7 @@ impl FaultFs {
         Arc::new(Self { world: Arc::clone(&self.world), epoch })
     }
 
-    /// A copy of everything as it is now, apart from this one from then on.
+    /// An independent copy of the current state.
     pub fn fork(&self) -> Self {
         Self { world: Arc::new(Mutex::new(self.world.lock().clone())), epoch: self.epoch }
     }
@@ -117,17 +117,17 @@ impl FaultFs {
         self.world.lock().faults.push(fault);
     }
 
-    /// The call at which everything ended, if it has, and its path.
+    /// The call at which the crash happened, if any, and its path.
     pub fn last_call(&self) -> Option<(Operation, PathBuf)> {
         self.world.lock().last_call.clone()
     }
 
-    /// Whether a planned failure has not happened as often as planned.
+    /// Whether an injected fault has not yet fired as often as planned.
     pub fn has_failures_left(&self) -> bool {
         self.world.lock().faults.iter().any(|fault| fault.times > 0)
     }
 
-    /// Forgets all planned failures.
+    /// Removes all injected faults.
     pub fn heal(&self) {
         self.world.lock().faults.clear();
     }
@@ -137,30 +137,30 @@ impl FaultFs {
         self.world.lock().one_byte = enabled;
     }
 
-    /// Whether power cuts leave each sector as it was or as it became; else some are torn in the middle.
+    /// Whether sector writes are atomic in a power cut; otherwise some are torn.
     pub fn set_whole_sectors(&self, enabled: bool) {
         self.world.lock().whole_sectors = enabled;
     }
 
-    /// How many bytes of new sectors may still be written or reserved before the disk is full (`None` = no end). Holes and
-    /// removed files give them back. A write that does not fit is short; one of which nothing fits fails with ENOSPC. So does a reservation that
-    /// does not fit as a whole, of which what fits stays reserved (as ext4 and XFS leave it).
+    /// How many bytes of new sectors may still be written or reserved before the disk is full (`None` = unlimited).
+    /// Holes and removed files free them. A write that does not fit is short; if nothing fits, it fails with ENOSPC. So
+    /// does a reservation that does not fit entirely, and the part that fits stays reserved (as on ext4 and XFS).
     pub fn set_free_bytes(&self, free: Option<u64>) {
         self.world.lock().free_bytes = free;
     }
 
-    /// What [`Fs::disk_space`] tells from now on (`None`, as at first: an empty disk of 1 TiB). Bounds no write, as
-    /// [`set_free_bytes`](FaultFs::set_free_bytes) does.
+    /// What [`Fs::disk_space`] returns from now on (`None`, the default: an empty disk of 1 TiB). Unlike
+    /// [`set_free_bytes`](FaultFs::set_free_bytes), it does not limit writes.
     pub fn set_disk_space(&self, space: Option<DiskSpace>) {
         self.world.lock().disk_space = space;
     }
 
-    /// Where files get their time of modification from; without it they have none (0).
+    /// Sets the clock for modification times; without one they are 0.
     pub fn set_clock(&self, clock: Arc<dyn Clock>) {
         self.world.lock().clock = Some(clock);
     }
 
-    /// How many changing calls (writes, syncs, creations, renames, removals, reservations) were made so far.
+    /// How many mutating calls (writes, syncs, creations, renames, removals, reservations) were made so far.
     pub fn calls(&self) -> u64 {
         self.world.lock().calls
     }
@@ -170,21 +170,21 @@ impl FaultFs {
         self.world.lock().calls_of.get(&operation).copied().unwrap_or(0)
     }
 
-    /// Everything ends at the changing call with this number (as [`calls`](FaultFs::calls) counts): it happens, but it and
+    /// Crashes at the mutating call with this number (as [`calls`](FaultFs::calls) counts): it takes effect, but it and
     /// every later call fails, until [`power_cut`](FaultFs::power_cut) decides what survives, or
-    /// [`kill_process`](FaultFs::kill_process) that all does.
+    /// [`kill_process`](FaultFs::kill_process) keeps everything.
     pub fn power_off_at(&self, call: u64) {
         self.world.lock().power_off_at = Some(call);
     }
 
-    /// Everything ends, as by [`power_off_at`](FaultFs::power_off_at), at a changing call of one kind on a path that contains
-    /// a text, after so many others of them; or at the call chosen there, if that comes first.
+    /// Crashes, as [`power_off_at`](FaultFs::power_off_at) does, at a mutating call of one kind on a path that contains
+    /// a text, after `after` such calls; or at the call chosen there, if that comes first.
     pub fn power_off_in(&self, operation: Operation, path_contains: &str, after: u64) {
         self.world.lock().power_off_in = Some((operation, path_contains.to_owned(), after));
     }
 
-    /// The machine restarts: of what was not synced a part chosen by `seed` survives. Files and locks opened before are
-    /// dead. Planned failures are forgotten.
+    /// The machine restarts: `seed` chooses which unsynced changes survive. Files and locks opened before are dead.
+    /// Injected faults are removed.
     pub fn power_cut(&self, seed: u64) {
         self.world.lock().power_cut(seed);
     }

@@ -1,8 +1,8 @@
-//! Many files with few of them open: each is opened when it is used, and closed when others are used.
+//! A pool that limits open files: each is opened on use, and closed to make room for others.
 //!
-//! An fsync tells of write errors since the file was opened, and a file may be closed between a write and its fsync. Linux
-//! keeps an error that nobody has been told of for the next who opens the file (since 4.16), as long as it keeps the inode in
-//! memory. So what is written through a pool must be something that can be made again, as consume queues can.
+//! An fsync reports write errors since the file was opened, and a file may be closed between a write and its fsync.
+//! Since 4.16, Linux keeps an unreported error for the next opener, but only while the inode stays in memory. So data
+//! written through a pool must be rebuildable, as consume queues are.
 
 use std::collections::{HashSet, VecDeque};
 use std::io;
@@ -16,15 +16,15 @@ use crate::fs::{DirEntry, DiskSpace, File, Fs, Map, Metadata, OpenMode};
 
 /// A file system that keeps at most a number of its files open, those used last (second chance).
 ///
-/// Two calls do less at first than those of other file systems: opening an existing file checks nothing until the file is
-/// used, and directories made by [`create_dir_all_durably`](Fs::create_dir_all_durably) are durable once the innermost is
+/// Two calls are lazier than in other file systems: opening an existing file checks nothing until the file is used, and
+/// directories created by [`create_dir_all_durably`](Fs::create_dir_all_durably) are durable once the innermost is
 /// synced, so that a thousand new queues do not sync their common parent a thousand times.
 #[derive(Debug)]
 pub struct FilePool {
     shared: Arc<Shared>,
     /// The directory below which all files lie.
     root: PathBuf,
-    /// Directories whose entries are on disk. Of others nobody knows: a process that died may have made them.
+    /// Directories whose entries are on disk. Others are unknown: a crashed process may have created them.
     synced: Mutex<HashSet<PathBuf>>,
 }
 
@@ -88,7 +88,7 @@ impl PooledFile {
         }
         let opened = self.pool.fs.open(&self.path, self.mode)?;
         *file = Some(Arc::clone(&opened));
-        // Whoever makes room locks slots, this one too perhaps.
+        // Eviction locks slots, possibly including this one.
         drop(file);
         self.pool.keep(&self.slot);
         Ok(opened)
@@ -198,7 +198,7 @@ impl Fs for FilePool {
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         self.shared.fs.sync_dir(path)?;
         for ancestor in path.ancestors().skip(1).take_while(|ancestor| ancestor.starts_with(&self.root)) {
-            // Before the sync: an entry that is made meanwhile makes it unknown again.
+            // Before the sync, so that an entry created concurrently marks it unsynced again.
             let is_new = self.synced.lock().insert(ancestor.to_owned());
             if is_new && let Err(error) = self.shared.fs.sync_dir(ancestor) {
                 self.synced.lock().remove(ancestor);

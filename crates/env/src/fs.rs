@@ -15,7 +15,7 @@ use crate::prefetch::prefetch_bytes;
 /// come from memory that a hypervisor may have reclaimed, which costs ten times as much.
 static ZEROS: [u8; 32 * 1024] = [0; 32 * 1024];
 
-/// Whether a call failed because the disk is full, or what its user may have of it.
+/// Whether a call failed because the disk is full, or the user's quota is exceeded.
 pub fn is_out_of_space(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
@@ -53,7 +53,7 @@ pub trait Fs: Send + Sync + Debug {
     /// Size, time and kind of a file.
     fn metadata(&self, path: &Path) -> io::Result<Metadata>;
 
-    /// How much room the file system has on which `path`, which must exist, lies.
+    /// The space of the file system that holds `path`, which must exist.
     fn disk_space(&self, path: &Path) -> io::Result<DiskSpace>;
 
     /// Creates `path` if missing and takes the exclusive operating system lock on its byte 0, the one Apache's
@@ -61,7 +61,7 @@ pub trait Fs: Send + Sync + Debug {
     /// The lock lives as long as the returned file.
     fn try_lock(&self, path: &Path) -> io::Result<Option<Arc<dyn File>>>;
 
-    /// Whether somebody holds the lock that [`try_lock`](Fs::try_lock) takes. No file is made.
+    /// Whether any process holds the lock that [`try_lock`](Fs::try_lock) takes. Creates no file.
     fn is_locked(&self, path: &Path) -> io::Result<bool> {
         Ok(self.exists(path)? && self.try_lock(path)?.is_none())
     }
@@ -80,8 +80,8 @@ pub trait Fs: Send + Sync + Debug {
         }
     }
 
-    /// Creates a directory and its missing parents so that a power cut does not take them away again. The entry of one that
-    /// exists is synced as well: whoever made it may have died before that.
+    /// Creates a directory and its missing parents so that they survive a power cut. The entry of one that exists is
+    /// synced as well: its creator may have crashed before that.
     fn create_dir_all_durably(&self, path: &Path) -> io::Result<()> {
         let mut made = Vec::new();
         for path in path.ancestors().take_while(|path| !path.as_os_str().is_empty()) {
@@ -138,7 +138,7 @@ pub struct DirEntry {
     pub is_dir: bool,
 }
 
-/// What [`Fs::metadata`] tells.
+/// The result of [`Fs::metadata`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Metadata {
     /// Length in bytes.
@@ -149,14 +149,14 @@ pub struct Metadata {
     pub is_dir: bool,
 }
 
-/// What [`Fs::disk_space`] tells.
+/// The result of [`Fs::disk_space`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskSpace {
     /// Size of the file system in bytes.
     pub total_bytes: u64,
-    /// Bytes that nobody uses.
+    /// Unused bytes.
     pub free_bytes: u64,
-    /// Bytes that this process may use: those free without the ones kept for the superuser.
+    /// Bytes that this process may use: free bytes minus those reserved for the superuser.
     pub available_bytes: u64,
 }
 
@@ -172,7 +172,7 @@ pub trait File: Send + Sync + Debug {
     /// Length in bytes.
     fn len(&self) -> io::Result<u64>;
 
-    /// Cuts or extends (with a hole) the file.
+    /// Truncates or extends (with a hole) the file.
     fn set_len(&self, len: u64) -> io::Result<()>;
 
     /// Makes the content durable (fdatasync). Metadata that reading does not need may lag.
@@ -181,13 +181,13 @@ pub trait File: Send + Sync + Debug {
     /// Makes content and metadata durable (fsync).
     fn sync_all(&self) -> io::Result<()>;
 
-    /// Has `range` written to the disk, so that a sync has less to do, and waits for what is in flight there if `wait`. Durable
-    /// only after a sync, which may not hear any more of what failed here. Nothing where no call does that.
+    /// Starts writeback of `range`, so that a sync has less to do, and waits for it if `wait`. The data is durable only
+    /// after a sync, which may no longer report an error that was returned here. A no-op where unsupported.
     fn write_back(&self, _range: Range<u64>, _wait: bool) -> io::Result<()> {
         Ok(())
     }
 
-    /// Maps the whole file, as long as it is now, shared and read-only. `None` where that is not supported.
+    /// Maps the whole file, at its current length, shared and read-only. `None` where that is not supported.
     fn map(&self) -> io::Result<Option<Map>>;
 
     /// Reserves disk space for `len` bytes from `offset`, which must lie within the file, and changes nothing that can be
@@ -196,30 +196,31 @@ pub trait File: Send + Sync + Debug {
         Ok(false)
     }
 
-    /// Maps the whole file, as long as it is now, for writing. What is written must have been reserved by
-    /// [`allocate`](File::allocate): where a page has no space and the disk is full, a write to it ends the process. `None` where
-    /// that is not supported.
+    /// Maps the whole file, at its current length, for writing. What is written must have been reserved by
+    /// [`allocate`](File::allocate): where a page has no space and the disk is full, a write to it kills the process.
+    /// `None` where that is not supported.
     fn map_for_writing(&self) -> io::Result<Option<WriteMap>> {
         Ok(None)
     }
 
-    /// Whether anything but zeros may stand at or behind `offset`; true where only reading tells.
+    /// Whether there may be non-zero bytes at or after `offset`; true if only reading could tell.
     fn may_have_data(&self, _offset: u64) -> io::Result<bool> {
         Ok(true)
     }
 
-    /// Tells the system whether reads are single ones here and there: it then reads nothing ahead, until told otherwise.
+    /// Advises the OS whether reads are random, which disables readahead until it is reset.
     fn expect_random_reads(&self, _random: bool) -> io::Result<()> {
         Ok(())
     }
 
-    /// Makes everything durable that was written to the file system on which this file lies, entries of directories
-    /// included, and fails if any of it was lost since this file was opened. False where no call does that.
+    /// Syncs the whole file system that holds this file, including directory entries, and fails if any write was lost
+    /// since this file was opened. Returns false where unsupported.
     fn sync_file_system(&self) -> io::Result<bool> {
         Ok(false)
     }
 
-    /// Makes `len` bytes from `offset` read as zero. By a hole where the file system can, else by writing.
+    /// Makes `len` bytes from `offset` read as zero. Punches a hole if the file system supports it, otherwise writes
+    /// zeros.
     fn zero_range(&self, offset: u64, len: u64) -> io::Result<()> {
         self.overwrite_nonzero(offset, len)
     }
@@ -238,8 +239,8 @@ pub trait File: Send + Sync + Debug {
         Ok(())
     }
 
-    /// Writes `len` zeros from `offset` on, not beyond the end of the file. What is written there later has its place on disk,
-    /// so syncing it changes nothing but the bytes.
+    /// Writes `len` zeros from `offset` on, not beyond the end of the file. Later writes there already have their
+    /// blocks, so syncing them updates no metadata.
     fn write_zeros(&self, offset: u64, len: u64) -> io::Result<()> {
         let end = offset.saturating_add(len).min(self.len()?);
         let mut at = offset;
@@ -251,8 +252,8 @@ pub trait File: Send + Sync + Debug {
         Ok(())
     }
 
-    /// Writes `len` bytes from `offset` on over themselves. After a sync that failed the operating system takes for written
-    /// what is not on disk, also for the next process, whose syncs then succeed and change nothing.
+    /// Rewrites `len` bytes at `offset` with their own contents. After a failed sync the OS treats unwritten pages as
+    /// clean, even for the next process, whose syncs then succeed without writing them.
     fn write_again(&self, offset: u64, len: u64) -> io::Result<()> {
         let mut buffer = vec![0; 256 * 1024];
         let mut at = offset;
@@ -282,7 +283,7 @@ pub trait File: Send + Sync + Debug {
         Ok(())
     }
 
-    /// Writes all of `bytes` at `offset`, going on after short writes.
+    /// Writes all of `bytes` at `offset`, continuing after short writes.
     fn write_all_at(&self, mut bytes: &[u8], mut offset: u64) -> io::Result<()> {
         while !bytes.is_empty() {
             match self.write_at(bytes, offset) {
@@ -299,7 +300,7 @@ pub trait File: Send + Sync + Debug {
     }
 }
 
-/// A read-only mapping of a file, which others go on writing behind the part that is being read.
+/// A read-only mapping of a file, which may still be appended to past the part that is being read.
 pub struct Map {
     raw: memmap2::MmapRaw,
 }
@@ -319,8 +320,8 @@ impl Map {
         self.raw.len() == 0
     }
 
-    /// Gives the mapped pages back: they count no more as this process's memory, and stay in the page cache, from where
-    /// the next read of them takes them again. Does nothing where the platform has no such call.
+    /// Releases the mapped pages. They no longer count as this process's memory, but stay in the page cache for the
+    /// next read. A no-op where unsupported.
     pub fn release(&self) {
         #[cfg(unix)]
         // SAFETY: the mapping is shared and read-only, so dropping its pages loses nothing; slices of it stay valid and are
@@ -328,7 +329,7 @@ impl Map {
         let _ = unsafe { self.raw.unchecked_advise(memmap2::UncheckedAdvice::DontNeed) };
     }
 
-    /// Tells the processor that `len` bytes from `offset` will be read soon, where it can be told; at most 512 of them.
+    /// Prefetches `len` bytes at `offset`, at most 512, where supported.
     pub fn prefetch(&self, offset: usize, len: usize) {
         let len = len.min(512).min(self.raw.len().saturating_sub(offset));
         prefetch_bytes(self.raw.as_ptr().wrapping_add(offset), len);
@@ -337,8 +338,8 @@ impl Map {
     /// `len` bytes from `offset`; `None` if they are not within the mapping.
     ///
     /// # Safety
-    /// While the slice lives nobody may write these bytes of the file (writing others is fine) nor cut the file below
-    /// their end. An append-only log gives that for all bytes below its published end.
+    /// While the slice lives these bytes of the file must not be written (writing others is fine) or truncated. An
+    /// append-only log guarantees that for all bytes below its published end.
     pub unsafe fn bytes(&self, offset: usize, len: usize) -> Option<&[u8]> {
         let end = offset.checked_add(len)?;
         if end > self.raw.len() {
@@ -356,7 +357,7 @@ pub struct WriteMap {
 
 enum Pages {
     Mapped(memmap2::MmapRaw),
-    /// Those of [`FaultFs`](crate::FaultFs), behind a pointer so that it makes the real ones no larger.
+    /// The pages of [`FaultFs`](crate::FaultFs), boxed to keep the real variant small.
     #[cfg(any(test, feature = "fault-fs"))]
     Simulated(Box<FaultMap>),
 }
@@ -383,9 +384,9 @@ impl WriteMap {
         }
     }
 
-    /// Brings the pages of a range in, which starts at a multiple of [`ALIGNMENT`](WriteMap::ALIGNMENT), so that writes need not
-    /// wait for them; false where the platform cannot, and nothing should be written through the mapping: a disk that cannot
-    /// be read is an error here, and would be a signal there.
+    /// Populates the pages of a range that starts at a multiple of [`ALIGNMENT`](WriteMap::ALIGNMENT), so that writes
+    /// do not fault. Returns false where unsupported, and the mapping should then not be written: a disk read failure
+    /// is an error here, but would be a signal during a write.
     pub fn bring_in(&self, range: Range<u64>) -> io::Result<bool> {
         match &self.pages {
             Pages::Mapped(raw) => bring_in(raw, range),
@@ -394,8 +395,8 @@ impl WriteMap {
         }
     }
 
-    /// Gives the pages of a range back, which starts and ends at multiples of [`ALIGNMENT`](WriteMap::ALIGNMENT): what was
-    /// written to them stays in the file. Does nothing where the platform has no such call.
+    /// Releases the pages of a range that starts and ends at multiples of [`ALIGNMENT`](WriteMap::ALIGNMENT). Data
+    /// written to them stays in the file. A no-op where unsupported.
     #[cfg_attr(not(unix), expect(unused_variables, reason = "there is no such call"))]
     pub fn release(&self, range: Range<u64>) {
         #[cfg(unix)]
@@ -403,8 +404,8 @@ impl WriteMap {
             (&self.pages, usize::try_from(range.start), usize::try_from(range.end))
         {
             let len = end.min(raw.len()).saturating_sub(start);
-            // SAFETY: the mapping is shared, so dropping its pages loses nothing: who writes there brings them in again. A failure
-            // leaves them where they are.
+            // SAFETY: the mapping is shared, so dropping its pages loses nothing: a later write faults them in again. A
+            // failure leaves them where they are.
             let _ = unsafe { raw.unchecked_advise_range(memmap2::UncheckedAdvice::DontNeed, start, len) };
         }
     }
@@ -412,14 +413,14 @@ impl WriteMap {
     /// Copies `bytes` to `offset` of the file; false if they do not lie within it.
     ///
     /// # Safety
-    /// Nobody may read or write this range of the file meanwhile.
+    /// This range of the file must not be read or written concurrently.
     pub unsafe fn write(&self, offset: usize, bytes: &[u8]) -> bool {
         if offset.checked_add(bytes.len()).is_none_or(|end| end > self.len()) {
             return false;
         }
         match &self.pages {
-            // SAFETY: the range lies within the mapping, which is writable and lives as long as `self`; the caller keeps
-            // everybody else away from it.
+            // SAFETY: the range lies within the mapping, which is writable and lives as long as `self`; the caller
+            // guarantees exclusive access.
             Pages::Mapped(raw) => unsafe {
                 std::ptr::copy_nonoverlapping(bytes.as_ptr(), raw.as_mut_ptr().add(offset), bytes.len());
             },
@@ -436,9 +437,9 @@ fn bring_in(raw: &memmap2::MmapRaw, range: Range<u64>) -> io::Result<bool> {
     let len = usize::try_from(range.end - range.start).map_err(io::Error::other)?;
     match raw.advise_range(memmap2::Advice::PopulateWrite, start, len) {
         Ok(()) => Ok(true),
-        // Kernels before 5.14 bring pages in when they are written and no sooner.
+        // Kernels before 5.14 cannot populate pages before they are written.
         Err(error) if error.raw_os_error() == Some(libc::EINVAL) => Ok(false),
-        // A write to the page would be a signal.
+        // A write to the page would raise a signal.
         Err(error) if error.raw_os_error() == Some(libc::EFAULT) => {
             Err(io::Error::other("the disk is full, or failed: it has no place for a page of this file"))
         }

@@ -1,4 +1,4 @@
-//! What the outside world provides: time ([`Clock`]) and files ([`Fs`]), each with the real one and one for tests.
+//! What the outside world provides: time ([`Clock`]) and files ([`Fs`]), each with a real and a test implementation.
 //!
 //! Every timer, delay, expiry and retention decision of the workspace reads a [`Clock`], and every file goes through an
 //! [`Fs`]. So tests drive hours in milliseconds ([`VirtualClock`]) and pull the plug between any two system calls

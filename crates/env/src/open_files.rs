@@ -1,12 +1,12 @@
-//! How many files this process may have open. Sockets are such files too, and a broker that has given all of them to its
-//! clients could not open those with its messages: the last quarter is kept for files.
+//! The process's open file limit. Sockets count too, and a broker that spent all descriptors on clients could not open
+//! its message files, so the last quarter is reserved for files.
 
 use std::io;
 
-/// So many at most are kept for files.
+/// Maximum number of descriptors reserved for files.
 const MAX_RESERVED_FILES: u64 = 1024;
 
-/// What to do where the limit is too low.
+/// Advice for when the limit is too low.
 #[cfg(unix)]
 const ADVICE: &str = "raise the limit: ulimit -n, LimitNOFILE of systemd, --ulimit nofile of Docker";
 
@@ -18,7 +18,7 @@ pub fn open_file_limit() -> u64 {
     if unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) } != 0 {
         return u64::MAX;
     }
-    // (`OPEN_MAX`: macOS takes no more, whatever it says.)
+    // (`OPEN_MAX`: macOS accepts no more, whatever the hard limit is.)
     let most = if cfg!(target_os = "macos") { limit.rlim_max.min(10_240) } else { limit.rlim_max };
     let raised = libc::rlimit { rlim_cur: most, ..limit };
     // SAFETY: the call only reads `raised`.
@@ -28,25 +28,25 @@ pub fn open_file_limit() -> u64 {
     limit.rlim_cur
 }
 
-/// The limit: there is none that a process could meet. Miri cannot ask for it.
+/// There is no limit that a process could reach, or Miri cannot query it.
 #[cfg(any(not(unix), miri))]
 pub fn open_file_limit() -> u64 {
     u64::MAX
 }
 
-/// How many files are kept for files.
+/// How many descriptors are reserved for files.
 fn reserved_files() -> u64 {
     (open_file_limit() / 4).min(MAX_RESERVED_FILES)
 }
 
-/// How many files a [`FilePool`](crate::FilePool) may have open, of `wanted`: half of those that are kept for files, for the others
-/// are opened one by one.
+/// How many files a [`FilePool`](crate::FilePool) may have open, up to `wanted`: half of the reserved descriptors,
+/// leaving the rest for files outside pools.
 pub fn open_files_of_pool(wanted: usize) -> usize {
     usize::try_from(reserved_files() / 2).map_or(wanted, |most| wanted.min(most)).max(1)
 }
 
-/// Why a socket that was just accepted must be closed again, if it must: it is one of the files that are kept. A new file has the
-/// lowest number that is free.
+/// Why a just-accepted socket must be closed, if it uses a reserved descriptor. A new descriptor has the lowest free
+/// number.
 #[cfg(unix)]
 pub fn takes_a_file(socket: &impl std::os::fd::AsRawFd) -> Option<String> {
     let limit = open_file_limit();
@@ -56,13 +56,13 @@ pub fn takes_a_file(socket: &impl std::os::fd::AsRawFd) -> Option<String> {
     })
 }
 
-/// Why a socket must be closed again: never.
+/// Never rejects a socket on this platform.
 #[cfg(not(unix))]
 pub fn takes_a_file<S>(_socket: &S) -> Option<String> {
     None
 }
 
-/// The error of a call that opens something, with the limit and what to do if that is why.
+/// Adds the limit and advice to an open error that the limit caused.
 pub fn explain_open(error: io::Error) -> io::Error {
     #[cfg(unix)]
     if error.raw_os_error() == Some(libc::EMFILE) {

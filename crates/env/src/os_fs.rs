@@ -150,8 +150,8 @@ impl File for fs::File {
         os_linux::fallocate(self, 0, offset, len)
     }
 
-    /// Pages come one by one: the kernel would else read ahead, that is, clear many pages at once, and where it has to get
-    /// them from a hypervisor first that takes much longer.
+    /// Disables readahead, which would clear many pages at once and is much slower if they must first come from a
+    /// hypervisor.
     #[cfg(target_os = "linux")]
     fn map_for_writing(&self) -> io::Result<Option<WriteMap>> {
         let raw = memmap2::MmapOptions::new().map_raw(self)?;
@@ -229,7 +229,8 @@ mod tests {
         assert!(OsFs.try_lock(&path).unwrap().is_some());
     }
 
-    /// The usual place of a tmpfs. That a full one ends who looks at a hole through a mapping takes a mount to see.
+    /// The usual tmpfs location. Showing that a mapped read of a hole kills the process on a full tmpfs would need a
+    /// mount.
     #[test]
     #[cfg(target_os = "linux")]
     fn files_on_tmpfs_are_read_without_a_mapping() {
@@ -286,7 +287,7 @@ mod tests {
         let map = file.map_for_writing().unwrap().unwrap();
         let at = start as usize + 99_996;
         if map.bring_in(start..start + 100_000).unwrap() {
-            // SAFETY: nobody else has the file.
+            // SAFETY: the file is not shared.
             assert!(unsafe { map.write(at, b"last") });
             map.release(start..2 * start);
             // SAFETY: as before.
@@ -309,7 +310,7 @@ mod tests {
         file.set_len(10 << 20).unwrap();
         file.write_all_at(b"data", 3 << 20).unwrap();
         assert!(file.may_have_data(0).unwrap() && file.may_have_data(3 << 20).unwrap());
-        // Where the file system tells: a whole megabyte behind is further than any of its blocks reaches.
+        // Only where the file system reports holes. One megabyte further is past any of its blocks.
         if cfg!(target_os = "linux") {
             assert!(!file.may_have_data(4 << 20).unwrap());
         }

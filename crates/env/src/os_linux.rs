@@ -5,7 +5,7 @@ use std::io;
 use std::ops::Range;
 use std::os::fd::AsRawFd;
 
-/// Whether there is data at or behind `offset`: what was never written, or only reserved, is a hole.
+/// Whether there is data at or after `offset`: what was never written, or only reserved, is a hole.
 pub(crate) fn may_have_data(file: &fs::File, offset: u64) -> io::Result<bool> {
     let offset = libc::off_t::try_from(offset).map_err(io::Error::other)?;
     // SAFETY: the descriptor is open for the duration of the call; no memory is passed. Nobody uses the file's position.
@@ -21,8 +21,8 @@ pub(crate) fn may_have_data(file: &fs::File, offset: u64) -> io::Result<bool> {
     }
 }
 
-/// Whether a look at a hole through a mapping takes memory of the file system's: on tmpfs, and when that is full the look ends
-/// the process.
+/// Whether reading a hole through a mapping allocates file system memory. It does on tmpfs, and kills the process if
+/// that is full.
 pub(crate) fn holes_take_space(file: &fs::File) -> io::Result<bool> {
     use std::mem::MaybeUninit;
     let mut stats = MaybeUninit::<libc::statfs>::uninit();
@@ -55,13 +55,13 @@ pub(crate) fn write_back(file: &fs::File, range: Range<u64>, wait: bool) -> io::
     }
     let error = io::Error::last_os_error();
     match error.raw_os_error() {
-        // A file system that does not do that.
+        // The file system does not support it.
         Some(libc::EINVAL | libc::EOPNOTSUPP | libc::ENOSYS | libc::ESPIPE) => Ok(()),
         _ => Err(error),
     }
 }
 
-/// Before 5.8 the call told of no write errors.
+/// Before 5.8 the call reported no write errors.
 pub(crate) fn sync_file_system(file: &fs::File) -> io::Result<bool> {
     if kernel_release().is_none_or(|release| release < (5, 8)) {
         return Ok(false);

@@ -33,7 +33,7 @@ pub(crate) fn try_lock(path: &Path) -> io::Result<Option<LockedFile>> {
     set_lock(&file, libc::F_OFD_SETLK).map(|locked| locked.then_some(LockedFile { file }))
 }
 
-/// Nobody else may have the file open at all: Java opens it before it locks.
+/// Opens the file exclusively, because Java opens it before it locks.
 #[cfg(windows)]
 pub(crate) fn try_lock(path: &Path) -> io::Result<Option<LockedFile>> {
     use std::os::windows::fs::OpenOptionsExt;
@@ -45,7 +45,7 @@ pub(crate) fn try_lock(path: &Path) -> io::Result<Option<LockedFile>> {
     }
 }
 
-/// Whether somebody, this process included, holds the lock.
+/// Whether any process, including this one, holds the lock.
 #[cfg(target_os = "linux")]
 pub(crate) fn is_locked(path: &Path) -> io::Result<bool> {
     query_lock(&File::open(path)?, libc::F_OFD_GETLK)
@@ -62,7 +62,7 @@ pub(crate) fn is_locked(path: &Path) -> io::Result<bool> {
     }
 }
 
-/// Byte 0, to be written by one.
+/// A write lock on byte 0.
 #[cfg(unix)]
 fn first_byte() -> libc::flock {
     // SAFETY: flock is a plain C struct for which all zeros is a valid value.

@@ -1,6 +1,6 @@
-//! A file system that is only looked at: what is written to it stays in memory.
+//! A read-only view of a file system: writes stay in memory.
 //!
-//! So recovery, which cuts and completes files, runs as always over a store that must not change, or may not be written.
+//! This lets recovery, which truncates and repairs files, run unchanged on a store that must not or cannot be modified.
 
 mod file;
 
@@ -15,8 +15,8 @@ use parking_lot::Mutex;
 use crate::fs::{DirEntry, DiskSpace, File, Fs, Metadata, OpenMode};
 use file::{Changes, OverlayFile};
 
-/// The file system below as it is, with every change kept in memory and forgotten with the last clone. Of the one below only
-/// reading calls are made. Memory is used by the 4 KiB page written.
+/// An overlay that keeps every change in memory until the last clone is dropped. The underlying file system is only
+/// read. Memory is allocated per written 4 KiB page.
 #[derive(Debug, Clone)]
 pub struct OverlayFs {
     below: Arc<dyn Fs>,
@@ -25,10 +25,10 @@ pub struct OverlayFs {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Files that were opened for writing or made here.
+    /// Files that were opened for writing or created here.
     files: HashMap<PathBuf, Arc<Mutex<Changes>>>,
     directories: HashSet<PathBuf>,
-    /// What is there below but not here.
+    /// Paths that exist below but were removed here.
     removed: HashSet<PathBuf>,
 }
 
@@ -165,7 +165,7 @@ impl Fs for OverlayFs {
         self.below.disk_space(path)
     }
 
-    /// A lock among nobody: the file system is this process's own.
+    /// The lock always succeeds: the overlay is private to this process.
     fn try_lock(&self, path: &Path) -> io::Result<Option<Arc<dyn File>>> {
         self.open(path, OpenMode::CreateTruncate).map(Some)
     }

@@ -1,4 +1,4 @@
-//! Sleep for plain threads: until somebody unparks, or until a deadline on a [`Clock`].
+//! Sleep for plain threads: until unparked, or until a deadline on a [`Clock`].
 
 use std::sync::Arc;
 use std::task::{Wake, Waker};
@@ -31,7 +31,7 @@ struct Shared {
 #[derive(Debug, Default)]
 struct State {
     unparked: bool,
-    /// The timed park that waits now; a timer of an earlier one must not end it.
+    /// Identifies the current timed park, so that an earlier park's timer cannot end it.
     round: u64,
     round_expired: bool,
     timer: Option<TimerId>,
@@ -53,12 +53,12 @@ impl Parker {
         self.clock.uptime()
     }
 
-    /// Whether its clock stands still until somebody moves it.
+    /// Whether its clock is virtual.
     pub fn is_virtual(&self) -> bool {
         self.clock.instant_at(Duration::ZERO).is_none()
     }
 
-    /// Sleeps until unparked. On a clock that is moved by hand it has a timer as well, one that never falls due.
+    /// Sleeps until unparked. On a virtual clock it also registers a timer that never fires.
     pub fn park(&self) {
         if self.is_virtual() {
             while !self.park_for(Duration::MAX) {}
@@ -84,7 +84,7 @@ impl Parker {
             return std::mem::take(&mut state.unparked);
         }
         if !state.unparked {
-            // Without a timer, if only for a moment: one that waits means a thread that sleeps.
+            // Do not register a timer even briefly: a pending timer signals a sleeping thread.
             if self.clock.uptime() >= at {
                 return false;
             }
@@ -93,7 +93,7 @@ impl Parker {
             let deadline = Arc::new(Deadline { shared: Arc::clone(&self.shared), round: state.round });
             // Wakers run outside of the clock's locks, so this one may be taken before those.
             let timer = self.clock.wake_at(at, Waker::from(deadline));
-            // The clock may have been moved past that time just before, and would not wake anybody.
+            // The clock may have just advanced past that time, and would then never fire the timer.
             if self.clock.uptime() >= at {
                 self.clock.cancel(timer);
                 return false;
@@ -113,7 +113,7 @@ impl Unparker {
         let mut state = self.shared.state.lock();
         if !state.unparked {
             state.unparked = true;
-            // Here and not by the thread when it wakes: a timer that waits means a thread that sleeps.
+            // Cancelled here, not by the woken thread: a pending timer signals a sleeping thread.
             if let Some(timer) = state.timer.take() {
                 self.clock.cancel(timer);
             }

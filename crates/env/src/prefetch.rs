@@ -1,10 +1,10 @@
-//! A word to the processor on what will be needed soon.
+//! CPU prefetch hints.
 
-/// What it brings in at once.
+/// The size of a cache line.
 const CACHE_LINE_BYTES: usize = 64;
 
-/// Tells the processor, where it can be told, that the line with this address will be used soon. Any address will do: nothing
-/// is read, and one that is not mapped is ignored.
+/// Prefetches the cache line at this address, where supported. Any address is safe: nothing is read, and an unmapped
+/// one is ignored.
 pub fn prefetch(address: *const u8) {
     #[cfg(target_arch = "x86_64")]
     {

@@ -47,7 +47,7 @@ impl Default for SystemClock {
 
 impl Clock for SystemClock {
     fn now_ms(&self) -> i64 {
-        // Not by `as_millis`, whose 128 bits cost more than the rest.
+        // Avoids `as_millis`, whose 128-bit arithmetic costs more than the rest.
         let ms = |since: Duration| since.as_secs() as i64 * 1_000 + i64::from(since.subsec_millis());
         SystemTime::now().duration_since(UNIX_EPOCH).map_or_else(|before| -ms(before.duration()), ms)
     }

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::task::Waker;
 use std::time::Duration;
 
-/// Names a timer made by [`Clock::wake_at`](crate::Clock::wake_at), to cancel it.
+/// Identifies a timer created by [`Clock::wake_at`](crate::Clock::wake_at), to cancel it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TimerId {
     at: Duration,
     sequence: u64,
 }
 
-/// Timers by due time; equal times fire in the order of their making.
+/// Timers by due time; equal times fire in creation order.
 #[derive(Debug, Default)]
 pub(crate) struct Timers {
     pending: BTreeMap<TimerId, Waker>,

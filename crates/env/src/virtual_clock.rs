@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use crate::timers::Timers;
 use crate::{Clock, TimerId};
 
-/// Time that moves when told.
+/// A manually advanced clock.
 #[derive(Debug)]
 pub struct VirtualClock {
     state: Mutex<State>,
@@ -35,15 +35,15 @@ impl VirtualClock {
         }
     }
 
-    /// Moves time forward by `by`. Timers that fall due fire in order, each at its own time: a waker that reads the clock
-    /// sees the time it asked for, and timers it makes within the interval fire as well.
+    /// Moves time forward by `by`. Timers that fall due fire in order, each at its own time: a waker that reads the
+    /// clock sees the time it asked for, and timers it creates within the interval fire as well.
     pub fn advance(&self, by: Duration) {
         let target = self.uptime().saturating_add(by);
         while self.step(target) {}
     }
 
-    /// Moves time forward to the earliest timer that falls due until `target` and fires that one alone; false, and the
-    /// time is `target`, if there is none. So a test can wait between timers until what one of them woke sleeps again.
+    /// Advances to the earliest timer due by `target` and fires only that one. If there is none, advances to `target`
+    /// and returns false. This lets a test wait between timers until the woken thread sleeps again.
     pub fn step(&self, target: Duration) -> bool {
         let mut state = self.state.lock();
         let waker = state.timers.next_due().filter(|due| *due <= target).and_then(|due| {

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use crate::{Parker, Unparker};
 
-/// A thread that works when it is woken, and when its time has come. It ends when this is dropped.
+/// A thread that runs when it is woken or its timer expires. It stops when this is dropped.
 #[derive(Debug)]
 pub struct Worker {
     unparker: Unparker,
@@ -19,9 +19,9 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// Starts a thread of that name, which sleeps on `parker`. It calls `work` after the time `first`, then again after the time
-    /// that `work` returned (`Duration::MAX`: not before it is woken), or as soon as it is woken; one last time when it is to stop,
-    /// which `work` is told.
+    /// Starts a named thread that sleeps on `parker`. It calls `work` after `first`, then after each delay that `work`
+    /// returns (`Duration::MAX`: only when woken), or as soon as it is woken. It calls `work` one last time on stop,
+    /// with true.
     pub fn start(
         name: &str,
         parker: Parker,
@@ -39,15 +39,15 @@ impl Worker {
                 } else {
                     parker.park_until(rest_from.saturating_add(pause));
                 }
-                // Asked before the work, so that nothing that came before the stop is left out.
+                // Read before the work, so that the last run covers everything before the stop.
                 let is_last = stop.load(Ordering::Acquire);
                 rest_from = parker.uptime();
                 pause = work(is_last);
                 if is_last {
                     return;
                 }
-                // Work that takes longer than the pause has to leave the disk to others too. But a clock that is moved by hand may
-                // have moved during the work, and stand still from then on.
+                // Work that takes longer than the pause must still leave the disk to others. But a virtual clock may
+                // have advanced during the work and then stopped.
                 if !parker.is_virtual() {
                     rest_from = parker.uptime();
                 }
@@ -61,12 +61,12 @@ impl Worker {
         &self.unparker
     }
 
-    /// Ends the thread when it has done what is left to do; false if it panicked. Idempotent.
+    /// Stops the thread after its last run; false if it panicked. Idempotent.
     pub fn stop(&self) -> bool {
         self.stopping.store(true, Ordering::Release);
         self.unparker.unpark();
         let thread = self.thread.lock().take();
-        // What it works on may be dropped last by itself.
+        // The thread itself may drop the last reference, and cannot join itself.
         let thread = thread.filter(|thread| thread.thread().id() != thread::current().id());
         thread.is_none_or(|thread| thread.join().is_ok())
     }

@@ -16,10 +16,10 @@ pub(super) struct Handle {
     pub(super) world: Arc<Mutex<World>>,
     pub(super) path: PathBuf,
     pub(super) inode: u64,
-    /// Handles of an earlier life of the machine are dead.
+    /// Handles from an earlier boot are dead.
     pub(super) epoch: u64,
     pub(super) is_lock: bool,
-    /// Of how many failed write-backs of the file it has told.
+    /// How many of the file's failed write-backs it has reported.
     pub(super) failures_told: AtomicU64,
 }
 
@@ -114,7 +114,7 @@ impl FaultMap {
         self.handle.world.lock().bring_in(&self.handle, range)
     }
 
-    /// Without effect once everything has ended: then there is no process that could write.
+    /// Has no effect after a crash, when there is no process that could write.
     pub(crate) fn write(&self, offset: usize, bytes: &[u8]) {
         self.handle.world.lock().write_mapped(&self.handle, offset as u64, bytes);
     }

@@ -176,7 +176,7 @@ fn mapped_in(fs: &FaultFs, name: &str) -> (PathBuf, Arc<dyn File>, WriteMap) {
 }
 
 fn write(map: &WriteMap, offset: usize, bytes: &[u8]) {
-    // SAFETY: nobody else has the file.
+    // SAFETY: the file is not shared.
     assert!(unsafe { map.write(offset, bytes) });
 }
 
@@ -232,7 +232,7 @@ fn reserved_space_reads_as_before_and_never_runs_out() {
     assert!(file.allocate(0, 5_120).unwrap());
     let before = [vec![3; 1_000], vec![0; 9_240]].concat();
     assert_eq!(fs.read(&path, 20_000).unwrap(), before);
-    // 4,096 of the bytes were new. Of the next reservation what fits stays.
+    // 4,096 of the bytes were new. The part of the next reservation that fits stays.
     assert_eq!(file.allocate(5_120, 5_120).unwrap_err().kind(), io::ErrorKind::StorageFull);
     let (_, other) = file_in(&fs, "b");
     assert_eq!(other.write_at(b"x", 0).unwrap_err().kind(), io::ErrorKind::StorageFull);

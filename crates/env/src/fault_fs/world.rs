@@ -28,7 +28,7 @@ pub(super) struct World {
     unsynced: Vec<Change>,
     locks: HashSet<PathBuf>,
     epoch: u64,
-    /// The call that ended everything.
+    /// The call at which the crash happened.
     pub(super) last_call: Option<(Operation, PathBuf)>,
     pub(super) faults: Vec<Fault>,
     pub(super) calls: u64,
@@ -55,11 +55,11 @@ struct Change {
     steps: Vec<(PathBuf, Option<Entry>)>,
 }
 
-/// How a call that may happen goes.
+/// The outcome of a call that is allowed to proceed.
 struct Call {
     /// It transfers less than asked, or is not supported.
     short: bool,
-    /// The power goes off in it: it happens, though nobody hears of it and what is not synced may be lost.
+    /// The power fails during it: it takes effect, but returns an error, and unsynced data may be lost.
     is_last: bool,
 }
 
@@ -81,9 +81,9 @@ struct Inode {
     dirty: BTreeSet<usize>,
     /// Sectors that have their space on disk.
     allocated: BTreeSet<usize>,
-    /// Those of which a power cut takes it.
+    /// Sectors whose allocation a power cut undoes.
     allocated_since_sync: BTreeSet<usize>,
-    /// How many write-backs failed. Each handle tells of it once.
+    /// How many write-backs failed. Each handle reports a failure once.
     failed_write_backs: u64,
     modified_ms: i64,
 }
@@ -128,7 +128,7 @@ impl Default for World {
     }
 }
 
-/// `Vec::resize` goes byte by byte where nothing is optimised.
+/// `Vec::resize` goes byte by byte in unoptimised builds.
 fn set_len(content: &mut Vec<u8>, len: usize) {
     content.truncate(len);
     content.extend_from_slice(&vec![0; len - content.len()]);
@@ -139,7 +139,7 @@ fn parent(path: &Path) -> PathBuf {
 }
 
 impl World {
-    /// Lets planned failures happen; a changing call is counted.
+    /// Applies injected faults, and counts a mutating call.
     fn enter(&mut self, operation: Operation, path: &Path, changes: bool) -> io::Result<Call> {
         if self.last_call.is_some() {
             return Err(power_is_off());
@@ -157,7 +157,7 @@ impl World {
         Ok(Call { short, is_last: false })
     }
 
-    /// Whether a planned failure makes the call short; any other one is the error.
+    /// Whether an injected fault makes the call short; any other fault is returned as the error.
     fn meet_fault(&mut self, operation: Operation, path: &Path) -> io::Result<bool> {
         let text = path.to_string_lossy();
         for fault in &mut self.faults {
@@ -514,7 +514,7 @@ impl World {
         self.write_everything(handle, call)?.done(())
     }
 
-    /// What is written to the disk may be lost there, if the call fails, and each handle is told of that once.
+    /// If the call fails, the data being written may be lost, and each handle reports that once.
     fn write_everything(&mut self, handle: &Handle, call: io::Result<Call>) -> io::Result<Call> {
         let fails = call.is_err() && self.last_call.is_none();
         let inode = self.inode(handle)?;
@@ -613,7 +613,7 @@ impl Entry {
     }
 }
 
-/// Not the bytes: a test that fails shows the whole file system.
+/// Omits the contents, because a failing test prints the whole file system.
 impl fmt::Debug for Inode {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{} bytes, {} sectors dirty", self.live.len(), self.dirty.len())
@@ -631,8 +631,8 @@ impl Inode {
         }
     }
 
-    /// What is dirty could not be written, and is taken for written from now on: it can be read, but no sync writes it any more.
-    /// (Linux: `errseq_t`)
+    /// Marks the dirty data as clean after a failed write: it stays readable, but no sync writes it. (Linux:
+    /// `errseq_t`)
     fn fail_write_back(&mut self) {
         self.failed_write_backs += u64::from(!self.dirty.is_empty());
         self.dirty.clear();
@@ -645,7 +645,7 @@ impl Inode {
         }
     }
 
-    /// Takes their space from whole sectors; how many had any.
+    /// Deallocates whole sectors, and returns how many were allocated.
     fn free_space(&mut self, sectors: std::ops::Range<usize>) -> usize {
         let before = self.allocated.len();
         if !sectors.is_empty() {

@@ -12,11 +12,11 @@ const PAGE_BYTES: u64 = 4096;
 
 type Page = Box<[u8; PAGE_BYTES as usize]>;
 
-/// What was changed of a file.
+/// The changes to a file.
 #[derive(Debug)]
 pub(super) struct Changes {
     len: u64,
-    /// Bytes from here on are not those of the file below; they are zero where no page says otherwise.
+    /// Bytes from here on are not read from the underlying file; they are zero unless a page overrides them.
     cut: u64,
     pages: BTreeMap<u64, Page>,
 }
@@ -34,7 +34,7 @@ impl Changes {
         self.len
     }
 
-    /// Whether the file below has anything to say.
+    /// Whether any content comes from the underlying file.
     pub(super) fn is_from_below(&self) -> bool {
         self.cut > 0
     }
@@ -57,7 +57,7 @@ pub(super) struct OverlayFile {
 }
 
 impl OverlayFile {
-    /// Reads what the file below has before the cut; zeros behind it.
+    /// Reads the underlying file up to the truncation point, and zeros after it.
     fn read_below(&self, changes: &Changes, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         let from_below =
             usize::try_from(changes.cut.saturating_sub(offset)).map_or(buffer.len(), |n| n.min(buffer.len()));
@@ -129,13 +129,13 @@ impl File for OverlayFile {
         Ok(())
     }
 
-    /// Nothing of this file comes to a disk.
+    /// This file is never written to disk.
     fn write_again(&self, _: u64, _: u64) -> io::Result<()> {
         Ok(())
     }
 
-    /// The file below, as long as nothing was written to this one. Bytes that were zeroed since show as they are below, which
-    /// is right for a log: nobody reads behind its end.
+    /// Maps the underlying file, as long as nothing was written to this one. Bytes that were zeroed since show their
+    /// old contents, which is fine for a log: it is never read past its end.
     fn map(&self) -> io::Result<Option<Map>> {
         match &self.below {
             Some(below) if self.changes.lock().pages.is_empty() => below.map(),
