@@ -1,4 +1,4 @@
-//! Conditions of what was parsed, and what is refused of it: operations that can never be evaluated
+//! Builds conditions from parsed terms, and rejects operations that can never be evaluated
 //! (`ComparisonExpression.java`, `ConstantExpression.java`, `SelectorParser#asBooleanExpression`).
 
 use std::fmt::Arguments;
@@ -8,7 +8,8 @@ use crate::number::{floating, integer};
 use crate::refusal::ParseError;
 use crate::value::{EvaluationError, Value};
 
-/// Java refuses an operation as soon as it has read it, so the first refusal counts. It is kept here while the parser goes on.
+/// Java rejects an operation as soon as it has read it, so the first error wins. It is kept here while parsing
+/// continues.
 #[derive(Default)]
 pub(crate) struct Checks {
     pub(crate) refused: Option<ParseError>,
@@ -22,7 +23,7 @@ impl Checks {
         self.refused.get_or_insert_with(|| ParseError::new(format_args!("{exception}: {message}")));
     }
 
-    /// A term where a condition must be.
+    /// Converts a term where a condition is required.
     pub(crate) fn condition(&mut self, term: Term) -> Condition {
         match term {
             Term::Condition(condition) => return *condition,
@@ -147,7 +148,7 @@ impl Checks {
         Term::Constant(value.map(|value| i32::try_from(value).map_or(Value::Long(value), Value::Int)))
     }
 
-    /// Java's check lets no zero pass.
+    /// Java's check rejects zero.
     pub(crate) fn floating(&mut self, text: &str) -> Term {
         let value = floating(text).unwrap_or_default();
         if value > f64::MAX {

@@ -1,4 +1,4 @@
-//! Parsed expressions and what they say of a message. A result of `None` is SQL's unknown, Java's `null`.
+//! Parsed expressions and their evaluation against a message. A result of `None` is SQL's unknown, Java's `null`.
 
 use std::cmp::Ordering;
 
@@ -44,7 +44,7 @@ pub(crate) enum Joint {
     Or,
 }
 
-/// An order that two values may have.
+/// An ordering relation between two values.
 pub(crate) struct Relation {
     pub(crate) symbol: &'static str,
     accepts: fn(Ordering) -> bool,
@@ -57,7 +57,7 @@ impl Relation {
     pub(crate) const LESS_OR_EQUAL: &'static Self = &Self { symbol: "<=", accepts: Ordering::is_le };
 }
 
-/// Where a text is looked for.
+/// Where a substring must occur.
 #[derive(Clone, Copy)]
 pub(crate) enum Place {
     Anywhere,
@@ -69,7 +69,7 @@ pub(crate) enum Place {
 pub(crate) struct Choices(pub(crate) Vec<Box<str>>);
 
 impl Choices {
-    /// From so many on `UnaryExpression#createInExpression` makes a set of them.
+    /// From this many on, `UnaryExpression#createInExpression` uses a set.
     const MANY: usize = 5;
 
     pub(crate) fn new(mut texts: Vec<Box<str>>) -> Self {
@@ -125,7 +125,7 @@ impl Condition {
                 relation.holds(left.evaluate(property)?, || right.evaluate(property))?
             }
             Self::Bounded(term, joint, bounds) => {
-                // Once for both: terms in terms would take twice the time for each level.
+                // Evaluated once for both bounds, or nested terms would double the time at each level.
                 let value = term.evaluate(property)?;
                 joint.join(bounds.iter().map(|(relation, bound)| relation.holds(value, || bound.evaluate(property))))?
             }
@@ -142,7 +142,7 @@ impl Condition {
 }
 
 impl Joint {
-    /// `AND` and `OR` of three values, which look no further than they must (`LogicExpression.java`).
+    /// Three-valued `AND` and `OR`, with short-circuiting (`LogicExpression.java`).
     fn join<'a>(self, mut outcomes: impl Iterator<Item = Outcome<'a, bool>>) -> Outcome<'a, bool> {
         let decisive = self == Self::Or;
         let mut all = Some(!decisive);

@@ -1,11 +1,11 @@
 //! Expressions that pick messages by their properties: parse and evaluate. No I/O.
 //!
-//! The language is the part of SQL92 that `MessageSelector.bySql` of Apache RocketMQ takes (`rocketmq-filter` 5.5.0): names of
-//! properties, texts, numbers, `TRUE`, `FALSE`; `=`, `<>`, `>`, `>=`, `<`, `<=`, `BETWEEN`, `IN`, `IS NULL`, `CONTAINS`,
-//! `STARTSWITH`, `ENDSWITH`; `NOT`, `AND`, `OR`. What is accepted, what it means and how a refusal reads is as there.
+//! The language is the part of SQL92 that `MessageSelector.bySql` of Apache RocketMQ accepts (`rocketmq-filter` 5.5.0):
+//! names of properties, strings, numbers, `TRUE`, `FALSE`; `=`, `<>`, `>`, `>=`, `<`, `<=`, `BETWEEN`, `IN`, `IS NULL`,
+//! `CONTAINS`, `STARTSWITH`, `ENDSWITH`; `NOT`, `AND`, `OR`. Syntax, semantics and error messages match Apache's.
 //!
-//! Texts come from strangers: nesting is bounded, refusals have a greatest length, no input panics, and the time an evaluation
-//! takes grows with the length of the expression, no faster.
+//! Input is untrusted: nesting and error message length are bounded, no input panics, and evaluation time is linear in
+//! the length of the expression.
 #![forbid(unsafe_code)]
 
 mod checks;
@@ -40,7 +40,7 @@ pub use value::EvaluationError;
 /// ```
 pub struct Expression(Condition);
 
-/// Without its parts, of which there may be many.
+/// Omits the parts, of which there may be many.
 impl fmt::Debug for Expression {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("Expression").finish_non_exhaustive()
@@ -48,27 +48,28 @@ impl fmt::Debug for Expression {
 }
 
 impl Expression {
-    /// Parses an expression (`SelectorParser#parse`). As there, what follows a complete expression is not looked at.
+    /// Parses an expression (`SelectorParser#parse`). As in Java, text after a complete expression is ignored.
     ///
     /// # Errors
     ///
-    /// What is no expression, what can never be compared (`a > 'x'`, `a = NULL`, `a BETWEEN 9 AND 1`), and what is nested
-    /// too deeply.
+    /// Syntax errors, comparisons that can never be evaluated (`a > 'x'`, `a = NULL`, `a BETWEEN 9 AND 1`), and nesting
+    /// that is too deep.
     pub fn parse(text: &str) -> Result<Self, ParseError> {
         parser::parse(text).map(Self)
     }
 
-    /// Whether the broker delivers a message (`ExpressionMessageFilter#isMatchedByCommitLog`): it does when the expression is
-    /// true, not when it is false, unknown or fails. `property` has the value of a property of the message.
+    /// Whether the broker delivers a message (`ExpressionMessageFilter#isMatchedByCommitLog`): it does when the
+    /// expression is true, not when it is false, unknown or fails. `property` returns the value of a property of the
+    /// message.
     pub fn matches<'a>(&'a self, property: impl Fn(&str) -> Option<&'a str>) -> bool {
         self.evaluate(property) == Ok(Some(true))
     }
 
-    /// What the expression says of a message; `None` is SQL's unknown, mostly for want of a property.
+    /// Evaluates the expression for a message; `None` is SQL's unknown, usually because a property is missing.
     ///
     /// # Errors
     ///
-    /// A value that cannot be compared as the expression asks: `a > 5` where `a` is no integer.
+    /// A value that cannot be compared as the expression requires: `a > 5` where `a` is not an integer.
     pub fn evaluate<'a>(
         &'a self,
         property: impl Fn(&str) -> Option<&'a str>,

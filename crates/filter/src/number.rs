@@ -1,6 +1,6 @@
-//! Numbers as Java reads them from texts.
+//! Parses numbers as Java does.
 
-/// The zero of each script whose digits `Character#digit` takes: nine more follow each.
+/// The zero of each script whose digits `Character#digit` accepts; the other nine digits follow it.
 const ZEROS: [char; 37] = [
     '0', '\u{660}', '\u{6F0}', '\u{7C0}', '\u{966}', '\u{9E6}', '\u{A66}', '\u{AE6}', '\u{B66}', '\u{BE6}', '\u{C66}',
     '\u{CE6}', '\u{D66}', '\u{DE6}', '\u{E50}', '\u{ED0}', '\u{F20}', '\u{1040}', '\u{1090}', '\u{17E0}', '\u{1810}',
@@ -19,7 +19,7 @@ fn latin_digit(character: char) -> char {
     value.and_then(|value| char::from_digit(value, 10)).unwrap_or(character)
 }
 
-/// `Double#valueOf`, of a text without the blanks that it cuts off.
+/// `Double#valueOf`, for text that is already trimmed.
 pub(crate) fn floating(text: &str) -> Option<f64> {
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     let number = unsigned.strip_suffix(['f', 'F', 'd', 'D']).unwrap_or(unsigned);
@@ -28,7 +28,7 @@ pub(crate) fn floating(text: &str) -> Option<f64> {
         "Infinity" => f64::INFINITY,
         _ => match number.strip_prefix("0x").or_else(|| number.strip_prefix("0X")) {
             Some(digits) => hexadecimal(digits)?,
-            // Rust reads other names of numbers, too.
+            // Rust's parser also accepts other spellings of special values.
             None if number.starts_with(|first: char| first == '.' || first.is_ascii_digit()) => number.parse().ok()?,
             None => return None,
         },

@@ -6,7 +6,7 @@ use crate::refusal::{ParseError, unexpected};
 use crate::token::{Kind, Token, Tokens};
 use crate::value::Value;
 
-/// How many terms may be in one another, which a thread's stack must bear. Java gets some 900 parentheses deep before its ends.
+/// Maximum nesting depth, which must fit in a thread's stack. Java's stack overflows at about 900 parentheses.
 const MAX_DEPTH: usize = 1000;
 
 const OPERAND: &[Kind] = &[
@@ -22,7 +22,7 @@ const OPERAND: &[Kind] = &[
     Kind::Null,
     Kind::Name,
 ];
-/// What may follow an operand: what binds tightest comes first.
+/// Operators that may follow an operand, highest precedence first.
 const OPERATORS: [&[Kind]; 4] = [COMPARISON, &[Kind::Equal, Kind::NotEqual, Kind::Is], &[Kind::And], &[Kind::Or]];
 const COMPARISON: &[Kind] = &[
     Kind::Greater,
@@ -36,10 +36,10 @@ const COMPARISON: &[Kind] = &[
     Kind::Between,
     Kind::In,
 ];
-/// What may follow `NOT` behind an operand.
+/// What may follow `NOT` after an operand.
 const NEGATED: &[Kind] = &[Kind::Contains, Kind::StartsWith, Kind::EndsWith, Kind::Between, Kind::In];
 
-/// Why the parser cannot go on.
+/// Why the parser cannot continue.
 enum Stop {
     Unexpected(ParseError),
     Other(ParseError),
@@ -50,7 +50,7 @@ type Parsed<T> = Result<T, Stop>;
 struct Parser<'t> {
     text: &'t str,
     tokens: Tokens<'t>,
-    /// The next token, if it has been looked at.
+    /// The next token, if it has been peeked.
     next: Option<Token<'t>>,
     /// What the next token could have been.
     expected: Vec<&'static [Kind]>,
@@ -78,8 +78,8 @@ pub(crate) fn parse(text: &str) -> Result<Condition, ParseError> {
 }
 
 impl<'t> Parser<'t> {
-    /// An operand with what follows it, as long as that is among the first so many [`OPERATORS`]. To the right of an operator are
-    /// those that bind tighter.
+    /// Parses an operand and the following operators of the first `levels` entries of [`OPERATORS`]. An operator's
+    /// right side takes those that bind tighter.
     fn term(&mut self, levels: usize) -> Parsed<Term> {
         self.deeper()?;
         let mut left = self.operand()?;
@@ -103,7 +103,7 @@ impl<'t> Parser<'t> {
                 Ok(self.checks.joined(left, Joint::And, right))
             }
             _ => {
-                // Each is a level around the one before, however many follow one another.
+                // Each operator in a chain nests the previous result one level deeper.
                 if matches!(left, Term::Condition(_)) {
                     self.deeper()?;
                 }
@@ -193,7 +193,7 @@ impl<'t> Parser<'t> {
         })
     }
 
-    /// Java reads the operand of a `+` twice, first for its syntax alone: what is wrong there is wrong with the `+`.
+    /// Java reads the operand of a `+` twice, first for its syntax alone: an error there is reported at the `+`.
     fn positive(&mut self, plus: Token<'t>) -> Parsed<Term> {
         let refused = self.checks.refused.take();
         self.signed = true;
@@ -240,7 +240,7 @@ impl<'t> Parser<'t> {
         Ok(token)
     }
 
-    /// Not before it is needed: nobody minds what follows a complete expression.
+    /// Tokenizes lazily, because text after a complete expression is ignored.
     fn peek(&mut self) -> Parsed<Token<'t>> {
         let token = self.next.map_or_else(|| self.tokens.next().map_err(Stop::Other), Ok)?;
         self.next = Some(token);
@@ -252,7 +252,7 @@ impl<'t> Parser<'t> {
     }
 }
 
-/// Two quotes in a text in quotes stand for one.
+/// Two quotes inside a string literal stand for one.
 fn unquoted(token: Token<'_>) -> Box<str> {
     let inner = token.text.strip_prefix('\'').and_then(|text| text.strip_suffix('\'')).unwrap_or_default();
     inner.replace("''", "'").into()

@@ -1,18 +1,18 @@
-//! What is said of an expression that is refused: the text that Apache's broker answers with.
+//! Error messages for invalid expressions, matching those of Apache's broker.
 
 use std::fmt::{self, Write};
 
 use crate::token::{IMAGES, Kind, Token};
 
-/// An expression that is refused.
+/// An invalid expression.
 ///
-/// It reads as the remark of Apache's broker: clients and `mqadmin` show that.
+/// Displays as the remark of Apache's broker, which clients and `mqadmin` show.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct ParseError(String);
 
 impl ParseError {
-    /// Parts of the expression are in it, which may be large.
+    /// Messages quote parts of the expression, which may be large.
     const MAX_BYTES: usize = 4096;
 
     pub(crate) fn new(message: fmt::Arguments<'_>) -> Self {
@@ -35,7 +35,7 @@ impl Write for Bounded {
     }
 }
 
-/// A token where another one must be (`ParseException.java`).
+/// An unexpected token (`ParseException.java`).
 pub(crate) fn unexpected(text: &str, found: Token<'_>, expected: &[&[Kind]]) -> ParseError {
     let image = found.kind.image();
     let found_text = match found.kind {
@@ -56,7 +56,7 @@ pub(crate) fn unexpected(text: &str, found: Token<'_>, expected: &[&[Kind]]) -> 
     ))
 }
 
-/// No token begins at `start`: what was read from there on goes on with the character at `bad`, or ends too early
+/// No token begins at `start`: the input has an invalid character at `bad`, or ends too early
 /// (`SelectorParserTokenManager#getNextToken`, `TokenMgrError#LexicalError`).
 pub(crate) fn unreadable(text: &str, start: usize, bad: usize) -> ParseError {
     let (before, rest) = text.split_at(bad);
@@ -94,7 +94,7 @@ fn place(text: &str, start: usize) -> (usize, usize) {
     (line, column)
 }
 
-/// `ParseException#add_escapes`, of no more than fits into a refusal.
+/// `ParseException#add_escapes`, truncated to fit an error message.
 fn escaped(units: impl IntoIterator<Item = u16>) -> String {
     let mut text = String::new();
     for unit in units.into_iter().take(ParseError::MAX_BYTES) {

@@ -1,4 +1,4 @@
-//! Parts of expressions as refusals show them: as Java's `toString`.
+//! Formats parts of expressions for error messages, as Java's `toString` does.
 
 use std::fmt::{Display, Formatter, Result};
 

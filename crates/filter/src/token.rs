@@ -1,8 +1,8 @@
-//! Text to tokens, as the token manager that JavaCC made of `SelectorParser.jj` takes them: the longest that fits.
+//! The tokenizer. Like the token manager that JavaCC generates from `SelectorParser.jj`, it takes the longest match.
 
 use crate::refusal::{ParseError, unreadable};
 
-/// Kinds of tokens, in the order in which refusals list them.
+/// Kinds of tokens, in the order in which error messages list them.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     End,
@@ -35,7 +35,7 @@ pub(crate) enum Kind {
     Plus,
 }
 
-/// What refusals call them (`SelectorParserConstants#TOKEN_IMAGE`).
+/// Their names in error messages (`SelectorParserConstants#TOKEN_IMAGE`).
 pub(crate) const IMAGES: [(Kind, &str); 28] = [
     (Kind::End, "<EOF>"),
     (Kind::Not, "\"NOT\""),
@@ -82,11 +82,11 @@ pub(crate) struct Token<'t> {
     pub(crate) text: &'t str,
 }
 
-/// The tokens of a text, each found when it is asked for: what is behind a complete expression may be anything.
+/// A lazy token stream: the text after a complete expression may be anything.
 pub(crate) struct Tokens<'t> {
     text: &'t str,
     rest: &'t str,
-    /// Where the last line that has an end ends: a line comment needs one.
+    /// The position of the last line break; a line comment needs one.
     last_line_end: usize,
 }
 
@@ -145,7 +145,7 @@ impl<'t> Tokens<'t> {
     }
 }
 
-/// The length of a text in quotes, in which two quotes stand for one.
+/// The length of a string literal, in which two quotes stand for one.
 fn quoted_length(rest: &str) -> Option<usize> {
     let (mut longest, mut length) = (None, 1);
     while let Some(quote) = rest.get(length..).and_then(|rest| rest.find('\'')) {
@@ -154,7 +154,7 @@ fn quoted_length(rest: &str) -> Option<usize> {
         if !rest.get(length..).is_some_and(|rest| rest.starts_with('\'')) {
             break;
         }
-        // If no quote ends what follows, this one did.
+        // If no later quote closes the literal, this one did.
         length += 1;
     }
     longest

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use crate::number::{floating, integer};
 
-/// What a part of an expression can be: a property is always a text, the other kinds are written in the expression.
+/// The value of a subexpression. A property is always a string; the other kinds come from the expression.
 #[derive(Clone, Copy)]
 pub(crate) enum Value<T> {
     Boolean(bool),
@@ -18,7 +18,7 @@ pub(crate) enum Value<T> {
 /// Two values that cannot be compared. Apache's broker logs it and does not deliver the message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum EvaluationError<'a> {
-    /// A text is no number of the kind that it is compared with: an integer of 32 or of 64 bits, or any number.
+    /// A string is not a number of the kind that it is compared with: an integer of 32 or of 64 bits, or any number.
     #[error("{0:?} is no number of the kind that it is compared with")]
     NotANumber(&'a str),
     /// A condition or `TRUE` or `FALSE` is compared with a text, which Java can do the other way round only.
@@ -39,7 +39,7 @@ impl Value<Box<str>> {
 }
 
 impl<'a> Value<&'a str> {
-    /// The order of two values. Texts have that of Java's strings here; [`Self::ordered`] takes them for numbers.
+    /// The order of two values. Strings compare as in Java; [`Self::ordered`] parses them as numbers instead.
     pub(crate) fn compared(self, other: Self) -> Result<Ordering, EvaluationError<'a>> {
         Ok(match (self, other) {
             (Self::Text(left), Self::Text(right)) if left == right => Ordering::Equal,
@@ -78,9 +78,9 @@ impl<'a> Value<&'a str> {
         }
     }
 
-    /// A text as a number of the kind of this one.
+    /// Parses a string as a number of this value's kind.
     fn read(self, text: &'a str) -> Result<Self, EvaluationError<'a>> {
-        // Java's Double.valueOf cuts blanks off, the others do not.
+        // Java's Double.valueOf trims whitespace; the others do not.
         let text = if matches!(self, Self::Double(_)) { text.trim_matches(|character| character <= ' ') } else { text };
         let number = match self {
             Self::Int(_) => integer(text).and_then(|value| value.try_into().ok()).map(Self::Int),
