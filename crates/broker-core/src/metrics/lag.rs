@@ -59,11 +59,11 @@ pub(super) fn write_lags(core: &Core, page: &mut Page) {
         .collect();
     let gauges: [Gauge; 6] = [
         ("rocketmq_consumer_expired_messages", "Unconsumed messages that retention has deleted", |lag| lag.expired),
-        ("rocketmq_consumer_lag_messages", "Messages that are not consumed", |lag| lag.lag),
-        ("rocketmq_consumer_lag_latency_milliseconds", "Time since the oldest of them was stored", |lag| lag.lag_ms),
-        ("rocketmq_consumer_inflight_messages", "Messages that consumers have", |lag| lag.inflight),
-        ("rocketmq_consumer_ready_messages", "Messages that wait for consumers", |lag| lag.ready),
-        ("rocketmq_consumer_queueing_latency_milliseconds", "Time since the oldest of them was stored", |lag| {
+        ("rocketmq_consumer_lag_messages", "Unconsumed messages", |lag| lag.lag),
+        ("rocketmq_consumer_lag_latency_milliseconds", "Age of the oldest unconsumed message", |lag| lag.lag_ms),
+        ("rocketmq_consumer_inflight_messages", "Messages pulled but not yet consumed", |lag| lag.inflight),
+        ("rocketmq_consumer_ready_messages", "Messages not yet pulled", |lag| lag.ready),
+        ("rocketmq_consumer_queueing_latency_milliseconds", "Age of the oldest message not yet pulled", |lag| {
             lag.queueing_ms
         }),
     ];

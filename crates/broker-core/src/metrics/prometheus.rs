@@ -45,7 +45,7 @@ pub fn metrics_page(core: &Core) -> String {
         ("node_id", &config.broker_name),
         ("otel_scope_name", "broker-meter"),
     ]);
-    let mut waiting = page.metric("rocketmq_processor_watermark", Kind::Gauge, "Requests that wait to be served");
+    let mut waiting = page.metric("rocketmq_processor_watermark", Kind::Gauge, "Queued requests");
     PROCESSORS.iter().for_each(|processor| waiting.add(&[("processor", processor)], 0));
     page.gauge("rocketmq_broker_permission", "Broker permission", config.broker_permission);
     let topics = core.meta.topics.all();
@@ -104,8 +104,8 @@ fn write_transactions(core: &Core, page: &mut Page, topics: &[std::sync::Arc<Top
         metric.add(&[("topic", &topic)], count as f64);
     }
     let ends: [Total; 2] = [
-        ("rocketmq_commit_messages_total", "Transactions that were committed", |stats| stats.commits.total()),
-        ("rocketmq_rollback_messages_total", "Transactions that were rolled back", |stats| stats.rollbacks.total()),
+        ("rocketmq_commit_messages_total", "Committed transactions", |stats| stats.commits.total()),
+        ("rocketmq_rollback_messages_total", "Rolled back transactions", |stats| stats.rollbacks.total()),
     ];
     for (name, help, total) in ends {
         let mut metric = page.metric(name, Kind::Counter, help);
@@ -124,13 +124,13 @@ fn write_storage(core: &Core, page: &mut Page) {
     // Omitted if it cannot be measured.
     if let Ok(disk) = store.disk_usage() {
         let used = disk.total_bytes.saturating_sub(disk.free_bytes);
-        gauge("rocketmq_storage_size_bytes", "Used bytes of the disk with the store", used as i64);
+        gauge("rocketmq_storage_size_bytes", "Used bytes on the store's disk", used as i64);
     }
     let to_flush = store.max_physical_offset() - store.flushed_physical_offset();
-    gauge("rocketmq_storage_flush_behind_bytes", "Bytes that are not on disk yet", to_flush);
+    gauge("rocketmq_storage_flush_behind_bytes", "Commit log bytes not yet flushed", to_flush);
     gauge(
         "rocketmq_storage_dispatch_behind_bytes",
-        "Bytes that are not in the queues yet",
+        "Commit log bytes not yet dispatched",
         store.dispatch_behind_bytes(),
     );
     if let Ok(Some(earliest_ms)) = store.earliest_store_time() {
@@ -138,7 +138,7 @@ fn write_storage(core: &Core, page: &mut Page) {
         gauge("rocketmq_storage_message_reserve_time_milliseconds", "Age of the oldest message", age_ms);
     }
     let (flushes, took) = store.flush_times();
-    let help = "Time that flushes of the commit log took";
+    let help = "Commit log flush latency";
     let mut metric = page.metric("rocketmq_storage_flush_latency_milliseconds", Kind::Summary, help);
     metric.add_summary(&PLACE, flushes, took.as_secs_f64() * 1_000.0);
 }
@@ -161,22 +161,22 @@ fn write_timers(core: &Core, page: &mut Page) {
     let unread_since = if next < end { core.store.store_timestamp_at(names::TIMER_TOPIC, 0, next) } else { Ok(None) };
     let unread_ms = unread_since.ok().flatten().map_or(0, |stored_ms| now_ms - stored_ms);
     let mut gauge = |name, help, value: f64| page.metric(name, Kind::Gauge, help).add(&PLACE, value);
-    gauge("rocketmq_timer_enqueue_lag", "Timer messages that are not in the wheel yet", (end - next).max(0) as f64);
-    gauge("rocketmq_timer_enqueue_latency_milliseconds", "Time since the oldest of them was stored", unread_ms as f64);
-    gauge("rocketmq_timer_dequeue_lag", "Timer messages that are overdue", overdue as f64);
-    gauge("rocketmq_timer_dequeue_latency_milliseconds", "How late timer messages are delivered", behind_ms as f64);
-    let mut metric = page.metric("rocketmq_timing_messages", Kind::Gauge, "Timer messages that wait");
+    gauge("rocketmq_timer_enqueue_lag", "Timer messages not yet in the wheel", (end - next).max(0) as f64);
+    gauge("rocketmq_timer_enqueue_latency_milliseconds", "Age of the oldest timer not yet enqueued", unread_ms as f64);
+    gauge("rocketmq_timer_dequeue_lag", "Overdue timer messages", overdue as f64);
+    gauge("rocketmq_timer_dequeue_latency_milliseconds", "Delivery lag of timer messages", behind_ms as f64);
+    let mut metric = page.metric("rocketmq_timing_messages", Kind::Gauge, "Pending timer messages");
     for (topic, count) in counts {
         metric.add(&[PLACE[0], PLACE[1], ("topic", &topic)], count.count.max(0) as f64);
     }
-    let help = "Timer messages that wait, by the seconds until they are due at most";
+    let help = "Pending timer messages, by upper bound of the remaining delay in seconds";
     let mut metric = page.metric("rocketmq_timer_message_snapshot", Kind::Gauge, help);
     for (bound, count) in TIMER_BOUNDS.iter().zip(waits_by_bound) {
         metric.add(&[PLACE[0], PLACE[1], ("timer_bound_s", &bound.to_string())], count as f64);
     }
     let totals = [
-        ("rocketmq_timer_enqueue_total", "Timer messages that came", 0),
-        ("rocketmq_timer_dequeue_total", "Timer messages that went", 1),
+        ("rocketmq_timer_enqueue_total", "Timer messages enqueued", 0),
+        ("rocketmq_timer_dequeue_total", "Timer messages dequeued", 1),
     ];
     for (name, help, which) in totals {
         let mut metric = page.metric(name, Kind::Counter, help);
@@ -187,7 +187,7 @@ fn write_timers(core: &Core, page: &mut Page) {
 }
 
 fn write_health(page: &mut Page, health: &Health) {
-    let help = "Acknowledged messages that waited for a delay, timer, retry or transaction and will not be delivered";
+    let help = "Acknowledged messages dropped while waiting for a delay, timer, retry or transaction";
     let mut metric = page.metric("rocketmq_dropped_messages_total", Kind::Counter, help);
     for (topic, count) in health.dropped().counts {
         metric.add(&[("topic", &topic)], count as f64);
@@ -211,8 +211,8 @@ fn write_messages(page: &mut Page, topics: &[std::sync::Arc<Topic>]) {
         ]
     };
     for (name, help, total) in [
-        ("rocketmq_messages_in_total", "Messages that came", (|stats| stats.puts.total()) as fn(&TopicStats) -> u64),
-        ("rocketmq_throughput_in_total", "Bytes of the messages that came", |stats| stats.puts.bytes()),
+        ("rocketmq_messages_in_total", "Messages received", (|stats| stats.puts.total()) as fn(&TopicStats) -> u64),
+        ("rocketmq_throughput_in_total", "Message bytes received", |stats| stats.puts.bytes()),
     ] {
         let mut metric = page.metric(name, Kind::Counter, help);
         for (topic, stats) in &come {
@@ -220,7 +220,7 @@ fn write_messages(page: &mut Page, topics: &[std::sync::Arc<Topic>]) {
             metric.add(&labels.each_ref().map(|(name, value)| (*name, value.as_str())), total(stats) as f64);
         }
     }
-    let mut metric = page.metric("rocketmq_message_size", Kind::Histogram, "Sizes of the messages that came, in bytes");
+    let mut metric = page.metric("rocketmq_message_size", Kind::Histogram, "Size of received messages in bytes");
     for (topic, stats) in &come {
         let labels = labels(topic, stats);
         let labels = labels.each_ref().map(|(name, value)| (*name, value.as_str()));
@@ -234,14 +234,14 @@ fn write_messages(page: &mut Page, topics: &[std::sync::Arc<Topic>]) {
     for (name, help, total) in [
         (
             "rocketmq_messages_out_total",
-            "Messages that consumers got",
+            "Messages delivered to consumers",
             (|group| group.gets.total()) as fn(&crate::stats::topic::GroupStats) -> u64,
         ),
-        ("rocketmq_throughput_out_total", "Bytes of the messages that consumers got", |group| group.gets.bytes()),
-        ("rocketmq_send_to_dlq_messages_total", "Messages that became dead letters", |group| {
+        ("rocketmq_throughput_out_total", "Message bytes delivered to consumers", |group| group.gets.bytes()),
+        ("rocketmq_send_to_dlq_messages_total", "Messages sent to the dead letter queue", |group| {
             group.dead_letters.total()
         }),
-        ("rocketmq_pop_revive_retry_messages_total", "Popped messages whose invisible time passed", |group| {
+        ("rocketmq_pop_revive_retry_messages_total", "Popped messages whose invisible time expired", |group| {
             group.revivals.load(std::sync::atomic::Ordering::Relaxed)
         }),
     ] {

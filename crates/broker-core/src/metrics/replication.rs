@@ -16,13 +16,13 @@ fn gauges(core: &Core) -> [(&'static str, &'static str, &'static str, i64); 5] {
     };
     [
         ("brokerId", "rocketmq_broker_id", "0 for the master, -1 without a role", meta.broker_id().unwrap_or(-1)),
-        ("masterEpoch", "rocketmq_master_epoch", "Rises with each election", meta.topics.epoch().into()),
+        ("masterEpoch", "rocketmq_master_epoch", "Increases with each election", meta.topics.epoch().into()),
         ("inSyncReplicas", "rocketmq_in_sync_replicas", "The master and its connected in-sync slaves", in_sync),
-        ("replicationLagBytes", "rocketmq_replication_lag_bytes", "What this slave, or the slowest one, lacks", lag),
+        ("replicationLagBytes", "rocketmq_replication_lag_bytes", "Lag of this slave, or of the slowest one", lag),
         (
             "confirmOffset",
             "rocketmq_confirm_offset",
-            "Up to where consumers see the log",
+            "Commit log offset up to which consumers can read",
             writer.replicas.confirm_offset(),
         ),
     ]

@@ -136,13 +136,13 @@ impl Measures {
             }
             labels
         });
-        let about = ("rocketmq_topic_create_execution_time_milliseconds", "Time that it took to make topics");
+        let about = ("rocketmq_topic_create_execution_time_milliseconds", "Topic creation latency");
         self.topic_creations.write(page, about, |(succeeded, is_system)| {
             vec![("invocation_status", status(*succeeded).into()), ("is_system", flag(*is_system).into())]
         });
-        let about = ("rocketmq_consumer_group_create_execution_time_milliseconds", "Time that it took to make groups");
+        let about = ("rocketmq_consumer_group_create_execution_time_milliseconds", "Consumer group creation latency");
         self.group_creations.write(page, about, |succeeded| vec![("invocation_status", status(*succeeded).into())]);
-        let about = ("rocketmq_delay_message_latency_seconds", "Time that timer messages are to wait");
+        let about = ("rocketmq_delay_message_latency_seconds", "Requested delay of timer messages");
         self.delays.write(page, about, |topic| {
             let place = PLACE.map(|(name, value)| (name, value.into()));
             place.into_iter().chain([("topic", topic.into())]).collect()
