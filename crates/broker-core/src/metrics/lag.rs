@@ -36,7 +36,7 @@ impl Lag {
     }
 }
 
-/// Name of a metric, what it is, and its value.
+/// Name of a metric, its help text, and its value.
 type Gauge = (&'static str, &'static str, fn(&Lag) -> i64);
 
 /// How many messages a group has popped from a queue and not acknowledged. They lie before its offset, unlike those of a pull or of an
@@ -54,16 +54,16 @@ pub(super) fn write_lags(core: &Core, page: &mut Page) {
         .into_iter()
         // Broadcasting members keep their offsets to themselves, so their lag is unknown here.
         .filter(|(group, _)| !core.clients.consumers.is_broadcasting(group))
-        // What cannot be read now is left out.
+        // Unreadable entries are omitted.
         .filter_map(|(group, topic)| lag(core, group, topic))
         .collect();
     let gauges: [Gauge; 6] = [
         ("rocketmq_consumer_expired_messages", "Unconsumed messages that retention has deleted", |lag| lag.expired),
-        ("rocketmq_consumer_lag_messages", "Messages that are not consumed", |lag| lag.lag),
-        ("rocketmq_consumer_lag_latency_milliseconds", "Time since the oldest of them was stored", |lag| lag.lag_ms),
-        ("rocketmq_consumer_inflight_messages", "Messages that consumers have", |lag| lag.inflight),
-        ("rocketmq_consumer_ready_messages", "Messages that wait for consumers", |lag| lag.ready),
-        ("rocketmq_consumer_queueing_latency_milliseconds", "Time since the oldest of them was stored", |lag| {
+        ("rocketmq_consumer_lag_messages", "Unconsumed messages", |lag| lag.lag),
+        ("rocketmq_consumer_lag_latency_milliseconds", "Age of the oldest unconsumed message", |lag| lag.lag_ms),
+        ("rocketmq_consumer_inflight_messages", "Messages pulled but not yet consumed", |lag| lag.inflight),
+        ("rocketmq_consumer_ready_messages", "Messages not yet pulled", |lag| lag.ready),
+        ("rocketmq_consumer_queueing_latency_milliseconds", "Age of the oldest message not yet pulled", |lag| {
             lag.queueing_ms
         }),
     ];

@@ -1,6 +1,6 @@
-//! What Prometheus reads, by the names and labels of Apache's metrics, so that dashboards made for those show this broker
-//! (`broker/metrics/BrokerMetricsManager.java`, `store/metrics/DefaultStoreMetricsManager.java`). One goes on where Apache's stop: the lag
-//! of groups that are not connected.
+//! Prometheus metrics with Apache's names and labels, so that existing dashboards work
+//! (`broker/metrics/BrokerMetricsManager.java`, `store/metrics/DefaultStoreMetricsManager.java`). Unlike Apache's, they
+//! include the lag of disconnected groups.
 
 use rocketmq_codec::language_code;
 
@@ -13,7 +13,8 @@ use crate::stats::health::Health;
 use crate::stats::page::{Kind, PLACE, Page, flag};
 use crate::stats::topic::{SIZE_BOUNDS, TopicStats};
 
-/// Apache's broker tells how many requests wait for each of these. Here none waits: the event loops serve what they read.
+/// Apache's broker reports a request queue length for each of these. Here it is always 0: event loops serve requests
+/// directly.
 const PROCESSORS: [&str; 12] = [
     "send",
     "async_put",
@@ -29,10 +30,10 @@ const PROCESSORS: [&str; 12] = [
     "reply",
 ];
 
-/// Classes of how long timer messages still wait, in seconds (`TimerMetrics#timerDist`).
+/// Buckets for the remaining delay of timer messages, in seconds (`TimerMetrics#timerDist`).
 const TIMER_BOUNDS: [i64; 8] = [5, 60, 300, 900, 3_600, 14_400, 28_800, 86_400];
 
-/// Name of a metric, what it is, and its value for a topic.
+/// Name of a metric, its help text, and its value for a topic.
 type Total = (&'static str, &'static str, fn(&TopicStats) -> u64);
 
 /// All metrics as they are now.
@@ -44,7 +45,7 @@ pub fn metrics_page(core: &Core) -> String {
         ("node_id", &config.broker_name),
         ("otel_scope_name", "broker-meter"),
     ]);
-    let mut waiting = page.metric("rocketmq_processor_watermark", Kind::Gauge, "Requests that wait to be served");
+    let mut waiting = page.metric("rocketmq_processor_watermark", Kind::Gauge, "Queued requests");
     PROCESSORS.iter().for_each(|processor| waiting.add(&[("processor", processor)], 0));
     page.gauge("rocketmq_broker_permission", "Broker permission", config.broker_permission);
     let topics = core.meta.topics.all();
@@ -103,8 +104,8 @@ fn write_transactions(core: &Core, page: &mut Page, topics: &[std::sync::Arc<Top
         metric.add(&[("topic", &topic)], count as f64);
     }
     let ends: [Total; 2] = [
-        ("rocketmq_commit_messages_total", "Transactions that were committed", |stats| stats.commits.total()),
-        ("rocketmq_rollback_messages_total", "Transactions that were rolled back", |stats| stats.rollbacks.total()),
+        ("rocketmq_commit_messages_total", "Committed transactions", |stats| stats.commits.total()),
+        ("rocketmq_rollback_messages_total", "Rolled back transactions", |stats| stats.rollbacks.total()),
     ];
     for (name, help, total) in ends {
         let mut metric = page.metric(name, Kind::Counter, help);
@@ -120,16 +121,16 @@ fn write_transactions(core: &Core, page: &mut Page, topics: &[std::sync::Arc<Top
 fn write_storage(core: &Core, page: &mut Page) {
     let store = &core.store;
     let mut gauge = |name, help, value: i64| page.metric(name, Kind::Gauge, help).add(&PLACE, value as f64);
-    // What cannot be measured is left out.
+    // Omitted if it cannot be measured.
     if let Ok(disk) = store.disk_usage() {
         let used = disk.total_bytes.saturating_sub(disk.free_bytes);
-        gauge("rocketmq_storage_size_bytes", "Used bytes of the disk with the store", used as i64);
+        gauge("rocketmq_storage_size_bytes", "Used bytes on the store's disk", used as i64);
     }
     let to_flush = store.max_physical_offset() - store.flushed_physical_offset();
-    gauge("rocketmq_storage_flush_behind_bytes", "Bytes that are not on disk yet", to_flush);
+    gauge("rocketmq_storage_flush_behind_bytes", "Commit log bytes not yet flushed", to_flush);
     gauge(
         "rocketmq_storage_dispatch_behind_bytes",
-        "Bytes that are not in the queues yet",
+        "Commit log bytes not yet dispatched",
         store.dispatch_behind_bytes(),
     );
     if let Ok(Some(earliest_ms)) = store.earliest_store_time() {
@@ -137,7 +138,7 @@ fn write_storage(core: &Core, page: &mut Page) {
         gauge("rocketmq_storage_message_reserve_time_milliseconds", "Age of the oldest message", age_ms);
     }
     let (flushes, took) = store.flush_times();
-    let help = "Time that flushes of the commit log took";
+    let help = "Commit log flush latency";
     let mut metric = page.metric("rocketmq_storage_flush_latency_milliseconds", Kind::Summary, help);
     metric.add_summary(&PLACE, flushes, took.as_secs_f64() * 1_000.0);
 }
@@ -160,22 +161,22 @@ fn write_timers(core: &Core, page: &mut Page) {
     let unread_since = if next < end { core.store.store_timestamp_at(names::TIMER_TOPIC, 0, next) } else { Ok(None) };
     let unread_ms = unread_since.ok().flatten().map_or(0, |stored_ms| now_ms - stored_ms);
     let mut gauge = |name, help, value: f64| page.metric(name, Kind::Gauge, help).add(&PLACE, value);
-    gauge("rocketmq_timer_enqueue_lag", "Timer messages that are not in the wheel yet", (end - next).max(0) as f64);
-    gauge("rocketmq_timer_enqueue_latency_milliseconds", "Time since the oldest of them was stored", unread_ms as f64);
-    gauge("rocketmq_timer_dequeue_lag", "Timer messages that are overdue", overdue as f64);
-    gauge("rocketmq_timer_dequeue_latency_milliseconds", "How late timer messages are delivered", behind_ms as f64);
-    let mut metric = page.metric("rocketmq_timing_messages", Kind::Gauge, "Timer messages that wait");
+    gauge("rocketmq_timer_enqueue_lag", "Timer messages not yet in the wheel", (end - next).max(0) as f64);
+    gauge("rocketmq_timer_enqueue_latency_milliseconds", "Age of the oldest timer not yet enqueued", unread_ms as f64);
+    gauge("rocketmq_timer_dequeue_lag", "Overdue timer messages", overdue as f64);
+    gauge("rocketmq_timer_dequeue_latency_milliseconds", "Delivery lag of timer messages", behind_ms as f64);
+    let mut metric = page.metric("rocketmq_timing_messages", Kind::Gauge, "Pending timer messages");
     for (topic, count) in counts {
         metric.add(&[PLACE[0], PLACE[1], ("topic", &topic)], count.count.max(0) as f64);
     }
-    let help = "Timer messages that wait, by the seconds until they are due at most";
+    let help = "Pending timer messages, by upper bound of the remaining delay in seconds";
     let mut metric = page.metric("rocketmq_timer_message_snapshot", Kind::Gauge, help);
     for (bound, count) in TIMER_BOUNDS.iter().zip(waits_by_bound) {
         metric.add(&[PLACE[0], PLACE[1], ("timer_bound_s", &bound.to_string())], count as f64);
     }
     let totals = [
-        ("rocketmq_timer_enqueue_total", "Timer messages that came", 0),
-        ("rocketmq_timer_dequeue_total", "Timer messages that went", 1),
+        ("rocketmq_timer_enqueue_total", "Timer messages enqueued", 0),
+        ("rocketmq_timer_dequeue_total", "Timer messages dequeued", 1),
     ];
     for (name, help, which) in totals {
         let mut metric = page.metric(name, Kind::Counter, help);
@@ -186,7 +187,7 @@ fn write_timers(core: &Core, page: &mut Page) {
 }
 
 fn write_health(page: &mut Page, health: &Health) {
-    let help = "Acknowledged messages that waited for a delay, timer, retry or transaction and will not be delivered";
+    let help = "Acknowledged messages dropped while waiting for a delay, timer, retry or transaction";
     let mut metric = page.metric("rocketmq_dropped_messages_total", Kind::Counter, help);
     for (topic, count) in health.dropped().counts {
         metric.add(&[("topic", &topic)], count as f64);
@@ -210,8 +211,8 @@ fn write_messages(page: &mut Page, topics: &[std::sync::Arc<Topic>]) {
         ]
     };
     for (name, help, total) in [
-        ("rocketmq_messages_in_total", "Messages that came", (|stats| stats.puts.total()) as fn(&TopicStats) -> u64),
-        ("rocketmq_throughput_in_total", "Bytes of the messages that came", |stats| stats.puts.bytes()),
+        ("rocketmq_messages_in_total", "Messages received", (|stats| stats.puts.total()) as fn(&TopicStats) -> u64),
+        ("rocketmq_throughput_in_total", "Message bytes received", |stats| stats.puts.bytes()),
     ] {
         let mut metric = page.metric(name, Kind::Counter, help);
         for (topic, stats) in &come {
@@ -219,7 +220,7 @@ fn write_messages(page: &mut Page, topics: &[std::sync::Arc<Topic>]) {
             metric.add(&labels.each_ref().map(|(name, value)| (*name, value.as_str())), total(stats) as f64);
         }
     }
-    let mut metric = page.metric("rocketmq_message_size", Kind::Histogram, "Sizes of the messages that came, in bytes");
+    let mut metric = page.metric("rocketmq_message_size", Kind::Histogram, "Size of received messages in bytes");
     for (topic, stats) in &come {
         let labels = labels(topic, stats);
         let labels = labels.each_ref().map(|(name, value)| (*name, value.as_str()));
@@ -233,14 +234,14 @@ fn write_messages(page: &mut Page, topics: &[std::sync::Arc<Topic>]) {
     for (name, help, total) in [
         (
             "rocketmq_messages_out_total",
-            "Messages that consumers got",
+            "Messages delivered to consumers",
             (|group| group.gets.total()) as fn(&crate::stats::topic::GroupStats) -> u64,
         ),
-        ("rocketmq_throughput_out_total", "Bytes of the messages that consumers got", |group| group.gets.bytes()),
-        ("rocketmq_send_to_dlq_messages_total", "Messages that became dead letters", |group| {
+        ("rocketmq_throughput_out_total", "Message bytes delivered to consumers", |group| group.gets.bytes()),
+        ("rocketmq_send_to_dlq_messages_total", "Messages sent to the dead letter queue", |group| {
             group.dead_letters.total()
         }),
-        ("rocketmq_pop_revive_retry_messages_total", "Popped messages whose invisible time passed", |group| {
+        ("rocketmq_pop_revive_retry_messages_total", "Popped messages whose invisible time expired", |group| {
             group.revivals.load(std::sync::atomic::Ordering::Relaxed)
         }),
     ] {
@@ -267,7 +268,7 @@ fn message_type(topic: &Topic) -> &str {
     }
 }
 
-/// What Apache calls a version of the protocol, from `V4_0_0` on; two numbers belong to each release (`MQVersion.java`).
+/// Apache's name for a protocol version, from `V4_0_0` on; two numbers belong to each release (`MQVersion.java`).
 fn version_name(version: i32) -> String {
     const V4_0_0: i32 = 213;
     let since = version - V4_0_0;
