@@ -15,7 +15,7 @@ use rocketmq_codec::header::{
 use rocketmq_codec::message::body_crc;
 use rocketmq_codec::{EncodeHeader, json, request_code, response_code};
 use rocketmq_env::{Clock, sleep};
-use rocketmq_remoting::{Client, OwnedCommand};
+use rocketmq_remoting::{Client, FailureKind, OwnedCommand};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -282,7 +282,14 @@ impl Registrar {
         body: &[u8],
     ) -> Result<OwnedCommand, String> {
         let timeout = Duration::from_millis(self.meta.config().register_broker_timeout_mills);
-        self.client.invoke(address, code, header, body, timeout).await.map_err(|failure| failure.to_string())
+        let invoke = || self.client.invoke(address, code, header, body, timeout);
+        match invoke().await {
+            // A name server closes the connection of a broker that it has expired. Without a retry, the routes would be missing until the
+            // next period.
+            Err(failure) if failure.kind == FailureKind::ConnectionLost => invoke().await,
+            outcome => outcome,
+        }
+        .map_err(|failure| failure.to_string())
     }
 
     /// Unregisters from every name server. Returns how many responded.

@@ -197,6 +197,26 @@ fn a_name_server_that_cannot_be_reached_is_reported_once_and_does_not_stop_the_b
     assert_eq!(namesrv_addr, "127.0.0.1:1");
 }
 
+#[test]
+fn a_registration_whose_connection_closes_is_repeated_at_once() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut events = Arc::default();
+    let broker = TestBroker::start_with(Arc::new(VirtualClock::new(1_700_000_000_000)), |config| {
+        config.namesrv_addrs = vec![listener.local_addr().unwrap().to_string()];
+        events = listen(config);
+    });
+    let name_server = std::thread::spawn(move || {
+        Peer::over(listener.accept().unwrap().0).receive();
+        let mut second = Peer::over(listener.accept().unwrap().0);
+        let request = second.receive();
+        second.answer(&request, response_code::SUCCESS, &[], &[]);
+        (request.code, second)
+    });
+    block_on(broker.broker.registered());
+    assert!(matches!(events.lock().as_slice(), [BrokerEvent::Registered { .. }]));
+    assert_eq!(name_server.join().unwrap().0, request_code::REGISTER_BROKER);
+}
+
 /// The ids of the queues that the broker gives a client; `None`: the client is to keep those it has.
 fn assignment(peer: &mut Peer, client_id: &str, topic: &str, message_model: MessageModel) -> Option<Vec<i32>> {
     let asked = QueryAssignmentRequestBody {
