@@ -165,6 +165,19 @@ impl ConsumerOffsetManager {
         (!was_announced || offset != pull_offset).then_some(offset)
     }
 
+    /// Repeats a pop that the table did not have before a crash: it took the messages from `start` up to `next`.
+    pub(crate) fn replay_pop(&self, group: &str, topic: &str, queue_id: i32, start: i64, next: i64) {
+        let reset = self.table.lock().resets.get(group).and_then(|topics| topics.get(topic)?.get(&queue_id).copied());
+        // A pop from anywhere else may have begun before the reset, which is then still due.
+        let took_reset = reset == Some(start);
+        if took_reset {
+            self.take_reset(group, topic, queue_id, -1);
+        }
+        if took_reset || self.query(group, topic, queue_id) < Some(next) {
+            self.commit(group, topic, queue_id, next);
+        }
+    }
+
     /// The committed offset. A negative one means none (`#queryOffset`).
     pub fn query(&self, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
         let table = self.table.lock();
@@ -236,14 +249,16 @@ impl ConsumerOffsetManager {
     /// Everything, keyed `topic@group`, with its version.
     pub fn snapshot(&self) -> (BTreeMap<String, Offsets>, DataVersion) {
         let table = self.table.lock();
-        let mut offset_table = BTreeMap::new();
-        for (group, topics) in &table.groups {
-            for (topic, offsets) in topics {
-                offset_table.insert(format!("{topic}@{group}"), offsets.clone());
-            }
-        }
-        (offset_table, table.data_version.clone())
+        (by_key(&table.groups), table.data_version.clone())
     }
+}
+
+fn by_key(groups: &HashMap<String, HashMap<String, Offsets>>) -> BTreeMap<String, Offsets> {
+    let mut offset_table = BTreeMap::new();
+    for (group, topics) in groups {
+        offset_table.extend(topics.iter().map(|(topic, offsets)| (format!("{topic}@{group}"), offsets.clone())));
+    }
+    offset_table
 }
 
 fn by_group(offset_table: BTreeMap<String, Offsets>) -> HashMap<String, HashMap<String, Offsets>> {
@@ -263,13 +278,12 @@ impl Table for ConsumerOffsetManager {
         if !self.dirty.swap(false, Ordering::AcqRel) {
             return true;
         }
-        let mut pending_resets = BTreeMap::new();
-        for (group, topics) in self.table.lock().resets.clone() {
-            pending_resets.extend(
-                topics.into_iter().map(|(topic, offsets)| (format!("{topic}@{group}"), Vec::from_iter(offsets))),
-            );
-        }
-        let (offset_table, data_version) = self.snapshot();
+        // Under one lock, or the file could have both a reset and the offsets of the pulls that followed it.
+        let (offset_table, resets, data_version) = {
+            let table = self.table.lock();
+            (by_key(&table.groups), by_key(&table.resets), table.data_version.clone())
+        };
+        let pending_resets = resets.into_iter().map(|(key, offsets)| (key, Vec::from_iter(offsets))).collect();
         let mut group_topic_map: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for (topic, group) in offset_table.keys().filter_map(|key| key.split_once('@')) {
             group_topic_map.entry(group.to_owned()).or_default().insert(topic.to_owned());

@@ -84,9 +84,14 @@ fn apply(
             {
                 return Some(());
             }
-            let committed = || writer.meta.offsets.query(&source.group, &source.topic, source.queue_id);
-            if let Some(next_offset) = record.next_offset.filter(|next| moves_offset && committed() < Some(*next)) {
-                writer.meta.offsets.commit(&source.group, &source.topic, source.queue_id, next_offset);
+            if let Some(next) = record.next_offset.filter(|_| moves_offset) {
+                writer.meta.offsets.replay_pop(
+                    &source.group,
+                    &source.topic,
+                    source.queue_id,
+                    record.start_offset,
+                    next,
+                );
             }
             // The wall clock may have been set back since the pop.
             let elapsed_ms = writer.clock.now_ms().saturating_sub(record.pop_time).max(0);

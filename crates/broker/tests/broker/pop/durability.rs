@@ -112,6 +112,18 @@ fn a_crash_does_not_undo_a_reset() {
 }
 
 #[test]
+fn a_crash_does_not_repeat_a_reset_that_a_pop_has_followed() {
+    let mut scene = Scene::start("");
+    scene.send(&["a", "b", "c"]);
+    scene.peer.pop(&[]).iter().for_each(|job| scene.peer.ack(job));
+    scene.reset_to("1");
+    let popped = scene.peer.pop(&[("maxMsgNums", "1")]);
+    scene.peer.ack(&popped[0]);
+    let (fs, clock) = kill(scene);
+    assert_eq!(bodies(&Scene::open(fs, clock, "").peer.pop(&[])), ["c"]);
+}
+
+#[test]
 fn a_pop_whose_checkpoint_cannot_be_stored_takes_nothing() {
     let mut scene = Scene::start(SYNC);
     scene.send(&["a"]);
