@@ -25,6 +25,8 @@ export class PopWorker {
   /** How long each message must stay away. Only first deliveries count: a crash during a revival may duplicate it. */
   readonly #hidden = new Map<SentMessage, { since: Instant; ms: number }>()
   #consumer: SimpleConsumer | undefined
+  /** The responses to the requests of the current receive. */
+  #responses: Buffer[] = []
 
   constructor(private readonly world: World) {}
 
@@ -36,6 +38,7 @@ export class PopWorker {
     const { model, cluster, trace, wait } = this.world
     const consumer = (this.#consumer ??= await this.#start())
     const since = model.time.now
+    const responses: Buffer[] = (this.#responses = [])
     const batch = await wait.during(
       'a receive',
       consumer.receive({ maxMessages, invisibleTimeMs, waitMs: 0 }).catch((error: Error) => {
@@ -51,8 +54,10 @@ export class PopWorker {
     for (const { received, message } of jobs) {
       trace.count('popped', `${message.id} after ${received.reconsumeTimes} attempts`)
       await this.#checkNotHidden(message)
+      // The client keeps a surplus for a moment of real time, in which the server's clock may jump past its invisible time.
+      const isFresh = responses.some(body => body.includes(received.msgId))
       // On a failing disk the broker delivers although the checkpoint may be lost.
-      const isCertain = !received.properties.has('ORIGIN_GROUP') && cluster.diskFaults.length === 0
+      const isCertain = isFresh && !received.properties.has('ORIGIN_GROUP') && cluster.diskFaults.length === 0
       if (isCertain) this.#hidden.set(message, { since, ms: invisibleTimeMs })
     }
     this.jobs.push(...jobs)
@@ -106,12 +111,17 @@ export class PopWorker {
 
   #start(): Promise<SimpleConsumer> {
     const { cluster, trace } = this.world
+    const responsesOf = new WeakMap<object, Buffer[]>()
     return this.world.start(() => {
       const consumer = new SimpleConsumer({
         ...clientOptions(cluster, trace, 'worker'),
         consumerGroup: 'workers',
         consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
-        maxReconsumeTimes: 1000
+        maxReconsumeTimes: 1000,
+        rpcHook: {
+          doBeforeRequest: (_address, request) => void responsesOf.set(request, this.#responses),
+          doAfterResponse: (_address, request, { body }) => void responsesOf.get(request)?.push(body)
+        }
       })
       for (const topic of TOPICS) consumer.subscribe(topic)
       return consumer
