@@ -17,7 +17,7 @@ export interface Measured extends Offered {
   readonly serverUs: number
   /** The longest that an idle process waited for a timer meanwhile: a stall of this length is the machine's. */
   readonly machinePauseMs: number
-  /** Messages a second of the backlog that was read meanwhile. */
+  /** Messages a second of the cold backlog that was read meanwhile. */
   readonly backlogPerSecond?: number
   /** The share of the log that could not be evicted from the page cache before that. */
   readonly cachedShare?: number
@@ -97,16 +97,18 @@ export async function measureWorkload(
   options: WorkloadOptions
 ): Promise<Measured | undefined> {
   const { logDirectory } = system.server
-  if (workload.coldBacklog && logDirectory === undefined) return undefined
+  if (workload.backlog && logDirectory === undefined) return undefined
+  // The kernel may have evicted some of it since the last read.
+  if (workload.backlog === 'cached') await measureDrain(system, options)
   const topics = await prepare(system, workload, options.seconds / 2)
   try {
-    if (!workload.coldBacklog) return await offer(system, topics, workload, options.seconds)
-    const cachedShare = evict(logDirectory!)
+    if (!workload.backlog) return await offer(system, topics, workload, options.seconds)
+    const cachedShare = workload.backlog === 'cold' ? evict(logDirectory!) : undefined
     const [measured, backlogPerSecond] = await Promise.all([
       offer(system, topics, workload, options.seconds),
       measureDrain(system, options)
     ])
-    return { ...measured, backlogPerSecond, cachedShare }
+    return cachedShare === undefined ? measured : { ...measured, backlogPerSecond, cachedShare }
   } finally {
     await system.load.subscribe([], [])
   }

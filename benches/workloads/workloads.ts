@@ -12,8 +12,8 @@ export interface Workload {
   /** Consumer groups; each gets every message. */
   readonly groups: number
   readonly body: Buffer
-  /** Whether another process drains a backlog meanwhile that is not in the page cache. */
-  readonly coldBacklog?: true
+  /** Another process drains a backlog meanwhile. The cached one shows how much of the disturbance is not the disk's. */
+  readonly backlog?: 'cached' | 'cold'
 }
 
 /** 1 KiB that does not compress. */
@@ -41,7 +41,8 @@ export const WORKLOADS: readonly Workload[] = [
   { ...BASE, name: '16 KiB JSON, 1,000/s', body: jsonBody() },
   { ...BASE, name: '10 groups, 1,000/s', groups: 10 },
   { ...BASE, name: '1,000 topics, 5,000/s', rate: 5_000, topics: 1_000, queues: 1 },
-  { ...BASE, name: 'cold backlog, 1,000/s', coldBacklog: true }
+  { ...BASE, name: 'cached backlog, 1,000/s', backlog: 'cached' },
+  { ...BASE, name: 'cold backlog, 1,000/s', backlog: 'cold' }
 ]
 
 /** The rates of the sweep, in messages a second. */
