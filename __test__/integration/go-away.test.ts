@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, type Server, type Socket, createServer } from 'node:net'
 import { afterEach, beforeEach, describe, it } from 'node:test'
+import { pullOnce } from '../../ts/client/pull-once.js'
 import { Producer } from '../../ts/index.js'
 import { RemotingClient } from '../../ts/remoting/remoting-client.js'
 import { type NativeFrame, decodeFrame, encodeFrame } from '../../ts/native.js'
@@ -92,6 +93,17 @@ describe('a peer that goes away', () => {
     peer.respond = () => ({ code: GO_AWAY })
     await assert.rejects(client.invoke(peer.address, { code: 1 }, LONG), { code: 'RMQ_CONNECTION', message: /GO_AWAY/ })
     assert.deepEqual(peer.connectionsOf(1), [0, 1])
+    await client.close()
+  })
+
+  it('gets a pull once more, but not a third time', async () => {
+    const client = new RemotingClient()
+    const extFields = { nextBeginOffset: '7', minOffset: '0', maxOffset: '7', suggestWhichBrokerId: '0' }
+    peer.respond = (_request, connection) => (connection === 0 ? { code: GO_AWAY } : { extFields })
+    assert.equal((await pullOnce(client, peer.address, {}, LONG)).nextBeginOffset.toNumber(), 7)
+    peer.respond = () => ({ code: GO_AWAY })
+    await assert.rejects(pullOnce(client, peer.address, {}, LONG), { code: 'RMQ_CONNECTION', message: /GO_AWAY/ })
+    assert.deepEqual(peer.connectionsOf(RequestCode.PULL_MESSAGE), [0, 1, 1, 2])
     await client.close()
   })
 
