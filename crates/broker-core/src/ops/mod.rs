@@ -3,6 +3,7 @@
 
 pub mod access;
 mod background;
+mod backlog;
 pub mod delete;
 pub mod groups;
 pub mod heartbeat;
@@ -12,7 +13,6 @@ pub mod pop_ack;
 mod pop_check;
 pub mod pop_hold;
 pub mod pull;
-mod pull_backlog;
 mod pull_check;
 pub mod pull_hold;
 pub mod recall;

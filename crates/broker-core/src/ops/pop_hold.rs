@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use rocketmq_codec::{Refusal, response_code};
 
+use super::backlog::{is_group_behind, read_in_background};
 use super::pop::{PopRequest, Popped, blocked_for, peek, pop_once};
 use super::pop_check::check_pop;
 use crate::clients::channel::ClientChannel;
@@ -21,9 +22,32 @@ pub type OnPopped = Box<dyn FnOnce(Result<Popped, Refusal>, &[u8]) + Send>;
 /// Receives whether there are messages to pop.
 pub type OnNotified = Box<dyn FnOnce(Result<bool, Refusal>) + Send>;
 
-/// Pops into `records`. Returns `None` if the pop is held, or waits for its checkpoint to be durable; the callback that `later` creates
-/// gets the result then. A held pop whose channel closes is dropped.
+/// Pops into `records`. Returns `None` if the pop is held, runs on another thread, or waits for its checkpoint to be durable; the callback
+/// that `later` creates gets the result then. Such a pop is dropped if its channel closes first.
 pub fn pop_or_hold(
+    core: &Arc<Core>,
+    channel: &Arc<dyn ClientChannel>,
+    request: PopRequest,
+    records: &mut Vec<u8>,
+    later: impl FnOnce() -> OnPopped,
+) -> Result<Option<Popped>, Refusal> {
+    if !is_group_behind(core, &request.group, request.topic()) {
+        return pop_here(core, channel, request, records, later);
+    }
+    read_in_background(core, channel, || {
+        let (channel, mut respond) = (Arc::clone(channel), later());
+        move |core, records| {
+            let later = || std::mem::replace(&mut respond, Box::new(|_, _| {}));
+            if let Some(result) = pop_here(core, &channel, request, records, later).transpose() {
+                respond(result, records);
+            }
+        }
+    })?;
+    Ok(None)
+}
+
+/// As [`pop_or_hold`], with the read on this thread. It calls `later` only if it returns `None`.
+fn pop_here(
     core: &Arc<Core>,
     channel: &Arc<dyn ClientChannel>,
     request: PopRequest,

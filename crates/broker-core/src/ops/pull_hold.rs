@@ -7,8 +7,8 @@ use std::time::Duration;
 use rocketmq_codec::header::pull_sys_flag;
 use rocketmq_codec::{Refusal, response_code};
 
+use super::backlog::{is_old, overload, read_in_background};
 use super::pull::{OnPulled, PullRequest, Pulled, accept, read_again, read_queue};
-use super::pull_backlog::{is_backlog, read_backlog};
 use super::pull_check::Permitted;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
@@ -28,16 +28,20 @@ pub fn pull_or_hold(
     later: impl FnOnce() -> OnPulled,
 ) -> Result<Option<Pulled>, Refusal> {
     let accepted = accept(core, &request)?;
-    if accepted.reset.is_none() && is_backlog(core, &request) {
-        let is_queued = read_backlog(core, channel, request, later);
-        return if is_queued { Ok(None) } else { Err(overload("too many pulls wait for the disk")) };
+    let asked = &request.header;
+    if accepted.reset.is_none() && is_old(core, &asked.topic, asked.queue_id, asked.queue_offset) {
+        read_in_background(core, channel, || {
+            let (request, mut respond) = (request.into_owned(), later());
+            move |core, records| respond(read_again(core, &request, usize::MAX, records), records)
+        })?;
+        return Ok(None);
     }
     let pulled = read_queue(core, &request, &accepted, max_bytes, records)?;
     let Permitted { topic, subscription, .. } = accepted.permitted;
     if pulled.code != response_code::PULL_NOT_FOUND || !request.has_flag(pull_sys_flag::SUSPEND) {
         return Ok(Some(pulled));
     }
-    let (config, asked) = (core.meta.config(), &request.header);
+    let config = core.meta.config();
     let hold_ms =
         if config.long_polling_enable { asked.suspend_timeout_millis } else { config.short_polling_time_mills };
     let now = core.clock.uptime();
@@ -153,8 +157,4 @@ impl Waiter for HeldPull {
         }
         (self.respond)(result, &[]);
     }
-}
-
-fn overload(cause: &str) -> Refusal {
-    Refusal::new(response_code::SYSTEM_BUSY, format!("[OVERLOAD]system busy, {cause}"))
 }

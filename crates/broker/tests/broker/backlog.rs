@@ -1,5 +1,6 @@
-//! Pulls of consumers that are behind.
+//! Pulls and pops of consumers that are behind.
 
+use crate::pop::client::{jobs, pop_fields};
 use crate::support::{Peer, TestBroker, pull_fields, until};
 use rocketmq_codec::{request_code, response_code};
 
@@ -70,4 +71,22 @@ fn pulls_of_old_messages_wait_for_a_client_that_does_not_read_and_delay_no_other
     for _ in 0..200 {
         assert_eq!(slow.receive().records().len(), 1);
     }
+}
+
+#[test]
+fn a_pop_of_old_messages_takes_them_only_when_its_client_can_read_them() {
+    let (server, mut other) = with_backlog();
+    // Gives the group its offsets.
+    assert!(other.pop(&[("maxMsgNums", "0")]).is_empty());
+    let mut slow = server.connect();
+    let mut frames: Vec<u8> = (0..100).flat_map(|_| pull(&mut slow, "0", "4", &[])).collect();
+    frames.extend(slow.frame(request_code::POP_MESSAGE, &pop_fields(&[]), &[]));
+    slow.write(&frames);
+    slow.receive();
+    assert_eq!(other.pop(&[("maxMsgNums", "1")])[0].body.as_bytes()[0], 0);
+    let popped: Vec<_> = (0..100)
+        .map(|_| slow.receive())
+        .filter(|response| response.ext.iter().any(|(key, _)| key == "popTime"))
+        .collect();
+    assert_eq!(jobs(&popped[0]).iter().map(|job| job.body.as_bytes()[0]).collect::<Vec<_>>(), [1]);
 }
