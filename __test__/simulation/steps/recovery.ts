@@ -7,7 +7,7 @@ import type { World } from '../world.js'
 export async function stopBroker({ cluster, wait, trace }: World): Promise<void> {
   cluster.broker.refuse()
   const stopped = cluster.process.request({ command: 'stopBroker' }).catch((error: Error) => {
-    if (cluster.diskFaults.length === 0) throw error
+    if (!cluster.hadDiskFault) throw error
     trace.log(error.message)
   })
   await wait.during('the shutdown of the broker', stopped)

@@ -8,6 +8,8 @@ export class Cluster {
   readonly broker = new Link()
   readonly nameServers = [new Link(), new Link()] as const
   readonly diskFaults: DiskFault[] = []
+  /** Whether this run of the broker has met a failing disk, which its shutdown may report even after a repair. */
+  hadDiskFault = false
   readonly process: ServerProcess
 
   constructor(
@@ -33,6 +35,7 @@ export class Cluster {
   }
 
   async startBroker(): Promise<void> {
+    this.hadDiskFault = false
     const settings = brokerConf(this.settings, this.namesrvAddr)
     const { port } = await this.process.request({ command: 'startBroker', settings, advertisedPort: this.broker.port })
     this.broker.forwardTo(port)
@@ -50,6 +53,7 @@ export class Cluster {
 
   async failDisk(fault: DiskFault): Promise<void> {
     this.diskFaults.push(fault)
+    this.hadDiskFault = true
     await this.process.request({ command: 'failDisk', ...fault })
   }
 

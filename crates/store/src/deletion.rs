@@ -116,6 +116,11 @@ impl MessageStore {
         self.deleted_topics.covers(topic, physical_offset)
     }
 
+    /// Whether a topic of this name was deleted, even if it has been recreated.
+    pub fn was_ever_deleted(&self, topic: &str) -> bool {
+        self.is_deleted(topic, -1)
+    }
+
     /// Each deleted topic with the end of the commit log at its deletion.
     pub fn deletions(&self) -> BTreeMap<String, i64> {
         self.deleted_topics.all().topic_table

@@ -43,7 +43,7 @@ pub(super) fn starts_in_memory(core: &Core, topic: &str, queue_id: i32) -> Resul
     Ok(core.store.entries(topic, queue_id, 0, 1).map_err(store_error)?.iter().any(is_in_memory))
 }
 
-/// Stores an offset. Returns false, and stores nothing, while a reset of the queue is pending.
+/// Stores an offset. Returns false, and stores nothing, while a reset of the queue is pending, or if the offset is from a deleted topic.
 pub fn commit(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>) -> Result<bool, Refusal> {
     if core.meta.groups.get(&commit.consumer_group).is_none() {
         let remark = format!("Group {} not exist!", commit.consumer_group);
@@ -59,7 +59,16 @@ pub fn commit(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>) -> Re
     };
     let queue_id = commit.queue_id.ok_or_else(|| needed("QueueId"))?;
     let offset = commit.commit_offset.ok_or_else(|| needed("Offset"))?;
-    Ok(core.meta.offsets.commit(&commit.consumer_group, &commit.topic, queue_id, offset))
+    Ok(commit_unless_stale(core, &commit.consumer_group, &commit.topic, queue_id, offset))
+}
+
+/// A member that was disconnected while its topic was recreated still commits its old offset. If it then leaves, the group would skip the
+/// first messages of the new topic. Other offsets beyond the end of a queue are stored, as on Apache's broker.
+pub(super) fn commit_unless_stale(core: &Core, group: &str, topic: &str, queue_id: i32, offset: i64) -> bool {
+    let is_stale = core.store.max_offset(topic, queue_id).is_ok_and(|max| offset > max)
+        && core.meta.is_master()
+        && core.store.was_ever_deleted(topic);
+    !is_stale && core.meta.offsets.commit(group, topic, queue_id, offset)
 }
 
 /// Copies one group's offsets to another, for one topic or for all. (`#cloneGroupOffset`)

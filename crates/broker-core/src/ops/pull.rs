@@ -8,6 +8,7 @@ use rocketmq_codec::header::{PullMessageRequestHeader, PullMessageResponseHeader
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::{GetResult, GetStatus};
 
+use super::offsets::commit_unless_stale;
 use super::pull_check::{Permitted, check_pull};
 use crate::context::Core;
 use crate::event::BrokerEvent;
@@ -95,7 +96,7 @@ pub(super) fn accept(core: &Core, pull: &PullRequest<'_>) -> Result<Accepted, Re
         && pull.has_flag(pull_sys_flag::COMMIT_OFFSET)
         && let Some(commit) = asked.commit_offset
     {
-        offsets.commit(&asked.consumer_group, &asked.topic, asked.queue_id, commit);
+        commit_unless_stale(core, &asked.consumer_group, &asked.topic, asked.queue_id, commit);
     }
     Ok(Accepted { permitted, reset })
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::support::{Peer, TestBroker, until};
+use crate::support::{Peer, TestBroker, pull_fields, until};
 use rocketmq_codec::{request_code, response_code};
 use rocketmq_env::{Clock, DiskSpace, FaultFs, OsFs, SystemClock, VirtualClock};
 use rocketmq_namesrv::{NameServer, NameServerConfig};
@@ -77,6 +77,26 @@ fn a_deleted_topic_is_gone_with_its_queues_offsets_and_pop_retry_topics_also_aft
     assert_eq!((committed(&mut peer, "T"), committed(&mut peer, "Kept")), (response_code::QUERY_NOT_FOUND, 0));
     assert_eq!(peer.send("T", 0, b"anew", "").number("queueOffset"), 0);
     assert_eq!(peer.send("Kept", 0, b"on", "").number("queueOffset"), 3);
+}
+
+#[test]
+fn an_offset_from_before_a_deletion_is_not_stored_in_the_recreated_topic() {
+    let server = TestBroker::start();
+    let mut peer = server.connect();
+    make_topic(&mut peer, "T");
+    peer.send("T", 0, b"old", "");
+    peer.pull("T", 0, 0, "*");
+    assert_eq!(delete(&mut peer, "T"), response_code::SUCCESS);
+    make_topic(&mut peer, "T");
+    commit(&mut peer, "T", "1");
+    let mut pull = pull_fields("T", "0", "1", "*", "5", "0");
+    pull.retain(|(key, _)| *key != "commitOffset");
+    pull.push(("commitOffset", "1"));
+    peer.call(request_code::PULL_MESSAGE, &pull, &[]);
+    assert_eq!(committed(&mut peer, "T"), response_code::QUERY_NOT_FOUND);
+    peer.send("T", 0, b"new", "");
+    commit(&mut peer, "T", "1");
+    assert_eq!(committed(&mut peer, "T"), response_code::SUCCESS);
 }
 
 #[test]
