@@ -165,15 +165,9 @@ impl ConsumerOffsetManager {
         (!was_announced || offset != pull_offset).then_some(offset)
     }
 
-    /// Repeats a pop that the table did not have before a crash: it took the messages from `start` up to `next`.
-    pub(crate) fn replay_pop(&self, group: &str, topic: &str, queue_id: i32, start: i64, next: i64) {
-        let reset = self.table.lock().resets.get(group).and_then(|topics| topics.get(topic)?.get(&queue_id).copied());
-        // A pop from anywhere else may have begun before the reset, which is then still due.
-        let took_reset = reset == Some(start);
-        if took_reset {
-            self.take_reset(group, topic, queue_id, -1);
-        }
-        if took_reset || self.query(group, topic, queue_id) < Some(next) {
+    /// Repeats a pop that the table did not have before a crash. A reset excludes pops, so this one has followed any that is pending.
+    pub(crate) fn replay_pop(&self, group: &str, topic: &str, queue_id: i32, next: i64) {
+        if self.take_reset(group, topic, queue_id, -1).is_some() || self.query(group, topic, queue_id) < Some(next) {
             self.commit(group, topic, queue_id, next);
         }
     }

@@ -67,6 +67,7 @@ pub fn commit(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>) -> Re
 pub(super) fn commit_unless_stale(core: &Core, group: &str, topic: &str, queue_id: i32, offset: i64) -> bool {
     let is_stale = core.store.max_offset(topic, queue_id).is_ok_and(|max| offset > max)
         && core.meta.is_master()
+        && core.meta.static_topics.mapping(topic).is_none()
         && core.store.was_ever_deleted(topic);
     !is_stale && core.meta.offsets.commit(group, topic, queue_id, offset)
 }

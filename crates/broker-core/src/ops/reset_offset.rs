@@ -37,10 +37,12 @@ pub fn reset(
     };
     let by_queue = offsets.iter().map(|(queue_id, offset)| (core.meta.queue_key(topic, *queue_id), *offset)).collect();
     if is_server_side && !is_broadcasting {
+        let no_pops = core.pop_locks.lock(group, topic);
         for (queue_id, offset) in offsets {
             core.meta.offsets.reset(group, topic, queue_id, offset);
             core.meta.order_infos.lock().remove(group, topic, queue_id);
         }
+        drop(no_pops);
         core.waiters.wake_if(|interest| interest.group == group && interest.subscription.data.topic == topic);
         return Ok(by_queue);
     }

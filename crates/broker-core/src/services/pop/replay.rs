@@ -85,13 +85,7 @@ fn apply(
                 return Some(());
             }
             if let Some(next) = record.next_offset.filter(|_| moves_offset) {
-                writer.meta.offsets.replay_pop(
-                    &source.group,
-                    &source.topic,
-                    source.queue_id,
-                    record.start_offset,
-                    next,
-                );
+                writer.meta.offsets.replay_pop(&source.group, &source.topic, source.queue_id, next);
             }
             // The wall clock may have been set back since the pop.
             let elapsed_ms = writer.clock.now_ms().saturating_sub(record.pop_time).max(0);
