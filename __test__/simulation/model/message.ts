@@ -38,6 +38,9 @@ export class SentMessage {
   /** The broker took it between these two. */
   readonly sentAt: Instant
   acknowledgedAt: Instant
+  /** How far its store timestamp may be ahead, because the clock had been set back. */
+  readonly #stampAheadMs: number
+  #lateMs = 0
 
   /** @param id from the model's sequence, so it also says what happened before the send */
   constructor(
@@ -46,6 +49,12 @@ export class SentMessage {
     private readonly time: Timeline
   ) {
     this.acknowledgedAt = this.sentAt = time.now
+    this.#stampAheadMs = time.setBack
+  }
+
+  /** After a restart only its store timestamp tells when a delay level began. */
+  brokerRestarted(): void {
+    if (this.delay?.level !== undefined) this.#lateMs = this.#stampAheadMs
   }
 
   get body(): string {
@@ -65,7 +74,9 @@ export class SentMessage {
 
   /** Milliseconds until its delay is over by every clock. */
   get overdueIn(): number {
-    return this.delay ? this.delay.maxMs + DELIVERY_SLACK_MS - this.time.leastSince(this.acknowledgedAt) : 0
+    return this.delay
+      ? this.delay.maxMs + this.#lateMs + DELIVERY_SLACK_MS - this.time.leastSince(this.acknowledgedAt)
+      : 0
   }
 
   toString(): string {

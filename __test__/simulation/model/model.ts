@@ -45,6 +45,7 @@ export class Model {
 
   brokerStarted(): void {
     this.brokerStart = { at: this.next(), time: this.time.now }
+    for (const message of this.messages.values()) message.brokerRestarted()
     const own = this.subscribers.flatMap(({ retries, deadLetters }) => [retries, deadLetters])
     for (const topic of [...this.topics.values(), ...own]) topic.markStale()
     // The latest offsets may not have reached the disk.
