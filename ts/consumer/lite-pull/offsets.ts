@@ -94,7 +94,7 @@ export async function commit(
   const ignored = (await offsets.commit(keys)).filter(({ key }) => wanted?.get(key) !== undefined)
   if (ignored.length > 0) {
     throw new ClientStateError(
-      `the offset of ${firstOf(ignored)} was not committed: an administrator has reset it, and the consumer continues from there`
+      `the offset of ${firstOf(ignored)} was not committed: an administrator has reset it or recreated the topic, and the consumer continues from there`
     )
   }
 }

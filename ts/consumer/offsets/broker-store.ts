@@ -65,6 +65,11 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
     return `storing the offset of ${firstOf(failed.map(({ mq }) => mq)) || `group ${this.#group}`}`
   }
 
+  #unwritten({ key }: MessageQueue): OffsetEntry | undefined {
+    const entry = this.table.get(key)
+    return entry !== undefined && this.#needsWrite(entry) ? entry : undefined
+  }
+
   #needsWrite({ mq, offset, stored }: OffsetEntry): boolean {
     return offset !== stored || this.#unconfirmed.has(mq.key)
   }
@@ -85,18 +90,20 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
     }
   }
 
-  /** @returns false if the broker ignored the offset because a reset is pending */
+  /** @returns false if the offset was not stored; see {@link commit} */
   async #writeAfter(previous: Promise<unknown> | undefined, mq: MessageQueue): Promise<boolean> {
     await previous?.catch((error: unknown) => {
       // Its own caller gets the error. Timeouts are shared, or they would add up while a broker hangs.
       if (error instanceof TimeoutError) throw error
     })
-    const entry = this.table.get(mq.key)
-    if (entry === undefined || !this.#needsWrite(entry)) return true
-    const { offset } = entry
+    if (this.#unwritten(mq) === undefined) return true
     const { routes, brokerApi } = this.#instance
     const broker = routes.findBroker(routes.brokerNameOf(mq), MASTER_ID)
     if (broker === undefined) throw this.#instance.brokerNotExist(mq.brokerName)
+    if (!broker.slave && (await this.verify(mq, broker.address)) === false) return false
+    const entry = this.#unwritten(mq)
+    if (entry === undefined) return true
+    const { offset } = entry
     this.#unconfirmed.add(mq.key)
     if (!(await brokerApi.updateConsumerOffset(broker.address, this.#group, mq, offset, REQUEST))) return false
     // A slave's copy serves the next owner during the outage, but the master overwrites it when it returns.

@@ -20,6 +20,8 @@ export interface OffsetEntry {
  * that changed are written, so an idle member does not overwrite another writer's offset.
  */
 export abstract class OffsetStore {
+  /** Runs before an offset is sent to a master; see `QueueReader.verify`. */
+  verify: (mq: MessageQueue, address: string) => Promise<boolean> | undefined = () => undefined
   protected readonly table = new Map<string, OffsetEntry>()
   protected readonly report: ErrorReporter
 
@@ -33,7 +35,7 @@ export abstract class OffsetStore {
   /**
    * Stores the offsets of these queues, and rejects if that fails.
    *
-   * @returns the queues whose offset the broker ignored because a reset is pending
+   * @returns the queues whose offset was not stored, because a reset is pending or the queue was replaced
    */
   abstract commit(queueKeys: ReadonlySet<string>): Promise<MessageQueue[]>
 

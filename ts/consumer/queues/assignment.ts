@@ -93,6 +93,11 @@ export class Assignment {
     return new Set(this.committable.map(({ messageQueue }) => messageQueue.key))
   }
 
+  /** The reader of a queue, also while it drains. */
+  readerOf({ key }: MessageQueue): QueueReader | undefined {
+    return this.#readers.get(key) ?? this.#leaving.get(key)?.reader
+  }
+
   /** Whether this member's share of a topic has been computed. */
   knowsShareOf(topic: string): boolean {
     return this.#shares.has(topic)
@@ -260,12 +265,7 @@ export class Assignment {
   }
 
   /** Discards what was fetched and reads from `offset`. Unlike Java, it does not wait for the next rebalance. */
-  #restart(
-    mq: MessageQueue,
-    offset: number,
-    store: boolean,
-    previous = this.#readers.get(mq.key) ?? this.#leaving.get(mq.key)?.reader
-  ): void {
+  #restart(mq: MessageQueue, offset: number, store: boolean, previous = this.readerOf(mq)): void {
     if (store) {
       const { offsets } = this.#context
       offsets.remove(mq)

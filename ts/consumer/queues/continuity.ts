@@ -20,6 +20,8 @@ const PAST_THE_END = new Set<string | undefined>([
 export class Continuity {
   /** Whether the master has denied that the topic exists since the last check. */
   topicWasMissing = false
+  /** Whether a connection was lost since the last check. The broker tells only connected members of a deletion. */
+  wasDisconnected = false
   #last: { readonly offset: number; readonly storeTimestamp: number; readonly msgId: string } | undefined
 
   /** Remembers the newest message that was read. */

@@ -2,6 +2,7 @@ import type Long from 'long'
 import type { ClientInstance } from '../../client/client-instance.js'
 import type { SubscriptionData } from '../../client/heartbeat.js'
 import { queueWithoutNamespace, withoutNamespace } from '../../client/namespace.js'
+import { pullOnce } from '../../client/pull-once.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { BrokerError, ProtocolError, StoreError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
@@ -155,6 +156,25 @@ export class PullTask implements QueueReader {
     else this.#request(broker, subscription, wantsProbe && !broker.slave)
   }
 
+  async verify(address: string): Promise<boolean> {
+    const { instance, config } = this.#context
+    const { continuity } = this
+    const offset = this.#nextOffset
+    if (!continuity.wasDisconnected || offset === 0) return true
+    const fields = probeFields(config, this.#mq, continuity.probeOffset(offset))
+    const batch = await pullOnce(instance.remoting, address, fields, instance.waitOptions())
+    const resetTo = resetOffsetOf(batch)
+    if (resetTo !== undefined) {
+      this.#context.reset(this.#mq, resetTo)
+      return false
+    }
+    // A refusal proves nothing, and the read loop may have passed its own check meanwhile.
+    if (!SERVED.has(batch.code) || !continuity.wasDisconnected) return true
+    if (!continuity.check(offset, batch, this.#view(batch)[0])) return false
+    continuity.wasDisconnected = false
+    return true
+  }
+
   #request({ address, slave }: FoundBroker, subscription: SubscriptionData, isProbe: boolean): void {
     const { instance, config } = this.#context
     const mq = this.#mq
@@ -275,6 +295,7 @@ export class PullTask implements QueueReader {
       void this.#rewind(batch, found)
       return
     }
+    this.continuity.wasDisconnected = false
     if (this.#isBlocked()) this.error = undefined
     this.#probeIntervalMs = Math.min(PROBE_MS + batch.messages.length / PROBE_BYTES_PER_MS, LONGEST_PROBE_MS)
     this.read()

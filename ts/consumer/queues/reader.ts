@@ -16,6 +16,14 @@ export interface QueueReader {
   readonly error: Error | undefined
   /** Starts or restarts the read loop. A request in flight is abandoned. */
   read(): void
+  /**
+   * Checks, if a connection was lost, that the offsets still belong to the messages that were read.
+   *
+   * @param address of the master
+   * @returns false if the queue has other messages now, or the broker had a reset, which the reader then follows
+   * @throws the errors of a request
+   */
+  verify(address: string): Promise<boolean>
   /** Stops reading for good. */
   drop(): void
 }

@@ -124,6 +124,20 @@ describe('a deleted topic', () => {
     await queue.consumer.shutdown()
     assert.deepEqual(queue.remoting.offsetUpdates, [])
   })
+
+  for (const [state, probed, stored] of [
+    ['was recreated', emptyPull(21, 'OFFSET_OVERFLOW_BADLY', 0), 0],
+    ['is unchanged', { code: 19 }, 1]
+  ] as const) {
+    it(`is ruled out before the last commit after a lost connection: the queue ${state}`, async t => {
+      const queue = await new ScriptedQueue(t).start()
+      await queue.deliver([10])
+      queue.remoting.onProbe = probe => probe.answer(probed)
+      queue.remoting.closeHandler(MASTER, 'reset')
+      await queue.consumer.shutdown()
+      assert.equal(queue.remoting.offsetUpdates.length, stored)
+    })
+  }
 })
 
 describe('a reset', () => {
