@@ -136,7 +136,7 @@ export class GroupMember {
       isRunning: () => this.#running,
       createReader: (mq, start) => new PullTask(this.#pullContext, mq, start)
     })
-    offsets.verify = (mq, address) => this.assignment.readerOf(mq)?.verify(address)
+    offsets.verify = (mq, address) => this.assignment.verify(mq, address)
     this.#rebalance = new Rebalance(instance, config, this.subscriptions, this.assignment, report)
     this.arrivals = kind.createArrivals(this)
     this.popping = kind.createPopping?.(this)
@@ -181,7 +181,7 @@ export class GroupMember {
       disconnected: address => {
         this.#locks?.disconnected(address)
         this.offsets.disconnected?.()
-        for (const { continuity } of this.assignment.committable) continuity.wasDisconnected = true
+        for (const { continuity } of this.assignment.readers) continuity.wasDisconnected = true
       },
       reconnected: () => {
         for (const reader of this.assignment.readers) if (reader.error !== undefined) reader.read()

@@ -93,9 +93,9 @@ export class Assignment {
     return new Set(this.committable.map(({ messageQueue }) => messageQueue.key))
   }
 
-  /** The reader of a queue, also while it drains. */
-  readerOf({ key }: MessageQueue): QueueReader | undefined {
-    return this.#readers.get(key) ?? this.#leaving.get(key)?.reader
+  /** See `QueueReader.verify`. A revoked queue is not probed: that could take a reset away from its new owner. */
+  verify(mq: MessageQueue, address: string): Promise<boolean> | undefined {
+    return this.#readers.get(mq.key)?.verify(address)
   }
 
   /** Whether this member's share of a topic has been computed. */
@@ -265,7 +265,7 @@ export class Assignment {
   }
 
   /** Discards what was fetched and reads from `offset`. Unlike Java, it does not wait for the next rebalance. */
-  #restart(mq: MessageQueue, offset: number, store: boolean, previous = this.readerOf(mq)): void {
+  #restart(mq: MessageQueue, offset: number, store: boolean, previous = this.#readers.get(mq.key) ?? this.#leaving.get(mq.key)?.reader): void {
     if (store) {
       const { offsets } = this.#context
       offsets.remove(mq)
