@@ -20,7 +20,14 @@ export const OFFSET_STEPS = {
       const { group, isBroadcast } = pick(model.subscribers, args.group)!
       const subscribers = model.subscribers.filter(each => each.group === group)
       // Broadcasting members keep their offsets themselves, so a reset reaches only those that are connected.
-      if (isBroadcast) await drain(world, subscribers)
+      if (isBroadcast) {
+        await drain(world, subscribers)
+        const running = world.members.filter(each => each.isRunning && subscribers.includes(each.subscriber))
+        await wait.until('available', 100, async () => {
+          const connected = (await admin.groups.members(group))?.connections.length ?? 0
+          return connected >= running.length ? '' : `${connected} members of ${group} are connected`
+        })
+      }
       await audit(world)
       const at = model.next()
       const ends = topic.queues.map(({ end }) => end)

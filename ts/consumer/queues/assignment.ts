@@ -265,7 +265,12 @@ export class Assignment {
   }
 
   /** Discards what was fetched and reads from `offset`. Unlike Java, it does not wait for the next rebalance. */
-  #restart(mq: MessageQueue, offset: number, store: boolean, previous = this.#readers.get(mq.key) ?? this.#leaving.get(mq.key)?.reader): void {
+  #restart(
+    mq: MessageQueue,
+    offset: number,
+    store: boolean,
+    previous = this.#readers.get(mq.key) ?? this.#leaving.get(mq.key)?.reader
+  ): void {
     if (store) {
       const { offsets } = this.#context
       offsets.remove(mq)
