@@ -52,10 +52,20 @@ describe('a consumer group', () => {
     await using producer = await startProducer(server)
     for (const topic of ['This', 'That']) await producer.createTopic('TBW102', topic, 2)
     const reported: string[] = []
-    const member = (topic: string): Promise<TestConsumer> =>
-      TestConsumer.start(server, { topic, consumerGroup, onError: error => reported.push(error.message) })
-    await using one = await member('This')
-    await using two = await member('That')
+    const onError = (error: Error) => reported.push(error.message)
+    // A member sees the other's subscription only while that one's heartbeat is the latest, so they must not keep step.
+    await using one = await TestConsumer.start(server, {
+      topic: 'This',
+      consumerGroup,
+      onError,
+      heartbeatBrokerInterval: 700
+    })
+    await using two = await TestConsumer.start(server, {
+      topic: 'That',
+      consumerGroup,
+      onError,
+      heartbeatBrokerInterval: 1_100
+    })
     const [oneId, twoId] = [one.consumer.clientId!, two.consumer.clientId!]
     const says = (text: string): boolean => reported.some(message => message.includes(text))
     await until(
