@@ -4,7 +4,7 @@ import { BrokerError } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { viewRecords } from '../message/message-ext.js'
 import { MessageQueue } from '../message/message-queue.js'
-import { RequestCode, ResponseCode } from '../remoting/request-code.js'
+import { PULL_RESULTS, RequestCode } from '../remoting/request-code.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
 
 /** The group that Apache's tools read as; every broker has it (`common/MixAll.java#TOOLS_CONSUMER_GROUP`). */
@@ -39,13 +39,7 @@ export async function* readQueue(
       bname: brokerName
     }
     const batch = await pullOnce(requests.instance.remoting, address, fields, requests.limits(options))
-    const expectedCodes = [
-      ResponseCode.SUCCESS,
-      ResponseCode.PULL_NOT_FOUND,
-      ResponseCode.PULL_RETRY_IMMEDIATELY,
-      ResponseCode.PULL_OFFSET_MOVED
-    ]
-    if (!expectedCodes.some(code => code === batch.code)) {
+    if (!PULL_RESULTS.has(batch.code)) {
       throw new BrokerError(batch.code, batch.remark, address, RequestCode.PULL_MESSAGE)
     }
     const { minOffset, maxOffset, nextBeginOffset, offsetDelta } = batch

@@ -2,16 +2,8 @@ import Long from 'long'
 import { ProtocolError, toError } from '../errors.js'
 import { timers } from '../timers.js'
 import { goneAwayTwice } from './go-away.js'
-import { RequestCode, ResponseCode } from './request-code.js'
+import { PULL_RESULTS, RequestCode, ResponseCode } from './request-code.js'
 import type { PullListener, PullRequest, PulledBatch, RemotingCommand, SendWaiter } from './types.js'
-
-/** The codes of pull responses that have offsets; all others are errors (`MQClientAPIImpl.java#processPullResponse`). */
-const PULL_RESULTS: ReadonlySet<number> = new Set([
-  ResponseCode.SUCCESS,
-  ResponseCode.PULL_NOT_FOUND,
-  ResponseCode.PULL_RETRY_IMMEDIATELY,
-  ResponseCode.PULL_OFFSET_MOVED
-])
 
 const SOON = Promise.resolve()
 
@@ -88,7 +80,8 @@ export class PendingPull implements SendWaiter {
   }
 }
 
-function emptyBatch(code: number, remark: string | undefined): PulledBatch {
+/** A response that has a code but neither offsets nor messages. */
+export function emptyBatch(code: number, remark: string | undefined): PulledBatch {
   return {
     code,
     remark,

@@ -135,3 +135,11 @@ export const ResponseCode = {
   USER_NOT_EXIST: 3001,
   POLICY_NOT_EXIST: 3002
 } as const
+
+/** The codes of pull responses that have offsets; all others are errors (`MQClientAPIImpl.java#processPullResponse`). */
+export const PULL_RESULTS: ReadonlySet<number> = new Set([
+  ResponseCode.SUCCESS,
+  ResponseCode.PULL_NOT_FOUND,
+  ResponseCode.PULL_RETRY_IMMEDIATELY,
+  ResponseCode.PULL_OFFSET_MOVED
+])

@@ -1,7 +1,7 @@
-import Long from 'long'
 import type { ClientConfig } from '../../../ts/client/client-config.js'
 import { ClientRegistry } from '../../../ts/client/client-registry.js'
 import type { Remoting } from '../../../ts/client/remoting.js'
+import { emptyBatch } from '../../../ts/remoting/pending-pull.js'
 import type { RequestHandler } from '../../../ts/remoting/remoting-client.js'
 import type {
   ExtField,
@@ -164,18 +164,7 @@ export class FakeRemoting implements Remoting {
   }
 }
 
-const EMPTY_BATCH: PulledBatch = {
-  code: 0,
-  remark: undefined,
-  nextBeginOffset: Long.ZERO,
-  minOffset: Long.ZERO,
-  maxOffset: Long.ZERO,
-  suggestWhichBrokerId: 0,
-  offsetDelta: Long.ZERO,
-  messageCount: 0,
-  messages: Buffer.alloc(0),
-  unreadable: undefined
-}
+const EMPTY_BATCH = emptyBatch(0, undefined)
 
 function toRequest(
   address: string,

@@ -8,7 +8,7 @@ import { BrokerError, ProtocolError, StoreError, toError } from '../../errors.js
 import type { MessageExt } from '../../message/message-ext.js'
 import { viewRecords } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
+import { PULL_RESULTS, RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { PulledBatch } from '../../remoting/types.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
 import type { ConsumeStats } from './consume-stats.js'
@@ -37,14 +37,6 @@ const GAP_MS = 100
 const PROBE_MS = 1_000
 const LONGEST_PROBE_MS = 10_000
 const PROBE_BYTES_PER_MS = 64
-
-/** The response codes of a pull that the broker has served. */
-const SERVED = new Set<number>([
-  ResponseCode.SUCCESS,
-  ResponseCode.PULL_NOT_FOUND,
-  ResponseCode.PULL_RETRY_IMMEDIATELY,
-  ResponseCode.PULL_OFFSET_MOVED
-])
 
 /** What the pull loops of a consumer share. */
 export interface PullContext {
@@ -169,7 +161,7 @@ export class PullTask implements QueueReader {
       return false
     }
     // A refusal proves nothing, and the read loop may have passed its own check meanwhile.
-    if (!SERVED.has(batch.code) || !continuity.wasDisconnected) return true
+    if (!PULL_RESULTS.has(batch.code) || !continuity.wasDisconnected) return true
     if (!continuity.check(offset, batch, this.#view(batch)[0])) return false
     continuity.wasDisconnected = false
     return true
@@ -248,7 +240,7 @@ export class PullTask implements QueueReader {
       return
     }
     if (
-      !SERVED.has(batch.code) ||
+      !PULL_RESULTS.has(batch.code) ||
       isStuck(batch, isProbe ? this.continuity.probeOffset(this.#nextOffset) : this.#nextOffset)
     ) {
       if (batch.code === ResponseCode.TOPIC_NOT_EXIST && this.#nextOffset > 0) this.continuity.topicWasMissing = true
