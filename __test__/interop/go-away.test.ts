@@ -73,7 +73,8 @@ describe("a producer whose broker of Apache's shuts down gracefully", () => {
       properties: {
         ...PATIENT,
         brokerName: 'leaving',
-        enableShutdownGracefully: true, // The test must see GO_AWAY and make a request of its own within this time.
+        enableShutdownGracefully: true,
+        // The test must see GO_AWAY and make a request of its own within this time.
         shutdownWaitTimeSeconds: 4
       }
     }

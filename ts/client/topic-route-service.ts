@@ -49,7 +49,7 @@ export class TopicRouteService {
     await mapPaced(wanted, topic => this.#refresh(topic))
   }
 
-  /** A name server announced a previously unknown topic. Never rejects. */
+  /** Fetches the route of a topic that a name server announces, if a member uses it. Never rejects. */
   async appeared(topic: string): Promise<void> {
     if (this.#wanted().has(topic)) await this.#refresh(topic)
   }

@@ -7,7 +7,7 @@
 /** Automatically created topics inherit the settings of this one. */
 export const DEFAULT_TOPIC = 'TBW102'
 
-/** Holds messages with a delay level: level n in queue n − 1. The `XXXX` is part of Apache's name. */
+/** Holds messages with a delay level: level n in queue n − 1. The name is Apache's, not a placeholder. */
 export const SCHEDULE_TOPIC = 'SCHEDULE_TOPIC_XXXX'
 
 /** The prefix of retry topics. */

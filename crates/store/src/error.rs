@@ -121,7 +121,7 @@ pub enum StoreError {
         used_percent: u32,
         /// The limit.
         limit_percent: u32,
-        /// Why deleting files freed no space, if it was tried.
+        /// The error that keeps retention from freeing space, if there is one.
         cleaning: Option<String>,
     },
     /// The topic was deleted after the handle of its queue was taken; a new handle is one of a new, empty queue.

@@ -113,7 +113,7 @@ impl RecallHandle {
         Some(Self {
             topic: topic.to_owned(),
             broker_name: broker_name.to_owned(),
-            // As in Java, a non-numeric value counts as a time in the past.
+            // As in Java, a non-numeric value counts as already due.
             deliver_ms: deliver_ms.parse().unwrap_or(-1),
             message_id: message_id.to_owned(),
         })
