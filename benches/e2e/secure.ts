@@ -10,7 +10,7 @@ import { Load } from './load.js'
 import { type Numbers, type Pair, measureSend, sendMeasures } from './measures.js'
 import type { BenchOptions } from './options.js'
 import { alone } from './paused.js'
-import { type BenchServer, type Side, apacheOptions, apacheServer, nativeServer } from './servers.js'
+import { type BenchServer, type Side, SURVIVES_PAUSES, apacheOptions, apacheServer, nativeServer } from './servers.js'
 import { median } from './statistics.js'
 
 const TOPIC = 'Load'
@@ -36,7 +36,7 @@ async function startServer(side: Side, isSecure: boolean, directory: TemporaryDi
   if (side === 'ours')
     return nativeServer(await NativeServer.start(isSecure ? { properties: { ...ACL, ...CERTIFICATE } } : {}))
   const flags = tlsFlags(directory, { mode: 'permissive', clientAuth: false })
-  const nameServer = await ApacheNameServer.start(flags)
+  const nameServer = await ApacheNameServer.start(flags, undefined, SURVIVES_PAUSES)
   const options = apacheOptions(nameServer.port)
   const heap = [...options.heap, ...flags.filter(flag => flag.startsWith('-Dtls.'))]
   return apacheServer(

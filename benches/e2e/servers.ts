@@ -22,7 +22,21 @@ export interface BenchServer extends AsyncDisposable {
 
 /** The heap that Apache's own scripts would give on a small machine. */
 export const APACHE_BROKER_HEAP = ['-Xms2g', '-Xmx2g', '-Xmn1g', '-XX:+UseG1GC', '-XX:MaxDirectMemorySize=4g']
-const APACHE_BROKER_PROPERTIES = { enablePropertyFilter: true, timerWheelEnable: true, traceTopicEnable: true }
+/**
+ * Servers are paused while others are measured. After 120 s of that, Apache's name server would unregister its broker, and
+ * have no routes until the next registration.
+ */
+export const SURVIVES_PAUSES = {
+  scanNotActiveBrokerInterval: 86_400_000,
+  serverChannelMaxIdleTimeSeconds: 0,
+  clientChannelMaxIdleTimeSeconds: 0
+}
+const APACHE_BROKER_PROPERTIES = {
+  enablePropertyFilter: true,
+  timerWheelEnable: true,
+  traceTopicEnable: true,
+  ...SURVIVES_PAUSES
+}
 const UPDATE_AND_CREATE_TOPIC = 17
 const GET_ROUTEINFO_BY_TOPIC = 105
 const SEND_MESSAGE = 10
@@ -48,7 +62,7 @@ export function nativeServer(server: NativeServer): BenchServer {
 
 /** Apache's broker and name server, with the heaps Apache's own scripts would give on a small machine. */
 export async function startApache(): Promise<BenchServer> {
-  const nameServer = await ApacheNameServer.start(['-Xms256m', '-Xmx256m'])
+  const nameServer = await ApacheNameServer.start(['-Xms256m', '-Xmx256m'], undefined, SURVIVES_PAUSES)
   return apacheServer(nameServer, await ApacheBroker.start(apacheOptions(nameServer.port)))
 }
 
