@@ -180,6 +180,7 @@ export class GroupMember {
       doRebalance: () => this.rebalance(),
       disconnected: address => {
         this.#locks?.disconnected(address)
+        this.#rebalance.disconnected(address)
         this.offsets.disconnected?.()
         for (const { continuity } of this.assignment.readers) continuity.wasDisconnected = true
       },

@@ -11,6 +11,7 @@ import type { TopicRouteData } from '../../route/topic-route-data.js'
 import { subscribeQueues } from '../../route/topic-route-data.js'
 import type { Assignment } from '../queues/assignment.js'
 import type { MemberConfig } from '../config/options.js'
+import { ReturningMembers } from './returning-members.js'
 import { SubscriptionWatch } from './subscription-watch.js'
 import { TopicSearch } from './topic-search.js'
 import type { Subscriptions } from '../subscription/subscriptions.js'
@@ -31,6 +32,7 @@ export class Rebalance {
   readonly #assignment: Assignment
   readonly #report: ErrorReporter
   readonly #queues = new Map<string, readonly MessageQueue[]>()
+  readonly #returning = new ReturningMembers()
   readonly #search: TopicSearch
   readonly #duplicateIds: DuplicateIdDetector
   readonly #subscriptionWatch: SubscriptionWatch
@@ -101,7 +103,12 @@ export class Rebalance {
       this.#assignment.assign(topic, [], false)
       this.#queues.delete(topic)
     }
-    return !settled.includes(false)
+    return !settled.includes(false) && !this.#returning.isWaiting
+  }
+
+  /** The connection to a broker has closed. */
+  disconnected(address: string): void {
+    this.#returning.disconnected(address)
   }
 
   /** Stops the background checks. */
@@ -147,7 +154,7 @@ export class Rebalance {
     this.#duplicateIds.check(consumerGroup, members)
     members.sort(compareText)
     this.#subscriptionWatch.check(address, members)
-    return members
+    return this.#returning.complete(address, members).toSorted(compareText)
   }
 
   /** `RebalancePushImpl.java#messageQueueChanged` */

@@ -279,6 +279,49 @@ describe('a queue that goes to another member', () => {
   })
 })
 
+describe('a member that a restarted broker does not list yet', () => {
+  async function restarted(t: TestContext) {
+    const member = new Member(t)
+    member.others = ['z']
+    await member.start()
+    await member.pass(500)
+    member.others = []
+    member.remoting.closeHandler('a:10911', 'the peer closed the connection')
+    return member
+  }
+
+  async function queuesAfter(member: Member, ms: number) {
+    for (let passed = 0; passed < ms; passed += 100) await member.pass(100)
+    return member.consumer.assignedMessageQueues.map(({ queueId }) => queueId)
+  }
+
+  it('keeps its queues for four seconds', async t => {
+    const member = await restarted(t)
+    assert.deepEqual(await queuesAfter(member, 3_800), [0])
+    assert.deepEqual(await queuesAfter(member, 1_700), [0, 1])
+    await member.consumer.shutdown()
+  })
+
+  it('loses them at once if it returns and then leaves', async t => {
+    const member = await restarted(t)
+    await queuesAfter(member, 500)
+    await member.membersAre('z')
+    await member.membersAre()
+    assert.deepEqual(await queuesAfter(member, 100), [0, 1])
+    await member.consumer.shutdown()
+  })
+
+  it('loses them although the connection keeps closing', async t => {
+    const member = await restarted(t)
+    for (let second = 0; second < 6; second++) {
+      await queuesAfter(member, 1_000)
+      member.remoting.closeHandler('a:10911', 'the peer closed the connection')
+    }
+    assert.deepEqual(await queuesAfter(member, 100), [0, 1])
+    await member.consumer.shutdown()
+  })
+})
+
 describe('a queue of a topic that is not subscribed any more', () => {
   it('is stored when its listener has ended', async t => {
     const { listener, end } = slowListener()

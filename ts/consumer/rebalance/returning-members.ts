@@ -1,0 +1,32 @@
+import { timers } from '../../timers.js'
+
+/** How long members have to register again. Ours try to reconnect every second, and Java's every three. */
+const GRACE_MS = 4_000
+
+/**
+ * A broker that has restarted lists only the members that have reconnected so far. The first of them would take all queues,
+ * consume them beside their owners, and then commit older offsets over theirs. So known members keep their share for a while.
+ */
+export class ReturningMembers {
+  /** Whether the last list was completed with members that may not return. */
+  isWaiting = false
+  #known: readonly string[] = []
+  /** The end of the grace period of each broker that was disconnected. It starts with the broker's first list. */
+  readonly #graceEndsMs = new Map<string, number | undefined>()
+
+  /** The connection to a broker has closed. A running grace period is not extended, so a dead member cannot stay forever. */
+  disconnected(address: string): void {
+    if (!this.#graceEndsMs.has(address)) this.#graceEndsMs.set(address, undefined)
+  }
+
+  /** A broker's list of members, and those that may still return to it. */
+  complete(address: string, listed: readonly string[]): readonly string[] {
+    const nowMs = timers.now()
+    const endMs = this.#graceEndsMs.has(address) ? (this.#graceEndsMs.get(address) ?? nowMs + GRACE_MS) : nowMs
+    const awaited = nowMs < endMs ? this.#known.filter(member => !listed.includes(member)) : []
+    this.isWaiting = awaited.length > 0
+    if (this.isWaiting) this.#graceEndsMs.set(address, endMs)
+    else this.#graceEndsMs.delete(address)
+    return (this.#known = [...listed, ...awaited])
+  }
+}
