@@ -45,6 +45,11 @@ pub struct GetResult {
 }
 
 impl GetResult {
+    /// Whether the messages from the requested offset to `next_begin_offset` are no longer in the log.
+    pub fn is_expired(&self) -> bool {
+        matches!(self.status, GetStatus::OffsetTooSmall | GetStatus::MessageWasRemoving)
+    }
+
     /// Nothing was found, in a queue without offsets.
     pub(crate) fn empty(status: GetStatus, next_begin_offset: i64) -> Self {
         Self { status, next_begin_offset, min_offset: 0, max_offset: 0, count: 0, bytes: 0 }

@@ -50,8 +50,8 @@ struct Loop<'a> {
     /// The request, capped by the configured limits.
     get: Get<'a>,
     result: GetResult,
-    /// After a record that is gone: units of the same commit log file are skipped.
-    skip_below: i64,
+    /// The start of the log, once a unit has pointed below it.
+    expired_below: Option<i64>,
     /// For a filter.
     ext: Window,
 }
@@ -87,7 +87,7 @@ pub(crate) fn get(
     let file_end = offset - offset % units_per_file + units_per_file;
     let scan_end = offset.saturating_add(i64::try_from(scan_units).unwrap_or(i64::MAX)).min(file_end).min(max_offset);
     let get = Get { max_bytes: get.max_bytes.clamp(100, MAX_PULL_BYTES).min(limits.max_transfer_bytes()), ..get };
-    let mut state = Loop { log, queue, get, result, skip_below: i64::MIN, ext: Window::default() };
+    let mut state = Loop { log, queue, get, result, expired_below: None, ext: Window::default() };
     let mut reader = log.cursor();
     let mut buffer = [[0; UNIT_BYTES]; CHUNK_UNITS];
     // A filter skips most records based on their units alone.
@@ -143,8 +143,12 @@ impl Loop<'_> {
             }
             return Ok(false);
         }
+        // Expired messages get a result of their own. Java goes on to the next message, so nobody notices the gap.
+        if self.expired_below.is_some_and(|log_start| unit.physical_offset >= log_start) {
+            return Ok(false);
+        }
         self.result.next_begin_offset += 1;
-        if unit.physical_offset < self.skip_below {
+        if self.expired_below.is_some() {
             return Ok(true);
         }
         if let Some(filter) = self.get.filter
@@ -167,7 +171,6 @@ impl Loop<'_> {
                 return Ok(true);
             }
             self.result.status = GetStatus::Found;
-            self.skip_below = i64::MIN;
             self.result.count += 1;
             self.result.bytes += size;
             return Ok(true);
@@ -175,11 +178,13 @@ impl Loop<'_> {
         if self.result.count == 0 {
             self.result.status = GetStatus::MessageWasRemoving;
         }
-        let log_start = self.log.files().first_offset().unwrap_or(0);
-        if let Ok(physical_offset) = u64::try_from(unit.physical_offset)
-            && physical_offset < log_start
-        {
-            self.skip_below = reader.next_segment(physical_offset) as i64;
+        let log_start = self.log.files().first_offset().unwrap_or(0) as i64;
+        if (0..log_start).contains(&unit.physical_offset) {
+            if self.result.count > 0 {
+                self.result.next_begin_offset = offset;
+                return Ok(false);
+            }
+            self.expired_below = Some(log_start);
         }
         // Otherwise the unit or its record is corrupt, which does not affect other messages.
         Ok(true)

@@ -257,11 +257,15 @@ impl<'a> Reading<'a> {
         if self.moves_offsets && (reset.is_some() || committed != Some(offset)) {
             meta.offsets.commit(group, name, queue_id, offset);
             if offset > wanted {
-                let (topic, group) = (name.to_owned(), group.to_owned());
-                meta.config().events.emit(BrokerEvent::MessagesExpired { topic, group, count: offset - wanted });
+                self.report_expired(name, offset - wanted);
             }
         }
         Ok(offset)
+    }
+
+    fn report_expired(&self, topic: &str, count: i64) {
+        let (topic, group) = (topic.to_owned(), self.request.group.to_string());
+        self.core.meta.config().events.emit(BrokerEvent::MessagesExpired { topic, group, count });
     }
 
     /// Reads one batch, and returns the offset after it.
@@ -281,9 +285,13 @@ impl<'a> Reading<'a> {
             if result.next_begin_offset <= offset {
                 return Ok(offset);
             }
-            offset = result.next_begin_offset.min(result.max_offset);
+            let passed = result.next_begin_offset.min(result.max_offset) - offset;
+            offset += passed;
             if self.moves_offsets {
                 meta.offsets.commit(&self.request.group, name, queue_id, offset);
+                if result.is_expired() {
+                    self.report_expired(name, passed);
+                }
             }
             self.empty_reads += 1;
             if self.empty_reads >= MAX_EMPTY_READS {

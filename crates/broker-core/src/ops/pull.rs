@@ -142,11 +142,11 @@ pub(super) fn read_queue(
         // A pull of at most one byte is a consumer's probe for resets and consumes nothing.
         if asked.max_msg_bytes != Some(1) {
             core.stats.got(permitted.topic.stats(), group, queue_id, &result, began_ms);
-            if result.status == GetStatus::OffsetTooSmall
+            if result.is_expired()
                 && core.meta.is_master()
                 && offsets.query(group, topic, queue_id).is_some_and(|stored| stored <= offset)
             {
-                let (topic, group, count) = (topic.to_owned(), group.to_owned(), result.min_offset - offset);
+                let (topic, group, count) = (topic.to_owned(), group.to_owned(), result.next_begin_offset - offset);
                 core.meta.config().events.emit(BrokerEvent::MessagesExpired { topic, group, count });
             }
         }

@@ -308,7 +308,7 @@ fn a_file_that_cannot_be_removed_stays_part_of_the_log_until_it_can() {
 }
 
 #[test]
-fn a_get_of_messages_whose_file_has_just_gone_says_so_and_goes_on_behind_them() {
+fn a_get_of_messages_whose_file_was_just_deleted_reports_them_before_it_returns_later_ones() {
     let world = World::new();
     let store = world.open(RetentionConfig { max_log_bytes: Some(1), ..RetentionConfig::default() });
     fill(&store, 10);
@@ -322,8 +322,9 @@ fn a_get_of_messages_whose_file_has_just_gone_says_so_and_goes_on_behind_them() 
     let result = store.get("Topic", 0, 0, 1, 1 << 20, None, &mut out).unwrap();
     assert_eq!((result.status, result.next_begin_offset, out.len()), (GetStatus::MessageWasRemoving, 10, 0));
     let (result, found) = get(&store, "Topic", 0, 10);
-    assert_eq!((result.status, result.next_begin_offset), (GetStatus::Found, 15));
-    assert!((1..3).contains(&found.len()), "those in the last file");
+    assert_eq!((result.status, result.next_begin_offset, found.len()), (GetStatus::MessageWasRemoving, 14, 0));
+    let (result, found) = get(&store, "Topic", 0, 14);
+    assert_eq!((result.status, result.next_begin_offset, found.len()), (GetStatus::Found, 15, 1));
     world.pass_until("the queue follows", || get(&store, "Topic", 0, 0).0.status == GetStatus::OffsetTooSmall);
 }
 
