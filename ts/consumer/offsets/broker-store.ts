@@ -1,8 +1,9 @@
 import type { ClientInstance } from '../../client/client-instance.js'
 import { mapPaced } from '../../client/paced.js'
 import type { ErrorReporter } from '../../diagnostics.js'
-import { TimeoutError, firstOf } from '../../errors.js'
+import { BrokerError, TimeoutError, firstOf } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
+import { ResponseCode } from '../../remoting/request-code.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
 import type { OffsetEntry } from './store.js'
 import { OffsetStore } from './store.js'
@@ -105,7 +106,13 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
     if (entry === undefined) return true
     const { offset } = entry
     this.#unconfirmed.add(mq.key)
-    if (!(await brokerApi.updateConsumerOffset(broker.address, this.#group, mq, offset, REQUEST))) return false
+    try {
+      if (!(await brokerApi.updateConsumerOffset(broker.address, this.#group, mq, offset, REQUEST))) return false
+    } catch (error) {
+      // Nothing was consumed from the deleted topic, so it must not fail every commit of the other topics.
+      const isDeleted = error instanceof BrokerError && error.responseCode === ResponseCode.TOPIC_NOT_EXIST
+      if (offset > 0 || !isDeleted) throw error
+    }
     // A slave's copy serves the next owner during the outage, but the master overwrites it when it returns.
     if (broker.slave) throw this.#instance.brokerNotExist(mq.brokerName)
     this.#unconfirmed.delete(mq.key)

@@ -152,7 +152,7 @@ export class PullTask implements QueueReader {
     const { instance, config } = this.#context
     const { continuity } = this
     const offset = this.#nextOffset
-    if (!continuity.wasDisconnected || offset === 0) return true
+    if (!this.#mayBeReplaced() || offset === 0) return true
     const fields = probeFields(config, this.#mq, continuity.probeOffset(offset))
     const batch = await pullOnce(instance.remoting, address, fields, instance.waitOptions())
     const resetTo = resetOffsetOf(batch)
@@ -161,10 +161,16 @@ export class PullTask implements QueueReader {
       return false
     }
     // A refusal proves nothing, and the read loop may have passed its own check meanwhile.
-    if (!PULL_RESULTS.has(batch.code) || !continuity.wasDisconnected) return true
+    if (!PULL_RESULTS.has(batch.code) || !this.#mayBeReplaced()) return true
     if (!continuity.check(offset, batch, this.#view(batch)[0])) return false
     continuity.wasDisconnected = false
+    this.#lastResponseMs = timers.now()
     return true
+  }
+
+  /** A broker reports the deletion of a topic only to pulls, and a queue that is full or paused has none in flight. */
+  #mayBeReplaced(): boolean {
+    return this.continuity.wasDisconnected || (this.#needsCheck && timers.now() - this.#lastResponseMs >= GAP_MS)
   }
 
   #request({ address, slave }: FoundBroker, subscription: SubscriptionData, isProbe: boolean): void {

@@ -17,7 +17,7 @@ export interface QueueReader {
   /** Starts or restarts the read loop. A request in flight is abandoned. */
   read(): void
   /**
-   * Checks, if a connection was lost, that the offsets still belong to the messages that were read.
+   * Checks, after a lost connection or a gap between pulls, that the offsets still belong to the messages that were read.
    *
    * @param address of the master
    * @returns false if the queue has other messages now, or the broker had a reset, which the reader then follows

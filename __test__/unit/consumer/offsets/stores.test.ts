@@ -71,6 +71,17 @@ describe('offsets in memory', () => {
 })
 
 describe('offsets on the broker', () => {
+  it('fail a commit to a deleted topic only if something was consumed', async () => {
+    const { store, remoting } = remote()
+    remoting.answers.set(RequestCode.UPDATE_CONSUMER_OFFSET, () => ({ code: 17, remark: 'Topic T not exist!' }))
+    remoting.answers.set(RequestCode.QUERY_CONSUMER_OFFSET, () => ({ code: 22 }))
+    await store.read(MQ)
+    store.update(MQ, 0, false)
+    assert.deepEqual(await store.commit(new Set([MQ.key])), [])
+    store.update(MQ, 1, false)
+    await assert.rejects(store.commit(new Set([MQ.key])), /not exist/)
+  })
+
   it('are read through, and -1 when the broker has none', async () => {
     const { store, remoting } = remote()
     remoting.answers.set(RequestCode.QUERY_CONSUMER_OFFSET, ({ extFields }) =>

@@ -137,6 +137,16 @@ describe('a deleted topic', () => {
       await queue.consumer.shutdown()
       assert.equal(queue.remoting.offsetUpdates.length, stored)
     })
+
+    it(`is ruled out before the commit of a queue that is too full to be pulled: the queue ${state}`, async t => {
+      const queue = new ScriptedQueue(t, { pullThresholdForQueue: 1 })
+      await queue.start(message => (message.queueOffsetNumber === 10 ? undefined : hang()))
+      await queue.deliver([10, 11, 12])
+      await queue.pass(200)
+      queue.remoting.onProbe = probe => probe.answer(probed)
+      await queue[Symbol.asyncDispose]()
+      assert.equal(queue.remoting.offsetUpdates.length, stored)
+    })
   }
 })
 
