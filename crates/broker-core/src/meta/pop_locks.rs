@@ -4,6 +4,8 @@ use std::hash::{BuildHasher, RandomState};
 
 use parking_lot::{Mutex, MutexGuard};
 
+use crate::names::pop_origin;
+
 /// A fixed set of locks, picked by a hash, so that a group or a topic needs no state of its own.
 #[derive(Debug, Default)]
 pub(crate) struct PopLocks {
@@ -12,7 +14,21 @@ pub(crate) struct PopLocks {
 }
 
 impl PopLocks {
+    /// A retry topic has the lock of its origin, because one pop reads both.
     pub(crate) fn lock(&self, group: &str, topic: &str) -> MutexGuard<'_, ()> {
+        let (topic, _) = pop_origin(topic, group);
         self.locks[self.hasher.hash_one((group, topic)) as usize % self.locks.len()].lock()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_topic_and_its_retry_topics_share_a_lock() {
+        let locks = PopLocks::default();
+        let lock_of = |topic| std::ptr::from_ref(MutexGuard::mutex(&locks.lock("G", topic)));
+        assert_eq!([lock_of("%RETRY%G_T"), lock_of("%RETRY%G+T")], [lock_of("T"); 2]);
     }
 }
