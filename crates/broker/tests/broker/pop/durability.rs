@@ -151,6 +151,22 @@ fn steps_of_the_wall_clock_neither_shorten_nor_prolong_an_invisible_time() {
 }
 
 #[test]
+fn pulls_and_pops_report_expired_messages_before_retention_has_cleaned_their_queue() {
+    let mut scene = Scene::start("commitLogMaxBytes=524288 deleteCommitLogFilesInterval=3600000");
+    scene.create_topic("");
+    assert!(scene.peer.pop(&[]).is_empty());
+    scene.send(&["a", "b"]);
+    scene.fill_log();
+    scene.send(&["c"]);
+    scene.run_until("the first file is deleted", 1_000, |scene| scene.log_start() > 0);
+    let pulled = scene.peer.pull("T", 0, 0, "*");
+    assert_eq!((pulled.remark.as_str(), pulled.number("nextBeginOffset")), ("MESSAGE_WAS_REMOVING", 2));
+    assert_eq!(bodies(&scene.peer.pop(&[])), ["c"]);
+    let is_report = |event: &&BrokerEvent| matches!(event, BrokerEvent::MessagesExpired { count: 2, .. });
+    assert_eq!(scene.events.lock().iter().filter(is_report).count(), 2);
+}
+
+#[test]
 fn retention_waits_for_a_message_in_flight_but_not_for_ever() {
     let mut scene = Scene::start("commitLogMaxBytes=524288");
     scene.send(&["a"]);
