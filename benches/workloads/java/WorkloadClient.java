@@ -29,7 +29,8 @@ import org.apache.rocketmq.remoting.protocol.SerializeType;
 /** Apache's client as a load, with the requests and the pacing of load-process.ts. Argument: NAME_SERVER. */
 public final class WorkloadClient {
     private static final int MAX_IN_FLIGHT = 10_000;
-    private static final long PATIENCE_NANOS = 10_000_000_000L;
+    /** A consumer whose first heartbeat fails gets its queues after the next one (30 s) and the next rebalance (20 s). */
+    private static final long PATIENCE_NANOS = 60_000_000_000L;
 
     private final String nameServer;
     private final DefaultMQProducer producer = new DefaultMQProducer("workloads");
