@@ -279,22 +279,22 @@ describe('a queue that goes to another member', () => {
   })
 })
 
+async function restarted(t: TestContext) {
+  const member = new Member(t)
+  member.others = ['z']
+  await member.start()
+  await member.pass(500)
+  member.others = []
+  member.remoting.closeHandler('a:10911', 'the peer closed the connection')
+  return member
+}
+
+async function queuesAfter(member: Member, ms: number) {
+  for (let passed = 0; passed < ms; passed += 100) await member.pass(100)
+  return member.consumer.assignedMessageQueues.map(({ queueId }) => queueId)
+}
+
 describe('a member that a restarted broker does not list yet', () => {
-  async function restarted(t: TestContext) {
-    const member = new Member(t)
-    member.others = ['z']
-    await member.start()
-    await member.pass(500)
-    member.others = []
-    member.remoting.closeHandler('a:10911', 'the peer closed the connection')
-    return member
-  }
-
-  async function queuesAfter(member: Member, ms: number) {
-    for (let passed = 0; passed < ms; passed += 100) await member.pass(100)
-    return member.consumer.assignedMessageQueues.map(({ queueId }) => queueId)
-  }
-
   it('keeps its queues for four seconds', async t => {
     const member = await restarted(t)
     assert.deepEqual(await queuesAfter(member, 3_800), [0])
