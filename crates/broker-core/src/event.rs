@@ -107,7 +107,7 @@ pub enum BrokerEvent {
         /// Why.
         cause: String,
     },
-    /// Retention deleted messages before a group consumed them.
+    /// Retention deleted messages before a group consumed them, or a read found only corrupt records.
     MessagesExpired {
         /// Which topic.
         topic: String,

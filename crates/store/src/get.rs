@@ -45,7 +45,8 @@ pub struct GetResult {
 }
 
 impl GetResult {
-    /// Whether the messages from the requested offset to `next_begin_offset` are no longer in the log.
+    /// Whether the messages from the requested offset to `next_begin_offset` are no longer in the log. A corrupt record
+    /// counts too, because it has the same status.
     pub fn is_expired(&self) -> bool {
         matches!(self.status, GetStatus::OffsetTooSmall | GetStatus::MessageWasRemoving)
     }
