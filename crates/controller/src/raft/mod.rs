@@ -122,6 +122,12 @@ impl Consensus {
         self.raft.metrics().borrow_watched().clone()
     }
 
+    /// Whether every controller runs this release. Until then, only entries that the previous one applies alike may be proposed.
+    #[allow(dead_code, reason = "no entry needs it yet")]
+    pub(crate) fn is_upgraded(&self) -> bool {
+        true
+    }
+
     /// True also of a leader that is cut off and has been replaced.
     pub(crate) fn believes_it_leads(&self) -> bool {
         self.raft.is_leader()
