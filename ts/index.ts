@@ -179,7 +179,12 @@ export type {
   RecoveryProgress,
   ServerOptions
 } from './server/options.js'
-export type { ServerAuthOptions, ServerCredentials, ServerTlsOptions } from './server/security-options.js'
+export type {
+  NodeCredentials,
+  ServerAuthOptions,
+  ServerCredentials,
+  ServerTlsOptions
+} from './server/security-options.js'
 export { Server, startServer } from './server/server.js'
 export { Cluster, startCluster } from './cluster/cluster.js'
 export type { ClusterOptions } from './cluster/cluster.js'

@@ -11,7 +11,13 @@ import { type Connection, connectionOf } from './connection.js'
 import type { ConsoleCommandOptions } from './console.js'
 import { addConsoleOptions, startConsole } from './console.js'
 import { RecoveryDisplay } from './recovery-display.js'
-import { type TlsFlags, addSecurityFlags, credentialsFromEnv, tlsOptions } from './server-flags.js'
+import {
+  type TlsFlags,
+  addSecurityFlags,
+  credentialsFromEnv,
+  nodeCredentialsFromEnv,
+  tlsOptions
+} from './server-flags.js'
 import { type LogFlags, ServerLog, addLogFlags } from './server-log.js'
 import { counted, grouped } from '../format.js'
 import { goOnWithoutReader, print, stopSignal, untilStopped } from './terminal.js'
@@ -131,7 +137,7 @@ function securityOptions(options: Options): ServerOptions {
   return {
     tls: { ...tlsOptions(options), nameServerCa },
     auth: auth || aclFile !== undefined ? { admin: auth && credentialsFromEnv('ROCKETMQ'), aclFile } : undefined,
-    nameServerCredentials: credentialsFromEnv('ROCKETMQ_NAMESRV')
+    nameServerCredentials: nodeCredentialsFromEnv()
   }
 }
 

@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 import { hosts, port } from './arguments.js'
-import { type TlsFlags, addSecurityFlags, credentialsFromEnv, tlsOptions } from './server-flags.js'
+import { type TlsFlags, addSecurityFlags, nodeCredentialsFromEnv, tlsOptions } from './server-flags.js'
 import { type LogFlags, ServerLog, addLogFlags } from './server-log.js'
 import { counted } from '../format.js'
 import { goOnWithoutReader, print, stopSignal, untilStopped } from './terminal.js'
@@ -55,7 +55,7 @@ async function run({ host, port: listenPort, data, config, ...flags }: Options):
     peers: flags.peers,
     advertise: flags.advertise,
     tls: tlsOptions(flags),
-    credentials: credentialsFromEnv('ROCKETMQ_NAMESRV'),
+    credentials: nodeCredentialsFromEnv(),
     configText: config === undefined ? undefined : await readConf(config)
   })
   log.warn(nameServer.warnings)

@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander'
-import type { ServerCredentials, ServerTlsOptions } from '../server/security-options.js'
+import type { NodeCredentials, ServerCredentials, ServerTlsOptions } from '../server/security-options.js'
 
 /** The TLS flags of `broker` and `namesrv`. */
 export interface TlsFlags {
@@ -48,10 +48,18 @@ export function tlsOptions(flags: TlsFlags): ServerTlsOptions {
  *
  * @throws Error if one is set and either is empty: a secret that failed to load must not leave a server open
  */
-export function credentialsFromEnv(prefix: 'ROCKETMQ' | 'ROCKETMQ_NAMESRV'): ServerCredentials | undefined {
+export function credentialsFromEnv(prefix: string): ServerCredentials | undefined {
   const names = [`${prefix}_ACCESS_KEY`, `${prefix}_SECRET_KEY`]
   const [accessKey, secretKey] = names.map(name => process.env[name])
   if (accessKey && secretKey) return { accessKey, secretKey }
   if (accessKey === undefined && secretKey === undefined) return undefined
   throw new Error(`${names.join(' and ')} must both have a value`)
+}
+
+/** The servers' own credentials, with the second pair of a rotation. @throws Error if a pair is incomplete, or only the second is set */
+export function nodeCredentialsFromEnv(): NodeCredentials | undefined {
+  const [first, alsoAccept] = ['ROCKETMQ_NAMESRV', 'ROCKETMQ_NAMESRV_ALSO'].map(credentialsFromEnv)
+  if (alsoAccept === undefined) return first
+  if (first === undefined) throw new Error('ROCKETMQ_NAMESRV_ALSO_ACCESS_KEY needs ROCKETMQ_NAMESRV_ACCESS_KEY')
+  return { ...first, alsoAccept }
 }

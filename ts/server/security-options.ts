@@ -7,6 +7,12 @@ export interface ServerCredentials {
   readonly secretKey: string
 }
 
+/** The credentials with which servers sign their requests to each other. */
+export interface NodeCredentials extends ServerCredentials {
+  /** A second pair that is accepted but signs nothing, for a rotation one server at a time. @default none */
+  readonly alsoAccept?: ServerCredentials | undefined
+}
+
 /** Settings by their keys in a broker.conf. */
 type Settings = Readonly<Record<string, string | boolean | undefined>>
 
@@ -24,13 +30,19 @@ function optionalOneOf<const W extends string>(...words: [W, ...W[]]): Option<W 
   return { ...oneOf(words, words[0]), default: undefined }
 }
 
-/** Credentials as the JSON that a broker.conf has. */
-export const credentials = custom<string | undefined, ServerCredentials>(undefined, (key, given) => {
+function pair(key: string, given: ServerCredentials): ServerCredentials {
   const { accessKey, secretKey } = { ...given }
-  if ([accessKey, secretKey].every(part => typeof part === 'string' && part !== '')) {
-    return JSON.stringify({ accessKey, secretKey })
-  }
+  if ([accessKey, secretKey].every(part => typeof part === 'string' && part !== '')) return { accessKey, secretKey }
   throw new ConfigError(`option ${key} must be an object with the strings accessKey and secretKey`)
+}
+
+/** The servers' own credentials as the JSON that a broker.conf has. */
+export const credentials = custom<string | undefined, NodeCredentials>(undefined, (key, given) => {
+  const first = pair(key, given)
+  const { alsoAccept } = given
+  return JSON.stringify(
+    alsoAccept === undefined ? first : { ...first, alsoAccept: pair(`${key}.alsoAccept`, alsoAccept) }
+  )
 })
 
 /** TLS of a broker or name server. Files are PEM; renewed ones apply to the next connection. */
@@ -72,7 +84,7 @@ export type ServerTlsOptions = OptionsInput<typeof SERVER_TLS_OPTIONS>
 /** Authentication and authorization of a broker. */
 export const AUTH_OPTIONS = {
   /** A super user that is created unless it exists. Sets `initAuthenticationUser`. @default none */
-  admin: credentials,
+  admin: custom<string | undefined, ServerCredentials>(undefined, (key, given) => JSON.stringify(pair(key, given))),
   /** A `plain_acl.yml`, or a directory of them, whose accounts are imported. Sets `plainAclFile`. @default none */
   aclFile: file
 }

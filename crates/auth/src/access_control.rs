@@ -7,20 +7,23 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
+use rocketmq_codec::json;
 use rocketmq_env::Fs;
 
 use crate::change::{Change, ChangeError};
 use crate::config::AclConfig;
 use crate::error::SecurityError;
+use crate::node_users::NodeUsers;
 use crate::plain_acl;
-use crate::sealed::{seal, unseal};
+use crate::selection::{ExportedUsers, Part, Scope, Selection};
 use crate::user::{User, Users};
-use crate::user_file::UserFile;
+use crate::user_file::{UserFile, encode, parse};
 
 /// The users and policies of one broker.
 #[derive(Debug)]
 pub struct AccessControl {
     config: AclConfig,
+    nodes: NodeUsers,
     users: ArcSwap<Users>,
     version: AtomicU64,
     /// Held during a change.
@@ -40,13 +43,23 @@ impl AccessControl {
         warnings: &mut Vec<String>,
     ) -> Result<Self, SecurityError> {
         let mut file = UserFile::new(Arc::clone(fs), directory.to_owned());
-        let users =
-            if config.manages_users() { initial_users(&config, &**fs, &mut file, warnings)? } else { Users::default() };
+        let nodes = NodeUsers::new(&config)?;
+        let users = if config.manages_users() {
+            initial_users(&config, &nodes, &**fs, &mut file, warnings)?
+        } else {
+            Users::default()
+        };
         if !config.authentication_enabled && file.exists() == Ok(true) {
             let path = file.path();
             warnings.push(format!("the users in {} are not checked: set authenticationEnabled=true", path.display()));
         }
-        Ok(Self { config, users: ArcSwap::from_pointee(users), version: AtomicU64::new(0), file: Mutex::new(file) })
+        Ok(Self {
+            config,
+            nodes,
+            users: ArcSwap::from_pointee(users),
+            version: AtomicU64::new(0),
+            file: Mutex::new(file),
+        })
     }
 
     /// The settings that it was opened with.
@@ -59,8 +72,9 @@ impl AccessControl {
         self.users.load()
     }
 
-    /// Applies a change on behalf of `caller`. Blocks until it is on disk; only then do requests see it.
-    pub fn apply(&self, change: &Change, caller: Option<&User>) -> Result<(), ChangeError> {
+    /// Applies a change on behalf of `caller`, and returns the name of the affected user. Blocks until it is on disk; only then do
+    /// requests see it.
+    pub fn apply(&self, change: &Change, caller: Option<&User>) -> Result<String, ChangeError> {
         if !self.config.manages_users() {
             return Err(ChangeError::Invalid(
                 "this broker has no users: start it with authenticationEnabled=true".to_owned(),
@@ -70,15 +84,16 @@ impl AccessControl {
         let mut users = Users::clone(&self.users.load());
         let by_super_user = !self.config.authentication_enabled
             || caller.is_some_and(|caller| users.reauthenticate(caller).is_ok_and(|caller| caller.is_super));
-        change.apply(&mut users, by_super_user)?;
-        Ok(self.publish(&file, users)?)
+        let name = change.apply(&mut users, by_super_user)?;
+        self.nodes.complete(&mut users);
+        file.save(&users)?;
+        self.publish(users);
+        Ok(name)
     }
 
-    fn publish(&self, file: &UserFile, users: Users) -> Result<(), SecurityError> {
-        file.save(&users)?;
+    fn publish(&self, users: Users) {
         self.users.store(Arc::new(users));
         self.version.fetch_add(1, Ordering::Release);
-        Ok(())
     }
 
     /// How many changes there were since the start.
@@ -86,38 +101,76 @@ impl AccessControl {
         self.version.load(Ordering::Acquire)
     }
 
-    /// All users and policies for a slave, encrypted with `innerClientAuthenticationCredentials`.
-    pub fn export(&self) -> Result<Vec<u8>, SecurityError> {
-        let bytes = self.file.lock().encode(&self.users.load());
-        self.with_inner_secret(|secret| seal(secret, bytes))
+    /// All users and policies for a slave of an earlier release, encrypted for the nodes' pair that `requester` signed with. Such a
+    /// slave needs that pair in its table too.
+    pub fn export(&self, requester: &User) -> Result<Vec<u8>, SecurityError> {
+        let (file, pair) = (self.file.lock(), Arc::new(self.nodes.pair_for(requester)?.clone()));
+        let users = self.users.load();
+        let pair = users.get(&pair.name).is_some_and(|user| user.is_node).then_some(&pair);
+        self.nodes.seal(encode(users.stored().chain(pair), &file.imported), requester)
     }
 
     /// Replaces all users and policies by the master's [`export`](Self::export), and returns whether they differed. Blocks.
     pub fn replace(&self, exported: &[u8]) -> Result<bool, SecurityError> {
-        let (text, mut file) = (self.with_inner_secret(|secret| unseal(secret, exported))?, self.file.lock());
-        if file.encode(&self.users.load()) == text.as_bytes() {
-            return Ok(false);
-        }
-        let users = file.decode(&text)?;
-        self.publish(&file, users).map(|()| true)
+        let content = parse(&self.nodes.unseal(exported)?).map_err(unreadable)?;
+        self.adopt(Part { scope: Scope::Range { after: String::new(), last: None }, content })
     }
 
-    fn with_inner_secret<T>(&self, apply: impl FnOnce(&str) -> Option<T>) -> Result<T, SecurityError> {
-        let remedy = "users cannot be copied: all replicas need the same innerClientAuthenticationCredentials";
-        let applied = self.config.inner_credentials.as_ref().and_then(|inner| apply(inner.secret_key.expose()));
-        applied.ok_or_else(|| SecurityError::Settings(remedy.to_owned()))
+    /// The selected users with their policies, encrypted for the nodes' pair that `requester` signed with. The nodes' own users are
+    /// not among them.
+    ///
+    /// # Errors
+    /// This broker has no `innerClientAuthenticationCredentials`.
+    pub fn export_users(&self, selection: &Selection, requester: &User) -> Result<ExportedUsers, SecurityError> {
+        let part = {
+            let file = self.file.lock();
+            Part::select(selection, &self.users.load(), &file.imported)
+        };
+        Ok(ExportedUsers { sealed: self.nodes.seal(json::to_vec(&part), requester)?, next: part.next() })
     }
+
+    /// Makes the names that the master's [`export_users`](Self::export_users) covers equal to the master's, deletions included, and
+    /// returns whether they differed. Blocks until that is on disk.
+    ///
+    /// # Errors
+    /// It was sealed for another pair, or the file cannot be written. Nothing has changed then.
+    pub fn adopt_users(&self, sealed: &[u8]) -> Result<bool, SecurityError> {
+        self.adopt(parse(&self.nodes.unseal(sealed)?).map_err(unreadable)?)
+    }
+
+    fn adopt(&self, Part { scope, content }: Part) -> Result<bool, SecurityError> {
+        let (mut users, mut imported) = content.decode().map_err(unreadable)?;
+        let mut file = self.file.lock();
+        let before = self.users.load_full();
+        let kept = before.stored().filter(|user| !scope.contains(&user.name));
+        users.by_name.extend(kept.map(|user| (user.name.clone(), Arc::clone(user))));
+        imported.extend(file.imported.iter().filter(|name| !scope.contains(name)).cloned());
+        self.nodes.complete(&mut users);
+        let encoded = encode(users.stored(), &imported);
+        if encoded == encode(before.stored(), &file.imported) {
+            return Ok(false);
+        }
+        file.write(&encoded)?;
+        file.imported = imported;
+        self.publish(users);
+        Ok(true)
+    }
+}
+
+fn unreadable(cause: String) -> SecurityError {
+    SecurityError::Settings(format!("the master's users cannot be read: {cause}"))
 }
 
 fn initial_users(
     config: &AclConfig,
+    nodes: &NodeUsers,
     fs: &dyn Fs,
     file: &mut UserFile,
     warnings: &mut Vec<String>,
 ) -> Result<Users, SecurityError> {
     let mut users = file.load()?;
-    let stored = users.0.len();
-    for configured in Users::administrators(config.administrators()).map_err(SecurityError::Settings)?.iter() {
+    let loaded = users.clone();
+    for configured in Users::administrators(&config.init_user).map_err(SecurityError::Settings)?.iter() {
         match users.get(&configured.name) {
             None => users.insert(User::clone(configured)),
             Some(user) if user.password == configured.password => {}
@@ -130,14 +183,16 @@ fn initial_users(
     if let Some(accounts) = plain_acl::read_accounts(config, fs, warnings)? {
         import(&accounts, &mut users, file, warnings);
     }
-    if config.authentication_enabled && users.0.is_empty() {
+    warnings.extend(users.iter().filter_map(|user| nodes.contradiction(user)));
+    nodes.complete(&mut users);
+    if config.authentication_enabled && users.by_name.is_empty() {
         return Err(SecurityError::Settings(
             r#"authentication is enabled, but there is no user: set initAuthenticationUser={"username":"...","password":"..."}"#.to_owned(),
         ));
     }
     // Also when nothing changed: a file restored from a backup may be readable by others. A full disk must not prevent that start.
     match file.save(&users) {
-        Err(error) if users.0.len() == stored => warnings.push(error.to_string()),
+        Err(error) if users.stored().all(|user| loaded.get(&user.name).is_some()) => warnings.push(error.to_string()),
         saved => saved?,
     }
     Ok(users)

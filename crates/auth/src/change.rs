@@ -46,24 +46,31 @@ pub enum ChangeError {
 }
 
 impl Change {
-    pub(crate) fn apply(&self, users: &mut Users, by_super_user: bool) -> Result<(), ChangeError> {
+    /// Returns the name of the affected user.
+    pub(crate) fn apply(&self, users: &mut Users, by_super_user: bool) -> Result<String, ChangeError> {
         let (name, next) = self.result(users).map_err(ChangeError::Invalid)?;
         let mut versions = users.get(&name).map(|user| &**user).into_iter().chain(&next);
         if !by_super_user && versions.any(|user| user.is_super) {
             return Err(ChangeError::NeedsSuperUser(name));
         }
+        if users.get(&name).is_some_and(|user| user.is_node) {
+            return Err(ChangeError::Invalid(format!(
+                "User:{name} is the nodes' own user and comes from their settings: to replace it, rotate \
+                 innerClientAuthenticationCredentials or nameServerCredentials"
+            )));
+        }
         let has_administrator = |users: &Users| users.iter().any(|user| user.is_super && user.is_enabled);
         let had_administrator = has_administrator(users);
         match next {
             Some(user) => users.insert(user),
-            None => drop(users.0.remove(&name)),
+            None => drop(users.by_name.remove(&name)),
         }
         if had_administrator && !has_administrator(users) {
             return Err(ChangeError::Invalid(format!(
                 "User:{name} is the last enabled super user: create another one first"
             )));
         }
-        Ok(())
+        Ok(name)
     }
 
     /// The name of the affected user, and its next version.

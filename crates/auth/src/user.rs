@@ -72,6 +72,8 @@ pub struct User {
     pub(crate) is_super: bool,
     pub(crate) is_enabled: bool,
     pub(crate) rules: Rules,
+    /// It is a pair of `innerClientAuthenticationCredentials`, and is neither stored nor replicated.
+    pub(crate) is_node: bool,
 }
 
 impl User {
@@ -93,6 +95,7 @@ impl User {
             is_super,
             is_enabled: true,
             rules: Rules::default(),
+            is_node: false,
         })
     }
 
@@ -163,20 +166,24 @@ impl User {
 
 /// A snapshot of all users.
 #[derive(Debug, Clone, Default)]
-pub struct Users(pub(crate) BTreeMap<String, Arc<User>>);
+pub struct Users {
+    pub(crate) by_name: BTreeMap<String, Arc<User>>,
+    /// Users from the settings whose name is in `by_name` with another password.
+    pub(crate) namesakes: Vec<Arc<User>>,
+}
 
 impl Users {
     /// Super users that live in the settings only. The error says what is wrong with a name or password.
     pub fn administrators<'a>(credentials: impl IntoIterator<Item = &'a Credentials>) -> Result<Self, String> {
         let mut users = Self::default();
-        for Credentials { access_key, secret_key } in credentials {
-            users.insert(User::new(access_key, secret_key, true)?);
+        for pair in credentials.into_iter().flat_map(Credentials::pairs) {
+            users.insert_beside(User::new(&pair.access_key, &pair.secret_key, true)?);
         }
         Ok(users)
     }
 
     /// The user called `name`, if `verify` accepts the request's signature with that user's key.
-    pub fn authenticate(&self, name: Option<&str>, verify: impl FnOnce(&Signer) -> bool) -> Result<&Arc<User>, Denied> {
+    pub fn authenticate(&self, name: Option<&str>, verify: impl Fn(&Signer) -> bool) -> Result<&Arc<User>, Denied> {
         let name = name.ok_or(Denied::Unsigned)?;
         let user = self.get(name);
         // An unknown user takes as long as a wrong password.
@@ -184,18 +191,25 @@ impl Users {
             Some(user) => verify(&user.key),
             None => std::hint::black_box(verify(&Signer::new("", "", None))),
         };
-        enabled(name, user.filter(|_| is_verified))
+        enabled(
+            name,
+            user.filter(|_| is_verified)
+                .or_else(|| self.namesakes.iter().find(|user| user.name == name && verify(&user.key))),
+        )
     }
 
     /// The current version of a user that authenticated earlier, if the same password would still be accepted.
     pub fn reauthenticate(&self, earlier: &User) -> Result<&Arc<User>, Denied> {
-        enabled(&earlier.name, self.get(&earlier.name).filter(|user| user.password == earlier.password))
+        let mut versions = self.get(&earlier.name).into_iter().chain(&self.namesakes);
+        enabled(&earlier.name, versions.find(|user| user.name == earlier.name && user.password == earlier.password))
     }
 
     /// A refusal as it may be logged. A client with swapped keys sends its password as its name.
     pub fn redact(&self, denied: &Denied) -> Denied {
         match denied {
-            Denied::BadCredentials(name) if self.iter().any(|user| user.password.expose() == name) => {
+            Denied::BadCredentials(name)
+                if self.iter().chain(&self.namesakes).any(|user| user.password.expose() == name) =>
+            {
                 Denied::BadCredentials("***".to_owned())
             }
             denied => denied.clone(),
@@ -204,7 +218,7 @@ impl Users {
 
     /// The user with this name.
     pub fn get(&self, name: &str) -> Option<&Arc<User>> {
-        self.0.get(name)
+        self.by_name.get(name)
     }
 
     /// The user that a subject such as `User:alice` names. The error says why there is none.
@@ -219,11 +233,21 @@ impl Users {
 
     /// All users, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<User>> {
-        self.0.values()
+        self.by_name.values()
     }
 
     pub(crate) fn insert(&mut self, user: User) {
-        self.0.insert(user.name.clone(), Arc::new(user));
+        self.by_name.insert(user.name.clone(), Arc::new(user));
+    }
+
+    /// Inserts a user without replacing one of the same name: both passwords are accepted then.
+    pub(crate) fn insert_beside(&mut self, user: User) {
+        if self.get(&user.name).is_some() { self.namesakes.push(Arc::new(user)) } else { self.insert(user) }
+    }
+
+    /// The users that belong in `users.json`.
+    pub(crate) fn stored(&self) -> impl Iterator<Item = &Arc<User>> {
+        self.iter().filter(|user| !user.is_node)
     }
 }
 

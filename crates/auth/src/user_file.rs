@@ -10,6 +10,7 @@ use std::sync::Arc;
 use rocketmq_codec::body::{PolicyInfo, Secret, UserInfo};
 use rocketmq_codec::json;
 use rocketmq_env::Fs;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::error::SecurityError;
@@ -19,21 +20,61 @@ use crate::user::{User, Users};
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Content {
+pub(crate) struct Content {
     #[serde(default)]
-    imported: BTreeSet<String>,
-    users: Vec<StoredUser>,
+    pub(crate) imported: BTreeSet<String>,
+    pub(crate) users: Vec<StoredUser>,
+}
+
+impl Content {
+    /// The users and the imported names.
+    pub(crate) fn decode(self) -> Result<(Users, BTreeSet<String>), String> {
+        let mut users = Users::default();
+        for StoredUser { username, password, user_type, user_status, policies } in self.users {
+            let info = UserInfo { username, password: Some(password), user_type, user_status };
+            let invalid = |cause: String| format!("user {:?}: {cause}", info.username);
+            if users.get(&info.username).is_some() {
+                return Err(invalid("it is listed twice".to_owned()));
+            }
+            let mut user = User::from_info(&info).map_err(invalid)?;
+            user.rules.put(Rule::parse_all(&policies).map_err(invalid)?);
+            users.insert(user);
+        }
+        Ok((users, self.imported))
+    }
+}
+
+pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    // serde's own message may quote a password.
+    serde_json::from_str(text).map_err(|error| {
+        let what = if error.is_data() { "a member is missing, unknown or of the wrong type" } else { "malformed JSON" };
+        format!("line {}, column {}: {what}", error.line(), error.column())
+    })
+}
+
+pub(crate) fn encode<'a>(users: impl Iterator<Item = &'a Arc<User>>, imported: &BTreeSet<String>) -> Vec<u8> {
+    json::to_vec_pretty(&Content {
+        imported: imported.clone(),
+        users: users.map(|user| StoredUser::of(user)).collect(),
+    })
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct StoredUser {
+pub(crate) struct StoredUser {
     username: String,
     password: Secret,
     user_type: Option<String>,
     user_status: Option<String>,
     #[serde(default)]
     policies: Vec<PolicyInfo>,
+}
+
+impl StoredUser {
+    pub(crate) fn of(user: &User) -> Self {
+        let UserInfo { username, user_type, user_status, .. } = user.info();
+        Self { username, password: user.password.clone(), user_type, user_status, policies: user.rules.info("") }
+    }
 }
 
 #[derive(Debug)]
@@ -61,52 +102,20 @@ impl UserFile {
         if !self.exists()? {
             return Ok(Users::default());
         }
-        self.decode(&read_text(&*self.fs, &self.path())?)
-    }
-
-    pub(crate) fn decode(&mut self, text: &str) -> Result<Users, SecurityError> {
-        let mut users = Users::default();
-        let path = self.path();
-        let invalid = |cause: String| {
-            SecurityError::file(&path, format_args!("{cause}; fix the file or restore it from a backup"))
-        };
-        // serde's own message may quote a password.
-        let content: Content = serde_json::from_str(text).map_err(|error| {
-            let what =
-                if error.is_data() { "a member is missing, unknown or of the wrong type" } else { "malformed JSON" };
-            invalid(format!("line {}, column {}: {what}", error.line(), error.column()))
+        let content: Result<Content, _> = parse(&read_text(&*self.fs, &self.path())?);
+        let (users, imported) = content.and_then(Content::decode).map_err(|cause| {
+            SecurityError::file(&self.path(), format_args!("{cause}; fix the file or restore it from a backup"))
         })?;
-        for StoredUser { username, password, user_type, user_status, policies } in content.users {
-            let info = UserInfo { username, password: Some(password), user_type, user_status };
-            let invalid = |cause: String| invalid(format!("user {:?}: {cause}", info.username));
-            if users.get(&info.username).is_some() {
-                return Err(invalid("it is listed twice".to_owned()));
-            }
-            let mut user = User::from_info(&info).map_err(invalid)?;
-            user.rules.put(Rule::parse_all(&policies).map_err(invalid)?);
-            users.insert(user);
-        }
-        self.imported = content.imported;
+        self.imported = imported;
         Ok(users)
     }
 
-    pub(crate) fn encode(&self, users: &Users) -> Vec<u8> {
-        let stored = |user: &Arc<User>| {
-            let UserInfo { username, user_type, user_status, .. } = user.info();
-            StoredUser {
-                username,
-                password: user.password.clone(),
-                user_type,
-                user_status,
-                policies: user.rules.info(""),
-            }
-        };
-        let content = Content { imported: self.imported.clone(), users: users.iter().map(stored).collect() };
-        json::to_vec_pretty(&content)
+    pub(crate) fn save(&self, users: &Users) -> Result<(), SecurityError> {
+        self.write(&encode(users.stored(), &self.imported))
     }
 
-    pub(crate) fn save(&self, users: &Users) -> Result<(), SecurityError> {
-        self.replace(&self.encode(users))
+    pub(crate) fn write(&self, encoded: &[u8]) -> Result<(), SecurityError> {
+        self.replace(encoded)
             .map_err(|error| SecurityError::file(&self.path(), format_args!("writing failed: {error}")))
     }
 

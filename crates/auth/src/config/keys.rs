@@ -24,7 +24,7 @@ pub(super) const KEYS: &[(&str, Setter)] = &[
     ("authorizationEnabled", set!(acl.authorization_enabled, flag)),
     ("authenticationWhitelist", set!(acl.authentication_whitelist, request_codes)),
     ("authorizationWhitelist", set!(acl.authorization_whitelist, request_codes)),
-    ("initAuthenticationUser", set!(acl.init_user, credentials)),
+    ("initAuthenticationUser", set!(acl.init_user, one_pair)),
     ("innerClientAuthenticationCredentials", set!(acl.inner_credentials, credentials)),
     ("authenticationMetadataProvider", set!(acl.has_metadata_provider, apache_class)),
     ("authorizationMetadataProvider", |_, text| apache_class(text).map(drop)),
@@ -103,10 +103,21 @@ fn credentials(text: &str) -> Parsed<Option<Credentials>> {
         return Ok(None);
     }
     let parsed = json::from_slice::<Credentials>(text.as_bytes()).ok();
-    let parsed = parsed.filter(|parsed| !parsed.access_key.is_empty() && !parsed.secret_key.expose().is_empty());
-    parsed
-        .map(Some)
-        .ok_or(r#"{"username":"...","password":"..."} or {"accessKey":"...","secretKey":"..."} on one line"#)
+    let is_complete = |pair: &Credentials| !pair.access_key.is_empty() && !pair.secret_key.expose().is_empty();
+    let parsed = parsed
+        .filter(|parsed| parsed.pairs().all(is_complete))
+        .ok_or(r#"{"username":"...","password":"..."} or {"accessKey":"...","secretKey":"..."} on one line"#)?;
+    if parsed.also_accept.as_ref().is_some_and(|second| second.also_accept.is_some()) {
+        return Err("at most one alsoAccept");
+    }
+    Ok(Some(parsed))
+}
+
+fn one_pair(text: &str) -> Parsed<Option<Credentials>> {
+    match credentials(text)? {
+        Some(Credentials { also_accept: Some(_), .. }) => Err("one pair without alsoAccept"),
+        parsed => Ok(parsed),
+    }
 }
 
 /// Whether a class is named. A plug-in would make other decisions than this crate, so only Apache's own are accepted.

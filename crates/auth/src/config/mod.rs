@@ -86,7 +86,7 @@ impl SecurityConfig {
         if let Some(conflict) = self.conflict() {
             return Err(SecurityError::Settings(conflict.to_owned()));
         }
-        warnings.extend(self.weaknesses().map(str::to_owned));
+        warnings.extend(self.weaknesses().map(str::to_owned).chain(self.contradictions()));
         Ok(self)
     }
 
@@ -111,6 +111,25 @@ impl SecurityConfig {
         } else {
             None
         }
+    }
+
+    /// Settings that give one name different passwords. They do not stop the start, because a single broker works with them.
+    fn contradictions(&self) -> Vec<String> {
+        let init = ("initAuthenticationUser", &self.acl.init_user);
+        let inner = ("innerClientAuthenticationCredentials", &self.acl.inner_credentials);
+        let name_server = ("namesrvCredentials", &self.name_server_credentials);
+        let contradiction = |[(key, one), (other_key, other)]: [(&str, &Option<Credentials>); 2]| {
+            let (one, other) = (one.as_ref()?, other.as_ref()?);
+            let name = &one.access_key;
+            let namesakes = || other.pairs().filter(|pair| pair.access_key == *name);
+            (namesakes().next().is_some() && namesakes().all(|pair| pair.secret_key != one.secret_key)).then(|| {
+                format!(
+                    "{key} and {other_key} give User:{name} different passwords, so servers may refuse each other: \
+                     use a separate name for the nodes"
+                )
+            })
+        };
+        [[init, inner], [init, name_server], [inner, name_server]].into_iter().filter_map(contradiction).collect()
     }
 
     /// Settings that protect less than they seem to.

@@ -33,6 +33,16 @@ pub struct Credentials {
     /// The password.
     #[serde(alias = "password")]
     pub secret_key: Secret,
+    /// Not Apache's: a second pair that is accepted but signs nothing, while servers move from one pair to the other.
+    #[serde(default)]
+    pub also_accept: Option<Box<Credentials>>,
+}
+
+impl Credentials {
+    /// This pair, and the one that is also accepted.
+    pub(crate) fn pairs(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(self.also_accept.as_deref())
+    }
 }
 
 /// `auth/config/AuthConfig.java`.
@@ -48,7 +58,8 @@ pub struct AclConfig {
     pub authorization_whitelist: Vec<i32>,
     /// `initAuthenticationUser`: a super user that is created if it does not exist.
     pub init_user: Option<Credentials>,
-    /// `innerClientAuthenticationCredentials`: another such user, which signs the broker's own requests.
+    /// `innerClientAuthenticationCredentials`: a super user that exists in the settings only, and signs the broker's own
+    /// requests.
     pub inner_credentials: Option<Credentials>,
     /// `authenticationMetadataProvider` is set: users can be prepared before authentication is enabled.
     pub(crate) has_metadata_provider: bool,

@@ -41,7 +41,7 @@ pub(crate) fn read_accounts(
         let mut warn = |warning: String| warnings.push(format!("{}: {warning}", path.display()));
         parse(&read_text(fs, &path)?, &mut accounts, &mut warn).map_err(|cause| SecurityError::file(&path, cause))?;
     }
-    if accounts.0.is_empty() {
+    if accounts.by_name.is_empty() {
         warnings.push("the ACL file has no accounts to import".to_owned());
     }
     Ok(Some(accounts))

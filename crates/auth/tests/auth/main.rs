@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap is how these tests fail")]
 
 mod decisions;
+mod nodes;
 mod plain_acl;
 mod settings;
 mod storage;

@@ -82,7 +82,7 @@ fn apply(call: &Call<'_>, change: Change) -> Handled {
     let (core, access, audit) = (Arc::clone(core), Arc::clone(&front.access), Arc::clone(&front.audit));
     let (asker, caller, user) = (Asker::of(connection, request), call.caller(), user.cloned());
     let run = move || match access.apply(&change, user.as_deref()) {
-        Ok(()) => {
+        Ok(_name) => {
             enforce_revocations(&core);
             audit.record(AuditKind::Change, || format!("{caller} {change}"));
             asker.send(&asker.frame(response_code::SUCCESS, None, |_| {}));

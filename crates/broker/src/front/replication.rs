@@ -94,9 +94,9 @@ pub(super) fn exchange_broker_ha_info(Call { front, core, request, out, user, ..
     )));
     let body = match request.ext.get("part") {
         Some("deletions") => json::to_vec(&core.store.deletions()),
-        Some("users") if user.is_some_and(|user| user.is_super()) => access.export().map_err(Refusal::system_error)?,
         Some("users") => {
-            return Err(Refusal::new(response_code::NO_PERMISSION, "only a super user may copy the users"));
+            let refusal = || Refusal::new(response_code::NO_PERMISSION, "only a super user may copy the users");
+            access.export(user.filter(|user| user.is_super()).ok_or_else(refusal)?).map_err(Refusal::system_error)?
         }
         _ => Vec::new(),
     };
