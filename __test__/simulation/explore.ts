@@ -5,6 +5,7 @@ import { repositoryRoot } from '../interop/helpers/repository.js'
 import { Scenarios } from './generator.js'
 import { Violation } from './oracle/violation.js'
 import { type Outcome, PATIENCE_MS, type Scenario, run } from './scenario.js'
+import type { Mode } from './world.js'
 
 const SHRINKING_PATIENCE_MS = 3_000
 
@@ -12,14 +13,14 @@ const ruleOf = ({ error }: Outcome): string | undefined => (error instanceof Vio
 
 /** Runs a scenario, or that of a seed. If it fails, looks for `shrinkMs` for a smaller one that breaks the same rule. */
 export async function explore(
-  source: number | Scenario,
+  source: { mode: Mode; seed: number } | Scenario,
   shrinkMs: number,
   without: readonly string[] = []
 ): Promise<Outcome> {
   let first: Outcome | undefined
   let shrunk: Outcome | undefined
   let deadline = Infinity
-  const property = fc.asyncProperty(new Scenarios(without), async scenario => {
+  const property = fc.asyncProperty(new Scenarios(source.mode, without), async scenario => {
     if (performance.now() >= deadline) return true
     const outcome = await run(scenario, first ? SHRINKING_PATIENCE_MS : PATIENCE_MS)
     if (first === undefined) {
@@ -33,7 +34,7 @@ export async function explore(
   })
   await fc.check(property, {
     numRuns: 1,
-    ...(typeof source === 'number' ? { seed: source } : { examples: [[source]] })
+    ...('seed' in source ? { seed: source.seed } : { examples: [[source]] })
   })
   // Shrinking is impatient, so its result counts only if it fails with full patience too.
   const confirmed = shrunk && (await run(shrunk.scenario))

@@ -1,8 +1,10 @@
 import * as fc from 'fast-check'
 import { PULL_KINDS, PUSH_KINDS } from './model/subscriber.js'
 import type { Scenario } from './scenario.js'
-import { STEP, STEPS } from './steps/index.js'
+import { FAILOVER_STEPS } from './steps/failovers.js'
+import { STEPS, anyStep } from './steps/index.js'
 import { SETTINGS } from './system/settings.js'
+import type { Mode } from './world.js'
 
 const GROUP = fc.record({
   kind: fc.constantFrom(...PUSH_KINDS, ...PULL_KINDS),
@@ -10,14 +12,18 @@ const GROUP = fc.record({
   filter: fc.constantFrom('none', 'none', 'tag', 'sql')
 })
 
-const SCENARIO = fc.record({
-  settings: fc.record(SETTINGS),
-  groups: fc.array(GROUP, { minLength: 1, maxLength: 3 }),
-  steps: fc.array(STEP, { minLength: 400, maxLength: 400 }),
-  length: fc.integer({ min: 20, max: 60 }),
-  // Swarm testing: the fewer kinds of steps a scenario has, the more often they meet.
-  kinds: fc.subarray(Object.keys(STEPS), { minLength: 6 })
-})
+/** A step takes longer with replicas. */
+const LENGTHS = { single: { min: 20, max: 60 }, replicated: { min: 15, max: 40 } }
+
+const ingredients = (mode: Mode) =>
+  fc.record({
+    settings: fc.record(SETTINGS),
+    groups: fc.array(GROUP, { minLength: 1, maxLength: 3 }),
+    steps: fc.array(anyStep(mode), { minLength: 400, maxLength: 400 }),
+    length: fc.integer(LENGTHS[mode]),
+    // Swarm testing: the fewer kinds of steps a scenario has, the more often they meet.
+    kinds: fc.subarray(Object.keys(STEPS[mode]), { minLength: 6 })
+  })
 
 /** Where shrinking continues: it removes `size` steps that end before `end`. */
 interface Cursor {
@@ -31,14 +37,19 @@ interface Cursor {
  */
 export class Scenarios extends fc.Arbitrary<Scenario> {
   /** @param without the names of steps to leave out */
-  constructor(private readonly without: readonly string[]) {
+  constructor(
+    private readonly mode: Mode,
+    private readonly without: readonly string[]
+  ) {
     super()
   }
 
   generate(random: fc.Random): fc.Value<Scenario> {
-    const { steps, length, kinds, ...setup } = SCENARIO.generate(random, undefined).value
+    const { steps, length, kinds, ...setup } = ingredients(this.mode).generate(random, undefined).value
+    // Without a fault, three replicas show little that one broker does not.
+    if (!kinds.some(name => name in FAILOVER_STEPS && name !== 'bringBack')) kinds.push('outage')
     const chosen = steps.filter(([name]) => (name === 'send' || kinds.includes(name)) && !this.without.includes(name))
-    return new fc.Value({ ...setup, steps: chosen.slice(0, length) }, undefined)
+    return new fc.Value({ mode: this.mode, ...setup, steps: chosen.slice(0, length) }, undefined)
   }
 
   canShrinkWithoutContext(_value: unknown): _value is Scenario {

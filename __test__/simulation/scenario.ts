@@ -10,16 +10,19 @@ import {
   nothingWaits,
   retriesAreOver
 } from './oracle/convergence.js'
+import { replicasAgree } from './oracle/replicas.js'
 import { type Step, StepCommand } from './steps/index.js'
+import { bringAllBack, makeWhole } from './steps/outages.js'
 import { drainWorker } from './steps/pop.js'
 import { drain, passTime, settle } from './steps/recovery.js'
 import { send } from './steps/sends.js'
 import { createTopic, ensureTopic } from './steps/topics.js'
 import type { Settings } from './system/settings.js'
 import type { Trace } from './trace.js'
-import { World } from './world.js'
+import { type Mode, World } from './world.js'
 
 export interface Scenario {
+  readonly mode: Mode
   readonly settings: Settings
   readonly groups: readonly GroupSpec[]
   readonly steps: readonly Step[]
@@ -36,11 +39,12 @@ export const PATIENCE_MS = Number(process.env['SIM_PATIENCE_MS'] ?? 40_000)
 
 /** Runs the steps on a fresh system, and then demands every outstanding message. */
 export async function run(scenario: Scenario, patienceMs = PATIENCE_MS): Promise<Outcome> {
-  const world = new World(scenario.settings, patienceMs)
-  const commands = scenario.steps.map(step => new StepCommand(step))
+  const world = new World(scenario.mode, scenario.settings, patienceMs)
+  const commands = scenario.steps.map((step, at) => new StepCommand(step, scenario.steps[at + 1]))
   const outcome = { scenario, trace: world.trace }
   try {
     await world.open()
+    if (world.mode === 'replicated') await makeWhole(world)
     await createTopic(world, FILLER_TOPIC, 1)
     for (const topic of TOPICS) await ensureTopic(world, topic)
     for (const [at, spec] of scenario.groups.entries()) await world.addGroup(`${spec.kind}${at}`, spec)
@@ -87,4 +91,7 @@ async function finish(world: World): Promise<void> {
   })
   await lagMatches(world, model.subscribers)
   await drainWorker(world)
+  if (world.mode === 'single') return
+  await bringAllBack(world)
+  await replicasAgree(world)
 }

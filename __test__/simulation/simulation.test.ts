@@ -6,32 +6,36 @@ import { Scenarios } from './generator.js'
 import { PULL_KINDS, PUSH_KINDS } from './model/subscriber.js'
 import { STEPS } from './steps/index.js'
 import { buildServer } from './system/server-process.js'
+import { MODES } from './world.js'
 
-const SEEDS = Array.from({ length: 20 }, (_, at) => at + 1)
+const SEEDS = { single: Array.from({ length: 20 }, (_, at) => at + 1), replicated: [] as number[] }
 const SHRINK_MS = 90_000
 
 describe('the simulation', { concurrency: 4 }, () => {
   before(() => void buildServer())
 
-  for (const seed of SEEDS) {
-    it(`finds no violation with seed ${seed}`, async () => {
-      const outcome = await explore(seed, SHRINK_MS)
-      if (outcome.error) assert.fail(report(`seed ${seed}`, outcome))
-    })
-  }
+  for (const mode of MODES) {
+    for (const seed of SEEDS[mode]) {
+      it(`finds no violation with ${mode} seed ${seed}`, async () => {
+        const outcome = await explore({ mode, seed }, SHRINK_MS)
+        if (outcome.error) assert.fail(report(`${mode} seed ${seed}`, outcome))
+      })
+    }
 
-  it('covers every step and every kind of consumer with these seeds', () => {
-    const scenarios = SEEDS.flatMap(seed => fc.sample(new Scenarios([]), { seed, numRuns: 1 }))
-    const covered = scenarios.flatMap(({ steps, groups }) => [
-      ...steps.map(([name]) => name),
-      ...groups.map(({ kind }) => kind)
-    ])
-    assert.deepEqual(new Set(covered), new Set([...Object.keys(STEPS), ...PUSH_KINDS, ...PULL_KINDS]))
-  })
+    if (mode === 'single')
+      it(`covers every step and every kind of consumer with the ${mode} seeds`, () => {
+        const scenarios = SEEDS[mode].flatMap(seed => fc.sample(new Scenarios(mode, []), { seed, numRuns: 1 }))
+        const covered = scenarios.flatMap(({ steps, groups }) => [
+          ...steps.map(([name]) => name),
+          ...groups.map(({ kind }) => kind)
+        ])
+        assert.deepEqual(new Set(covered), new Set([...Object.keys(STEPS[mode]), ...PUSH_KINDS, ...PULL_KINDS]))
+      })
+  }
 
   it('shrinks a scenario to the steps that matter in fewer than 50 attempts', () => {
     let attempts = 0
-    const property = fc.property(new Scenarios([]), ({ steps }) => {
+    const property = fc.property(new Scenarios('single', []), ({ steps }) => {
       attempts++
       return !['send', 'crash'].every(wanted => steps.some(([name]) => name === wanted))
     })

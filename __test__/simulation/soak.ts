@@ -7,6 +7,7 @@ import { explore, report } from './explore.js'
 import type { Outcome, Scenario } from './scenario.js'
 import { STEPS } from './steps/index.js'
 import { buildServer } from './system/server-process.js'
+import { MODES, type Mode } from './world.js'
 
 function number(text: string): number {
   if (!(Number(text) >= 0)) throw new InvalidArgumentError('It must be a number, 0 or more.')
@@ -15,17 +16,23 @@ function number(text: string): number {
 
 const options = new Command('npm run test:soak --')
   .option('--minutes <n>', 'start no run after this time', number, 30)
+  .addOption(
+    new Option('--mode <mode>', 'one broker or three replicas (default: each seed runs in both)').choices(MODES)
+  )
   .option('--seed <n>', 'the first seed (default: random)', number)
   .option('--runs <n>', 'stop after so many runs (default: no limit, or 1 with --replay)', number)
   .option('--parallel <n>', 'runs at a time', number, 4)
   .option('--shrink <seconds>', 'time for shrinking each failure', number, 180)
   .addOption(
-    new Option('--without <steps...>', 'leave these steps out, to look past a known fault').choices(Object.keys(STEPS))
+    new Option('--without <steps...>', 'leave these steps out, to look past a known fault').choices(
+      Object.keys({ ...STEPS.single, ...STEPS.replicated })
+    )
   )
   .option('--replay <file>', 'run the steps that a failure has saved')
   .parse()
   .opts<{
     minutes: number
+    mode?: Mode
     seed?: number
     runs?: number
     parallel: number
@@ -34,6 +41,7 @@ const options = new Command('npm run test:soak --')
     without?: string[]
   }>()
 
+const modes = options.mode === undefined ? MODES : [options.mode]
 const firstSeed = options.seed ?? randomInt(1e9)
 const runs = options.runs ?? (options.replay === undefined ? Infinity : 1)
 const totals = new Map<string, number>()
@@ -51,8 +59,10 @@ function printProgress(): void {
 }
 
 async function runNext(index: number): Promise<[name: string, Outcome]> {
-  if (options.replay === undefined)
-    return [`seed ${firstSeed + index}`, await explore(firstSeed + index, options.shrink * 1000, options.without)]
+  if (options.replay === undefined) {
+    const [mode, seed] = [modes[index % modes.length]!, firstSeed + Math.floor(index / modes.length)]
+    return [`${mode} seed ${seed}`, await explore({ mode, seed }, options.shrink * 1000, options.without)]
+  }
   const scenario = JSON.parse(readFileSync(options.replay, 'utf8')) as Scenario
   return [`${basename(options.replay, '.json')} replay ${index}`, await explore(scenario, options.shrink * 1000)]
 }

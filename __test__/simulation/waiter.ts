@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Rule, Violation } from './oracle/violation.js'
+import type { Cluster } from './system/cluster.js'
 
 const POLL_MS = 40
 
@@ -9,7 +10,7 @@ export class Waiter {
 
   /** @param patienceMs counts only the sleeps between polls, so a slow machine gets longer */
   constructor(
-    private readonly advance: (ms: number) => Promise<void>,
+    private readonly clock: Pick<Cluster, 'advance' | 'idleTickMs'>,
     private readonly patienceMs: number
   ) {}
 
@@ -36,7 +37,7 @@ export class Waiter {
       this.throwIfFailed()
       if (text === '') return
       if (sleptMs >= this.patienceMs || performance.now() > deadline) throw new Violation(rule, text)
-      await this.advance(tickMs)
+      await this.clock.advance(tickMs)
       await sleep(POLL_MS)
     }
   }
@@ -44,14 +45,16 @@ export class Waiter {
   /** Awaits a call. No time passes if it is quick. */
   async during<T>(what: string, call: Promise<T>): Promise<T> {
     const settled = Promise.allSettled([call]).then(() => '')
-    await this.until('available', 1000, () => Promise.race([settled, sleep(3 * POLL_MS, `${what} hangs`)]))
+    await this.until('available', this.clock.idleTickMs, () =>
+      Promise.race([settled, sleep(3 * POLL_MS, `${what} hangs`)])
+    )
     return call
   }
 
   /** Repeats an idempotent call until it succeeds. */
   async retry<T>(what: string, call: () => Promise<T>): Promise<T> {
     let result: T
-    await this.until('available', 1000, async () => {
+    await this.until('available', this.clock.idleTickMs, async () => {
       try {
         result = await this.during(what, call())
         return ''

@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Admin } from '../../ts/index.js'
+import { RemotingClient } from '../../ts/remoting/remoting-client.js'
 import { Member } from './clients/member.js'
 import { clientOptions } from './clients/options.js'
 import { PopWorker } from './clients/pop-worker.js'
@@ -9,11 +10,16 @@ import { Producers } from './clients/producers.js'
 import { Model } from './model/model.js'
 import { type GroupSpec, Subscriber } from './model/subscriber.js'
 import { Violation } from './oracle/violation.js'
-import { Cluster } from './system/cluster.js'
+import type { Cluster } from './system/cluster.js'
+import { ReplicaGroup } from './system/replica-group.js'
 import type { ServerEvent } from './system/server-process.js'
 import type { Settings } from './system/settings.js'
+import { SingleBroker } from './system/single-broker.js'
 import { Trace } from './trace.js'
 import { Waiter } from './waiter.js'
+
+export const MODES = ['single', 'replicated'] as const
+export type Mode = (typeof MODES)[number]
 
 interface Client {
   start(): Promise<void>
@@ -28,14 +34,29 @@ export class World {
   readonly producers = new Producers(this)
   readonly worker = new PopWorker(this)
   readonly members: Member[] = []
+  /** For the requests that `Admin` has no call for. */
+  readonly remoting = new RemotingClient()
   readonly cluster: Cluster
   readonly wait: Waiter
   admin!: Admin
   readonly #clients: Client[] = []
 
-  constructor(settings: Settings, patienceMs: number) {
-    this.cluster = new Cluster(settings, this.model.time, event => this.#onEvent(event))
-    this.wait = new Waiter(ms => this.cluster.advance(ms), patienceMs)
+  constructor(
+    readonly mode: Mode,
+    settings: Settings,
+    patienceMs: number
+  ) {
+    const onEvent = this.#onEvent.bind(this)
+    this.cluster =
+      mode === 'single'
+        ? new SingleBroker(settings, this.model.time, onEvent)
+        : new ReplicaGroup(settings, this.model.time, onEvent, join(this.directory, 'controller'))
+    this.wait = new Waiter(this.cluster, patienceMs)
+  }
+
+  get replicas(): ReplicaGroup {
+    if (this.cluster instanceof ReplicaGroup) return this.cluster
+    throw new Error('a single broker has no replicas')
   }
 
   async open(): Promise<void> {
@@ -72,15 +93,15 @@ export class World {
   async close(): Promise<void> {
     this.model.unblockedAt = Infinity
     // The links keep their ports until no client can connect any more.
-    for (const link of [this.cluster.broker, ...this.cluster.nameServers]) link.cut()
-    await Promise.allSettled(this.#clients.map(client => client.shutdown()))
+    for (const link of this.cluster.links) link.cut()
+    await Promise.allSettled([this.remoting.close(), ...this.#clients.map(client => client.shutdown())])
     this.cluster.close()
-    rmSync(this.directory, { recursive: true, force: true })
+    rmSync(this.directory, { recursive: true, force: true, maxRetries: 3 })
   }
 
-  #onEvent(event: ServerEvent): void {
+  #onEvent(source: string, event: ServerEvent): void {
     const { dropped } = this.model
-    this.trace.log(`broker: ${event.text}`)
+    this.trace.log(`${source}: ${event.text}`)
     if (event.type === 'panic') this.wait.fail(new Violation('available', event.text))
     if (event.type === 'dropped') dropped.set(event.topic, (dropped.get(event.topic) ?? 0) + event.count)
   }

@@ -55,7 +55,7 @@ export class Member {
     const { model } = this.world
     const create = PULL_KINDS.some(kind => kind === this.subscriber.spec.kind) ? pullClient : pushClient
     model.rebalancedAt = model.next()
-    this.joinedAt = model.time.now
+    this.joinedAt = model.time.reached
     this.client = await this.world.start(() => create(this))
   }
 

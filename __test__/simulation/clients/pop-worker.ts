@@ -37,7 +37,7 @@ export class PopWorker {
   async receive(maxMessages: number, invisibleTimeMs: number): Promise<Job[]> {
     const { model, cluster, trace, wait } = this.world
     const consumer = (this.#consumer ??= await this.#start())
-    const since = model.time.now
+    const since = model.time.reached
     const responses: Buffer[] = (this.#responses = [])
     const batch = await wait.during(
       'a receive',
@@ -79,7 +79,7 @@ export class PopWorker {
   /** The new promise holds only if the request succeeded while the old one still did. */
   async #hideFor({ message, received }: Job, ms: number, request: () => Promise<unknown>): Promise<void> {
     const { model, trace, wait } = this.world
-    const since = model.time.now
+    const since = model.time.reached
     const succeeded = await wait.during(
       'settling a message',
       request().then(

@@ -48,7 +48,8 @@ export class SentMessage {
     readonly spec: MessageSpec,
     private readonly time: Timeline
   ) {
-    this.acknowledgedAt = this.sentAt = time.now
+    this.sentAt = time.reached
+    this.acknowledgedAt = time.now
     this.#stampAheadMs = time.setBack
   }
 

@@ -15,6 +15,8 @@ export class Model {
   readonly subscribers: Subscriber[] = []
   /** How many messages the broker has reported as dropped, by topic. */
   readonly dropped = new Map<string, number>()
+  /** The settings of `topic NAME` and `group NAME` as they were last confirmed; `undefined` after a deletion. */
+  readonly confirmed = new Map<string, object | undefined>()
   /** Listeners no longer block on the messages that were sent before this. */
   unblockedAt = 0
   /** When a member last joined or left, or a topic changed. */
@@ -45,10 +47,15 @@ export class Model {
 
   brokerStarted(): void {
     this.brokerStart = { at: this.next(), time: this.time.now }
+    this.masterChanged()
+  }
+
+  /** Unlike the restart of a single broker, a failover keeps the locks. */
+  masterChanged(): void {
     for (const message of this.messages.values()) message.brokerRestarted()
     const own = this.subscribers.flatMap(({ retries, deadLetters }) => [retries, deadLetters])
     for (const topic of [...this.topics.values(), ...own]) topic.markStale()
-    // The latest offsets may not have reached the disk.
+    // The latest offsets may not have reached the disk, or the new master.
     for (const { storedOffsets, expired } of this.subscribers) {
       storedOffsets.clear()
       expired.clear()
@@ -57,6 +64,7 @@ export class Model {
 
   topicDeleted(topic: Topic): void {
     this.topics.delete(topic.name)
+    this.confirmed.set(`topic ${topic.name}`, undefined)
     for (const message of this.messagesOf(topic)) {
       for (const subscriber of this.subscribers) subscriber.of(message).retryExcused = true
       if (message.fate !== 'required' && message.fate !== 'orphaned') continue

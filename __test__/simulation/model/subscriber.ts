@@ -30,6 +30,8 @@ export class Subscriber {
   readonly firstDeliveredAt = new Map<string, number>()
   /** As of the last audit. */
   readonly storedOffsets = new Map<QueueLog, number>()
+  /** Where confirmed resets have put the offsets. No member can have committed less since. */
+  readonly resetOffsets = new Map<QueueLog, number>()
   /** Entries that expired ahead of a stored offset, and the queues for which a member has reported that. */
   readonly expired = new Map<QueueLog, Entry[]>()
   readonly expiryReports = new Set<string>()

@@ -14,6 +14,8 @@ export interface Instant {
 /** The server's time. It moves before the server's clock does, so nothing looks early because of a race. */
 export class Timeline {
   now: Instant = { wall: Math.floor(Date.now() / SECOND) * SECOND, elapsed: 0, steps: 0 }
+  /** What every server's clock is known to have reached, so it is the earliest time of what happens next. */
+  reached = this.now
   readonly #steps: [from: number, to: number][] = []
 
   advance(ms: number): void {

@@ -2,12 +2,14 @@ import type { Subscriber } from '../model/subscriber.js'
 import { type QueueLog, type Topic, keyOf } from '../model/topic.js'
 import type { World } from '../world.js'
 import { readTopic } from './read-topic.js'
+import { checkConfirmedChanges } from './replicas.js'
 import { Violation } from './violation.js'
 
 /** Reads what the broker stores, and checks the rules that hold at every moment. */
 export function audit(world: World): Promise<void> {
   return world.wait.retry('reading the broker', async () => {
     const { topics, subscribers } = world.model
+    if (world.mode === 'replicated') await checkConfirmedChanges(world)
     const existing = await world.admin.topics.list({ all: true })
     for (const topic of topics.values()) {
       // Offsets first: whatever excuses them has happened by the time the topic is read.
@@ -50,6 +52,9 @@ function checkNoneResurrected(topic: Topic): void {
 
 function checkOffset(subscriber: Subscriber, queue: QueueLog, stored: number): void {
   subscriber.storedOffsets.set(queue, stored)
+  const reset = subscriber.resetOffsets.get(queue) ?? 0
+  if (stored < reset)
+    throw new Violation('confirmed', `${subscriber} is at ${stored} in ${queue} after a reset to ${reset}`)
   const [first] = subscriber.unfinished(queue)
   if (first === undefined || first.offset >= stored) return
   throw new Violation('offset', `${subscriber} is at ${stored} in ${queue}, past ${first.message} at ${first.offset}`)

@@ -30,9 +30,11 @@ function beyond<T>(unread: number, missing: T[]): T[] {
 export function dueMessagesAreStored(world: World): Promise<void> {
   const { model } = world
   const due = new Set([...model.messages.values()].filter(each => !each.transaction && each.overdueIn <= 0))
+  // A failover meanwhile can postpone a delay level.
+  const isDue = (message: SentMessage): boolean => due.has(message) && message.overdueIn <= 0
   return converge(world, 'stored', 100, () =>
     [...model.topics.values()].flatMap(topic => {
-      const missing = model.notStored(topic).filter(message => message.fate === 'required' && due.has(message))
+      const missing = model.notStored(topic).filter(message => message.fate === 'required' && isDue(message))
       return [...beyond(topic.unread, missing).map(message => `${message} is missing`), ...misplaced(world, topic)]
     })
   )

@@ -13,6 +13,8 @@ const RULES = {
   attempts: 'only a real failure uses up an attempt',
   pause: 'a pause holds until resume()',
   lag: "reported lag equals the model's",
+  confirmed: 'a confirmed change holds after a failover',
+  replicas: 'healthy replicas come to have the same log, queue offsets, topics and groups',
   available: 'the system works again after a disturbance'
 }
 

@@ -10,8 +10,10 @@ import { NO_ARGS, step } from './define.js'
 import { passTime, repairDisk, startBroker, stopBroker } from './recovery.js'
 import { track } from './sends.js'
 
+export const DOWN_MS = fc.constantFrom(0, 0, MINUTE, 3 * HOUR, 4 * DAY, 20 * DAY)
+
 const OUTAGE = {
-  downMs: fc.constantFrom(0, 0, MINUTE, 3 * HOUR, 4 * DAY, 20 * DAY),
+  downMs: DOWN_MS,
   settings: fc.oneof({ withCrossShrink: true }, fc.constant({}), fc.record(SETTINGS, { requiredKeys: [] }))
 }
 
@@ -26,11 +28,11 @@ async function comeBack(world: World, outage: { downMs: number; settings: Partia
     // A send that is still in flight gets the new delay.
     if (fate === 'optional') delay.minMs = Math.min(delay.minMs, ms)
   }
-  await startBroker(world)
+  await startBroker(world, cluster.master)
 }
 
 /** Runs a disturbance while so many sends to each topic are in flight. */
-async function withSends(world: World, count: number, disturb: () => Promise<void> | void): Promise<void> {
+export async function withSends(world: World, count: number, disturb: () => Promise<void> | void): Promise<void> {
   const producer = await world.producers.plain()
   const sends = []
   for (let round = 0; round < count; round++) {
@@ -44,7 +46,23 @@ async function withSends(world: World, count: number, disturb: () => Promise<voi
   await world.wait.during('a send', Promise.all(sends))
 }
 
-const SENDS = fc.nat(3)
+/** Fills the current log file and lets it expire. */
+export async function expireLogFile(world: World): Promise<void> {
+  await repairDisk(world)
+  const producer = await world.producers.plain()
+  const filler = { topic: FILLER_TOPIC, body: randomBytes(LOG_FILE_BYTES / 5) }
+  for (let sent = 0; sent < 6; sent++) await world.wait.retry('a send', () => producer.send(filler))
+  await passTime(world, RETENTION_MS, 2)
+  await passTime(world, 2 * MINUTE, 8)
+}
+
+export const SENDS = fc.nat(3)
+
+export const DISK_FAULT = fc.record({
+  operation: fc.constantFrom('write', 'open', 'read', 'sync', 'rename', 'remove', 'allocate'),
+  path: fc.constantFrom('', 'commitlog', 'consumequeue', 'config', 'timer'),
+  errno: fc.constantFrom(constants.errno.EIO, constants.errno.ENOSPC)
+})
 
 export const DISTURBANCES = {
   passTime: step(
@@ -61,7 +79,7 @@ export const DISTURBANCES = {
 
   restart: step(4, fc.record({ sends: SENDS, ...OUTAGE }), (world, { sends, ...outage }) =>
     withSends(world, sends, async () => {
-      await stopBroker(world)
+      await stopBroker(world, world.cluster.master)
       await comeBack(world, outage)
     })
   ),
@@ -77,9 +95,10 @@ export const DISTURBANCES = {
     }),
     (world, { powerCut, afterCalls, sends, ...outage }) =>
       withSends(world, sends, async () => {
-        const { broker, process, settings, diskFaults } = world.cluster
+        const { master, settings, diskFaults } = world.cluster
+        const { link, process } = master
         // First, so that a dead broker acknowledges nothing.
-        broker.cut()
+        link.cut()
         if (afterCalls !== null) {
           await process.request({ command: 'freezeDisk', afterCalls })
           await passTime(world, MINUTE, 3)
@@ -95,35 +114,19 @@ export const DISTURBANCES = {
   ),
 
   /** Lasts until a step needs a working disk. */
-  failDisk: step(
-    4,
-    fc.record({
-      operation: fc.constantFrom('write', 'open', 'read', 'sync', 'rename', 'remove', 'allocate'),
-      path: fc.constantFrom('', 'commitlog', 'consumequeue', 'config', 'timer'),
-      errno: fc.constantFrom(constants.errno.EIO, constants.errno.ENOSPC)
-    }),
-    async (world, fault) => {
-      await world.cluster.failDisk(fault)
-      await passTime(world, 12 * SECOND, 4)
-    }
-  ),
+  failDisk: step(4, DISK_FAULT, async (world, fault) => {
+    await world.cluster.master.failDisk(fault)
+    await passTime(world, 12 * SECOND, 4)
+  }),
 
   repairDisk: step(2, NO_ARGS, repairDisk),
 
-  /** Fills the current log file and lets it expire. */
-  retention: step(3, NO_ARGS, async world => {
-    await repairDisk(world)
-    const producer = await world.producers.plain()
-    const filler = { topic: FILLER_TOPIC, body: randomBytes(LOG_FILE_BYTES / 5) }
-    for (let sent = 0; sent < 6; sent++) await world.wait.retry('a send', () => producer.send(filler))
-    await passTime(world, RETENTION_MS, 2)
-    await passTime(world, 2 * MINUTE, 8)
-  }),
+  retention: step(3, NO_ARGS, expireLogFile),
 
   /** Lasts until the next `settle`. */
   hangNameServer: step(1, NO_ARGS, ({ cluster }) => cluster.nameServers[1].hang(true)),
 
   dropConnections: step(2, fc.record({ sends: SENDS }), (world, { sends }) =>
-    withSends(world, sends, () => world.cluster.broker.dropConnections())
+    withSends(world, sends, () => world.cluster.master.link.dropConnections())
   )
 }

@@ -1,9 +1,12 @@
 import * as fc from 'fast-check'
 import type { Model } from '../model/model.js'
 import { dueMessagesAreStored } from '../oracle/convergence.js'
-import type { World } from '../world.js'
+import { replicasAgree, sendsAreAccepted } from '../oracle/replicas.js'
+import type { Mode, World } from '../world.js'
 import type { StepDefinition } from './define.js'
 import { DISTURBANCES } from './disturbances.js'
+import { FAILOVER_STEPS } from './failovers.js'
+import { GROUP_STEPS } from './groups.js'
 import { MEMBER_STEPS } from './members.js'
 import { OFFSET_STEPS } from './offsets.js'
 import { POP_STEPS } from './pop.js'
@@ -11,24 +14,40 @@ import { SEND_STEPS } from './sends.js'
 import { TOPIC_STEPS } from './topics.js'
 import { WAITING_STEPS } from './waiting.js'
 
-export const STEPS = {
-  ...SEND_STEPS,
-  ...WAITING_STEPS,
-  ...MEMBER_STEPS,
-  ...OFFSET_STEPS,
-  ...POP_STEPS,
-  ...TOPIC_STEPS,
-  ...DISTURBANCES
-}
+const WORK = { ...SEND_STEPS, ...WAITING_STEPS, ...MEMBER_STEPS, ...OFFSET_STEPS, ...POP_STEPS, ...TOPIC_STEPS }
+const { passTime, stepClock, retention, hangNameServer, dropConnections } = DISTURBANCES
 
-type Name = keyof typeof STEPS
+export const STEPS = {
+  single: { ...WORK, ...DISTURBANCES },
+  replicated: {
+    ...WORK,
+    ...GROUP_STEPS,
+    passTime,
+    stepClock,
+    retention,
+    hangNameServer,
+    dropConnections,
+    ...FAILOVER_STEPS
+  }
+} satisfies Record<Mode, object>
+
+type StepOf<Table> = {
+  [Name in keyof Table]: Table[Name] extends StepDefinition<infer Args> ? readonly [Name, Args] : never
+}[keyof Table]
 
 /** Plain data, so that a printed step can be replayed. */
-export type Step = { [N in Name]: readonly [N, Parameters<(typeof STEPS)[N]['run']>[1]] }[Name]
+export type Step = StepOf<typeof STEPS.single> | StepOf<typeof STEPS.replicated>
+
+function stepsOf(mode: Mode): Record<string, StepDefinition<unknown>> {
+  return STEPS[mode]
+}
 
 /** Runs a step, then the oracle. */
 export class StepCommand implements fc.AsyncCommand<Model, World> {
-  constructor(private readonly step: Step) {}
+  constructor(
+    private readonly step: Step,
+    private readonly next: Step | undefined
+  ) {}
 
   check(): boolean {
     return true
@@ -38,14 +57,26 @@ export class StepCommand implements fc.AsyncCommand<Model, World> {
     const [name, args] = this.step
     world.trace.count(`step ${name}`, JSON.stringify(args))
     await world.cluster.advance(10)
-    await (STEPS[name] as StepDefinition<unknown>).run(world, args)
-    if (world.cluster.diskFaults.length === 0) await dueMessagesAreStored(world)
+    await stepsOf(world.mode)[name]!.run(world, args)
+    const following = this.next?.[1] ?? {}
+    if (world.cluster.diskFaults.length > 0 || ('atOnce' in following && following.atOnce)) return
+    await dueMessagesAreStored(world)
+    // One more step meets a group that has not yet recovered from a fault.
+    if (world.mode === 'replicated' && !(name in FAILOVER_STEPS)) await groupHasRecovered(world)
   }
 }
 
-export const STEP = fc.oneof(
-  ...Object.entries<StepDefinition<unknown>>(STEPS).map(([name, { weight, args }]) => ({
-    weight,
-    arbitrary: args.map(chosen => [name, chosen] as Step)
-  }))
-)
+async function groupHasRecovered(world: World): Promise<void> {
+  const { replicas } = world
+  if (replicas.isWhole) return
+  await (replicas.machines.every(each => replicas.isHealthy(each)) ? replicasAgree(world) : sendsAreAccepted(world))
+}
+
+export function anyStep(mode: Mode): fc.Arbitrary<Step> {
+  return fc.oneof(
+    ...Object.entries(stepsOf(mode)).map(([name, { weight, args }]) => ({
+      weight,
+      arbitrary: args.map(chosen => [name, chosen] as Step)
+    }))
+  )
+}

@@ -1,5 +1,6 @@
 import * as fc from 'fast-check'
 import { LitePullConsumer, MessageQueue } from '../../../ts/index.js'
+import type { Member } from '../clients/member.js'
 import { audit } from '../oracle/audit.js'
 import { queuesAreConsumed } from '../oracle/convergence.js'
 import { readTopic } from '../oracle/read-topic.js'
@@ -19,13 +20,15 @@ export const OFFSET_STEPS = {
       const topic = await ensureTopic(world, args.topic)
       const { group, isBroadcast } = pick(model.subscribers, args.group)!
       const subscribers = model.subscribers.filter(each => each.group === group)
+      const isRunning = (member: Member): boolean => member.isRunning && subscribers.includes(member.subscriber)
       // Broadcasting members keep their offsets themselves, so a reset reaches only those that are connected.
       if (isBroadcast) {
         await drain(world, subscribers)
-        const running = world.members.filter(each => each.isRunning && subscribers.includes(each.subscriber))
         await wait.until('available', 100, async () => {
           const connected = (await admin.groups.members(group))?.connections.length ?? 0
-          return connected >= running.length ? '' : `${connected} members of ${group} are connected`
+          return connected >= world.members.filter(isRunning).length
+            ? ''
+            : `${connected} members of ${group} are connected`
         })
       }
       await audit(world)
@@ -51,6 +54,10 @@ export const OFFSET_STEPS = {
           throw new Violation('commit', `a reset to the ${to} of ${queue} went to offset ${offset}`)
         }
         for (const subscriber of subscribers) subscriber.reset(queue, offset, at)
+        // A commit of a running member may be in flight, and a single broker saves offsets only periodically.
+        if (world.mode === 'replicated' && !isBroadcast && !world.members.some(isRunning))
+          subscribers[0]!.resetOffsets.set(queue, offset)
+        else subscribers[0]!.resetOffsets.delete(queue)
       }
       if (isBroadcast) await queuesAreConsumed(world, subscribers)
     }
@@ -74,6 +81,7 @@ export const OFFSET_STEPS = {
       const log = pick(topic.queues, args.queue)!
       const queue = new MessageQueue(topic.name, 'broker', log.id)
       const at = model.next()
+      subscriber.resetOffsets.delete(log)
       await wait.retry('a seek', () => (args.to === 'begin' ? consumer.seekToBegin(queue) : consumer.seekToEnd(queue)))
       await wait.until('commit', 100, async () => {
         await readTopic(world, topic, model.subscribers)

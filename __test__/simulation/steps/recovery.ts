@@ -2,32 +2,54 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Subscriber } from '../model/subscriber.js'
 import { dueMessagesAreStored, lagMatches, queuesAreConsumed } from '../oracle/convergence.js'
+import { sendsAreAccepted } from '../oracle/replicas.js'
+import type { Machine } from '../system/machine.js'
 import type { World } from '../world.js'
 
-export async function stopBroker({ cluster, wait, trace }: World): Promise<void> {
-  cluster.broker.refuse()
-  const stopped = cluster.process.request({ command: 'stopBroker' }).catch((error: Error) => {
-    if (!cluster.hadDiskFault) throw error
+export async function stopBroker({ wait, trace }: World, machine: Machine): Promise<void> {
+  trace.log(`${machine} stops`)
+  machine.markStopped()
+  const stopped = machine.process.request({ command: 'stopBroker' }).catch((error: Error) => {
+    if (!machine.hadDiskFault) throw error
     trace.log(error.message)
   })
-  await wait.during('the shutdown of the broker', stopped)
+  await wait.during(`the shutdown of ${machine}`, stopped)
 }
 
-export async function startBroker({ cluster, model }: World): Promise<void> {
-  await cluster.healDisk()
-  await cluster.startBroker()
-  model.brokerStarted()
+export async function startBroker({ cluster, model, mode }: World, machine: Machine): Promise<void> {
+  await machine.healDisk()
+  await cluster.startBroker(machine)
+  if (mode === 'single') model.brokerStarted()
 }
 
 /** Restarts the broker only after the errors for which docs/failures.md says that it refuses all messages. */
+export async function repairDiskOf(world: World, machine: Machine): Promise<void> {
+  if (machine.diskFaults.some(({ operation, path }) => operation === 'sync' && 'commitlog'.includes(path))) {
+    await stopBroker(world, machine)
+    await startBroker(world, machine)
+  } else await machine.healDisk()
+}
+
+/** For a step that needs the master's disk. */
 export async function repairDisk(world: World): Promise<void> {
-  const { diskFaults } = world.cluster
-  if (diskFaults.length === 0) return
-  if (diskFaults.some(({ operation, path }) => operation === 'sync' && 'commitlog'.includes(path))) {
-    await stopBroker(world)
-    await startBroker(world)
-  } else await world.cluster.healDisk()
+  if (world.cluster.diskFaults.length === 0) return
+  await repairDiskOf(world, world.cluster.master)
   await dueMessagesAreStored(world)
+}
+
+/**
+ * Repeats a change that first looks whether it is needed. An attempt that failed can leave a change that is visible on
+ * the master but not replicated, so in a replica group the last look follows an acknowledged send.
+ */
+export async function confirm(world: World, what: string, change: () => Promise<void>): Promise<void> {
+  let attempts = 0
+  await world.wait.retry(what, () => {
+    attempts++
+    return change()
+  })
+  if (attempts === 1 || world.mode === 'single') return
+  await sendsAreAccepted(world)
+  await confirm(world, what, change)
 }
 
 /** Lets time pass in slices, between which the system can react. */

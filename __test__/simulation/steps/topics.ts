@@ -5,24 +5,25 @@ import { Topic } from '../model/topic.js'
 import { dueMessagesAreStored } from '../oracle/convergence.js'
 import type { World } from '../world.js'
 import { step } from './define.js'
-import { drain, repairDisk } from './recovery.js'
+import { confirm, drain, repairDisk } from './recovery.js'
 
 /** Mostly the same one, so that steps meet. */
 export const TOPIC = fc.constantFrom<string>(TOPICS[0], TOPICS[0], ...TOPICS)
 const QUEUES = fc.constantFrom(1, 2, 2, 3, 4)
 
-async function brokerHas({ admin, cluster }: World, name: string): Promise<boolean> {
-  for await (const { topic } of admin.topics.configs(cluster.broker.address)) if (topic === name) return true
+async function brokerHas({ admin }: World, name: string): Promise<boolean> {
+  for await (const { topic } of admin.topics.configs('broker')) if (topic === name) return true
   return false
 }
 
 export async function createTopic(world: World, name: string, queues: number): Promise<void> {
   await repairDisk(world)
-  await world.wait.retry(`creating topic ${name}`, async () => {
+  await confirm(world, `creating topic ${name}`, async () => {
     const { topics } = world.admin
     if (!(await brokerHas(world, name))) await topics.create(name, { readQueueNums: queues, writeQueueNums: queues })
     await topics.route(name)
   })
+  world.model.confirmed.set(`topic ${name}`, { readQueueNums: queues, writeQueueNums: queues })
 }
 
 export async function ensureTopic(world: World, name: string, queues = 3): Promise<Topic> {
@@ -37,6 +38,7 @@ export async function ensureTopic(world: World, name: string, queues = 3): Promi
 async function update(world: World, topic: Topic, readQueueNums: number, writeQueueNums: number): Promise<void> {
   world.model.rebalancedAt = world.model.next()
   await world.wait.retry('resizing', () => world.admin.topics.update(topic.name, { readQueueNums, writeQueueNums }))
+  world.model.confirmed.set(`topic ${topic.name}`, { readQueueNums, writeQueueNums })
 }
 
 export const TOPIC_STEPS = {
@@ -63,7 +65,7 @@ export const TOPIC_STEPS = {
       const topic = await ensureTopic(world, name)
       await dueMessagesAreStored(world)
       world.model.rebalancedAt = world.model.next()
-      await world.wait.retry(`deleting topic ${name}`, async () => {
+      await confirm(world, `deleting topic ${name}`, async () => {
         if (await brokerHas(world, name)) await world.admin.topics.delete(name)
       })
       world.model.topicDeleted(topic)

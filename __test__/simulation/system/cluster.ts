@@ -1,69 +1,65 @@
 import type { Timeline } from '../model/time.js'
 import { Link } from './link.js'
-import { type DiskFault, type ServerEvent, ServerProcess } from './server-process.js'
-import { type Settings, brokerConf } from './settings.js'
+import type { Machine } from './machine.js'
+import type { DiskFault, ServerProcess } from './server-process.js'
+import type { Settings } from './settings.js'
 
-/** A broker and two name servers, each behind a link. Only the second name server is ever disturbed. */
-export class Cluster {
-  readonly broker = new Link()
+/** The servers of a run. Clients reach two name servers, each behind a link. Only the second is ever disturbed. */
+export abstract class Cluster {
   readonly nameServers = [new Link(), new Link()] as const
-  readonly diskFaults: DiskFault[] = []
-  /** Whether this run of the broker has met a failing disk, which its shutdown may report even after a repair. */
-  hadDiskFault = false
-  readonly process: ServerProcess
+  /** Those that run a broker. */
+  abstract readonly machines: readonly Machine[]
+  /** The one that clients use, as far as it is known. */
+  abstract readonly master: Machine
+  /** How far the clock is advanced between two polls while a call is awaited. */
+  abstract readonly idleTickMs: number
 
   constructor(
     public settings: Settings,
-    private readonly time: Timeline,
-    onEvent: (event: ServerEvent) => void
-  ) {
-    this.process = new ServerProcess(onEvent)
-  }
+    private readonly time: Timeline
+  ) {}
 
   get namesrvAddr(): string {
     return this.nameServers.map(link => link.address).join(';')
   }
 
+  get diskFaults(): readonly DiskFault[] {
+    return this.master.diskFaults
+  }
+
+  get links(): Link[] {
+    return [...this.nameServers, ...this.machines.map(({ link }) => link)]
+  }
+
   async start(): Promise<void> {
     await this.stepClock(0)
-    await this.broker.listen()
-    for (const link of this.nameServers) {
-      await link.listen()
-      link.forwardTo((await this.process.request({ command: 'startNameServer' })).port)
-    }
-    await this.startBroker()
+    for (const link of this.links) await link.listen()
+    await this.startNameServers()
+    await Promise.all(this.machines.map(machine => this.startBroker(machine)))
   }
 
-  async startBroker(): Promise<void> {
-    this.hadDiskFault = false
-    const settings = brokerConf(this.settings, this.namesrvAddr)
-    const { port } = await this.process.request({ command: 'startBroker', settings, advertisedPort: this.broker.port })
-    this.broker.forwardTo(port)
-  }
+  protected abstract startNameServers(): Promise<void>
 
-  async advance(ms: number): Promise<void> {
+  abstract startBroker(machine: Machine): Promise<void>
+
+  advance(ms: number): Promise<void> {
     this.time.advance(ms)
-    await this.process.request({ command: 'advance', ms })
+    return this.#moveClocks({ command: 'advance', ms })
   }
 
-  async stepClock(ms: number): Promise<void> {
+  stepClock(ms: number): Promise<void> {
     this.time.step(ms)
-    await this.process.request({ command: 'setWallClock', ms: this.time.now.wall })
-  }
-
-  async failDisk(fault: DiskFault): Promise<void> {
-    this.diskFaults.push(fault)
-    this.hadDiskFault = true
-    await this.process.request({ command: 'failDisk', ...fault })
-  }
-
-  async healDisk(): Promise<void> {
-    this.diskFaults.length = 0
-    await this.process.request({ command: 'healDisk' })
+    return this.#moveClocks({ command: 'setWallClock', ms: this.time.now.wall })
   }
 
   close(): void {
-    for (const link of [this.broker, ...this.nameServers]) link.close()
-    this.process.kill()
+    for (const link of this.links) link.close()
+    for (const { process } of this.machines) process.kill()
+  }
+
+  async #moveClocks(command: Parameters<ServerProcess['request']>[0]): Promise<void> {
+    const { now } = this.time
+    await Promise.all(this.machines.map(({ process }) => process.request(command)))
+    this.time.reached = now
   }
 }

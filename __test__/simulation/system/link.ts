@@ -3,12 +3,51 @@ import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 
 const HOST = '127.0.0.1'
 
+/** Names the two ends of a link's connections, so that the network between them can be cut. */
+export interface Wiring {
+  readonly server: string
+  /** It is asked again as long as it returns `undefined`. */
+  clientOf(firstBytes: Buffer): string | undefined
+  isCut(from: string, to: string): boolean
+}
+
+/** One direction of a connection. While it is blocked, its bytes and its close are held back. */
+class Flow {
+  readonly #held: Buffer[] = []
+
+  constructor(
+    readonly from: Socket,
+    private readonly to: Socket,
+    private readonly isBlocked: () => boolean
+  ) {
+    // An error is followed by a close.
+    from.on('error', () => undefined).on('close', () => this.release())
+    from.on('data', (bytes: Buffer) => {
+      this.#held.push(bytes)
+      this.release()
+    })
+  }
+
+  release(): void {
+    if (this.isBlocked()) return
+    for (const bytes of this.#held.splice(0)) this.to.write(bytes)
+    if (this.from.destroyed) this.to.destroySoon()
+  }
+}
+
+interface Connection {
+  readonly flows: readonly Flow[]
+  client(): string | undefined
+}
+
 /** A TCP proxy in front of a server. It keeps its port while the server restarts, and can be cut or made to hang. */
 export class Link {
   readonly #server = createServer({ noDelay: true }, socket => this.#accept(socket))
-  readonly #sockets = new Set<Socket>()
+  readonly #connections = new Set<Connection>()
   #target: number | undefined
   #hangs = false
+
+  constructor(private readonly wiring?: Wiring) {}
 
   async listen(): Promise<void> {
     await once(this.#server.listen(0, HOST), 'listening')
@@ -36,14 +75,24 @@ export class Link {
     this.dropConnections()
   }
 
-  dropConnections(): void {
-    for (const socket of this.#sockets) socket.destroy()
+  /** All of them, or those that have this `end`. */
+  dropConnections(end?: string): void {
+    for (const { flows, client } of this.#connections) {
+      if (end === undefined || end === this.wiring?.server || end === client()) {
+        for (const { from } of flows) from.destroy()
+      }
+    }
   }
 
   /** Like SIGSTOP and SIGCONT: connections are accepted, and their bytes arrive afterwards. */
   hang(hangs: boolean): void {
     this.#hangs = hangs
-    for (const socket of this.#sockets) socket[hangs ? 'pause' : 'resume']()
+    this.release()
+  }
+
+  /** Delivers what is no longer blocked. */
+  release(): void {
+    for (const { flows } of this.#connections) for (const flow of flows) flow.release()
   }
 
   close(): void {
@@ -51,21 +100,24 @@ export class Link {
     this.#server.close()
   }
 
-  #accept(client: Socket): void {
-    if (this.#target === undefined) return void client.destroy()
+  #accept(socket: Socket): void {
+    if (this.#target === undefined) return void socket.destroy()
+    const { wiring } = this
     const server = connect({ host: HOST, port: this.#target, noDelay: true })
-    this.#forward(client, server)
-    this.#forward(server, client)
-  }
-
-  #forward(from: Socket, to: Socket): void {
-    this.#sockets.add(from)
-    from.on('data', bytes => to.write(bytes))
-    from.on('error', () => to.destroy())
-    from.on('close', () => {
-      this.#sockets.delete(from)
-      to.end()
-    })
-    if (this.#hangs) from.pause()
+    let firstBytes: Buffer | undefined
+    let name: string | undefined
+    socket.once('data', (bytes: Buffer) => (firstBytes = bytes))
+    const client = (): string | undefined => (name ??= firstBytes && wiring?.clientOf(firstBytes))
+    const isBlocked = (from?: string, to?: string): boolean =>
+      this.#hangs || (from !== undefined && to !== undefined && wiring!.isCut(from, to))
+    const flows = [
+      new Flow(socket, server, () => isBlocked(client(), wiring?.server)),
+      new Flow(server, socket, () => isBlocked(wiring?.server, client()))
+    ]
+    const connection = { flows, client }
+    this.#connections.add(connection)
+    for (const { from } of flows) {
+      from.on('close', () => socket.destroyed && server.destroyed && this.#connections.delete(connection))
+    }
   }
 }

@@ -10,14 +10,21 @@ export interface DiskFault {
 
 /** Documented in `crates/testkit/examples/sim_server/protocol.rs`. */
 type Command =
-  | { command: 'startNameServer' | 'stopBroker' | 'killBroker' | 'healDisk' }
+  | { command: 'stopBroker' | 'killBroker' | 'fillDisk' | 'healDisk' | 'replaceDisk' | 'readLog' }
+  | { command: 'startNameServer'; isRealTime: boolean; controller?: { address: string; directory: string } }
   | { command: 'startBroker'; settings: string; advertisedPort: number }
   | { command: 'freezeDisk'; afterCalls: number }
   | { command: 'powerCut'; seed: number; syncCommitLog: boolean }
   | ({ command: 'failDisk' } & DiskFault)
   | { command: 'advance' | 'setWallClock'; ms: number }
 
-type Response = { type: 'done'; id: number; port: number } | { type: 'failed'; id: number; text: string }
+/** Each command has one of these fields at most. */
+interface Result {
+  readonly port: number
+  readonly records: [position: number, size: number, checksum: number][]
+}
+
+type Response = ({ type: 'done' | 'log'; id: number } & Result) | { type: 'failed'; id: number; text: string }
 
 export type ServerEvent =
   { type: 'event' | 'panic'; text: string } | { type: 'dropped'; text: string; topic: string; count: number }
@@ -35,7 +42,7 @@ export function buildServer(): string {
   return (executable = JSON.parse(/"executable":("[^"]*sim_server[^"]*")/.exec(output)![1]!) as string)
 }
 
-/** The child process with the servers, their disk and their clock. */
+/** The child process with the servers of one machine, their disk and their clock. */
 export class ServerProcess {
   readonly #child = spawn(buildServer(), { stdio: ['pipe', 'pipe', 'inherit'] })
   readonly #pending = new Map<number, (response: Response) => void>()
@@ -52,7 +59,7 @@ export class ServerProcess {
     for (const source of [this.#child, this.#child.stdin]) source.on('error', error => this.#end(error.message))
   }
 
-  async request(command: Command): Promise<{ port: number }> {
+  async request(command: Command): Promise<Result> {
     if (this.#ended !== undefined) throw new Error(this.#ended)
     const id = this.#nextId++
     const timer = setTimeout(() => this.#end('the server hangs'), REQUEST_TIMEOUT_MS)

@@ -31,10 +31,10 @@ export function delayOfLevel({ delayLevels }: Settings, level: number): number {
   return DELAY_LEVELS[delayLevels].slice(0, level).at(-1)! * 1000
 }
 
-export function brokerConf({ delayLevels, ...settings }: Settings, namesrvAddr: string): string {
+export function brokerConf({ delayLevels, ...settings }: Settings, ofMachine: object): string {
   return Object.entries({
     ...settings,
-    namesrvAddr,
+    ...ofMachine,
     brokerName: 'broker',
     messageDelayLevel: DELAY_LEVELS[delayLevels].map(seconds => `${seconds}s`).join(' '),
     autoCreateTopicEnable: false,

@@ -9,15 +9,17 @@ use std::thread;
 use std::time::Duration;
 
 use rocketmq_broker::{Broker, BrokerConfigFile, EventSink};
-use rocketmq_env::{Fault, FaultFs, Fs, OpenMode, VirtualClock};
-use rocketmq_namesrv::{NameServer, NameServerConfig};
+use rocketmq_codec::message::{MAGIC_V1, MAGIC_V2, body_crc};
+use rocketmq_env::{Clock, DiskSpace, Fault, FaultFs, Fs, OpenMode, SystemClock, VirtualClock};
+use rocketmq_namesrv::{ControllerConfig, EventListener, NameServer, NameServerConfig};
 use rocketmq_remoting::EventLoops;
 
-use crate::protocol::{Command, Output};
+use crate::protocol::{Command, Controller, Output};
 
 pub type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 const STORE: &str = "/store";
+const COMMIT_LOG: &str = "/store/commitlog";
 
 pub struct Machine {
     disk: FaultFs,
@@ -37,10 +39,8 @@ struct BrokerProcess {
 
 impl Machine {
     pub fn new() -> Result<Self> {
-        let (disk, clock) = (FaultFs::new(), Arc::new(VirtualClock::new(0)));
-        disk.set_clock(clock.clone());
-        // The record format cannot detect every sector that is torn in the middle (docs/failures.md).
-        disk.set_whole_sectors(true);
+        let clock = Arc::new(VirtualClock::new(0));
+        let disk = empty_disk(&clock);
         let name_server_loops = EventLoops::new(1, "namesrv")?;
         Ok(Self { disk, clock, name_server_loops, name_servers: Vec::new(), broker: None })
     }
@@ -49,7 +49,9 @@ impl Machine {
     pub fn execute(&mut self, id: u64, command: Command) -> Result<()> {
         let mut port = None;
         match command {
-            Command::StartNameServer => port = Some(self.start_name_server()?),
+            Command::StartNameServer { is_real_time, controller } => {
+                port = Some(self.start_name_server(is_real_time, controller)?);
+            }
             Command::StartBroker { settings, advertised_port } => {
                 port = Some(self.start_broker(&settings, advertised_port)?);
             }
@@ -77,7 +79,20 @@ impl Machine {
                     os_error: Some(errno),
                 });
             }
-            Command::HealDisk => self.disk.heal(),
+            Command::FillDisk => {
+                self.disk.set_free_bytes(Some(0));
+                self.disk.set_disk_space(Some(DiskSpace { total_bytes: 1 << 30, free_bytes: 0, available_bytes: 0 }));
+            }
+            Command::HealDisk => {
+                self.disk.heal();
+                self.disk.set_free_bytes(None);
+                self.disk.set_disk_space(None);
+            }
+            Command::ReplaceDisk => self.disk = empty_disk(&self.clock),
+            Command::ReadLog => {
+                Output::Log { id, records: self.read_log()? }.send();
+                return Ok(());
+            }
             Command::Advance { ms } => self.clock.advance(Duration::from_millis(ms)),
             Command::SetWallClock { ms } => self.clock.set_wall_ms(ms),
         }
@@ -85,9 +100,14 @@ impl Machine {
         Ok(())
     }
 
-    fn start_name_server(&mut self) -> Result<u16> {
-        let config = NameServerConfig { listen: SocketAddr::from(([127, 0, 0, 1], 0)), ..Default::default() };
-        let server = NameServer::start(config, &self.name_server_loops, self.clock.clone())?;
+    fn start_name_server(&mut self, is_real_time: bool, controller: Option<Controller>) -> Result<u16> {
+        let mut config = NameServerConfig { listen: SocketAddr::from(([127, 0, 0, 1], 0)), ..Default::default() };
+        if let Some(Controller { address, directory }) = controller {
+            config.controller = Some(ControllerConfig { peers: vec![address], index: 0, directory });
+            config.on_event = EventListener::new(|text| Output::Event { text }.send());
+        }
+        let clock: Arc<dyn Clock> = if is_real_time { Arc::new(SystemClock::new()) } else { self.clock.clone() };
+        let server = NameServer::start(config, &self.name_server_loops, clock)?;
         let port = server.local_addr().port();
         self.name_servers.push(server);
         Ok(port)
@@ -123,12 +143,42 @@ impl Machine {
     }
 
     fn sync_commit_log(&self) -> Result<()> {
-        let directory = Path::new(STORE).join("commitlog");
-        for entry in self.disk.read_dir(&directory)? {
+        let directory = Path::new(COMMIT_LOG);
+        for entry in self.disk.read_dir(directory)? {
             self.disk.open(&directory.join(entry.name), OpenMode::ReadWrite)?.sync_all()?;
         }
-        Ok(self.disk.sync_dir(&directory)?)
+        Ok(self.disk.sync_dir(directory)?)
     }
+
+    /// Record by record, because replicas may differ in what follows the last record of a file.
+    fn read_log(&self) -> Result<Vec<(u64, usize, i32)>> {
+        let (directory, mut records) = (Path::new(COMMIT_LOG), Vec::new());
+        for entry in self.disk.read_dir(directory)? {
+            let Ok(mut position) = entry.name.to_string_lossy().parse::<u64>() else { continue };
+            let bytes = self.disk.read(&directory.join(entry.name), u64::MAX)?;
+            let mut rest = &bytes[..];
+            while let Some(record) = first_record(rest) {
+                records.push((position, record.len(), body_crc(record)));
+                (position, rest) = (position + record.len() as u64, &rest[record.len()..]);
+            }
+        }
+        records.sort_unstable();
+        Ok(records)
+    }
+}
+
+fn first_record(bytes: &[u8]) -> Option<&[u8]> {
+    let field = |at: usize| Some(i32::from_be_bytes(*bytes.get(at..)?.first_chunk()?));
+    let size = usize::try_from(field(0)?).ok().filter(|size| *size > 0)?;
+    bytes.get(..size).filter(|_| matches!(field(4), Some(MAGIC_V1 | MAGIC_V2)))
+}
+
+fn empty_disk(clock: &Arc<VirtualClock>) -> FaultFs {
+    let disk = FaultFs::new();
+    disk.set_clock(clock.clone());
+    // The record format cannot detect every sector that is torn in the middle (docs/failures.md).
+    disk.set_whole_sectors(true);
+    disk
 }
 
 impl BrokerProcess {

@@ -1,4 +1,5 @@
-//! The server of `__test__/simulation`: name servers and a broker on [`rocketmq_env::FaultFs`] and a virtual clock.
+//! The server of `__test__/simulation`: one machine, with name servers or a broker on [`rocketmq_env::FaultFs`] and a
+//! virtual clock.
 //!
 //! Reads one JSON request per line from standard input, and writes responses and events to standard output in the same way.
 //! Exits when its input ends. It is an example so that the users of this crate's library do not depend on the broker.

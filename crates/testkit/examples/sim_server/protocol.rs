@@ -1,6 +1,7 @@
 //! The control protocol. `__test__/simulation/system/server-process.ts` is the other end.
 
 use std::error::Error;
+use std::path::PathBuf;
 
 use rocketmq_broker::BrokerEvent;
 use rocketmq_env::Operation;
@@ -17,7 +18,11 @@ pub struct Request {
 #[serde(tag = "command", rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Command {
     /// Responds with the port.
-    StartNameServer,
+    StartNameServer {
+        /// Uses the system's clock, as a controller does, instead of the machine's.
+        is_real_time: bool,
+        controller: Option<Controller>,
+    },
     /// Takes the text of a broker.conf, and responds with the port.
     StartBroker { settings: String, advertised_port: u16 },
     /// A clean shutdown. It may wait for the clock, so later requests can overtake it.
@@ -35,12 +40,26 @@ pub enum Command {
         path: String,
         errno: i32,
     },
+    /// No space is left until [`Command::HealDisk`].
+    FillDisk,
     /// Calls succeed again.
     HealDisk,
+    /// While no broker runs: puts in an empty disk.
+    ReplaceDisk,
+    /// Responds with the position, size and checksum of each record in the commit log.
+    ReadLog,
     /// Lets time pass.
     Advance { ms: u64 },
     /// Steps the wall clock, while no time passes.
     SetWallClock { ms: i64 },
+}
+
+/// A controller without peers.
+#[derive(Deserialize)]
+pub struct Controller {
+    pub address: String,
+    /// On the real file system.
+    pub directory: PathBuf,
 }
 
 #[derive(Deserialize)]
@@ -59,6 +78,7 @@ enum FailingOperation {
 #[serde(tag = "type", rename_all = "camelCase")]
 pub enum Output {
     Done { id: u64, port: Option<u16> },
+    Log { id: u64, records: Vec<(u64, usize, i32)> },
     Failed { id: u64, text: String },
     Event { text: String },
     Dropped { text: String, topic: String, count: u64 },

@@ -1,0 +1,185 @@
+/** The disturbances of a replica group. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import * as fc from 'fast-check'
+import { SECOND } from '../model/time.js'
+import { followElections, inSync, sendsAreAccepted } from '../oracle/replicas.js'
+import { ISOLATIONS } from '../system/replica-group.js'
+import type { Replica } from '../system/replica.js'
+import type { World } from '../world.js'
+import { INDEX, NO_ARGS, type StepDefinition, pick, step } from './define.js'
+import { DISK_FAULT, DOWN_MS, SENDS, expireLogFile, withSends } from './disturbances.js'
+import { type Outage, bringAllBack, bringBack, cutPower, kill, makeWhole, takeDown } from './outages.js'
+import { passTime } from './recovery.js'
+
+/** How long two faults last together, in real time: enough for an election. */
+const OVERLAP_MS = 500
+
+const ROLE = fc.constantFrom('master', 'master', 'slave', 'otherSlave')
+const OUTAGE: fc.Arbitrary<Outage> = fc.record({
+  how: fc.constantFrom('stop', 'kill', 'kill', 'powerCut', 'powerCut', 'silentPowerCut'),
+  seed: fc.nat(999)
+})
+
+function replicaIn({ replicas }: World, role: 'master' | 'slave' | 'otherSlave'): Replica {
+  return role === 'master' ? replicas.master : replicas.slaves[role === 'slave' ? 0 : 1]!
+}
+
+/**
+ * A step that makes a fault while `sends` are in flight.
+ *
+ * A single fault lasts, and the group has to work in spite of it. With `atOnce` the step follows the one before it
+ * without an audit, and without the end of an earlier fault. Two faults may stop the group, so then both end soon.
+ *
+ * @param mayOverlap false if it could destroy the last complete copy, or needs a working group
+ */
+function fault<Args extends object>(
+  weight: number,
+  args: fc.Arbitrary<Args>,
+  mayOverlap: boolean,
+  inject: (world: World, args: Args, isSingle: boolean) => Promise<void> | void
+): StepDefinition<Args & { atOnce: boolean; sends: number }> {
+  const timing = fc.record({ atOnce: fc.constantFrom(true, true, false), sends: fc.oneof(fc.constant(0), SENDS) })
+  const all = fc.tuple(args, timing).map(([own, common]) => ({ ...own, ...common }))
+  return step(weight, all, async (world, chosen) => {
+    const { replicas, model, wait } = world
+    if (!chosen.atOnce || !mayOverlap) await makeWhole(world)
+    const isSingle = replicas.isWhole
+    if (isSingle) await wait.retry('asking the controller', () => followElections(world))
+    replicas.isWhole = false
+    await withSends(world, chosen.sends, async () => {
+      await inject(world, chosen, isSingle)
+      if (isSingle) return
+      await sleep(OVERLAP_MS)
+      await bringAllBack(world)
+    })
+    model.masterChanged()
+  })
+}
+
+function handOver({ admin, wait }: World, { link }: Replica): Promise<unknown> {
+  return wait.retry('a hand-over', () => admin.replicas.handOver('broker', { to: link.address }))
+}
+
+/** Polls without a pause, to return before the winner has done much. */
+async function nextElection(world: World): Promise<void> {
+  const { epoch } = world.replicas
+  await world.wait.until('available', 0, async () => {
+    for (let poll = 0; poll < 200 && world.replicas.epoch === epoch; poll++) await followElections(world)
+    return world.replicas.epoch === epoch ? 'no master is elected' : ''
+  })
+}
+
+export const FAILOVER_STEPS = {
+  handOver: fault(8, fc.record({ to: INDEX }), false, async (world, { to }) => {
+    await handOver(world, pick(world.replicas.slaves, to)!)
+  }),
+
+  outage: fault(
+    12,
+    fc.record({ of: ROLE, outage: OUTAGE, returnsAtOnce: fc.boolean() }),
+    true,
+    async (world, { of, outage, returnsAtOnce }) => {
+      const replica = replicaIn(world, of)
+      await takeDown(world, replica, outage)
+      if (returnsAtOnce) await bringBack(world, replica)
+    }
+  ),
+
+  /** The third replica has everything throughout. */
+  newMasterFails: fault(
+    5,
+    fc.record({
+      first: fc.oneof(fc.constant('handOver'), OUTAGE),
+      afterMs: fc.constantFrom(0, 0, 20, 100),
+      second: OUTAGE,
+      returnsAtOnce: fc.boolean()
+    }),
+    false,
+    async (world, { first, afterMs, second, returnsAtOnce }) => {
+      const { admin, replicas, trace } = world
+      const former = replicas.master
+      const abort = new AbortController()
+      if (first === 'handOver') {
+        const handedOver = admin.replicas.handOver('broker', { signal: abort.signal })
+        handedOver.catch((error: Error) => trace.log(`the hand-over ends: ${error.message}`))
+      } else await takeDown(world, former, first)
+      await nextElection(world).finally(() => abort.abort())
+      const { master } = replicas
+      await sleep(afterMs)
+      replicas.incomplete = undefined
+      await takeDown(world, master, second)
+      if (returnsAtOnce) await bringBack(world, master)
+      await bringBack(world, former)
+    }
+  ),
+
+  isolate: fault(
+    8,
+    fc.record({ of: ROLE, from: fc.constantFrom(...(Object.keys(ISOLATIONS) as (keyof typeof ISOLATIONS)[])) }),
+    true,
+    (world, { of, from }) => {
+      const replica = replicaIn(world, of)
+      world.trace.log(`${replica} is isolated`)
+      if (replica.isRunning) world.replicas.isolate(replica, from)
+    }
+  ),
+
+  failDisk: fault(
+    6,
+    fc.record({ of: ROLE, disk: fc.oneof(fc.constant('full'), DISK_FAULT) }),
+    true,
+    async (world, { of, disk }, isSingle) => {
+      const replica = replicaIn(world, of)
+      world.trace.log(`the disk of ${replica} fails`)
+      await replica.failDisk(disk)
+      await passTime(world, 12 * SECOND, 12)
+      if (!isSingle) return
+      await sendsAreAccepted(world)
+      await world.wait.retry('asking the controller', () => followElections(world))
+    }
+  ),
+
+  /** As docs/cluster.md describes it. */
+  replaceNode: fault(4, fc.record({ of: ROLE }), false, async (world, { of }) => {
+    const { admin, replicas, wait } = world
+    const replica = (replicas.incomplete = replicaIn(world, of))
+    const formerId = replica.id!
+    await kill(world, replica)
+    await replica.process.request({ command: 'replaceDisk' })
+    await bringBack(world, replica)
+    await wait.until('available', 0, async () => {
+      await followElections(world)
+      return replica.id === formerId ? `${replica} gets no new id` : ''
+    })
+    await wait.retry('removing a replica', () => admin.replicas.remove('broker', formerId))
+  }),
+
+  awayDuringRetention: fault(3, fc.record({ slave: INDEX, outage: OUTAGE }), false, async (world, args) => {
+    const replica = pick(world.replicas.slaves, args.slave)!
+    await takeDown(world, replica, args.outage)
+    await expireLogFile(world)
+    await bringBack(world, replica)
+  }),
+
+  /** One in-sync replica has just flushed its log. The `last` to return may be that one. */
+  powerCutOfAll: fault(
+    4,
+    fc.record({ seed: fc.nat(999), flushed: INDEX, last: INDEX, downMs: DOWN_MS }),
+    false,
+    async (world, { seed, downMs, ...args }) => {
+      const { replicas, wait } = world
+      const members = inSync(world, await wait.retry('asking the controller', () => followElections(world)))
+      const [flushed, last] = [pick(members, args.flushed), pick(replicas.machines, args.last)!]
+      await kill(world, ...replicas.machines)
+      for (const replica of replicas.machines) await cutPower(world, replica, seed, replica === flushed)
+      await replicas.advance(downMs)
+      await Promise.all(replicas.machines.filter(each => each !== last).map(each => bringBack(world, each)))
+      await sleep(OVERLAP_MS)
+      await bringBack(world, last)
+      // Until then only one copy is complete.
+      await makeWhole(world)
+    }
+  ),
+
+  bringBack: step(6, NO_ARGS, bringAllBack)
+}

@@ -1,0 +1,48 @@
+import { constants } from 'node:os'
+import { Link } from './link.js'
+import { type DiskFault, type ServerEvent, ServerProcess } from './server-process.js'
+
+/** A disk, a clock and, while it runs, a broker behind a link. */
+export class Machine {
+  readonly process: ServerProcess
+  readonly diskFaults: DiskFault[] = []
+  /** Whether this run of the broker has met a failing disk, which its shutdown may report even after a repair. */
+  hadDiskFault = false
+  isRunning = false
+
+  constructor(
+    readonly name: string,
+    onEvent: (source: string, event: ServerEvent) => void,
+    readonly link = new Link()
+  ) {
+    this.process = new ServerProcess(event => onEvent(name, event))
+  }
+
+  async startBroker(settings: string): Promise<void> {
+    this.hadDiskFault = false
+    const { port } = await this.process.request({ command: 'startBroker', settings, advertisedPort: this.link.port })
+    this.link.forwardTo(port)
+    this.isRunning = true
+  }
+
+  /** Its ports may go to another process from now on. */
+  markStopped(): void {
+    this.link.refuse()
+    this.isRunning = false
+  }
+
+  async failDisk(fault: DiskFault | 'full'): Promise<void> {
+    this.diskFaults.push(fault === 'full' ? { operation: 'write', path: '', errno: constants.errno.ENOSPC } : fault)
+    this.hadDiskFault = true
+    await this.process.request(fault === 'full' ? { command: 'fillDisk' } : { command: 'failDisk', ...fault })
+  }
+
+  async healDisk(): Promise<void> {
+    this.diskFaults.length = 0
+    await this.process.request({ command: 'healDisk' })
+  }
+
+  toString(): string {
+    return this.name
+  }
+}
