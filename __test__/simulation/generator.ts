@@ -49,7 +49,9 @@ export class Scenarios extends fc.Arbitrary<Scenario> {
     // Without a fault, three replicas show little that one broker does not.
     if (!kinds.some(name => name in FAILOVER_STEPS && name !== 'bringBack')) kinds.push('outage')
     const chosen = steps.filter(([name]) => (name === 'send' || kinds.includes(name)) && !this.without.includes(name))
-    return new fc.Value({ mode: this.mode, ...setup, steps: chosen.slice(0, length) }, undefined)
+    const taken = chosen.slice(0, length)
+    if (taken.some(([name]) => name === 'joinAfterFailover')) setup.groups[0]!.kind = 'orderly'
+    return new fc.Value({ mode: this.mode, ...setup, steps: taken }, undefined)
   }
 
   canShrinkWithoutContext(_value: unknown): _value is Scenario {

@@ -73,6 +73,13 @@ export class Model {
     }
   }
 
+  offsetsDeleted(subscriber: Subscriber): void {
+    const at = this.next()
+    for (const { queues } of this.topics.values()) for (const queue of queues) subscriber.reset(queue, 0, at)
+    subscriber.storedOffsets.clear()
+    subscriber.resetOffsets.clear()
+  }
+
   /** A message may have arrived in a queue between the last look at it and its removal. */
   queuesRemoved(topic: Topic, remaining: number): void {
     for (const message of this.notStored(topic)) {

@@ -1,6 +1,6 @@
 import type { QueueStats } from '../../../ts/index.js'
 import type { Subscriber } from '../model/subscriber.js'
-import type { QueueLog, Topic } from '../model/topic.js'
+import type { Entry, QueueLog, Topic } from '../model/topic.js'
 import { RETENTION_MS } from '../system/settings.js'
 import type { World } from '../world.js'
 import { checkArrival } from './arrival.js'
@@ -29,15 +29,25 @@ function expire({ model, trace }: World, log: QueueLog, min: number, readers: re
   log.min = min
 }
 
-async function readQueue({ admin, model }: World, topic: Topic, log: QueueLog, stats: QueueStats): Promise<void> {
+async function readQueue({ admin, model, mode }: World, topic: Topic, log: QueueLog, stats: QueueStats): Promise<void> {
   const from = log.stale ? log.min : Math.max(log.min, log.end)
   const end = stats.maxOffset.toNumber()
   const read = []
   for await (const message of admin.messages.readRange(stats.queue, from, end)) read.push(checkArrival(model, message))
   // Retention may be at work, so this is a violation only if it lasts.
   if (read.length !== end - from) throw new Error(`${log} has ${read.length} messages from offset ${from} to ${end}`)
+  if (mode === 'replicated') checkNothingTruncated(log, read, end)
   topic.unread += Math.max(0, from - log.end)
   log.entries = [...log.entries.filter(({ offset }) => offset < from), ...read]
   log.end = end
   log.stale = false
+}
+
+/** Replicas show only what no failover takes back, whether or not its send was acknowledged. */
+function checkNothingTruncated(log: QueueLog, read: readonly Entry[], end: number): void {
+  if (end < log.end) throw new Violation('stored', `${log} ended at ${log.end}, and now ends at ${end}`)
+  for (const { message, offset } of read) {
+    const former = log.entries.find(entry => entry.offset === offset)?.message ?? message
+    if (former !== message) throw new Violation('stored', `${message} replaced ${former} at ${log}:${offset}`)
+  }
 }

@@ -1,14 +1,18 @@
 /** The rules of a replica group. */
 import { ResponseBody } from '../../../ts/admin/response-body.js'
-import type { ReplicaGroup as ControllerView } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { FILLER_TOPIC } from '../clients/producers.js'
 import type { Replica } from '../system/replica.js'
 import type { World } from '../world.js'
 import { Violation } from './violation.js'
 
-/** Asks the controller who is who, and tells the model of an election. */
-export async function followElections({ admin, model, replicas, trace }: World): Promise<ControllerView> {
+/**
+ * Asks the controller who is who. A jump of the clock can cause an election too.
+ *
+ * @returns the replicas that are alive and in sync
+ */
+export async function followElections(world: World): Promise<Replica[]> {
+  const { admin, model, replicas, trace } = world
   const view = await admin.replicas.get('broker')
   for (const replica of replicas.machines) {
     // An empty node gets a new id at the address of the one that it replaces.
@@ -19,14 +23,16 @@ export async function followElections({ admin, model, replicas, trace }: World):
     trace.count('elected', `${master} in epoch ${view.masterEpoch}`)
     replicas.master = master
     replicas.epoch = view.masterEpoch
+    replicas.isWhole = false
     model.masterChanged()
+    // A replica that cannot read, for example, stays in sync. Steps expect to know when the master's disk fails.
+    if (master.diskFaults.length > 0) await master.healDisk()
   }
-  return view
-}
-
-/** Those that the controller lists as alive and in sync. */
-export function inSync({ replicas }: World, view: ControllerView): Replica[] {
-  return replicas.machines.filter(({ id }) => view.replicas.some(each => each.id === id && each.alive && each.inSync))
+  const inSync = replicas.machines.filter(({ id }) =>
+    view.replicas.some(each => each.id === id && each.alive && each.inSync)
+  )
+  if (inSync.length < replicas.machines.length) replicas.isWhole = false
+  return inSync
 }
 
 /** Throws an ordinary error until the routes name the elected master. */
@@ -63,7 +69,7 @@ export async function sendsAreAccepted({ producers, wait }: World): Promise<void
 export async function replicasAgree(world: World): Promise<void> {
   const { replicas, trace, wait } = world
   await wait.until('replicas', 0, async () => {
-    const members = inSync(world, await followElections(world))
+    const members = await followElections(world)
     if (members.length < replicas.machines.length) return `only these are in sync: ${members.join(', ')}`
     const all = [replicas.master, ...replicas.slaves]
     return (

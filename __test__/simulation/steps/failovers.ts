@@ -1,15 +1,18 @@
 /** The disturbances of a replica group. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as fc from 'fast-check'
+import { TOPICS } from '../model/model.js'
 import { SECOND } from '../model/time.js'
-import { followElections, inSync, sendsAreAccepted } from '../oracle/replicas.js'
+import { followElections, sendsAreAccepted } from '../oracle/replicas.js'
 import { ISOLATIONS } from '../system/replica-group.js'
 import type { Replica } from '../system/replica.js'
 import type { World } from '../world.js'
 import { INDEX, NO_ARGS, type StepDefinition, pick, step } from './define.js'
 import { DISK_FAULT, DOWN_MS, SENDS, expireLogFile, withSends } from './disturbances.js'
 import { type Outage, bringAllBack, bringBack, cutPower, kill, makeWhole, takeDown } from './outages.js'
-import { passTime } from './recovery.js'
+import { drain, passTime } from './recovery.js'
+import { send } from './sends.js'
+import { ensureTopic } from './topics.js'
 
 /** How long two faults last together, in real time: enough for an election. */
 const OVERLAP_MS = 500
@@ -19,9 +22,14 @@ const OUTAGE: fc.Arbitrary<Outage> = fc.record({
   how: fc.constantFrom('stop', 'kill', 'kill', 'powerCut', 'powerCut', 'silentPowerCut'),
   seed: fc.nat(999)
 })
+const FAILOVER = fc.oneof(fc.constant('handOver'), OUTAGE)
 
 function replicaIn({ replicas }: World, role: 'master' | 'slave' | 'otherSlave'): Replica {
   return role === 'master' ? replicas.master : replicas.slaves[role === 'slave' ? 0 : 1]!
+}
+
+function askController(world: World): Promise<Replica[]> {
+  return world.wait.retry('asking the controller', () => followElections(world))
 }
 
 /**
@@ -41,10 +49,10 @@ function fault<Args extends object>(
   const timing = fc.record({ atOnce: fc.constantFrom(true, true, false), sends: fc.oneof(fc.constant(0), SENDS) })
   const all = fc.tuple(args, timing).map(([own, common]) => ({ ...own, ...common }))
   return step(weight, all, async (world, chosen) => {
-    const { replicas, model, wait } = world
+    const { replicas, model } = world
+    await askController(world)
     if (!chosen.atOnce || !mayOverlap) await makeWhole(world)
     const isSingle = replicas.isWhole
-    if (isSingle) await wait.retry('asking the controller', () => followElections(world))
     replicas.isWhole = false
     await withSends(world, chosen.sends, async () => {
       await inject(world, chosen, isSingle)
@@ -89,7 +97,7 @@ export const FAILOVER_STEPS = {
   newMasterFails: fault(
     5,
     fc.record({
-      first: fc.oneof(fc.constant('handOver'), OUTAGE),
+      first: FAILOVER,
       afterMs: fc.constantFrom(0, 0, 20, 100),
       second: OUTAGE,
       returnsAtOnce: fc.boolean()
@@ -135,7 +143,7 @@ export const FAILOVER_STEPS = {
       await passTime(world, 12 * SECOND, 12)
       if (!isSingle) return
       await sendsAreAccepted(world)
-      await world.wait.retry('asking the controller', () => followElections(world))
+      await askController(world)
     }
   ),
 
@@ -167,8 +175,8 @@ export const FAILOVER_STEPS = {
     fc.record({ seed: fc.nat(999), flushed: INDEX, last: INDEX, downMs: DOWN_MS }),
     false,
     async (world, { seed, downMs, ...args }) => {
-      const { replicas, wait } = world
-      const members = inSync(world, await wait.retry('asking the controller', () => followElections(world)))
+      const { replicas } = world
+      const members = await askController(world)
       const [flushed, last] = [pick(members, args.flushed), pick(replicas.machines, args.last)!]
       await kill(world, ...replicas.machines)
       for (const replica of replicas.machines) await cutPower(world, replica, seed, replica === flushed)
@@ -180,6 +188,27 @@ export const FAILOVER_STEPS = {
       await makeWhole(world)
     }
   ),
+
+  /** One orderly member is in calls on all queues when the master changes, and then another joins. */
+  joinAfterFailover: step(2, fc.record({ failover: FAILOVER }), async (world, { failover }) => {
+    const { replicas, wait } = world
+    const [first, second] = world.members.filter(({ subscriber }) => subscriber.spec.kind === 'orderly')
+    if (first === undefined || second === undefined) return
+    await makeWhole(world)
+    // The oracle is sure of a lock only for a minute after its holder has joined.
+    for (const member of [first, second]) await member.leave()
+    await drain(world, [first.subscriber])
+    const topic = await ensureTopic(world, TOPICS[0])
+    for (let queue = 0; queue < topic.readQueues; queue++)
+      await send(world, 'plain', 1, { topic: topic.name, blocks: true })
+    await wait.until('delivered', 0, () => (first.listener.inFlight.size > 0 ? '' : `${first.name} gets no message`))
+    await makeWhole(world)
+    replicas.isWhole = false
+    await (failover === 'handOver' ? handOver(world, replicas.slaves[0]!) : takeDown(world, replicas.master, failover))
+    await second.join()
+    await sendsAreAccepted(world)
+    await sleep(SECOND)
+  }),
 
   bringBack: step(6, NO_ARGS, bringAllBack)
 }

@@ -1,5 +1,6 @@
 import * as fc from 'fast-check'
-import { step } from './define.js'
+import { audit } from '../oracle/audit.js'
+import { INDEX, pick, step } from './define.js'
 import { confirm, repairDisk } from './recovery.js'
 
 const GROUP = 'spare'
@@ -20,5 +21,27 @@ export const GROUP_STEPS = {
       })
       world.model.confirmed.set(`group ${GROUP}`, settings)
     }
-  )
+  ),
+
+  /** The new group has no offsets, so it must get every message again. */
+  recreateGroup: step(3, fc.record({ group: INDEX }), async (world, args) => {
+    const { model, admin } = world
+    const subscriber = pick(
+      model.subscribers.filter(each => !each.isBroadcast),
+      args.group
+    )
+    if (subscriber === undefined) return
+    const { group } = subscriber
+    const exists = async (): Promise<boolean> => (await admin.groups.config(group, 'broker')) !== undefined
+    await repairDisk(world)
+    for (const member of world.members) if (member.subscriber === subscriber) await member.leave()
+    await audit(world)
+    await confirm(world, `deleting group ${group}`, async () => {
+      if (await exists()) await admin.groups.delete(group, { offsets: true, brokers: ['broker'] })
+    })
+    await confirm(world, `creating group ${group}`, async () => {
+      if (!(await exists())) await admin.groups.create(group)
+    })
+    model.offsetsDeleted(subscriber)
+  })
 }
