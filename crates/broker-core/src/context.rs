@@ -7,7 +7,7 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rocketmq_codec::message::message_id::UniqueIdGenerator;
 use rocketmq_env::Clock;
-use rocketmq_store::{EpochFile, MessageStore};
+use rocketmq_store::{EpochFile, MessageStore, RunFile};
 
 use crate::clients::Clients;
 use crate::meta::Meta;
@@ -29,6 +29,8 @@ pub struct Core {
     pub store: Arc<MessageStore>,
     /// Which master wrote which part of the log; `None` unless in controller mode.
     pub epochs: Option<EpochFile>,
+    /// Whether the log continues earlier runs; `None` unless in controller mode.
+    pub runs: Option<RunFile>,
     /// Settings and tables.
     pub meta: Arc<Meta>,
     /// Connected clients.

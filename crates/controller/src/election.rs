@@ -1,9 +1,14 @@
-//! Which replica should be the master.
+//! The decisions that need both the state and the heartbeats: who is the master, and which changes are proposed.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::fmt;
 
-use crate::liveness::{Liveness, Status};
-use crate::state::Group;
+use rocketmq_codec::header::Impairment;
+use rocketmq_codec::response_code::CONTROLLER_BROKER_NOT_ALIVE;
+
+use crate::liveness::{Liveness, Report, Status};
+use crate::state::{Change, Epochs, Group, Rejection, require};
 
 pub(crate) struct Election<'a> {
     pub(crate) broker_name: &'a str,
@@ -11,29 +16,198 @@ pub(crate) struct Election<'a> {
     pub(crate) liveness: &'a Liveness,
 }
 
+/// Why nobody is elected.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum NoMaster {
+    /// Their heartbeats are expected shortly.
+    Listening(Vec<i64>),
+    /// Only these have every confirmed message.
+    CompleteAreDown(Vec<i64>),
+    /// No replica is known to be complete, and these may have the longest log.
+    UnverifiedAreDown(Vec<i64>),
+    NoneAlive,
+}
+
+impl fmt::Display for NoMaster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const REMOVE: &str = "`replicas remove` gives up one that is lost for good, with the messages that only it has";
+        match self {
+            Self::Listening(ids) => write!(f, "the controller waits for the positions of replicas {ids:?}"),
+            Self::CompleteAreDown(ids) => {
+                write!(
+                    f,
+                    "only replicas {ids:?} are known to have every acknowledged message; start one of them. {REMOVE}"
+                )
+            }
+            Self::UnverifiedAreDown(ids) => write!(
+                f,
+                "all in-sync replicas stopped uncleanly, and replicas {ids:?} may have the longest log; start them. {REMOVE}"
+            ),
+            Self::NoneAlive => f.write_str("no replica is alive; start one"),
+        }
+    }
+}
+
+/// A master's request to change the in-sync set.
+#[derive(Debug, Clone)]
+pub(crate) struct Alteration {
+    pub(crate) master: i64,
+    pub(crate) in_sync: BTreeSet<i64>,
+    pub(crate) based_on: Epochs,
+    pub(crate) min_in_sync: Option<i32>,
+    pub(crate) is_retry: bool,
+}
+
 impl Election<'_> {
-    /// The current master unless it is dead, else the best candidate.
-    pub(crate) fn winner(&self) -> Option<i64> {
-        let status = |id: &i64| self.liveness.status(self.broker_name, *id);
-        if let Some(master) = self.group.master.filter(|master| status(master) != Status::Dead) {
-            return Some(master);
-        }
-        // After a power cut, the replica with the longest log need not be the first one back.
-        if self.group.in_sync.iter().any(|id| status(id) == Status::Unknown) {
-            return None;
-        }
-        let ranked = self.group.replicas.keys().filter(|id| self.is_eligible(**id)).filter_map(|id| match status(id) {
-            Status::Alive(rank) => Some((rank, Reverse(*id))),
-            Status::Unknown | Status::Dead => None,
-        });
-        ranked.max().map(|(.., Reverse(id))| id)
+    fn status(&self, id: i64) -> Status {
+        self.liveness.status(self.broker_name, id)
     }
 
-    /// The in-sync set is empty before the first election, and after an administrator has removed its last member.
-    pub(crate) fn is_eligible(&self, id: i64) -> bool {
-        let in_sync = &self.group.in_sync;
-        self.liveness.is_alive(self.broker_name, id) && (in_sync.contains(&id) || in_sync.is_empty())
+    fn report(&self, id: i64) -> Option<Report> {
+        match self.status(id) {
+            Status::Alive(report) => Some(report),
+            Status::Unknown | Status::Dead => None,
+        }
     }
+
+    fn alive(&self) -> impl Iterator<Item = (i64, Report)> {
+        self.group.replicas.keys().filter_map(|id| Some((*id, self.report(*id)?)))
+    }
+
+    /// The replica that should be the master, which may be the current one.
+    pub(crate) fn winner(&self) -> Result<i64, NoMaster> {
+        let group = self.group;
+        if let Some(master) = group.master.filter(|master| self.status(*master) != Status::Dead) {
+            return Ok(self.better_than(master).unwrap_or(master));
+        }
+        if group.complete().next().is_none() {
+            return self.longest_log();
+        }
+        // A broker of Apache's stays in the set after a power cut, and the one with the longest log need not be back first.
+        none_of(group.in_sync.iter().copied().filter(|id| self.status(*id) == Status::Unknown), NoMaster::Listening)?;
+        self.best_complete(|_| true).ok_or_else(|| NoMaster::CompleteAreDown(group.complete().collect()))
+    }
+
+    /// Any of them loses nothing, so fitness comes before the order of `DefaultElectPolicy.java`.
+    fn best_complete(&self, is_wanted: impl Fn(&Report) -> bool) -> Option<i64> {
+        let rank = |&(id, report): &(i64, Report)| {
+            let can_write = report.impairment != Some(Impairment::CannotWrite);
+            (is_listening(&report), can_write, report.is_responsive, report.position, report.priority, Reverse(id))
+        };
+        self.alive()
+            .filter(|(id, report)| self.group.is_complete(*id) && is_wanted(report))
+            .max_by_key(rank)
+            .map(|(id, _)| id)
+    }
+
+    /// With no replica known to be complete, the longest log of the latest epoch has whatever any other has.
+    fn longest_log(&self) -> Result<i64, NoMaster> {
+        let group = self.group;
+        // A position counts once the broker has stopped copying, and was reported after the last restart of any replica.
+        let is_final = |report: &Report| {
+            group.epochs.master == 0 || report.idle_epoch.is_none_or(|epoch| epoch >= group.epochs.in_sync)
+        };
+        let is_down = |id: &i64| self.status(*id) == Status::Dead;
+        none_of(group.unverified.iter().copied().filter(is_down), NoMaster::UnverifiedAreDown)?;
+        let is_awaited = |id: &i64| match self.status(*id) {
+            Status::Alive(report) => !is_final(&report) && (is_listening(&report) || group.unverified.contains(id)),
+            Status::Unknown => group.epochs.master > 0,
+            Status::Dead => false,
+        };
+        none_of(group.replicas.keys().copied().filter(is_awaited), NoMaster::Listening)?;
+        let rank = |&(id, report): &(i64, Report)| {
+            let is_fit = report.impairment.is_none() && report.is_responsive;
+            (report.position, is_fit, group.unverified.contains(&id), report.priority, Reverse(id))
+        };
+        let longest = self.alive().filter(|(_, report)| is_final(report)).max_by_key(rank);
+        longest.map(|(id, _)| id).ok_or(NoMaster::NoneAlive)
+    }
+
+    /// A replica that could accept sends, if the master cannot. Both must have been so for a while: replicas notice a common
+    /// problem, and its end, at different moments, and a slave that has just started needs time to join.
+    fn better_than(&self, master: i64) -> Option<i64> {
+        self.report(master).filter(|report| report.impairment.is_some() && report.steady_for >= report.timeout / 2)?;
+        let can_copy = |(_, report): &(i64, Report)| matches!(report.impairment, None | Some(Impairment::TooFewSlaves));
+        let copies = self.alive().filter(can_copy).count();
+        self.best_complete(|report| {
+            let is_fit = report.impairment.is_none() && report.is_responsive && report.steady_for >= report.timeout * 2;
+            is_fit && copies >= report.min_in_sync.unwrap_or(1)
+        })
+    }
+
+    /// The winner of an election that replica `id` requests.
+    pub(crate) fn requested_by(&self, id: i64) -> Result<i64, NoMaster> {
+        self.winner().or_else(|why| if self.is_founder(id) { Ok(id) } else { Err(why) })
+    }
+
+    /// A new group's first request may overtake its first heartbeat.
+    fn is_founder(&self, id: i64) -> bool {
+        self.group.epochs.master == 0 && self.group.replicas.contains_key(&id)
+    }
+
+    /// The replica that should take over now, if any. A group's first election waits for a broker to request it.
+    pub(crate) fn successor(&self) -> Option<i64> {
+        self.winner().ok().filter(|id| self.group.master != Some(*id) && self.group.epochs.master > 0)
+    }
+
+    /// Whether an administrator may make `id` the master. Nobody is listed before the first election, and after the
+    /// administrator has removed all that were.
+    pub(crate) fn may_be_designated(&self, id: i64) -> bool {
+        let none_is_listed = self.group.complete().next().is_none() && self.group.unverified.is_empty();
+        self.is_founder(id) || self.report(id).is_some() && (self.group.is_complete(id) || none_is_listed)
+    }
+
+    pub(crate) fn elect(&self, id: i64) -> Change {
+        let keeps_eligible = self.report(id).is_some_and(|report| report.min_in_sync.is_some());
+        Change::Elect { id, based_on: self.group.epochs, keeps_eligible }
+    }
+
+    /// What the event of the election of `id` has to add.
+    pub(crate) fn remark(&self, id: i64) -> String {
+        let group = self.group;
+        if !group.is_complete(id) && group.epochs.master > 0 {
+            let cause = if group.unverified.is_empty() {
+                "it was not in sync"
+            } else {
+                "all in-sync replicas stopped uncleanly and it has the longest log"
+            };
+            return format!("; {cause}, so messages may be lost");
+        }
+        let impaired = group.master.and_then(|master| Some((master, self.report(master)?.impairment?)));
+        impaired.map_or_else(String::new, |(master, impairment)| match impairment {
+            Impairment::CannotWrite => format!("; replica {master} cannot write its log"),
+            Impairment::NoController => format!("; replica {master} gets no responses from the controller"),
+            Impairment::TooFewSlaves => format!("; too few slaves reach replica {master}"),
+        })
+    }
+
+    /// A copy of a directory that was taken while the broker ran continues that run, but may end before what the run confirmed.
+    pub(crate) fn register(&self, id: i64, address: String, mut runs: Vec<u64>, log_end: Option<i64>) -> Change {
+        if log_end.is_some_and(|end| end < self.liveness.confirm_offset(self.broker_name, id)) {
+            runs.drain(..runs.len().saturating_sub(1));
+        }
+        Change::Register { id, address, runs }
+    }
+
+    pub(crate) fn alter(&self, request: Alteration) -> Result<Change, Rejection> {
+        let (Alteration { master, in_sync, based_on, min_in_sync, is_retry }, group) = (request, self.group);
+        // Only new members have to be alive: a master has to be able to drop two failed slaves one after the other.
+        let is_dead = |id: &i64| group.replicas.contains_key(id) && self.report(*id).is_none();
+        let adds_dead = group.epochs == based_on && in_sync.difference(&group.in_sync).any(is_dead);
+        // After this refusal the master no longer waits for the new member, so no earlier copy of the request may be on its way.
+        require(!adds_dead || is_retry, CONTROLLER_BROKER_NOT_ALIVE, "a new member sends no heartbeats")?;
+        let is_too_small = min_in_sync.is_some_and(|min| in_sync.len() < usize::try_from(min).unwrap_or(0));
+        Ok(Change::AlterInSync { master, in_sync, based_on, is_too_small })
+    }
+}
+
+fn is_listening(report: &Report) -> bool {
+    report.impairment != Some(Impairment::NoController)
+}
+
+fn none_of(ids: impl Iterator<Item = i64>, cause: fn(Vec<i64>) -> NoMaster) -> Result<(), NoMaster> {
+    let ids: Vec<_> = ids.collect();
+    if ids.is_empty() { Ok(()) } else { Err(cause(ids)) }
 }
 
 #[cfg(test)]
@@ -47,6 +221,10 @@ mod tests {
 
     /// Heartbeats in each of these tenths of a second, with a timeout of 1 s. A higher id has a longer log.
     fn beat(liveness: &mut Liveness, ids: &[i64], tenths: std::ops::Range<u64>) {
+        beat_with_full_disks(liveness, ids, &[], tenths);
+    }
+
+    fn beat_with_full_disks(liveness: &mut Liveness, ids: &[i64], full: &[i64], tenths: std::ops::Range<u64>) {
         for tenth in tenths {
             liveness.advance(Duration::from_millis(tenth * 100));
             for &id in ids {
@@ -60,6 +238,9 @@ mod tests {
                     confirm_offset: None,
                     heartbeat_timeout_mills: Some(1000),
                     election_priority: None,
+                    min_in_sync_replicas: Some(2),
+                    idle_epoch: None,
+                    impairment: full.contains(&id).then_some(Impairment::CannotWrite),
                 };
                 liveness.record(id.unsigned_abs(), &header);
             }
@@ -73,7 +254,7 @@ mod tests {
     }
 
     fn winner(liveness: &Liveness) -> Option<i64> {
-        Election { broker_name: "b", group: &group(), liveness }.winner()
+        Election { broker_name: "b", group: &group(), liveness }.winner().ok()
     }
 
     #[test]
@@ -93,6 +274,25 @@ mod tests {
         beat(&mut liveness, &[2], 23..30);
         assert_eq!(winner(&liveness), Some(1));
         beat(&mut liveness, &[2], 30..31);
+        assert_eq!(winner(&liveness), Some(2));
+    }
+
+    #[test]
+    fn a_master_that_cannot_write_is_replaced_only_if_enough_others_can() {
+        for (full, expected) in [(&[1][..], 3), (&[1, 3], 2), (&[1, 3, 4], 1), (&[1, 2, 3], 1), (&[1, 2, 3, 4], 1)] {
+            let mut liveness = all_alive();
+            beat_with_full_disks(&mut liveness, &[1, 2, 3, 4], full, 20..23);
+            assert_eq!(winner(&liveness), Some(1));
+            beat_with_full_disks(&mut liveness, &[1, 2, 3, 4], full, 23..30);
+            assert_eq!(winner(&liveness), Some(expected), "{full:?}");
+        }
+    }
+
+    #[test]
+    fn a_slave_that_can_write_is_elected_before_a_longer_log_that_cannot() {
+        let mut liveness = all_alive();
+        beat_with_full_disks(&mut liveness, &[2, 3], &[3], 20..21);
+        liveness.disconnected(1);
         assert_eq!(winner(&liveness), Some(2));
     }
 

@@ -8,6 +8,8 @@
 #![forbid(unsafe_code)]
 
 mod election;
+#[cfg(test)]
+mod explorer;
 mod liveness;
 mod node;
 mod raft;

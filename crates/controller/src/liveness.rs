@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use rocketmq_codec::header::BrokerHeartbeatRequestHeader;
+use rocketmq_codec::header::{BrokerHeartbeatRequestHeader, Impairment};
 
 use crate::state::{MAX_GROUPS, MAX_NAME_BYTES, MAX_REPLICAS};
 
@@ -13,19 +13,27 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A longer step of time means that this process was paused.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// The greater, the better as a master (`DefaultElectPolicy.java`).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Rank {
-    /// The winner is the only in-sync replica at first, so one that is about to time out comes last.
-    is_responsive: bool,
-    epoch: i32,
-    max_offset: i64,
-    priority: Reverse<i32>,
+/// What a broker's last heartbeat said.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Report {
+    /// The last epoch of its log, and the log's end. A log has every confirmed message that a lower one has.
+    pub(crate) position: (i32, i64),
+    pub(crate) priority: Reverse<i32>,
+    /// Only of a broker that confirms nothing while other replicas are eligible.
+    pub(crate) min_in_sync: Option<usize>,
+    /// The epoch of the in-sync set at which it saw no master. Apache's brokers and those of the first release do not tell.
+    pub(crate) idle_epoch: Option<i32>,
+    pub(crate) impairment: Option<Impairment>,
+    /// For how long it has been alive with this impairment, or without any.
+    pub(crate) steady_for: Duration,
+    pub(crate) timeout: Duration,
+    /// It is not about to time out.
+    pub(crate) is_responsive: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Status {
-    Alive(Rank),
+    Alive(Report),
     /// Silent, but this controller has not been listening for a whole timeout.
     Unknown,
     Dead,
@@ -35,8 +43,8 @@ struct Heartbeat {
     /// `None` once it has closed.
     connection: Option<u64>,
     at: Duration,
-    timeout: Duration,
-    rank: Rank,
+    confirm_offset: i64,
+    report: Report,
 }
 
 #[derive(Default)]
@@ -70,10 +78,23 @@ impl Liveness {
             .heartbeat_timeout_mills
             .and_then(|ms| u64::try_from(ms).ok())
             .map_or(DEFAULT_TIMEOUT, Duration::from_millis);
-        let priority = Reverse(header.election_priority.unwrap_or(i32::MAX));
-        let rank = Rank { is_responsive: true, epoch, max_offset: header.max_offset.unwrap_or(-1), priority };
         let group = self.heartbeats.entry(name.to_owned()).or_default();
-        group.insert(id, Heartbeat { connection: Some(connection), at: self.now, timeout, rank });
+        let continued = group.get(&id).filter(|last| {
+            last.connection.is_some() && self.now - last.at <= timeout && last.report.impairment == header.impairment
+        });
+        let report = Report {
+            position: (epoch, header.max_offset.unwrap_or(-1)),
+            priority: Reverse(header.election_priority.unwrap_or(i32::MAX)),
+            min_in_sync: header.min_in_sync_replicas.and_then(|min| usize::try_from(min).ok()),
+            idle_epoch: header.idle_epoch,
+            impairment: header.impairment,
+            steady_for: continued.map_or(Duration::ZERO, |last| last.report.steady_for + (self.now - last.at)),
+            timeout,
+            is_responsive: true,
+        };
+        // A broker that acknowledges without all its slaves may lose what it has confirmed in an ordinary failover.
+        let confirm_offset = report.min_in_sync.and(header.confirm_offset).unwrap_or(0);
+        group.insert(id, Heartbeat { connection: Some(connection), at: self.now, confirm_offset, report });
         if group.len() > MAX_REPLICAS
             && let Some((&oldest, _)) = group.iter().min_by_key(|(_, last)| last.at)
         {
@@ -91,13 +112,20 @@ impl Liveness {
         let group = self.heartbeats.get(broker_name);
         let timeout = match group.and_then(|group| group.get(&id)) {
             Some(Heartbeat { connection: None, .. }) => return Status::Dead,
-            Some(last) if self.now - last.at <= last.timeout => {
-                return Status::Alive(Rank { is_responsive: self.now - last.at <= last.timeout / 2, ..last.rank });
+            Some(&Heartbeat { at, report, .. }) if self.now - at <= report.timeout => {
+                return Status::Alive(Report { is_responsive: self.now - at <= report.timeout / 2, ..report });
             }
-            Some(last) => last.timeout,
-            None => group.and_then(|group| group.values().map(|other| other.timeout).max()).unwrap_or(DEFAULT_TIMEOUT),
+            Some(last) => last.report.timeout,
+            None => group
+                .and_then(|group| group.values().map(|other| other.report.timeout).max())
+                .unwrap_or(DEFAULT_TIMEOUT),
         };
         if self.now - self.listening_since <= timeout { Status::Unknown } else { Status::Dead }
+    }
+
+    /// The confirm offset in a broker's last heartbeat, however old.
+    pub(crate) fn confirm_offset(&self, broker_name: &str, id: i64) -> i64 {
+        self.heartbeats.get(broker_name).and_then(|group| group.get(&id)).map_or(0, |last| last.confirm_offset)
     }
 
     pub(crate) fn is_alive(&self, broker_name: &str, id: i64) -> bool {

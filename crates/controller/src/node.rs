@@ -62,41 +62,47 @@ impl Node {
         }
     }
 
-    /// Who should be the master of `group`: `designated` if it is eligible, or without one the winner of an election.
-    pub(crate) fn choose(&self, broker_name: &str, group: &Group, designated: Option<i64>) -> Option<i64> {
-        let liveness = self.liveness();
-        let election = Election { broker_name, group, liveness: &liveness };
-        designated.map_or_else(|| election.winner(), |id| election.is_eligible(id).then_some(id))
+    /// Takes a decision about `group` with the heartbeats of this moment.
+    pub(crate) fn decide<T>(&self, broker_name: &str, group: &Group, decision: impl FnOnce(&Election<'_>) -> T) -> T {
+        decision(&Election { broker_name, group, liveness: &self.liveness() })
+    }
+
+    /// Commits a change in the form that every controller understands.
+    pub(crate) async fn write(&self, broker_name: &str, change: Change) -> Result<Group, Refusal> {
+        let change = if self.consensus.is_upgraded() { change } else { change.for_old_controllers() };
+        self.consensus.write(broker_name, change).await
     }
 
     /// Makes `id` the master, unless the group has changed since `before`, and notifies the replicas.
     pub(crate) async fn promote(&self, broker_name: &str, before: &Group, id: i64) -> Result<Group, Refusal> {
-        let group = self.consensus.write(broker_name, Change::Elect { id, based_on: before.epochs }).await?;
-        let is_clean = before.epochs.master == 0 || before.in_sync.contains(&id);
+        let (change, remark) = self.decide(broker_name, before, |election| (election.elect(id), election.remark(id)));
+        let group = self.write(broker_name, change).await?;
         (self.on_event)(format!(
-            "{broker_name}: elected replica {id} at {} as master of epoch {}{}",
+            "{broker_name}: elected replica {id} at {} as master of epoch {}{remark}",
             group.master_address().unwrap_or_default(),
             group.epochs.master,
-            if is_clean { "" } else { "; it was not in sync, so messages may be lost" }
         ));
+        self.notify(&group);
+        Ok(group)
+    }
+
+    /// Only a shortcut: brokers also poll for their role.
+    pub(crate) fn notify(&self, group: &Group) {
         for replica in group.replicas.values() {
-            let header = master_header(&group);
+            let header = master_header(group);
             let (peers, address, body) =
-                (Arc::clone(&self.consensus.peers), replica.address.clone(), in_sync_body(&group));
+                (Arc::clone(&self.consensus.peers), replica.address.clone(), in_sync_body(group));
             tokio::spawn(async move {
-                // Only a shortcut: brokers also poll for their role.
                 let _ = peers
                     .client
                     .invoke(&address, request_code::NOTIFY_BROKER_ROLE_CHANGED, &header, &body, NOTIFY_TIMEOUT)
                     .await;
             });
         }
-        Ok(group)
     }
 
-    /// The replica that should take over, if any. A group's first election waits for a broker to request it.
     fn successor(&self, broker_name: &str, group: &Group) -> Option<i64> {
-        self.choose(broker_name, group, None).filter(|id| group.master != Some(*id) && group.epochs.master > 0)
+        self.decide(broker_name, group, |election| election.successor())
     }
 
     async fn watch_masters(self: Arc<Self>) {

@@ -18,11 +18,13 @@ use rocketmq_codec::{Command, EncodeHeader, Refusal, json, request_code};
 use rocketmq_remoting::reply::{Asker, field, header, json_body};
 
 use crate::RAFT_REQUEST;
+use crate::election::Alteration;
 use crate::liveness::Status;
 use crate::node::Node;
 use crate::state::{Change, Epochs, Group, MAX_GROUPS, MAX_NAME_BYTES, require};
 
 const RAFT_GROUP: &str = "controller";
+const MAX_RUNS: usize = 64;
 
 pub(crate) struct Response {
     code: i32,
@@ -73,7 +75,8 @@ pub(crate) fn handle(
         }
         request_code::CONTROLLER_REGISTER_BROKER => {
             let header: RegisterBrokerToControllerRequestHeader<'_> = header(request)?;
-            register(node, name()?, header.broker_id, bounded(&header.broker_address)?).boxed()
+            let (address, runs) = (bounded(&header.broker_address)?, parse_runs(&header.runs.unwrap_or_default())?);
+            register(node, name()?, header.broker_id, address, runs, header.max_offset).boxed()
         }
         request_code::CONTROLLER_GET_REPLICA_INFO => replica_info(node, name()?).boxed(),
         request_code::CONTROLLER_ELECT_MASTER => {
@@ -83,8 +86,14 @@ pub(crate) fn handle(
         request_code::CONTROLLER_ALTER_SYNC_STATE_SET => {
             let header: AlterSyncStateSetRequestHeader<'_> = header(request)?;
             let set: SyncStateSet = json_body(request)?;
-            let based_on = Epochs { master: header.master_epoch, in_sync: set.sync_state_set_epoch };
-            alter_in_sync(node, name()?, header.master_broker_id, set.sync_state_set, based_on).boxed()
+            let alteration = Alteration {
+                master: header.master_broker_id,
+                in_sync: set.sync_state_set,
+                based_on: Epochs { master: header.master_epoch, in_sync: set.sync_state_set_epoch },
+                min_in_sync: header.min_in_sync_replicas,
+                is_retry: header.is_retry,
+            };
+            alter_in_sync(node, name()?, alteration).boxed()
         }
         request_code::CONTROLLER_GET_SYNC_STATE_DATA => {
             let names: Vec<String> = json_body(request)?;
@@ -120,6 +129,13 @@ fn parse_ids(text: &str) -> Result<BTreeSet<i64>, Refusal> {
     })
 }
 
+fn parse_runs(text: &str) -> Result<Vec<u64>, Refusal> {
+    let runs: Option<Vec<_>> = text.split_terminator(';').take(MAX_RUNS + 1).map(|run| run.parse().ok()).collect();
+    runs.filter(|runs| runs.len() <= MAX_RUNS).ok_or_else(|| {
+        Refusal::new(CONTROLLER_INVALID_REQUEST, format!("intactRuns must be at most {MAX_RUNS} numbers, such as 1;2"))
+    })
+}
+
 pub(crate) fn master_header(group: &Group) -> MasterHeader<'static> {
     MasterHeader {
         master_broker_id: group.master,
@@ -130,7 +146,7 @@ pub(crate) fn master_header(group: &Group) -> MasterHeader<'static> {
 }
 
 pub(crate) fn in_sync_body(group: &Group) -> Vec<u8> {
-    json::to_vec(&SyncStateSet { sync_state_set: group.in_sync.clone(), sync_state_set_epoch: group.epochs.in_sync })
+    json::to_vec(&group.sync_state_set())
 }
 
 fn peer_list(node: &Node, separator: char) -> String {
@@ -167,8 +183,20 @@ async fn next_id(node: Arc<Node>, name: String) -> Responded {
     Ok(Response::new(GetNextBrokerIdResponseHeader { next_broker_id }, Vec::new()))
 }
 
-async fn register(node: Arc<Node>, name: String, id: i64, address: String) -> Responded {
-    let mut group = node.consensus.write(&name, Change::Register { id, address }).await?;
+async fn register(
+    node: Arc<Node>,
+    name: String,
+    id: i64,
+    address: String,
+    runs: Vec<u64>,
+    log_end: Option<i64>,
+) -> Responded {
+    let before = node.consensus.storage.read(|state| state.group(&name));
+    let change = node.decide(&name, &before, |election| election.register(id, address, runs, log_end));
+    let mut group = node.write(&name, change).await?;
+    if group.epochs != before.epochs {
+        node.notify(&group);
+    }
     group.master.take_if(|master| node.liveness().status(&name, *master) == Status::Dead);
     Ok(Response::of(&group))
 }
@@ -186,13 +214,13 @@ async fn replica_info(node: Arc<Node>, name: String) -> Responded {
 async fn elect(node: Arc<Node>, name: String, id: i64, is_designated: bool) -> Responded {
     let before = existing_group(&node, &name, CONTROLLER_BROKER_NEED_TO_BE_REGISTERED).await?;
     let designated = Some(id).filter(|id| is_designated && *id >= 0);
-    // A new group's first request may overtake its first heartbeat.
-    let founder = Some(id).filter(|id| before.epochs.master == 0 && before.replicas.contains_key(id));
-    let Some(winner) = node.choose(&name, &before, designated).or(founder) else {
-        let who = designated.map_or_else(|| "no replica is".to_owned(), |id| format!("replica {id} is not"));
-        let code = if id < 0 { CONTROLLER_MASTER_NOT_AVAILABLE } else { CONTROLLER_ELECT_MASTER_FAILED };
-        return Err(Refusal::new(code, format!("{name}: {who} both alive and in sync")));
-    };
+    let chosen = node.decide(&name, &before, |election| match designated {
+        Some(id) if election.may_be_designated(id) => Ok(id),
+        Some(id) => Err(format!("replica {id} is not both alive and in sync")),
+        None => election.requested_by(id).map_err(|why| why.to_string()),
+    });
+    let code = if id < 0 { CONTROLLER_MASTER_NOT_AVAILABLE } else { CONTROLLER_ELECT_MASTER_FAILED };
+    let winner = chosen.map_err(|why| Refusal::new(code, format!("{name}: {why}")))?;
     let (group, code, remark) = if before.master == Some(winner) {
         (before, CONTROLLER_MASTER_STILL_EXIST, Some("the master is alive and keeps its role"))
     } else {
@@ -206,20 +234,10 @@ async fn elect(node: Arc<Node>, name: String, id: i64, is_designated: bool) -> R
     Ok(Response { code, remark, ..Response::new(header, json::to_vec_strict(&body)) })
 }
 
-async fn alter_in_sync(
-    node: Arc<Node>,
-    name: String,
-    master: i64,
-    in_sync: BTreeSet<i64>,
-    based_on: Epochs,
-) -> Responded {
+async fn alter_in_sync(node: Arc<Node>, name: String, request: Alteration) -> Responded {
     let before = existing_group(&node, &name, CONTROLLER_ALTER_SYNC_STATE_SET_FAILED).await?;
-    // Only new members have to be alive: a master has to be able to drop two failed slaves one after the other.
-    let is_dead = |id: &i64| before.replicas.contains_key(id) && !node.liveness().is_alive(&name, *id);
-    let adds_dead = before.epochs == based_on && in_sync.difference(&before.in_sync).any(is_dead);
-    require(!adds_dead, CONTROLLER_BROKER_NOT_ALIVE, "a new member sends no heartbeats")
-        .map_err(|why| why.about(&name))?;
-    let group = node.consensus.write(&name, Change::AlterInSync { master, in_sync, based_on }).await?;
+    let change = node.decide(&name, &before, |election| election.alter(request)).map_err(|why| why.about(&name))?;
+    let group = node.write(&name, change).await?;
     (node.on_event)(format!("{name}: the in-sync replicas are {:?}", group.in_sync));
     Ok(Response::of(&group))
 }
@@ -233,6 +251,7 @@ async fn sync_state(node: Arc<Node>, names: Vec<String>) -> Responded {
             broker_address: replica.address.clone(),
             broker_id: *id,
             broker_name: name.clone(),
+            eligible: Some(group.is_complete(*id)),
         });
         let (in_sync_replicas, not_in_sync_replicas) =
             replicas.partition(|replica| group.in_sync.contains(&replica.broker_id));
@@ -242,6 +261,7 @@ async fn sync_state(node: Arc<Node>, names: Vec<String>) -> Responded {
             master_address: group.master_address(),
             master_broker_id: group.master,
             master_epoch: group.epochs.master,
+            no_master_cause: node.decide(&name, &group, |election| election.winner()).err().map(|why| why.to_string()),
             sync_state_set_epoch: group.epochs.in_sync,
         };
         Some((name, info))

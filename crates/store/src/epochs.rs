@@ -58,6 +58,16 @@ impl EpochFile {
     }
 }
 
+/// The epochs of a log that ends at `log_end`, once its broker is the master of epoch `number`. Apache's controller lets a
+/// restarted master continue its epoch.
+pub fn begin_epoch(mut epochs: Vec<Epoch>, number: i32, log_end: i64) -> Vec<Epoch> {
+    debug_assert!(epochs.last().is_none_or(|last| last.number <= number && last.start <= log_end), "{epochs:?}");
+    if epochs.last().is_none_or(|last| last.number < number) {
+        epochs.push(Epoch { number, start: log_end });
+    }
+    epochs
+}
+
 /// End of the common history of two logs, each given by its epochs and its end; `None` if they share no epoch.
 pub fn common_end(own: (&[Epoch], i64), other: (&[Epoch], i64)) -> Option<i64> {
     let end_in = |(epochs, log_end): (&[Epoch], i64), epoch: &Epoch| {

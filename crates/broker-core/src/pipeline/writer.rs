@@ -120,7 +120,10 @@ impl Writer {
         if batch.puts.has_sends() {
             self.replicas.check_enough()?;
         }
-        let stored = self.store.put(&mut batch.records).map_err(|error| self.store_refused(&error))?;
+        let stored = self.store.put(&mut batch.records);
+        let stored = stored
+            .inspect_err(|error| self.replicas.write_failed(error, batch.records.byte_len()))
+            .map_err(|error| self.store_refused(&error))?;
         // Under the lock, so that it cannot get a later term.
         let ticket = Ticket { awaits_topic: batch.has_new_topic, ..self.ticket(stored.end) };
         drop(writable);

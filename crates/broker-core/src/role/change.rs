@@ -4,7 +4,8 @@
 use std::sync::atomic::Ordering;
 
 use rocketmq_codec::body::{MASTER_ID, SyncStateSet};
-use rocketmq_store::{Epoch, FlushDiskType};
+use rocketmq_log::with_causes;
+use rocketmq_store::{FlushDiskType, RunFile, begin_epoch};
 
 use super::Runtime;
 use super::reconcile::reconcile_offsets;
@@ -37,17 +38,7 @@ impl Runtime {
         let Core { store, meta, writer, clock, epochs, .. } = &*self.core;
         self.resign()?;
         if let Some(file) = epochs {
-            let start = store.max_physical_offset();
-            let mut epochs = file.up_to(start);
-            match epochs.last().map_or(0, |last| last.number) {
-                last if last > epoch => {
-                    return Err(BrokerError::Replication(format!(
-                        "the controller assigns epoch {epoch}, but the log already has epoch {last}; restore the controller's data"
-                    )));
-                }
-                last if last < epoch => epochs.push(Epoch { number: epoch, start }),
-                _ => {}
-            }
+            let epochs = begin_epoch(file.up_to(store.max_physical_offset()), epoch, store.max_physical_offset());
             file.replace(&epochs)?;
         }
         reconcile_offsets(store, meta, clock.now_ms())?;
@@ -71,6 +62,13 @@ impl Runtime {
 
     fn announce(&self, text: String) {
         self.core.meta.config().events.emit(BrokerEvent::ReplicationChanged { text });
+    }
+}
+
+/// A broker has to start and stop on a full disk too. The controller then takes its log for one that may have lost its end.
+pub(super) fn save_runs(runs: Option<&RunFile>, stopped_at: Option<i64>) {
+    if let Some(Err(error)) = runs.map(|runs| runs.save(stopped_at)) {
+        tracing::warn!(cause = with_causes(&error), "the next start will count as one after an unclean stop");
     }
 }
 

@@ -132,6 +132,7 @@ impl Runtime {
             .filter(|(table, _)| !table.persist())
             .filter_map(|(table, _)| table.unsaved_changes())
             .collect();
+        change::save_runs(self.core.runs.as_ref(), Some(self.core.writer.replicas.confirm_offset()));
         self.core.store.close()?;
         if unsaved.is_empty() { Ok(()) } else { Err(BrokerError::NotPersisted(unsaved.join("; "))) }
     }

@@ -8,8 +8,9 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rocketmq_codec::message::message_id::UniqueIdGenerator;
 use rocketmq_env::{Clock, Fs, Unparker};
-use rocketmq_store::{EpochFile, MessageStore};
+use rocketmq_store::{EpochFile, MessageStore, RunFile};
 
+use super::change::save_runs;
 use super::left_over;
 use super::reconcile::reconcile_offsets;
 use crate::config::BrokerConfig;
@@ -50,7 +51,14 @@ pub(super) fn open_core(
     let (events, root) = (config.events.clone(), config.store.root.clone());
     let file = |name| ConfigFile::new(fs, clock, &events, &root, name);
     let live_config = LiveConfig::load(config, TableFile::new(file("updatedSettings.json"), table_writer.clone()))?;
+    let runs = live_config
+        .get()
+        .replication
+        .controller_mode
+        .then(|| RunFile::load(fs, &live_config.get().store))
+        .transpose()?;
     let store = MessageStore::open(live_config.get().store.clone(), Arc::clone(fs), Arc::clone(clock))?;
+    save_runs(runs.as_ref(), None);
     // Nothing is deleted before it is known which messages wait.
     store.set_retention_guard(|_| Ok(true));
     if let Some(cause) = store.deleted_topics_fallback() {
@@ -61,7 +69,7 @@ pub(super) fn open_core(
     }
     let stats = BrokerStats::load(&live_config.get(), clock, file);
     Meta::load(live_config, &store, clock, file, table_writer, routes)
-        .and_then(|meta| assemble(fs, Arc::clone(clock), Arc::clone(&store), Arc::new(meta), Arc::new(stats)))
+        .and_then(|meta| assemble(fs, Arc::clone(clock), Arc::clone(&store), Arc::new(meta), Arc::new(stats), runs))
         .inspect_err(|_| {
             // The first error is the one to report; what the store cannot write now it recovers from its log.
             let _ = store.close();
@@ -74,12 +82,14 @@ fn assemble(
     store: Arc<MessageStore>,
     meta: Arc<Meta>,
     stats: Arc<BrokerStats>,
+    runs: Option<RunFile>,
 ) -> Result<Core, BrokerError> {
     let (config, started_ms) = (meta.config(), clock.now_ms());
     let waiters = Arc::new(QueueWaiters::new(config.max_held_pulls));
     let listener = Arc::clone(&waiters);
     store.set_arrival_listener(Arc::new(move |arrivals| listener.note_arrivals(arrivals)));
     let writer = Arc::new(Writer::new(clock.clone(), store.clone(), meta.clone(), stats.clone(), waiters.clone()));
+    runs.iter().for_each(|runs| waiters.set_confirmed(runs.confirmed_before().min(store.max_physical_offset())));
     writer.store_times.observe(&store, &*clock);
     let timers = config.timer_wheel_enable.then(|| Timers::load(Arc::clone(&writer), fs)).transpose()?;
     let timers = timers.map(|timers| Arc::new(Mutex::new(timers)));
@@ -98,6 +108,7 @@ fn assemble(
     let epochs = config.replication.controller_mode.then(|| EpochFile::load(Arc::clone(fs), &config.store.root));
     Ok(Core {
         epochs: epochs.transpose()?,
+        runs,
         clock,
         store,
         meta,

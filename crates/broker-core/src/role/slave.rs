@@ -50,23 +50,28 @@ impl Runtime {
         unknown: &mut BTreeSet<(String, i32)>,
     ) -> Result<usize, StoreError> {
         let mut known = (String::new(), 0);
-        self.core.store.append_copy(position, bytes, |record: &MessageRecord<'_>| {
-            let waits =
-                [names::RMQ_SYS_SCHEDULE_TOPIC, names::TIMER_TOPIC, names::TRANS_HALF_TOPIC].contains(&&*record.topic);
-            let (topic, queue_id) =
-                waits.then(|| destination(&record.properties)).flatten().unwrap_or((&record.topic, record.queue_id));
-            if known.0 != topic {
-                topic.clone_into(&mut known.0);
-                let topics = &self.core.meta.topics;
-                known.1 = topics
-                    .select(topic)
-                    .filter(|topic| topics.is_on_disk(topic))
-                    .map_or(0, |topic| topic.config().write_queue_nums);
-            }
-            if queue_id >= known.1 {
-                unknown.insert((topic.to_owned(), queue_id));
-            }
-        })
+        self.core
+            .store
+            .append_copy(position, bytes, |record: &MessageRecord<'_>| {
+                let waits = [names::RMQ_SYS_SCHEDULE_TOPIC, names::TIMER_TOPIC, names::TRANS_HALF_TOPIC]
+                    .contains(&&*record.topic);
+                let (topic, queue_id) = waits
+                    .then(|| destination(&record.properties))
+                    .flatten()
+                    .unwrap_or((&record.topic, record.queue_id));
+                if known.0 != topic {
+                    topic.clone_into(&mut known.0);
+                    let topics = &self.core.meta.topics;
+                    known.1 = topics
+                        .select(topic)
+                        .filter(|topic| topics.is_on_disk(topic))
+                        .map_or(0, |topic| topic.config().write_queue_nums);
+                }
+                if queue_id >= known.1 {
+                    unknown.insert((topic.to_owned(), queue_id));
+                }
+            })
+            .inspect_err(|error| self.core.writer.replicas.write_failed(error, bytes.len()))
     }
 
     /// Lets consumers see what was copied; in controller mode up to the master's confirm offset.

@@ -12,6 +12,12 @@ pub struct SyncStateSet {
     pub sync_state_set: BTreeSet<i64>,
     /// Increases with every change.
     pub sync_state_set_epoch: i32,
+    /// Not Apache's: replicas outside the set that may be elected. The master confirms nothing while there are any.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub eligible: BTreeSet<i64>,
+    /// Not Apache's: former members that may have lost the end of their logs. An election may have to wait for them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub unverified: BTreeSet<i64>,
 }
 
 /// The replicas of one broker name.
@@ -59,6 +65,9 @@ pub struct ReplicasInfo {
     pub master_broker_id: Option<i64>,
     /// Increases with every election.
     pub master_epoch: i32,
+    /// Not Apache's: why no master is elected, and what the operator can do. Absent while a master is alive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub no_master_cause: Option<String>,
     /// The other replicas.
     pub not_in_sync_replicas: Vec<ReplicaIdentity>,
     /// Increases with every change of the in-sync set.
@@ -77,6 +86,9 @@ pub struct ReplicaIdentity {
     pub broker_id: i64,
     /// The name that the replicas share.
     pub broker_name: String,
+    /// Not Apache's: whether it is known to have every confirmed message, so that it can be elected without loss.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub eligible: Option<bool>,
 }
 
 /// Response body of GET_BROKER_EPOCH_CACHE (1007).

@@ -2,12 +2,47 @@
 
 use std::borrow::Cow;
 
-use super::{EncodeHeader, headers};
+use super::{EncodeHeader, Field, headers};
 use crate::FrameWriter;
 
 /// For requests without fields, such as 1005 and 1006.
 impl EncodeHeader for () {
     fn encode(&self, _: &mut FrameWriter<'_>) {}
+}
+
+/// Why a replica that is alive would be a poor master. Not Apache's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Impairment {
+    /// Its disk is full or fails.
+    CannotWrite,
+    /// It gets no responses from the controller.
+    NoController,
+    /// Too few slaves reach it as master, or did when it last was.
+    TooFewSlaves,
+}
+
+impl Impairment {
+    fn name(self) -> &'static str {
+        match self {
+            Self::CannotWrite => "CANNOT_WRITE",
+            Self::NoController => "NO_CONTROLLER",
+            Self::TooFewSlaves => "TOO_FEW_SLAVES",
+        }
+    }
+}
+
+impl Field<'_> for Impairment {
+    fn absent() -> Option<Self> {
+        None
+    }
+
+    fn read(text: &str) -> Option<Self> {
+        [Self::CannotWrite, Self::NoController, Self::TooFewSlaves].into_iter().find(|known| known.name() == text)
+    }
+
+    fn write(&self, key: &str, writer: &mut FrameWriter<'_>) {
+        writer.ext_str(key, self.name());
+    }
 }
 
 headers! {
@@ -19,6 +54,10 @@ headers! {
         master_broker_id: i64 = "masterBrokerId",
         /// The epoch in which the sender is master.
         master_epoch: i32 = "masterEpoch",
+        /// Not Apache's: the sender confirms nothing while the set is smaller, or while other replicas are eligible.
+        min_in_sync_replicas: Option<i32> = "minInSyncReplicas",
+        /// Not Apache's: an earlier copy of this request got no definite response.
+        is_retry: bool = "isRetry" or false,
     }
 
     /// Request header of CONTROLLER_ELECT_MASTER (1002).
@@ -45,6 +84,10 @@ headers! {
         broker_address: Cow<'a, str> = "brokerAddress",
         /// The sender's time, in milliseconds since 1970.
         invoke_time: i64 = "invokeTime" or 0,
+        /// Not Apache's: ids of the broker's runs through which its log lost nothing, separated by `;`. This run is the last.
+        runs: Option<Cow<'a, str>> = "intactRuns",
+        /// Not Apache's: end of the commit log.
+        max_offset: Option<i64> = "maxOffset",
     }
 
     /// Request header of CONTROLLER_GET_REPLICA_INFO (1004) and CONTROLLER_GET_NEXT_BROKER_ID (1012); response header of 1013.

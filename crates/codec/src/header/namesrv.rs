@@ -90,6 +90,12 @@ headers! {
         heartbeat_timeout_mills: Option<i64> = "heartbeatTimeoutMills",
         /// Its election priority; the lowest wins.
         election_priority: Option<i32> = "electionPriority",
+        /// Not Apache's: as master it confirms nothing while the in-sync set is smaller, or while other replicas are eligible.
+        min_in_sync_replicas: Option<i32> = "minInSyncReplicas",
+        /// Not Apache's: the epoch of the in-sync set at which it last saw that there is no master; -1 while it knows one.
+        idle_epoch: Option<i32> = "idleEpoch",
+        /// Not Apache's: why it would be a poor master.
+        impairment: Option<super::Impairment> = "impairment",
     }
 
     /// Request header of GET_TOPICS_BY_CLUSTER (224), `GetTopicsByClusterRequestHeader.java`.

@@ -1,6 +1,9 @@
 //! The replicated state: replica groups with their masters and in-sync sets (`ReplicasInfoManager.java`).
 //!
 //! A change is validated when it is applied, so a decision that was based on an outdated state has no effect.
+//!
+//! The in-sync replicas and the eligible ones have every confirmed message, as in Kafka's KIP-966. A replica stays eligible from
+//! when it leaves the set until the master reports a set that is large enough, and the master confirms nothing meanwhile.
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -9,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use rocketmq_codec::Refusal;
+use rocketmq_codec::body::SyncStateSet;
 use rocketmq_codec::response_code::*;
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +35,12 @@ pub(crate) struct Group {
     ids_granted: i64,
     pub(crate) master: Option<i64>,
     pub(crate) in_sync: BTreeSet<i64>,
+    /// Replicas outside the set that have every confirmed message.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) eligible: BTreeSet<i64>,
+    /// Replicas that were in sync or eligible until they restarted with a log that may be shorter.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) unverified: BTreeSet<i64>,
     pub(crate) epochs: Epochs,
 }
 
@@ -44,6 +54,9 @@ pub(crate) struct Epochs {
 pub(crate) struct Replica {
     pub(crate) address: String,
     check_code: String,
+    /// The run that registered last; 0 if it named none.
+    #[serde(default)]
+    pub(crate) run: u64,
 }
 
 /// An entry of the Raft log.
@@ -59,6 +72,7 @@ impl fmt::Display for Proposal {
     }
 }
 
+/// Controllers of the first release ignore the fields that have a default; see [`Change::for_old_controllers`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Change {
     GrantId {
@@ -70,20 +84,41 @@ pub(crate) enum Change {
     Register {
         id: i64,
         address: String,
+        /// The runs through which its log lost nothing, ending with the new one. Empty if it does not tell.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        runs: Vec<u64>,
     },
     Elect {
         id: i64,
         based_on: Epochs,
+        /// The winner confirms nothing while others are eligible.
+        #[serde(default)]
+        keeps_eligible: bool,
     },
     AlterInSync {
         master: i64,
         in_sync: BTreeSet<i64>,
         based_on: Epochs,
+        /// The master confirms nothing with this set.
+        #[serde(default)]
+        is_too_small: bool,
     },
     Remove {
         ids: BTreeSet<i64>,
         based_on: Epochs,
     },
+}
+
+impl Change {
+    /// The change without what a controller of the first release would ignore, so that all controllers apply it alike.
+    pub(crate) fn for_old_controllers(mut self) -> Self {
+        match &mut self {
+            Self::Register { runs, .. } => runs.clear(),
+            Self::Elect { keeps_eligible: flag, .. } | Self::AlterInSync { is_too_small: flag, .. } => *flag = false,
+            Self::GrantId { .. } | Self::Remove { .. } => {}
+        }
+        self
+    }
 }
 
 /// A [`Refusal`] that can pass through Raft.
@@ -143,30 +178,42 @@ impl Group {
         Some(self.replicas.get(&self.master?)?.address.clone())
     }
 
-    fn changed(mut self, change: Change) -> Outcome {
+    /// The replicas that are known to have every confirmed message.
+    pub(crate) fn complete(&self) -> impl Iterator<Item = i64> {
+        self.in_sync.iter().chain(&self.eligible).copied()
+    }
+
+    pub(crate) fn is_complete(&self, id: i64) -> bool {
+        self.in_sync.contains(&id) || self.eligible.contains(&id)
+    }
+
+    pub(crate) fn sync_state_set(&self) -> SyncStateSet {
+        SyncStateSet {
+            sync_state_set: self.in_sync.clone(),
+            sync_state_set_epoch: self.epochs.in_sync,
+            eligible: self.eligible.clone(),
+            unverified: self.unverified.clone(),
+        }
+    }
+
+    pub(crate) fn changed(mut self, change: Change) -> Outcome {
         match change {
             Change::GrantId { cluster, id, check_code } => self.grant_id(cluster, id, check_code)?,
-            Change::Register { id, address } => {
-                require(
-                    self.replicas.contains_key(&id),
-                    CONTROLLER_BROKER_NEED_TO_BE_REGISTERED,
-                    "the broker id is unknown",
-                )?;
-                self.replicas.entry(id).and_modify(|replica| replica.address = address);
-                // A restarted master may have lost the end of its log. If it continued its epoch, as it does under Apache's
-                // controller, its slaves could not tell that their logs differ from it.
-                self.master.take_if(|master| *master == id);
-            }
-            Change::Elect { id, based_on } => {
+            Change::Register { id, address, runs } => self.register(id, address, &runs)?,
+            Change::Elect { id, based_on, keeps_eligible } => {
                 let is_current = based_on == self.epochs && self.replicas.contains_key(&id);
                 require(is_current, CONTROLLER_ELECT_MASTER_FAILED, "the group changed during the election")?;
+                debug_assert!(self.is_complete(id) || self.complete().next().is_none(), "{id} is complete: {self:?}");
                 self.master = Some(id);
                 self.epochs.master += 1;
-                self.set_in_sync([id].into());
+                self.set_in_sync([id].into(), keeps_eligible);
             }
-            Change::AlterInSync { master, in_sync, based_on } => self.alter_in_sync(master, in_sync, based_on)?,
+            Change::AlterInSync { master, in_sync, based_on, is_too_small } => {
+                self.alter_in_sync(master, in_sync, based_on, is_too_small)?;
+            }
             Change::Remove { ids, based_on } => self.remove(&ids, based_on)?,
         }
+        self.check_invariants();
         Ok(self)
     }
 
@@ -186,13 +233,38 @@ impl Group {
             "too many replicas; remove retired ones",
         )?;
         let address = check_code.split(';').next().unwrap_or_default().to_owned();
-        self.replicas.insert(id, Replica { address, check_code });
+        self.replicas.insert(id, Replica { address, check_code, run: 0 });
         self.cluster = cluster;
         self.ids_granted += 1;
         Ok(())
     }
 
-    fn alter_in_sync(&mut self, master: i64, in_sync: BTreeSet<i64>, based_on: Epochs) -> Result<(), Rejection> {
+    fn register(&mut self, id: i64, address: String, runs: &[u64]) -> Result<(), Rejection> {
+        let Some(replica) = self.replicas.get_mut(&id) else {
+            return require(false, CONTROLLER_BROKER_NEED_TO_BE_REGISTERED, "the broker id is unknown");
+        };
+        let is_intact = runs.is_empty() || runs.contains(&replica.run);
+        (replica.address, replica.run) = (address, runs.last().copied().unwrap_or(0));
+        // A restarted master may have lost the end of its log. If it continued its epoch, as it does under Apache's
+        // controller, its slaves could not tell that their logs differ from it.
+        self.master.take_if(|master| *master == id);
+        if !is_intact {
+            if self.in_sync.remove(&id) || self.eligible.remove(&id) {
+                self.unverified.insert(id);
+            }
+            // Also for a replica outside the set: a request to add it may be on its way.
+            self.epochs.in_sync += 1;
+        }
+        Ok(())
+    }
+
+    fn alter_in_sync(
+        &mut self,
+        master: i64,
+        in_sync: BTreeSet<i64>,
+        based_on: Epochs,
+        is_too_small: bool,
+    ) -> Result<(), Rejection> {
         require(self.master == Some(master), CONTROLLER_INVALID_MASTER, "the sender is not the master")?;
         require(based_on.master == self.epochs.master, CONTROLLER_FENCED_MASTER_EPOCH, "the master epoch is outdated")?;
         require(
@@ -206,8 +278,13 @@ impl Group {
             "a replica is unknown",
         )?;
         require(in_sync.contains(&master), CONTROLLER_ALTER_SYNC_STATE_SET_FAILED, "the in-sync set lacks the master")?;
-        require(in_sync != self.in_sync, CONTROLLER_ALTER_SYNC_STATE_SET_FAILED, "the in-sync set is unchanged")?;
-        self.set_in_sync(in_sync);
+        let releases_others = !(is_too_small || self.eligible.is_empty() && self.unverified.is_empty());
+        require(
+            in_sync != self.in_sync || releases_others,
+            CONTROLLER_ALTER_SYNC_STATE_SET_FAILED,
+            "the in-sync set is unchanged",
+        )?;
+        self.set_in_sync(in_sync, is_too_small);
         Ok(())
     }
 
@@ -217,14 +294,29 @@ impl Group {
         require(based_on == self.epochs, code, "the group changed meanwhile; try again")?;
         self.replicas.retain(|id, _| !ids.contains(id));
         self.master.take_if(|master| ids.contains(master));
-        if !self.in_sync.is_disjoint(ids) {
-            self.set_in_sync(&self.in_sync - ids);
+        let sets = [&mut self.in_sync, &mut self.eligible, &mut self.unverified];
+        if sets.iter().any(|set| !set.is_disjoint(ids)) {
+            sets.into_iter().for_each(|set| set.retain(|id| !ids.contains(id)));
+            self.epochs.in_sync += 1;
         }
         Ok(())
     }
 
-    fn set_in_sync(&mut self, in_sync: BTreeSet<i64>) {
+    fn set_in_sync(&mut self, in_sync: BTreeSet<i64>, keeps_eligible: bool) {
+        if keeps_eligible {
+            self.eligible = self.complete().filter(|id| !in_sync.contains(id)).collect();
+            self.unverified.retain(|id| !in_sync.contains(id));
+        } else {
+            (self.eligible, self.unverified) = Default::default();
+        }
         self.in_sync = in_sync;
         self.epochs.in_sync += 1;
+    }
+
+    fn check_invariants(&self) {
+        debug_assert!(self.master.is_none_or(|id| self.in_sync.contains(&id)), "the master is in sync: {self:?}");
+        let listed = || self.complete().chain(self.unverified.iter().copied());
+        debug_assert!(listed().all(|id| self.replicas.contains_key(&id)), "only replicas are listed: {self:?}");
+        debug_assert!(listed().count() == listed().collect::<BTreeSet<_>>().len(), "none is listed twice: {self:?}");
     }
 }

@@ -46,6 +46,7 @@ impl InSyncSet {
     /// Adopts the controller's set if it is newer, and returns whether it was.
     pub(super) fn update(&mut self, set: &SyncStateSet) -> bool {
         let is_newer = set.sync_state_set_epoch > self.agreed.sync_state_set_epoch;
+        debug_assert!(!is_newer || set.sync_state_set.contains(&self.own_id), "the master is a member of {set:?}");
         if is_newer {
             self.joining.retain(|id| !set.sync_state_set.contains(id));
             (self.agreed, self.proposed) = (set.clone(), None);
@@ -54,11 +55,13 @@ impl InSyncSet {
     }
 
     /// The change to request. One whose outcome is unknown is retried. Removals are proposed separately, so that a
-    /// refused newcomer cannot block them.
+    /// refused newcomer cannot block them. A set that `is_enough` is proposed unchanged while the controller still counts on
+    /// replicas outside it.
     pub(super) fn propose(
         &mut self,
         keeping_up: &BTreeSet<i64>,
         is_complete: impl Fn(i64) -> bool,
+        is_enough: bool,
     ) -> Option<SyncStateSet> {
         self.joining.retain(|id| keeping_up.contains(id));
         if self.proposed.is_none() {
@@ -68,11 +71,13 @@ impl InSyncSet {
             if wanted == *members {
                 wanted.extend(self.joining.iter().filter(|id| is_complete(**id)));
             }
-            self.proposed = (wanted != *members).then_some(wanted);
+            let counts_on_others = !self.agreed.eligible.is_empty() || !self.agreed.unverified.is_empty();
+            self.proposed = (wanted != *members || is_enough && counts_on_others).then_some(wanted);
         }
         Some(SyncStateSet {
             sync_state_set: self.proposed.clone()?,
             sync_state_set_epoch: self.agreed.sync_state_set_epoch,
+            ..SyncStateSet::default()
         })
     }
 }

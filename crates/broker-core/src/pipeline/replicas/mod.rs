@@ -1,31 +1,30 @@
 //! How far the other replicas have the log, and what may therefore be acknowledged and consumed (`GroupTransferService`).
 
 mod in_sync;
+mod leadership;
 mod link;
+mod standing;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::mem;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 use rocketmq_codec::body::SyncStateSet;
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::Clock;
-use rocketmq_store::MessageStore;
+use rocketmq_store::{MessageStore, StoreError};
 use tokio::sync::Notify;
 
 use super::acks::PendingAck;
 use super::waiters::QueueWaiters;
 use crate::config::replication::AckRule;
 use crate::config::{BrokerConfig, ReplicationConfig};
-use in_sync::InSyncSet;
+use leadership::REPLACED;
+pub use leadership::{Leadership, Moment, Proposal};
 pub use link::Link;
-
-/// A slave that is further behind does not start to join the in-sync set, because sends would wait too long for it.
-const MAX_JOINING_LAG: Duration = Duration::from_secs(1);
-const REPLACED: &str = "the role has changed, or another slave with the same id has connected";
+pub use standing::{Assignment, RoleChange, Standing};
 
 /// What a slave knows about its master.
 #[derive(Debug, Clone, Default)]
@@ -59,18 +58,16 @@ pub struct Replicas {
     /// Incremented whenever this broker stops being the master.
     term: AtomicU32,
     are_too_few: AtomicBool,
+    /// Where the last write that failed would have ended.
+    unreached_end: AtomicI64,
     state: Mutex<State>,
 }
 
 #[derive(Default)]
 struct State {
-    is_master: bool,
+    /// While this broker is the master.
+    leadership: Option<Leadership>,
     last_link: u64,
-    links: BTreeMap<u64, Link>,
-    /// In controller mode.
-    set: Option<InSyncSet>,
-    /// Writes up to here may be acknowledged.
-    copied: i64,
     /// By the end of their writes.
     waiting: VecDeque<(i64, Arc<PendingAck>)>,
 }
@@ -86,7 +83,7 @@ impl Replicas {
         if config.controller_mode {
             waiters.set_confirmed(0);
         }
-        let (changed, review, upstream, term, are_too_few, state) = Default::default();
+        let (changed, review, upstream, term, are_too_few, unreached_end, state) = Default::default();
         Self {
             changed,
             review,
@@ -99,6 +96,7 @@ impl Replicas {
             waiters,
             term,
             are_too_few,
+            unreached_end,
             state,
         }
     }
@@ -106,12 +104,12 @@ impl Replicas {
     /// Starts a term as master; in controller mode with this broker's id and the in-sync set.
     pub(crate) fn lead(&self, set: Option<(i64, SyncStateSet)>) {
         let mut state = self.state.lock();
-        (state.is_master, state.set) = (true, set.map(|(id, set)| InSyncSet::new(id, set, self.clock.uptime())));
+        state.leadership = Some(Leadership::new(&self.config, set, self.confirm_offset(), self.moment()));
         self.settle(state);
     }
 
     pub(crate) fn is_leading(&self) -> bool {
-        self.state.lock().is_master
+        self.state.lock().leadership.is_some()
     }
 
     /// Ends the term and its links, and fails the acknowledgements that wait.
@@ -141,6 +139,22 @@ impl Replicas {
         self.store.max_physical_offset().min(self.waiters.confirmed())
     }
 
+    /// Records that `bytes` could not be appended, by a send or by copying.
+    pub(crate) fn write_failed(&self, error: &StoreError, bytes: usize) {
+        if matches!(error, StoreError::Log(_) | StoreError::Io { .. }) {
+            self.unreached_end.store(self.store.max_physical_offset() + bytes as i64, Ordering::Relaxed);
+        }
+    }
+
+    /// Whether sends could be stored. A failed write counts until the log has grown as far, since smaller ones may still fit.
+    pub fn can_write(&self) -> bool {
+        self.store.writable().is_ok() && self.store.max_physical_offset() >= self.unreached_end.load(Ordering::Relaxed)
+    }
+
+    fn moment(&self) -> Moment {
+        Moment { end: self.store.max_physical_offset(), now: self.clock.uptime() }
+    }
+
     pub(super) fn wake_links(&self) {
         if self.config.is_enabled() {
             self.changed.notify_waiters();
@@ -165,9 +179,9 @@ impl Replicas {
 
     pub(super) fn complete_when_copied(&self, term: u32, end: i64, ack: Arc<PendingAck>) {
         let mut state = self.state.lock();
-        let is_current = state.is_master && term == self.term.load(Ordering::Acquire);
-        let outcome = if is_current { self.check_enough() } else { Err(self.not_master()) };
-        if outcome.is_err() || end <= state.copied {
+        let current = state.leadership.as_ref().filter(|_| term == self.term.load(Ordering::Acquire));
+        let outcome = if current.is_some() { self.check_enough() } else { Err(self.not_master()) };
+        if outcome.is_err() || current.is_some_and(|leadership| end <= leadership.copied()) {
             drop(state);
             return ack.complete(outcome);
         }
@@ -179,77 +193,52 @@ impl Replicas {
     }
 
     /// Adds a link, which replaces those of the same broker id. `None` unless this broker is the master.
-    pub fn open_link(self: &Arc<Self>, mut link: Link) -> Option<LinkHandle> {
-        let mut state = Some(self.state.lock()).filter(|state| state.is_master)?;
-        link.lag(self.store.max_physical_offset(), self.clock.uptime());
-        state.links.retain(|_, old| old.broker_id.is_none() || old.broker_id != link.broker_id);
-        if let Some((set, id)) = state.set.as_mut().zip(link.broker_id) {
-            set.expected.0.remove(&id);
-            set.joining.remove(&id);
-        }
-        state.last_link += 1;
-        let key = state.last_link;
-        state.links.insert(key, link);
-        Some(LinkHandle { replicas: Arc::clone(self), key })
+    pub fn open_link(self: &Arc<Self>, link: Link) -> Option<LinkHandle> {
+        let State { leadership, last_link, .. } = &mut *self.state.lock();
+        *last_link += 1;
+        leadership.as_mut()?.open_link(*last_link, link, self.moment());
+        Some(LinkHandle { replicas: Arc::clone(self), key: *last_link })
     }
 
     /// Each link, and whether its slave is in sync.
     pub fn links(&self) -> Vec<(Link, bool)> {
-        let State { links, set, .. } = &mut *self.state.lock();
-        let status = |link: &mut Link| match set.as_ref().zip(link.broker_id) {
-            Some((set, id)) => (link.clone(), set.contains(id)),
-            None => (link.clone(), self.keeps_up(link)),
-        };
-        links.values_mut().map(status).collect()
+        self.state.lock().leadership.as_mut().map(|leadership| leadership.links(self.moment())).unwrap_or_default()
     }
 
-    fn keeps_up(&self, link: &mut Link) -> bool {
-        link.lag(self.store.max_physical_offset(), self.clock.uptime()) <= self.config.max_lag
+    /// See [`Leadership::propose`].
+    pub fn propose(&self) -> Option<Proposal> {
+        self.change(|leadership| leadership.propose(self.moment())).flatten()
     }
 
-    /// The in-sync set to ask the controller for, if it should change. Pass the outcome to [`update_set`](Self::update_set) or
-    /// [`proposal_refused`](Self::proposal_refused).
-    pub fn propose(&self) -> Option<SyncStateSet> {
-        let mut state = self.state.lock();
-        let State { links, set: Some(set), .. } = &mut *state else { return None };
-        if self.clock.uptime() > set.expected.1 + self.config.max_lag {
-            set.expected.0.clear();
+    /// See [`Leadership::update_set`].
+    pub fn update_set(&self, agreed: &SyncStateSet, is_requested: bool) -> bool {
+        let is_new = self.change(|leadership| leadership.update_set(agreed, is_requested)) == Some(true);
+        if is_new {
+            // Some may have to end.
+            self.wake_links();
         }
-        let keeping_up = links.values_mut().filter_map(|link| link.broker_id.filter(|_| self.keeps_up(link))).collect();
-        let is_complete = |id| self.rule != AckRule::InSyncSet || acked_by(links, id) >= self.confirm_offset();
-        let proposal = set.propose(&keeping_up, is_complete);
-        self.settle(state);
-        proposal
-    }
-
-    /// Takes over the controller's set of the current master epoch; returns whether it is new.
-    pub fn update_set(&self, agreed: &SyncStateSet) -> bool {
-        let mut state = self.state.lock();
-        let is_new = state.set.as_mut().is_some_and(|set| set.update(agreed));
-        self.settle(state);
         is_new
     }
 
     /// The controller has certainly not applied the proposal.
     pub fn proposal_refused(&self) {
+        self.change(Leadership::proposal_refused);
+    }
+
+    /// `None` unless this broker is the master.
+    fn change<T>(&self, change: impl FnOnce(&mut Leadership) -> T) -> Option<T> {
         let mut state = self.state.lock();
-        if let Some(set) = &mut state.set {
-            set.proposed = None;
-        }
+        let outcome = state.leadership.as_mut().map(change);
         self.settle(state);
+        outcome
     }
 
     /// After a change, moves the confirm offset and completes acknowledgements.
     fn settle(&self, mut state: MutexGuard<'_, State>) {
-        if !state.is_master {
-            return;
-        }
-        let copied = state.copied_under(self.rule);
-        state.copied = copied;
-        let are_too_few =
-            state.set.as_ref().is_some_and(|set| set.agreed.sync_state_set.len() < self.config.min_in_sync_replicas);
+        let Some(leadership) = &mut state.leadership else { return };
+        leadership.settle(self.store.max_physical_offset());
+        let (copied, confirmed, are_too_few) = (leadership.copied(), leadership.confirmed(), leadership.are_too_few());
         self.are_too_few.store(are_too_few, Ordering::Release);
-        let confirmed = if self.rule == AckRule::InSyncSet { copied.max(self.confirm_offset()) } else { i64::MAX };
         let has_moved = confirmed != self.waiters.confirmed();
         self.waiters.set_confirmed(confirmed);
         let count = state.waiting.partition_point(|(end, _)| are_too_few || *end <= copied);
@@ -263,37 +252,6 @@ impl Replicas {
     }
 }
 
-impl State {
-    fn copied_under(&self, rule: AckRule) -> i64 {
-        match rule {
-            AckRule::MasterOnly => i64::MAX,
-            AckRule::InSyncSet => self
-                .set
-                .iter()
-                .flat_map(InSyncSet::awaited)
-                .map(|id| acked_by(&self.links, id))
-                .min()
-                .unwrap_or(i64::MAX),
-            AckRule::Slaves(count) => {
-                // Without epochs a first report is only a length, perhaps of another history.
-                let counts = |link: &&Link| {
-                    self.set.as_ref().zip(link.broker_id).map_or(link.acked > link.start, |(set, id)| set.contains(id))
-                };
-                // Of a voter's links the newest counts.
-                let votes: BTreeMap<_, _> =
-                    self.links.values().filter(counts).map(|link| (link.voter(), link.acked)).collect();
-                let mut positions: Vec<_> = votes.into_values().collect();
-                positions.sort_unstable();
-                positions.into_iter().nth_back(count - 1).unwrap_or(0)
-            }
-        }
-    }
-}
-
-fn acked_by(links: &BTreeMap<u64, Link>, id: i64) -> i64 {
-    links.values().find(|link| link.broker_id == Some(id)).map_or(0, |link| link.acked)
-}
-
 /// An open link; dropping it removes the link. An error of its methods says why the connection has to end.
 pub struct LinkHandle {
     replicas: Arc<Replicas>,
@@ -303,49 +261,24 @@ pub struct LinkHandle {
 impl LinkHandle {
     /// Records that the log is being sent up to `position`.
     pub fn sending(&self, position: i64) -> Result<(), &'static str> {
-        let (now, mut state) = (self.replicas.clock.uptime(), self.replicas.state.lock());
-        let link = state.links.get_mut(&self.key).ok_or(REPLACED)?;
-        link.advance(position, now);
-        link.lag(self.replicas.store.max_physical_offset(), now);
-        Ok(())
+        let mut state = self.replicas.state.lock();
+        state.leadership.as_mut().ok_or(REPLACED)?.sending(self.key, position, self.replicas.moment())
     }
 
     /// Records the slave's report that it has the log up to `position`.
     pub fn acked(&self, position: i64) -> Result<(), &'static str> {
         let replicas = &*self.replicas;
-        let mut state = replicas.state.lock();
-        let (State { links, set, .. }, end, now) =
-            (&mut *state, replicas.store.max_physical_offset(), replicas.clock.uptime());
-        let link = links.get_mut(&self.key).ok_or(REPLACED)?;
-        if position > link.sent {
-            return Err("it acknowledged bytes that were not sent");
-        }
-        link.acked = link.acked.max(position);
-        let reached = link.behind.take_if(|(lacked, _)| position >= *lacked);
-        let is_near = position >= end
-            || reached.is_some_and(|(_, since)| now - since <= MAX_JOINING_LAG.min(replicas.config.max_lag / 2));
-        link.lag(end, now);
-        if let Some((set, id)) = set.as_mut().zip(link.broker_id)
-            && is_near
-            && !link.is_learner
-            && !set.contains(id)
-        {
-            set.joining.insert(id);
+        if replicas.change(|leadership| leadership.acked(self.key, position, replicas.moment())).ok_or(REPLACED)?? {
             replicas.review.notify_one();
         }
-        replicas.settle(state);
         Ok(())
     }
 }
 
 impl Drop for LinkHandle {
     fn drop(&mut self) {
-        let mut state = self.replicas.state.lock();
-        let id = state.links.remove(&self.key).and_then(|link| link.broker_id);
-        if let Some((set, id)) = state.set.as_mut().zip(id) {
-            set.joining.remove(&id);
+        if self.replicas.change(|leadership| leadership.close_link(self.key)) == Some(true) {
             self.replicas.review.notify_one();
         }
-        self.replicas.settle(state);
     }
 }

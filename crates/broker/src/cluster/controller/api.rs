@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rocketmq_broker_core::config::BrokerConfig;
+use rocketmq_broker_core::pipeline::replicas::Standing;
 use rocketmq_codec::header::{BrokerHeartbeatRequestHeader, ReplicaGroupHeader};
 use rocketmq_codec::{EncodeHeader, request_code};
 use rocketmq_env::sleep;
@@ -19,6 +20,7 @@ pub(crate) struct ControllerApi {
     pub(super) config: Arc<BrokerConfig>,
     /// This replica's id, once it is registered.
     pub(super) id: OnceLock<i64>,
+    pub(super) standing: Mutex<Standing>,
     client: Arc<Client>,
     timeout: Duration,
     leader: Mutex<Option<String>>,
@@ -31,7 +33,8 @@ impl ControllerApi {
             config.security.name_server_credentials.as_ref().or(config.security.acl.inner_credentials.as_ref()),
         ));
         let timeout = (node.config.heartbeat_timeout / 2).clamp(Duration::from_millis(500), Duration::from_secs(3));
-        Self { node, config, id: OnceLock::new(), client, timeout, leader: Mutex::default() }
+        let standing = Mutex::new(Standing::new(&node.config, node.core.clock.uptime()));
+        Self { node, config, id: OnceLock::new(), standing, client, timeout, leader: Mutex::default() }
     }
 
     pub(super) fn group(&self) -> ReplicaGroupHeader<'_> {
@@ -100,6 +103,8 @@ impl ControllerApi {
         if self.id.get().is_none() || matches!(core.store.writable(), Err(StoreError::Poisoned { .. })) {
             return;
         }
+        // Locked first, so that the position is not older than the idle epoch.
+        let standing = self.standing.lock();
         let (ReplicaGroupHeader { cluster_name, broker_name }, end) = (self.group(), core.store.max_physical_offset());
         let header = BrokerHeartbeatRequestHeader {
             cluster_name,
@@ -111,6 +116,9 @@ impl ControllerApi {
             confirm_offset: Some(core.writer.replicas.confirm_offset()),
             heartbeat_timeout_mills: Some(config.heartbeat_timeout.as_millis() as i64),
             election_priority: Some(config.election_priority),
+            min_in_sync_replicas: standing.min_in_sync(),
+            idle_epoch: Some(standing.idle_epoch()),
+            impairment: standing.impairment(core.writer.replicas.can_write(), core.clock.uptime()),
         };
         config
             .controllers

@@ -6,6 +6,7 @@ mod identity;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rocketmq_broker_core::pipeline::replicas::{Assignment, Proposal, RoleChange};
 use rocketmq_codec::body::SyncStateSet;
 use rocketmq_codec::header::{
     AlterSyncStateSetRequestHeader, ElectMasterRequestHeader, RegisterBrokerToControllerRequestHeader,
@@ -17,6 +18,7 @@ use rocketmq_codec::request_code::{
 use rocketmq_codec::{json, response_code};
 use rocketmq_env::sleep;
 use rocketmq_remoting::OwnedCommand;
+use rocketmq_store::RunFile;
 use tokio::sync::{Notify, watch};
 
 use super::node::{Attempt, Node, Retry, parsed, successful};
@@ -27,14 +29,8 @@ const MAX_RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// After a hint, a request in flight gets this long: its controller may be the machine that failed.
 const HINT_PATIENCE: Duration = Duration::from_millis(100);
 
-/// Id and address of a master.
-type Master = (i64, String);
-
 struct Member<'a> {
     api: &'a ControllerApi,
-    is_registered: bool,
-    /// The epoch and the master that this broker has acted on.
-    role: (i32, Option<Master>),
     poll_due: Duration,
     /// This replica's id and the master to copy from.
     upstream: watch::Sender<Option<(i64, String)>>,
@@ -43,7 +39,7 @@ struct Member<'a> {
 /// Runs until it is dropped. `hint` is notified when the role may have changed.
 pub(super) async fn take_roles(api: Arc<ControllerApi>, hint: Arc<Notify>) {
     let (upstream, mut assigned) = watch::channel(None);
-    let member = Member { api: &api, is_registered: false, role: (0, None), poll_due: Duration::ZERO, upstream };
+    let member = Member { api: &api, poll_due: Duration::ZERO, upstream };
     let copying = async {
         loop {
             let master = assigned.borrow_and_update().clone();
@@ -102,7 +98,7 @@ impl Member<'_> {
     async fn round(&mut self) -> Attempt {
         let Node { core, config, .. } = &*self.api.node;
         let id = match self.api.id.get() {
-            Some(id) if self.is_registered => *id,
+            Some(id) if self.api.standing.lock().is_registered(self.run_id()) => *id,
             _ => self.register().await?,
         };
         if core.clock.uptime() >= self.poll_due {
@@ -122,13 +118,15 @@ impl Member<'_> {
 
     async fn register(&mut self) -> Attempt<i64> {
         let (broker_id, core) = (identity::load_or_apply(self.api).await?, &self.api.node.core);
-        let ReplicaGroupHeader { cluster_name, broker_name } = self.api.group();
+        let (ReplicaGroupHeader { cluster_name, broker_name }, runs) = (self.api.group(), self.runs());
         let header = RegisterBrokerToControllerRequestHeader {
             cluster_name,
             broker_name,
             broker_id,
             broker_address: core.meta.advertised().address().into(),
             invoke_time: core.clock.now_ms(),
+            runs: Some(runs.iter().map(u64::to_string).collect::<Vec<_>>().join(";").into()),
+            max_offset: Some(core.store.max_physical_offset()),
         };
         let response = self.api.ask(CONTROLLER_REGISTER_BROKER, &header).await?;
         self.api.id.get_or_init(|| broker_id);
@@ -136,8 +134,17 @@ impl Member<'_> {
         if master_in(&response).is_none() {
             self.elect(broker_id).await?;
         }
-        self.is_registered = true;
+        self.api.standing.lock().registered(runs.last().copied(), core.clock.uptime());
+        self.poll_due = Duration::ZERO;
         Ok(broker_id)
+    }
+
+    fn runs(&self) -> Vec<u64> {
+        self.api.node.core.runs.as_ref().map(RunFile::ids).unwrap_or_default()
+    }
+
+    fn run_id(&self) -> u64 {
+        self.runs().pop().unwrap_or_default()
     }
 
     /// Requests an election. The next poll shows the outcome.
@@ -155,40 +162,48 @@ impl Member<'_> {
     /// Queries the current master and acts on the result. Returns whether there is one.
     async fn poll(&mut self, id: i64) -> Attempt<bool> {
         let response = self.api.call(CONTROLLER_GET_REPLICA_INFO, &self.api.group(), &[]).await?;
-        self.is_registered &= response.code != response_code::CONTROLLER_BROKER_METADATA_NOT_EXIST;
+        if response.code == response_code::CONTROLLER_BROKER_METADATA_NOT_EXIST {
+            self.api.standing.lock().registered(None, self.api.node.core.clock.uptime());
+        }
         let response = successful(CONTROLLER_GET_REPLICA_INFO, response)?;
         let (epoch, master) = (parsed(&response, "masterEpoch").unwrap_or(0), master_in(&response));
-        let known = self.role.0.max(self.api.last_epoch());
-        if epoch < known {
-            return Err(format!(
-                "the controller is at epoch {epoch}, but this broker has seen {known}; restore the controller's data"
-            )
-            .into());
-        }
-        let (set, runtime) = (json::from_slice(&response.body)?, &self.api.node.runtime);
-        if (epoch, &master) == (self.role.0, &self.role.1) {
-            self.update_set(&set);
-        } else {
-            self.upstream.send_replace(None);
-            match &master {
-                Some((master_id, _)) if *master_id == id => runtime.promote(id, epoch, set)?,
-                other => {
-                    runtime.demote(id, epoch)?;
-                    self.upstream.send_replace(other.clone().map(|(_, address)| (id, address)));
-                }
+        let assigned = Assignment { epoch, master, set: json::from_slice(&response.body)? };
+        let (Node { core, runtime, .. }, standing) = (&*self.api.node, &self.api.standing);
+        let change = standing.lock().decide(id, self.run_id(), self.api.last_epoch(), &assigned)?;
+        match change {
+            RoleChange::Register => return Err("the controller does not know yet that the log was discarded".into()),
+            RoleChange::Keep => _ = self.update_set(&assigned.set, false),
+            RoleChange::Lead => {
+                self.upstream.send_replace(None);
+                let promoted = runtime.promote(id, epoch, assigned.set.clone());
+                promoted.inspect_err(|_| standing.lock().failed_to_lead(core.clock.uptime()))?;
             }
-            self.role = (epoch, master);
+            RoleChange::Follow(address) => {
+                self.upstream.send_replace(None);
+                runtime.demote(id, epoch)?;
+                self.upstream.send_replace(address.map(|address| (id, address)));
+            }
         }
-        Ok(self.role.1.is_some())
+        standing.lock().adopt(id, &assigned, core.clock.uptime());
+        if assigned.master.is_none() {
+            // The election may be waiting for the final position of this log.
+            self.api.heartbeat();
+        }
+        Ok(assigned.master.is_some())
     }
 
-    async fn alter_set(&self, master_broker_id: i64, proposal: &SyncStateSet) -> Attempt {
-        let header = AlterSyncStateSetRequestHeader {
-            broker_name: self.api.group().broker_name,
-            master_broker_id,
-            master_epoch: self.role.0,
+    async fn alter_set(&self, master_broker_id: i64, Proposal { set, is_retry }: &Proposal) -> Attempt {
+        let header = {
+            let standing = self.api.standing.lock();
+            AlterSyncStateSetRequestHeader {
+                broker_name: self.api.group().broker_name,
+                master_broker_id,
+                master_epoch: standing.epoch(),
+                min_in_sync_replicas: standing.min_in_sync(),
+                is_retry: *is_retry,
+            }
         };
-        let response = self.api.call(CONTROLLER_ALTER_SYNC_STATE_SET, &header, &json::to_vec(proposal)).await?;
+        let response = self.api.call(CONTROLLER_ALTER_SYNC_STATE_SET, &header, &json::to_vec(set)).await?;
         // After any other failure an earlier copy of the request may have been applied.
         if matches!(
             response.code,
@@ -197,11 +212,16 @@ impl Member<'_> {
             self.api.node.core.writer.replicas.proposal_refused();
         }
         let agreed = json::from_slice(&successful(CONTROLLER_ALTER_SYNC_STATE_SET, response)?.body)?;
-        if self.update_set(&agreed) { Ok(()) } else { Err("the controller responded with an old in-sync set".into()) }
+        self.api.standing.lock().observe_set(master_broker_id, &agreed, self.api.node.core.clock.uptime());
+        if self.update_set(&agreed, true) {
+            Ok(())
+        } else {
+            Err("the controller responded with an old in-sync set".into())
+        }
     }
 
-    fn update_set(&self, set: &SyncStateSet) -> bool {
-        let is_new = self.api.node.core.writer.replicas.update_set(set);
+    fn update_set(&self, set: &SyncStateSet, is_requested: bool) -> bool {
+        let is_new = self.api.node.core.writer.replicas.update_set(set, is_requested);
         if is_new {
             self.api.node.inform(format!("the in-sync set is {:?}", set.sync_state_set));
         }
@@ -209,7 +229,7 @@ impl Member<'_> {
     }
 }
 
-fn master_in(response: &OwnedCommand) -> Option<Master> {
+fn master_in(response: &OwnedCommand) -> Option<(i64, String)> {
     parsed(response, "masterBrokerId")
         .zip(parsed(response, "masterAddress").filter(|address: &String| !address.is_empty()))
 }

@@ -56,8 +56,11 @@ impl Controller {
 impl State {
     /// Returns the new epoch.
     pub(super) fn elect(&mut self, id: i64) -> i64 {
-        self.set =
-            SyncStateSet { sync_state_set: [id].into(), sync_state_set_epoch: self.set.sync_state_set_epoch + 1 };
+        self.set = SyncStateSet {
+            sync_state_set: [id].into(),
+            sync_state_set_epoch: self.set.sync_state_set_epoch + 1,
+            ..SyncStateSet::default()
+        };
         (self.master, self.epoch) = (id, self.epoch + 1);
         self.epoch
     }

@@ -354,6 +354,9 @@ fn client_topic_and_broker_headers_decode_and_encode_like_apaches() {
             confirm_offset: None,
             heartbeat_timeout_mills: Some(10_000),
             election_priority: None,
+            min_in_sync_replicas: None,
+            idle_epoch: None,
+            impairment: None,
         },
         None,
         false

@@ -1,0 +1,159 @@
+//! Which role a broker takes on the controller's word, and what it tells the controller about itself. No I/O, no lock and no clock.
+
+use std::time::Duration;
+
+use rocketmq_codec::body::SyncStateSet;
+use rocketmq_codec::header::Impairment;
+
+use crate::config::ReplicationConfig;
+use crate::config::replication::AckRule;
+
+/// In heartbeat timeouts: how long a master waits for enough slaves before another may try.
+const SLAVE_PATIENCE: u32 = 2;
+/// In heartbeat timeouts: how long a master that they did not reach is passed over, so that the role does not circle.
+const PASSED_OVER: u32 = 40;
+
+/// The controller's response to a poll.
+#[derive(Debug, Clone, Default)]
+pub struct Assignment {
+    /// The master epoch.
+    pub epoch: i32,
+    /// Id and address of the master.
+    pub master: Option<(i64, String)>,
+    /// The in-sync set.
+    pub set: SyncStateSet,
+}
+
+/// What a broker has to do about an [`Assignment`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RoleChange {
+    /// Keep the role. A master takes over the set.
+    Keep,
+    /// Stop copying, and become the master.
+    Lead,
+    /// Stop leading or copying, and copy from this address if there is one.
+    Follow(Option<String>),
+    /// Nothing yet: the controller does not know the current run, so it may take this log for more than it is.
+    Register,
+}
+
+/// A broker's standing with the controller.
+#[derive(Debug)]
+pub struct Standing {
+    min_in_sync: usize,
+    waits_for_set: bool,
+    timeout: Duration,
+    poll_interval: Duration,
+    /// The run that the controller has recorded.
+    registered_run: Option<u64>,
+    /// The epoch and the master that this broker has acted on.
+    role: (i32, Option<(i64, String)>),
+    idle_epoch: Option<i32>,
+    last_response: Duration,
+    has_failed_to_lead: bool,
+    /// From when, and until when, it counts as a master that too few slaves reach.
+    lacks_slaves: Option<(Duration, Duration)>,
+}
+
+impl Standing {
+    /// That of a broker which starts at the uptime `now`.
+    pub fn new(config: &ReplicationConfig, now: Duration) -> Self {
+        Self {
+            min_in_sync: config.min_in_sync_replicas,
+            waits_for_set: config.ack_rule() == AckRule::InSyncSet,
+            timeout: config.heartbeat_timeout,
+            poll_interval: config.role_poll_interval,
+            registered_run: None,
+            role: (0, None),
+            idle_epoch: None,
+            last_response: now,
+            has_failed_to_lead: false,
+            lacks_slaves: None,
+        }
+    }
+
+    /// The controller has recorded this run, or with `None` no longer knows the broker.
+    pub fn registered(&mut self, run: Option<u64>, now: Duration) {
+        (self.registered_run, self.last_response) = (run, now);
+    }
+
+    /// Whether the controller has recorded this run.
+    pub fn is_registered(&self, run: u64) -> bool {
+        self.registered_run == Some(run)
+    }
+
+    /// The master epoch that this broker has acted on.
+    pub fn epoch(&self) -> i32 {
+        self.role.0
+    }
+
+    /// What replica `id`, in its run `run` and with a log that ends in `log_epoch`, has to do. Once that is done, call
+    /// [`adopt`](Self::adopt).
+    ///
+    /// # Errors
+    /// If the controller has lost its state.
+    pub fn decide(&self, id: i64, run: u64, log_epoch: i32, assigned: &Assignment) -> Result<RoleChange, String> {
+        let (epoch, known) = (assigned.epoch, self.role.0.max(log_epoch));
+        if epoch < known {
+            return Err(format!(
+                "the controller is at epoch {epoch}, but this broker has seen {known}; restore the controller's data"
+            ));
+        }
+        Ok(match &assigned.master {
+            _ if !self.is_registered(run) => RoleChange::Register,
+            master if (epoch, master) == (self.role.0, &self.role.1) => RoleChange::Keep,
+            Some((master, _)) if *master == id => RoleChange::Lead,
+            other => RoleChange::Follow(other.clone().map(|(_, address)| address)),
+        })
+    }
+
+    /// Replica `id` has taken the assigned role.
+    pub fn adopt(&mut self, id: i64, assigned: &Assignment, now: Duration) {
+        debug_assert!(assigned.epoch >= self.role.0, "epochs only increase: {assigned:?} after {self:?}");
+        self.role = (assigned.epoch, assigned.master.clone());
+        self.idle_epoch = assigned.master.is_none().then_some(assigned.set.sync_state_set_epoch);
+        self.has_failed_to_lead = false;
+        self.observe_set(id, &assigned.set, now);
+    }
+
+    /// It could not write what a master has to write first.
+    pub fn failed_to_lead(&mut self, now: Duration) {
+        (self.has_failed_to_lead, self.idle_epoch, self.last_response) = (true, None, now);
+    }
+
+    /// The controller has responded to replica `id` with the current set.
+    pub fn observe_set(&mut self, id: i64, set: &SyncStateSet, now: Duration) {
+        self.last_response = now;
+        let is_master = self.role.1.as_ref().is_some_and(|(master, _)| *master == id);
+        self.lacks_slaves = match self.lacks_slaves {
+            _ if set.sync_state_set.len() >= self.min_in_sync => None,
+            Some((from, Duration::MAX)) if !is_master => {
+                (from <= now).then(|| (from, now + self.timeout * PASSED_OVER))
+            }
+            Some((_, Duration::MAX)) => self.lacks_slaves,
+            _ if is_master => Some((now + self.timeout * SLAVE_PATIENCE, Duration::MAX)),
+            other => other,
+        };
+    }
+
+    /// For heartbeats and proposals: `minInSyncReplicas`, if this broker as master keeps eligible replicas complete.
+    pub fn min_in_sync(&self) -> Option<i32> {
+        self.waits_for_set.then(|| i32::try_from(self.min_in_sync).unwrap_or(i32::MAX))
+    }
+
+    /// For heartbeats: the epoch of the in-sync set at which it saw no master and stopped copying, or -1.
+    pub fn idle_epoch(&self) -> i32 {
+        self.idle_epoch.unwrap_or(-1)
+    }
+
+    /// For heartbeats: why it would be a poor master.
+    pub fn impairment(&self, can_write: bool, now: Duration) -> Option<Impairment> {
+        if now > self.last_response + self.poll_interval * 2 + self.timeout {
+            Some(Impairment::NoController)
+        } else if !can_write || self.has_failed_to_lead {
+            Some(Impairment::CannotWrite)
+        } else {
+            self.lacks_slaves.filter(|(from, until)| (*from..*until).contains(&now)).map(|_| Impairment::TooFewSlaves)
+        }
+    }
+}
