@@ -207,6 +207,11 @@ impl Broker {
         Arc::clone(&self.front.access)
     }
 
+    /// What its store is, as it tells its controllers; `None` unless it is in controller mode.
+    pub fn store_claim(&self) -> Option<rocketmq_codec::header::StoreClaim<'static>> {
+        Some(self.replication.lock().as_ref()?.controller.as_ref()?.claim())
+    }
+
     /// Waits for the first registration with the name servers; then clients find the broker.
     pub async fn registered(&self) {
         self.registrar.first_round().await;

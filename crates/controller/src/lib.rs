@@ -3,10 +3,11 @@
 //!
 //! `state` is the replicated state machine, `liveness` what this node knows from heartbeats, and `election` the choice of a master
 //! from both. None of them does I/O. `raft` connects openraft to files and sockets, `requests` is Apache's protocol, and `node`
-//! runs the elections. The controller has no port of its own: the name server passes it requests.
+//! runs the elections. `admission` keeps out brokers of other clusters. The controller has no port of its own: the name server passes it requests.
 
 #![forbid(unsafe_code)]
 
+mod admission;
 mod election;
 #[cfg(test)]
 mod explorer;
@@ -20,18 +21,23 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use std::time::Instant;
 
 use parking_lot::Mutex;
-use rocketmq_codec::header::BrokerHeartbeatRequestHeader;
-use rocketmq_codec::{Command, response_code};
+use rocketmq_codec::header::{BrokerHeartbeatRequestHeader, Header, StoreClaim};
+use rocketmq_codec::{Command, request_code, response_code};
 use rocketmq_env::Fs;
 use rocketmq_remoting::reply::{Asker, Handled, Refusal};
 use rocketmq_remoting::{Client, Connection};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{Semaphore, oneshot};
 
+use admission::{Applicant, Processes};
 use node::Node;
+use raft::Consensus;
+use raft::format::Store;
 pub use raft::network::RAFT_REQUEST;
+pub use raft::status::STATUS_REQUEST;
 use raft::storage::Storage;
 
 const MAX_REQUESTS_IN_FLIGHT: usize = 1024;
@@ -61,6 +67,8 @@ pub type OnEvent = Arc<dyn Fn(String) + Send + Sync>;
 /// A running controller. It has a thread of its own and, as openraft does, always uses real time.
 pub struct Controller {
     node: Arc<Node>,
+    processes: Mutex<Processes>,
+    started: Instant,
     runtime: Handle,
     in_flight: Arc<Semaphore>,
     thread: Mutex<Option<(oneshot::Sender<()>, JoinHandle<()>)>>,
@@ -68,7 +76,7 @@ pub struct Controller {
 
 impl Controller {
     /// Opens the storage and joins the peers in the background. `client` calls peers and brokers. Blocks, so it must not be called
-    /// on an event loop.
+    /// on an event loop. An empty controller founds or joins no cluster before [`Controller::set_store`].
     pub fn start(
         config: ControllerConfig,
         fs: Arc<dyn Fs>,
@@ -87,7 +95,7 @@ impl Controller {
         let lock = fs
             .try_lock(&config.directory.join("lock"))?
             .ok_or_else(|| io::Error::other("another controller uses this directory"))?;
-        let storage = Storage::open(fs, &config.directory, (&config).into())?;
+        let storage = Storage::open(fs, &config.directory, (&config).into(), &on_event)?;
         let runtime = Builder::new_current_thread().enable_time().build()?;
         let node = runtime.block_on(Node::start(config, storage, client, on_event))?;
         let (handle, (stop, stopped)) = (runtime.handle().clone(), oneshot::channel());
@@ -98,7 +106,25 @@ impl Controller {
             drop(lock);
         })?;
         let in_flight = Arc::new(Semaphore::new(MAX_REQUESTS_IN_FLIGHT));
-        Ok(Self { node, runtime: handle, in_flight, thread: Mutex::new(Some((stop, thread))) })
+        Ok(Self {
+            node,
+            processes: Mutex::default(),
+            started: Instant::now(),
+            runtime: handle,
+            in_flight,
+            thread: Mutex::new(Some((stop, thread))),
+        })
+    }
+
+    /// Describes the store of the broker in this process, with its `brokerName`; `None` if there is no such broker. No cluster is
+    /// founded over a store that was a replica, and the first master is the store with the most messages.
+    pub fn set_store(&self, store: Option<(&str, &StoreClaim<'_>)>) {
+        *self.node.consensus.store.lock() = store.map_or(Store::NoBroker, |(broker_name, claim)| Store::Open {
+            broker_name: broker_name.to_owned(),
+            cluster: claim.cluster_id.as_deref().map(str::to_owned),
+            was_replica: claim.cluster_id.is_some() || claim.replica_id.is_some() || claim.last_epoch > 0,
+            log_end: claim.log_end,
+        });
     }
 
     /// Responds to a request in the background.
@@ -111,9 +137,18 @@ impl Controller {
         let permit = Arc::clone(&self.in_flight).try_acquire_owned().map_err(|_error| {
             Refusal::new(response_code::SYSTEM_BUSY, "the controller is overloaded or shutting down")
         })?;
+        let (consensus, applicant) = (Arc::clone(&self.node.consensus), self.applicant(request));
         self.runtime.spawn(async move {
-            match response.await {
-                Ok(response) => response.send(&asker),
+            let admitted = async {
+                if let Some(applicant) = &applicant {
+                    applicant.admit(&consensus).await?;
+                }
+                response.await
+            };
+            match admitted.await {
+                Ok(response) => {
+                    response.send(&asker, applicant.and_then(|_| consensus.storage.cluster_id()).as_deref())
+                }
                 Err(refusal) => asker.refuse(&refusal),
             }
             drop(permit);
@@ -121,13 +156,52 @@ impl Controller {
         Ok(())
     }
 
-    /// Records a broker's heartbeat (904).
-    pub fn heartbeat(&self, from: &Connection, header: &BrokerHeartbeatRequestHeader<'_>) {
-        self.node.liveness().record(from.id(), header);
+    fn applicant(&self, request: &Command<'_>) -> Option<BrokerRequest> {
+        let (claim, name) = (StoreClaim::decode(&request.ext).ok()?, request.ext.get("brokerName").unwrap_or_default());
+        let has_twin = |id| self.processes.lock().has_twin(name, id, claim.instance, self.started.elapsed());
+        Some(BrokerRequest {
+            code: request.code,
+            broker_name: name.to_owned(),
+            has_twin: claim.replica_id.is_some_and(has_twin),
+            claim: StoreClaim {
+                address: claim.address.into_owned().into(),
+                cluster_id: claim.cluster_id.map(|id| id.into_owned().into()),
+                ..claim
+            },
+        })
+    }
+
+    /// Records a broker's heartbeat (904), unless it is of another cluster or of a second process with a replica's identity.
+    pub fn heartbeat(&self, from: &Connection, request: &Command<'_>, header: &BrokerHeartbeatRequestHeader<'_>) {
+        let (claim, storage) = (StoreClaim::decode(&request.ext).ok(), &self.node.consensus.storage);
+        let is_foreign = |id: &str| {
+            storage.cluster_id().is_some_and(|own| own != id) && !storage.cluster().is_some_and(|own| own.has_had(id))
+        };
+        if claim.as_ref().and_then(|claim| claim.cluster_id.as_deref()).is_some_and(is_foreign) {
+            return;
+        }
+        let instance = claim.map(|claim| claim.instance);
+        if self.processes.lock().record(from.id(), header, instance, self.started.elapsed()) {
+            self.node.liveness().record(from.id(), header);
+        }
+    }
+
+    /// Whether this controller has recently been in touch with a majority, and so knows of every election.
+    pub fn has_quorum(&self) -> bool {
+        self.node.consensus.has_quorum()
+    }
+
+    /// Without a quorum: the replica id of the master at `address`, if it belongs to a group of this controller and may have been
+    /// replaced since `epoch`.
+    pub fn doubtful_master(&self, broker_name: &str, address: &str, epoch: i64) -> Option<i64> {
+        let group = self.node.consensus.storage.read(|state| state.groups.get(broker_name).cloned())?;
+        let (id, _) = group.replicas.iter().rfind(|(_, replica)| replica.address == address)?;
+        self.processes.lock().may_be_replaced(broker_name, &group, epoch, self.started.elapsed()).then_some(*id)
     }
 
     /// Starts a failover at once if this was the connection of a master or of the leading controller.
     pub fn disconnected(&self, connection: &Connection) {
+        self.processes.lock().disconnected(connection.id());
         self.node.disconnected(connection.id());
     }
 
@@ -140,6 +214,33 @@ impl Controller {
             let _ = thread.join();
             self.node.consensus.peers.client.close();
         }
+    }
+}
+
+/// A request with a [`StoreClaim`].
+struct BrokerRequest {
+    code: i32,
+    broker_name: String,
+    claim: StoreClaim<'static>,
+    has_twin: bool,
+}
+
+impl BrokerRequest {
+    async fn admit(&self, consensus: &Consensus) -> Handled {
+        let Self { code, ref broker_name, ref claim, has_twin } = *self;
+        let check = || {
+            let (cluster, group) =
+                (consensus.storage.cluster(), consensus.storage.read(|state| state.group(broker_name)));
+            Applicant { code, broker_name, claim, cluster: cluster.as_ref(), group: &group, has_twin }.admit()
+        };
+        // The local state may be behind. That is good enough only to let a member go on.
+        let joins = code == request_code::CONTROLLER_REGISTER_BROKER
+            || (claim.replica_id.is_none() && code != request_code::CONTROLLER_GET_METADATA_INFO);
+        if !joins && check().is_ok() {
+            return Ok(());
+        }
+        consensus.confirm_leadership().await?;
+        check()
     }
 }
 

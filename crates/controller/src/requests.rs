@@ -42,9 +42,10 @@ impl Response {
         Self::new(master_header(group), in_sync_body(group))
     }
 
-    pub(crate) fn send(self, asker: &Asker) {
+    pub(crate) fn send(self, asker: &Asker, cluster_id: Option<&str>) {
         asker.send(&asker.frame(self.code, self.remark, |frame| {
             self.header.encode(frame);
+            cluster_id.inspect(|id| frame.ext_str(rocketmq_codec::header::CLUSTER_ID_FIELD, id));
             frame.begin_body().extend_from_slice(&self.body);
         }));
     }
@@ -64,6 +65,7 @@ pub(crate) fn handle(
             let envelope = serde_json::from_slice(request.body).map_err(Refusal::system_error)?;
             async move { Ok(Response::new((), node.consensus.receive(connection, envelope).await?)) }.boxed()
         }
+        crate::STATUS_REQUEST => async move { Ok(Response::new((), node.consensus.status_json()?)) }.boxed(),
         request_code::CONTROLLER_GET_METADATA_INFO => metadata(node).boxed(),
         request_code::CONTROLLER_GET_NEXT_BROKER_ID => next_id(node, name()?).boxed(),
         request_code::CONTROLLER_APPLY_BROKER_ID => {

@@ -66,6 +66,11 @@ pub trait Fs: Send + Sync + Debug {
         Ok(self.exists(path)? && self.try_lock(path)?.is_none())
     }
 
+    /// When a file was created, in nanoseconds since 1970. A rename keeps it, and a copy has another. `None` where that is unknown.
+    fn created_ns(&self, _path: &Path) -> Option<u64> {
+        None
+    }
+
     /// Whether file names follow the rules of Windows, which reserve some characters and device names.
     fn has_windows_names(&self) -> bool {
         cfg!(windows)

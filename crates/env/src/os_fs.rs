@@ -21,6 +21,13 @@ use crate::os_lock::{LockedFile, is_locked, try_lock};
 pub struct OsFs;
 
 impl Fs for OsFs {
+    // Windows gives a file the creation time of the one that it replaces.
+    #[cfg(unix)]
+    fn created_ns(&self, path: &Path) -> Option<u64> {
+        let created = fs::metadata(path).ok()?.created().ok()?;
+        created.duration_since(UNIX_EPOCH).ok()?.as_nanos().try_into().ok()
+    }
+
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         let mut options = fs::OpenOptions::new();
         options.read(true).write(mode != OpenMode::Read);

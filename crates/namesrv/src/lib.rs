@@ -22,6 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rocketmq_auth::{AccessControl, AuditLog, SecurityConfig, SecurityError};
+use rocketmq_codec::header::StoreClaim;
 pub use rocketmq_controller::ControllerConfig;
 use rocketmq_controller::{Controller, ControllerError};
 use rocketmq_env::{Clock, Fs, OsFs, sleep};
@@ -51,6 +52,9 @@ pub struct NameServerConfig {
     pub security: SecurityConfig,
     /// Runs a controller on the same port. Default: none.
     pub controller: Option<ControllerConfig>,
+    /// A broker of this process is one of the controller's replicas. The controller then founds or joins no cluster before
+    /// [`NameServer::set_store`]. Default false.
+    pub has_replica: bool,
     /// Receives a line for each refusal, election and administrative change. Default: they are dropped.
     pub on_event: EventListener,
 }
@@ -83,6 +87,7 @@ impl Default for NameServerConfig {
             server: ServerOptions::default(),
             security: SecurityConfig::default(),
             controller: None,
+            has_replica: false,
             on_event: EventListener::new(drop),
         }
     }
@@ -160,6 +165,9 @@ impl NameServer {
             }
             None => None,
         };
+        if let Some(controller) = controller.as_ref().filter(|_| !config.has_replica) {
+            controller.set_store(None);
+        }
         let service = NameServerService::new(config, kept, gate, controller, Arc::clone(&clock));
         let server =
             Server::bind_with(address, options, Some(admission), Arc::clone(&service), loops, Arc::clone(&clock))
@@ -187,6 +195,13 @@ impl NameServer {
     /// credentials deletes a topic on both. Only the first call has an effect.
     pub fn accept_users_of(&self, access: Arc<AccessControl>, cluster: String) {
         self.service.gate.broker_users.get_or_init(|| (access, cluster));
+    }
+
+    /// Tells the controller, if there is one, what the broker in this process has stored. See [`NameServerConfig::has_replica`].
+    pub fn set_store(&self, broker_name: &str, claim: &StoreClaim<'_>) {
+        if let Some(controller) = &self.service.controller {
+            controller.set_store(Some((broker_name, claim)));
+        }
     }
 
     /// Where it listens, with the port that was given for port 0.

@@ -1,9 +1,10 @@
 //! Requests to a name server (`namesrv/processor/DefaultRequestProcessor.java`, `ClientRequestProcessor.java`).
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use parking_lot::RwLock;
-use rocketmq_codec::body::{BrokerMemberGroup, DataVersion, TopicRouteData};
+use rocketmq_codec::body::{BrokerMemberGroup, DataVersion, MASTER_ID, TopicRouteData};
 use rocketmq_codec::header::{
     BrokerHeartbeatRequestHeader, DeleteTopicFromNamesrvRequestHeader, GetRouteInfoRequestHeader,
     GetTopicsByClusterRequestHeader, QueryDataVersionRequestHeader, QueryDataVersionResponseHeader,
@@ -121,7 +122,11 @@ impl NameServerService {
             request_code::QUERY_DATA_VERSION => self.query_data_version(request, out),
             request_code::BROKER_HEARTBEAT => self.broker_heartbeat(from, request, out),
             request_code::GET_BROKER_CLUSTER_INFO => {
-                succeed_with_json(request, out, &self.tables.read().cluster_info())
+                let mut info = self.tables.read().cluster_info();
+                for (name, broker) in &mut info.broker_addr_table {
+                    self.demote_doubtful_master(name, &mut broker.broker_addrs);
+                }
+                succeed_with_json(request, out, &info)
             }
             request_code::GET_ALL_TOPIC_LIST_FROM_NAMESERVER => {
                 enabled(self.kept.settings().enable_all_topic_list)?;
@@ -161,12 +166,30 @@ impl NameServerService {
             let remark = format!("No topic route info in name server for the topic: {}{SUGGEST_TODO}", header.topic);
             return Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark));
         };
+        for broker in &mut route.broker_datas {
+            self.demote_doubtful_master(&broker.broker_name, &mut broker.broker_addrs);
+        }
         if self.kept.settings().order_message_enable {
             route.order_topic_conf = self.kept.get(ORDER_TOPIC_CONFIG, &header.topic);
         }
         let strict = request.version >= VERSION_STRICT_JSON || header.accept_standard_json_only == Some(true);
         let body = if strict { json::to_vec_strict(&route) } else { json::to_vec(&route) };
         succeed_with_body(request, out, &body)
+    }
+
+    /// Lists a master as a slave if it may have been replaced without this name server's knowledge. Apache's clients stay with one
+    /// name server, and would keep sending to it. Consumers can still read from it.
+    fn demote_doubtful_master(&self, broker_name: &str, addresses: &mut BTreeMap<i64, String>) {
+        let Some(controller) = self.controller.as_ref().filter(|controller| !controller.has_quorum()) else { return };
+        let epoch = self.tables.read().master_epoch(broker_name);
+        let id = addresses
+            .get(&MASTER_ID)
+            .zip(epoch)
+            .and_then(|(address, epoch)| controller.doubtful_master(broker_name, address, epoch));
+        if let Some(id) = id {
+            let master = addresses.remove(&MASTER_ID);
+            addresses.extend(master.map(|address| (id, address)));
+        }
     }
 
     /// If there is no route, registers a client that wants a notification.
@@ -193,15 +216,17 @@ impl NameServerService {
 
     fn get_broker_member_group(&self, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
         let (cluster, broker_name) = (field(request, "clusterName")?, field(request, "brokerName")?);
-        let tables = self.tables.read();
-        let group = BrokerMemberGroup {
-            broker_addrs: tables.addresses(broker_name),
-            broker_name: broker_name.to_owned(),
-            cluster: cluster.to_owned(),
+        let (mut broker_addrs, epoch) = {
+            let tables = self.tables.read();
+            (tables.addresses(broker_name), tables.master_epoch(broker_name))
         };
+        self.demote_doubtful_master(broker_name, &mut broker_addrs);
+        let epoch = epoch.filter(|_| broker_addrs.contains_key(&MASTER_ID));
+        let group =
+            BrokerMemberGroup { broker_addrs, broker_name: broker_name.to_owned(), cluster: cluster.to_owned() };
         succeed(request, out, |frame| {
             // Not Apache's. It lets a client choose between name servers that disagree about the master.
-            frame.ext_i64("masterEpoch", tables.master_epoch(broker_name).unwrap_or(0));
+            frame.ext_i64("masterEpoch", epoch.unwrap_or(0));
             frame
                 .begin_body()
                 .extend_from_slice(&json::to_vec(&GetBrokerMemberGroupResponseBody { broker_member_group: group }));
@@ -232,7 +257,7 @@ impl NameServerService {
     fn broker_heartbeat(&self, from: &Connection, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
         let header: BrokerHeartbeatRequestHeader<'_> = header(request)?;
         if let Some(controller) = &self.controller {
-            controller.heartbeat(from, &header);
+            controller.heartbeat(from, request, &header);
         }
         let address = BrokerAddrInfo::new(&header.cluster_name, &header.broker_addr);
         self.tables.write().touch_broker(&address, self.clock.uptime());

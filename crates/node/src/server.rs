@@ -109,6 +109,7 @@ pub fn start_name_server(
     });
     let events = Some(on_event.build_threadsafe_function::<String>().weak::<true>().build()?);
     Ok(AsyncTask::new(StartNameServer {
+        has_replica: is_embedded == Some(true),
         host,
         port,
         data_dir,
@@ -125,6 +126,7 @@ pub struct StartNameServer {
     port: u16,
     data_dir: Option<String>,
     controller: Option<ControllerConfig>,
+    has_replica: bool,
     security: SecurityConfig,
     warnings: Vec<String>,
     events: Option<Events>,
@@ -152,6 +154,7 @@ impl Task for StartNameServer {
             directory,
             on_event,
             controller: self.controller.take(),
+            has_replica: self.has_replica,
             security: self.security.clone(),
             ..NameServerConfig::default()
         };
@@ -338,11 +341,16 @@ impl Task for StartBroker {
             });
         }
         config.security.has_own_name_server = self.own_name_server.is_some() && config.namesrv_addrs.len() == 1;
-        let cluster = config.broker_cluster_name.clone();
+        let (cluster, broker_name) = (config.broker_cluster_name.clone(), config.broker_name.clone());
         config.store.on_recovery = Some(self.on_recovery.listener());
         let (loops, clock) = threads(&self.clock)?;
         let broker = moving(self.clock.as_ref(), || {
             let broker = Broker::start(config, &loops, Arc::new(OsFs), clock)?;
+            if let Some((running, claim)) = self.own_name_server.as_ref().zip(broker.store_claim())
+                && let Some((name_server, _)) = &*running.lock()
+            {
+                name_server.set_store(&broker_name, &claim);
+            }
             loops.first().block_on(broker.registered());
             Ok(broker)
         })

@@ -85,6 +85,8 @@ pub struct Meta {
     advertised: OnceLock<Advertised>,
     /// Where slaves connect, as `host:port`; unset without a replication port.
     pub ha_address: OnceLock<String>,
+    /// The cluster that the store belongs to, under this package's controller.
+    pub cluster_id: Mutex<Option<String>>,
     /// Negative until a controller has assigned a role.
     broker_id: AtomicI64,
 }
@@ -119,6 +121,7 @@ impl Meta {
             routes,
             advertised: OnceLock::new(),
             ha_address: OnceLock::new(),
+            cluster_id: Mutex::default(),
             timer_checkpoint: Mutex::default(),
             broker_id: AtomicI64::new(if config.replication.controller_mode { -1 } else { config.broker_id }),
         })

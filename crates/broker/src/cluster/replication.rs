@@ -28,7 +28,7 @@ const STOP_POLL: Duration = Duration::from_millis(5);
 /// Running replication. Dropping it waits for its event loop to end.
 pub(crate) struct Replication {
     tasks: Tasks,
-    controller: Option<Arc<ControllerApi>>,
+    pub(crate) controller: Option<Arc<ControllerApi>>,
     node: Arc<Node>,
 }
 
@@ -49,7 +49,7 @@ impl Replication {
         if let Some(listener) = listener {
             tasks.spawn("replication port", serve_slaves(Arc::clone(&node), listener));
         }
-        let controller = role.is_none().then(|| Arc::new(ControllerApi::new(Arc::clone(&node))));
+        let controller = role.is_none().then(|| ControllerApi::new(Arc::clone(&node)).map(Arc::new)).transpose()?;
         if let Some(api) = &controller {
             main_tasks.spawn("controller heartbeat", Arc::clone(api).keep_alive());
             tasks.spawn("controller", take_roles(Arc::clone(api), role_hint));

@@ -102,6 +102,7 @@ pub(super) fn exchange_broker_ha_info(Call { front, core, request, out, user, ..
     };
     succeed(request, out, |frame| {
         frame.ext_str("masterHaAddress", ha_address);
+        meta.cluster_id.lock().as_deref().inspect(|id| frame.ext_str(rocketmq_codec::header::CLUSTER_ID_FIELD, id));
         frame.ext_str("masterAddress", &meta.advertised().address());
         frame.ext_i64("masterFlushOffset", core.store.flushed_physical_offset());
         frame.ext_i64("tablesVersion", version.finish().cast_signed());

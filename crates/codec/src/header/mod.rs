@@ -6,6 +6,7 @@
 //! A field is required if Apache's handler fails without it. That is fewer than `@CFNotNull` marks, which is not
 //! enforced: a missing field is only logged (`RemotingCommand#decodeCommandCustomHeaderDirectly`, `FastCodesHeader`).
 
+mod claim;
 mod client;
 mod client_call;
 mod controller;
@@ -20,6 +21,7 @@ mod transaction;
 
 use std::borrow::Cow;
 
+pub use claim::*;
 pub use client::*;
 pub use client_call::*;
 pub use controller::*;

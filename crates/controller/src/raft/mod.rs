@@ -1,39 +1,47 @@
 //! Linearizable reads and writes of the state, by openraft.
 
+mod convert;
+#[cfg(test)]
+mod explorer;
 mod file;
+pub(crate) mod format;
+mod joining;
 pub(crate) mod network;
+mod receive;
+mod start;
+pub(crate) mod status;
 pub(crate) mod storage;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
-use std::fmt::{self, Display};
+use std::hash::{BuildHasher, RandomState};
 use std::io;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant, SystemTime};
 
-use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::TransferLeaderRequest;
-use openraft::{Config, EmptyNode, Raft, RaftMetrics, ReadPolicy, SnapshotPolicy};
+use openraft::{Config, Instant as _, Raft, RaftMetrics, ReadPolicy, SnapshotPolicy};
 use parking_lot::Mutex;
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_remoting::Client;
-use serde::{Deserialize, Serialize};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
-use crate::state::{Change, Group, Outcome, Proposal};
+use crate::state::{Change, Group, Proposal};
 use crate::{ControllerConfig, OnEvent};
-use network::{Envelope, Message, Network, Peers};
+use convert::{Command, Convert, Types};
+use format::{LogId, NodeId, Position, Process, Store};
+use joining::Step;
+use network::{Network, Peers};
 use storage::Storage;
-
-openraft::declare_raft_types!(pub(crate) Types: D = Proposal, R = Option<Outcome>, Node = EmptyNode);
 
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// Less than the 3 s for which Apache's brokers wait.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
-const BOOTSTRAP_INTERVAL: Duration = Duration::from_millis(50);
+/// A controller has no quorum after this long without one. An election of a leader takes less.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(2);
 /// Followers that lose their leader campaign this far apart, so that they do not compete.
 const CAMPAIGN_STAGGER: Duration = Duration::from_millis(80);
 /// Time for the other followers to notice the loss too.
@@ -51,20 +59,11 @@ fn raft_config() -> Config {
         enable_leader_restore: Some(false),
         // A leader that can send but not receive has to fall silent, or it would never be replaced.
         quorum_loss_probe_interval: Some(2_000),
-        // For a machine that is replaced by an empty one. See `Consensus::bootstrap`.
-        allow_log_reversion: Some(true),
         // Every append rewrites the log, so it is kept short.
         snapshot_policy: SnapshotPolicy::LogsSinceLast(32),
         max_in_snapshot_log_to_keep: 8,
         ..Config::default()
     }
-}
-
-/// A controller's identity. Files and messages carry it, because a reordered or resized list of peers would break Raft's quorums.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Position {
-    id: u64,
-    of: u64,
 }
 
 impl From<&ControllerConfig> for Position {
@@ -73,19 +72,29 @@ impl From<&ControllerConfig> for Position {
     }
 }
 
-impl Display for Position {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "peer {} of {}", self.id.saturating_add(1), self.of)
-    }
+/// For identities, which have to be unique but not secret.
+fn random() -> u64 {
+    RandomState::new().hash_one((SystemTime::now(), std::process::id()))
 }
 
 pub(crate) struct Consensus {
-    raft: Raft<Types, Storage>,
+    /// Unset until this node has joined.
+    raft: OnceLock<Raft<Types, Storage>>,
+    /// Why it has not joined yet.
+    waiting: watch::Sender<Option<String>>,
+    /// The cluster that has added this empty node.
+    invitation: watch::Sender<Option<String>>,
     position: Position,
+    process: Process,
+    /// By position, the process that is known to have no twin.
+    instances: Mutex<BTreeMap<u64, u64>>,
+    pub(crate) store: Mutex<Store>,
     pub(crate) storage: Storage,
     pub(crate) peers: Arc<Peers>,
     /// The connection on which the leader's entries arrive.
     leader_connection: Mutex<Option<u64>>,
+    /// When a leader with a majority last sent some.
+    leader_heard: Mutex<Option<Instant>>,
     leader_lost: Notify,
     on_event: OnEvent,
 }
@@ -98,53 +107,100 @@ impl Consensus {
         on_event: OnEvent,
     ) -> io::Result<Arc<Self>> {
         let position = Position::from(config);
-        let peers = Arc::new(Peers::new(config.peers.clone(), client, Arc::clone(&on_event)));
-        let network = Network(Arc::clone(&peers));
-        let raft = Raft::new(position.id, Arc::new(raft_config()), network, storage.clone(), storage.clone())
-            .await
-            .map_err(io::Error::other)?;
         let this = Arc::new(Self {
-            raft,
+            raft: OnceLock::new(),
+            waiting: watch::Sender::new(Some("the controller is starting".to_owned())),
+            invitation: watch::Sender::new(None),
             position,
+            process: Process { index: position.id, instance: random() },
+            instances: Mutex::default(),
+            store: Mutex::new(Store::Opening),
             storage,
-            peers,
+            peers: Arc::new(Peers::new(config.peers.clone(), client, Arc::clone(&on_event))),
             leader_connection: Mutex::default(),
+            leader_heard: Mutex::default(),
             leader_lost: Notify::new(),
             on_event,
         });
-        tokio::spawn(Arc::clone(&this).bootstrap());
-        tokio::spawn(Arc::clone(&this).replace_lost_leaders());
-        tokio::spawn(Arc::clone(&this).report_changes());
+        if this.next_step(&[]) == Step::Run {
+            this.run().await?;
+        } else {
+            tokio::spawn(Arc::clone(&this).join());
+        }
         Ok(this)
     }
 
-    fn metrics(&self) -> RaftMetrics<Types> {
-        self.raft.metrics().borrow_watched().clone()
+    async fn run(self: &Arc<Self>) -> io::Result<Raft<Types, Storage>> {
+        let (id, network, storage) = (self.greeting().node, Network(Arc::clone(self)), &self.storage);
+        debug_assert_eq!(id % self.position.of, self.position.id);
+        let raft = Raft::new(id, Arc::new(raft_config()), network, storage.clone(), storage.clone())
+            .await
+            .map_err(io::Error::other)?;
+        debug_assert!(self.raft.get().is_none());
+        self.raft.get_or_init(|| raft.clone());
+        self.waiting.send_replace(None);
+        tokio::spawn(Arc::clone(self).tend_members(raft.clone()));
+        tokio::spawn(Arc::clone(self).replace_lost_leaders(raft.clone()));
+        tokio::spawn(Arc::clone(self).report_changes(raft.clone()));
+        Ok(raft)
+    }
+
+    /// Raft does not respond while it waits for a write of the log.
+    fn working_raft(&self) -> Result<&Raft<Types, Storage>, Refusal> {
+        self.raft.get().filter(|_| self.storage.log.failure().is_none()).ok_or_else(not_leader)
+    }
+
+    fn metrics(&self) -> Option<RaftMetrics<Types>> {
+        Some(self.raft.get()?.metrics().borrow_watched().clone())
     }
 
     /// Whether every controller runs this release. Until then, only entries that the previous one applies alike may be proposed.
-    #[allow(dead_code, reason = "no entry needs it yet")]
     pub(crate) fn is_upgraded(&self) -> bool {
-        true
+        self.storage.log.get().cluster.is_some()
     }
 
     /// True also of a leader that is cut off and has been replaced.
     pub(crate) fn believes_it_leads(&self) -> bool {
-        self.raft.is_leader()
+        self.working_raft().is_ok_and(Raft::is_leader)
+    }
+
+    /// `None` unless this node leads and a majority has responded to it once.
+    fn majority_responds(&self) -> Option<bool> {
+        let acknowledged = self.raft.get()?.metrics().borrow_watched().last_quorum_acked?;
+        Some(acknowledged.into_inner().elapsed() < QUORUM_TIMEOUT)
+    }
+
+    /// Whether this node was recently part of a majority, or followed one.
+    pub(crate) fn has_quorum(&self) -> bool {
+        self.majority_responds() == Some(true)
+            || self.leader_heard.lock().is_some_and(|at| at.elapsed() < QUORUM_TIMEOUT)
+    }
+
+    /// The last entry that a node has confirmed to this leader.
+    fn matched(&self, id: NodeId) -> Option<LogId> {
+        Convert::from_raft(*self.metrics()?.replication?.get(&id)?)
+    }
+
+    /// A node lacks `entry`. If it had confirmed it, it was restored, and Raft would never send it again.
+    async fn lacks(&self, id: NodeId, entry: Option<LogId>) {
+        if let Some(raft) = self.raft.get().filter(|_| entry.is_some() && entry <= self.matched(id)) {
+            // It fails only if this node no longer leads.
+            let _ = raft.trigger().allow_next_revert(&id, true).await;
+        }
     }
 
     /// The leader's position among the peers. A controller names itself only if a majority confirms it.
     pub(crate) async fn leader(&self) -> Option<usize> {
-        let leader = self.metrics().current_leader?;
-        if leader == self.position.id {
+        let leader = self.peers.index(self.metrics()?.current_leader?);
+        if leader as u64 == self.position.id {
             self.confirm_leadership().await.ok()?;
         }
-        usize::try_from(leader).ok()
+        Some(leader)
     }
 
     /// After this, the local state has every change that was committed before the call.
     pub(crate) async fn confirm_leadership(&self) -> Result<(), Refusal> {
-        as_leader(READ_TIMEOUT, self.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await.map(drop)
+        as_leader(READ_TIMEOUT, self.working_raft()?.ensure_linearizable(ReadPolicy::ReadIndex)).await.map(drop)
     }
 
     pub(crate) async fn group(&self, broker_name: &str) -> Result<Group, Refusal> {
@@ -158,7 +214,7 @@ impl Consensus {
         // Keeps invalid changes, and those of a leader that is cut off, out of the log.
         self.confirm_leadership().await?;
         self.storage.read(|state| state.preview(&proposal)).map_err(|why| why.about(broker_name))?;
-        let written = as_leader(WRITE_TIMEOUT, self.raft.client_write(proposal)).await;
+        let written = as_leader(WRITE_TIMEOUT, self.working_raft()?.client_write(Command::Group(proposal))).await;
         let outcome = written.ok().and_then(|response| response.data).ok_or_else(|| {
             Refusal::system_error(format_args!(
                 "{broker_name}: no majority of the controllers confirmed the change; it may still take effect"
@@ -167,81 +223,31 @@ impl Consensus {
         outcome.map_err(|why| why.about(broker_name))
     }
 
-    /// Handles a peer's message and returns the body of the response.
-    pub(crate) async fn receive(
-        &self,
-        connection: u64,
-        Envelope { to, message }: Envelope,
-    ) -> Result<Vec<u8>, Refusal> {
-        if to != self.position {
-            return Err(Refusal::system_error(format_args!(
-                "it is {}, not {to}: give every node the same peers in the same order",
-                self.position
-            )));
-        }
-        match message {
-            Message::LastIndex => encode(Ok::<_, Refusal>(self.storage.last_index())),
-            Message::Vote(_) | Message::PreVote(_) if self.storage.last_index().is_none() => {
-                Err(Refusal::new(response_code::CONTROLLER_NOT_LEADER, "it does not vote before it has a log"))
-            }
-            Message::Vote(request) => encode(self.raft.vote(request).await),
-            Message::PreVote(request) => encode(self.raft.pre_vote(request).await),
-            Message::Append(request) => {
-                let appended = self.raft.append_entries(request).await;
-                if appended.as_ref().is_ok_and(|response| response.is_success()) {
-                    *self.leader_connection.lock() = Some(connection);
-                }
-                encode(appended)
-            }
-            Message::Snapshot(vote, image) => {
-                encode(self.raft.install_full_snapshot(vote, image.into_snapshot()).await)
-            }
-        }
-    }
-
     pub(crate) fn disconnected(&self, connection: u64) {
         if self.leader_connection.lock().take_if(|id| *id == connection).is_some() {
             self.leader_lost.notify_one();
         }
     }
 
-    /// Founds the cluster once a majority is known to be new. An empty controller among established ones may have lost its disk, and
-    /// its vote could elect a peer that lacks committed entries. So it waits, without voting, for a leader to send it the log.
-    async fn bootstrap(self: Arc<Self>) {
-        while self.storage.last_index().is_none() {
-            let others = (0..self.position.of).filter(|id| *id != self.position.id);
-            let responses =
-                join_all(others.map(|id| self.peers.call::<Option<u64>>(id, Message::LastIndex, READ_TIMEOUT))).await;
-            let last_indexes: Vec<_> = responses.into_iter().flatten().collect();
-            // Entry 0 is the membership that each founder writes for itself.
-            if last_indexes.len() as u64 >= self.position.of / 2 && last_indexes.iter().all(|index| *index <= Some(0)) {
-                let members: BTreeMap<_, _> = (0..self.position.of).map(|id| (id, EmptyNode::default())).collect();
-                // Refused if a leader came first; `report_changes` reports a failure of the storage.
-                let _ = self.raft.initialize(members).await;
-            }
-            sleep(BOOTSTRAP_INTERVAL).await;
-        }
-    }
-
     /// Campaigns as soon as the leader's connection closes, instead of after the election timeout. The pre-vote fails if the others
     /// still hear from the leader. Ending its lease early is safe because no read relies on leases.
-    async fn replace_lost_leaders(self: Arc<Self>) {
+    async fn replace_lost_leaders(self: Arc<Self>, raft: Raft<Types, Storage>) {
         loop {
             self.leader_lost.notified().await;
-            let RaftMetrics { vote, current_leader, .. } = self.metrics();
-            let Some(leader) = current_leader.filter(|leader| *leader != self.position.id) else { continue };
+            let RaftMetrics { id, vote, current_leader, .. } = raft.metrics().borrow_watched().clone();
+            let Some(leader) = current_leader.filter(|leader| *leader != id) else { continue };
             // A transfer to another node only ends the lease here. Both calls fail only if Raft has stopped.
-            let _ = self.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, leader, None)).await;
-            let turn = (0..self.position.id).filter(|id| *id != leader).map(|_| CAMPAIGN_STAGGER).sum::<Duration>();
-            sleep(CAMPAIGN_DELAY + turn).await;
-            if self.metrics().vote == vote {
-                let _ = self.raft.trigger().elect(true).await;
+            let _ = raft.handle_transfer_leader(TransferLeaderRequest::new(vote, leader, None)).await;
+            let before = (0..self.peers.index(id)).filter(|index| *index != self.peers.index(leader));
+            sleep(CAMPAIGN_DELAY + before.map(|_| CAMPAIGN_STAGGER).sum::<Duration>()).await;
+            if raft.metrics().borrow_watched().vote == vote {
+                let _ = raft.trigger().elect(true).await;
             }
         }
     }
 
-    async fn report_changes(self: Arc<Self>) {
-        let (mut metrics, mut known) = (self.raft.server_metrics(), None);
+    async fn report_changes(self: Arc<Self>, raft: Raft<Types, Storage>) {
+        let (mut metrics, mut known) = (raft.server_metrics(), None);
         while metrics.changed().await.is_ok() {
             let leader = metrics.borrow_watched().current_leader;
             if let Some(id) = leader.filter(|_| leader != known) {
@@ -249,21 +255,19 @@ impl Consensus {
                 (self.on_event)(format!("the controller at {} is the leader", self.peers.address(id)));
             }
         }
-        if let Err(cause) = self.metrics().running_state {
+        if let Err(cause) = &raft.metrics().borrow_watched().running_state {
             (self.on_event)(format!("the controller has stopped; fix the cause and restart this node: {cause}"));
         }
     }
 }
 
-async fn as_leader<T, E>(limit: Duration, operation: impl Future<Output = Result<T, E>>) -> Result<T, Refusal> {
-    timeout(limit, operation).await.ok().and_then(Result::ok).ok_or_else(|| {
-        Refusal::new(
-            response_code::CONTROLLER_NOT_LEADER,
-            "this controller is not the leader, or reaches no majority of its peers",
-        )
-    })
+fn not_leader() -> Refusal {
+    Refusal::new(
+        response_code::CONTROLLER_NOT_LEADER,
+        "this controller is not the leader, or reaches no majority of its peers",
+    )
 }
 
-fn encode(result: Result<impl Serialize, impl Display>) -> Result<Vec<u8>, Refusal> {
-    serde_json::to_vec(&result.map_err(Refusal::system_error)?).map_err(Refusal::system_error)
+async fn as_leader<T, E>(limit: Duration, operation: impl Future<Output = Result<T, E>>) -> Result<T, Refusal> {
+    timeout(limit, operation).await.ok().and_then(Result::ok).ok_or_else(not_leader)
 }

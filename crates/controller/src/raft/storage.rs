@@ -3,75 +3,111 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::RangeBounds;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, IOFlushed, RaftLogStorage, RaftStateMachine};
 use openraft::type_config::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
-use openraft::{EntryPayload, LogState, RaftLogReader, RaftSnapshotBuilder, StoredMembership};
+use openraft::{LogState, RaftLogReader, RaftSnapshotBuilder};
 use parking_lot::Mutex;
 use rocketmq_env::Fs;
-use serde::{Deserialize, Serialize};
 
-use super::file::Durable;
-use super::{Position, Types};
-use crate::state::State;
+use super::convert::{Convert, Types};
+use super::file::{Content, Durable};
+use super::format::{Cluster, Entry, Image, Log, LogId, NodeId, Payload, Position, StoredMembership, Vote};
+use super::random;
+use crate::OnEvent;
+use crate::state::{Outcome, State};
 
-#[derive(Clone, Serialize, Deserialize)]
-struct Log {
-    owner: Position,
-    vote: Option<VoteOf<Types>>,
-    purged: Option<LogIdOf<Types>>,
-    /// By index.
-    entries: BTreeMap<u64, EntryOf<Types>>,
-}
-
-impl Log {
-    fn last_id(&self) -> Option<LogIdOf<Types>> {
-        self.entries.values().next_back().map(|entry| entry.log_id).or(self.purged)
+impl Content for Log {
+    fn stamp(&mut self, created: Option<u64>) {
+        self.created = created;
     }
 }
 
-/// The state as of a log entry.
-#[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct Image {
-    pub(super) meta: SnapshotMetaOf<Types>,
-    pub(super) state: State,
-}
+impl Content for Option<Image> {}
 
 impl Image {
-    pub(super) fn into_snapshot(self) -> SnapshotOf<Types, State> {
-        openraft::Snapshot { meta: self.meta, snapshot: self.state }
+    fn apply(&mut self, Entry { log_id, payload }: Entry) -> Option<Outcome> {
+        self.meta.last_log_id = Some(log_id);
+        match payload {
+            Payload::Blank => {}
+            Payload::Normal(proposal) => {
+                let outcome = self.state.apply(proposal);
+                if let Some(cluster) = &mut self.cluster {
+                    let groups = &self.state.groups;
+                    cluster.seeds.retain(|name, _| groups.get(name).is_none_or(|group| group.epochs.master == 0));
+                }
+                return Some(outcome);
+            }
+            Payload::Membership(membership) => {
+                self.meta.last_membership = StoredMembership { log_id: Some(log_id), membership };
+            }
+            Payload::Cluster(cluster) => identify(&mut self.cluster, cluster),
+        }
+        None
+    }
+}
+
+/// Of two ids that were proposed, the first counts. Only a recovery replaces it.
+fn identify(current: &mut Option<Cluster>, proposed: Cluster) {
+    if current.as_ref().is_none_or(|current| proposed.former_ids.contains(&current.id)) {
+        *current = Some(proposed);
     }
 }
 
 #[derive(Clone)]
 pub(crate) struct Storage {
-    log: Arc<Durable<Log>>,
+    pub(super) log: Arc<Durable<Log>>,
     snapshot: Arc<Durable<Option<Image>>>,
     applied: Arc<Mutex<Image>>,
+    /// The log was not written here, but copied or restored.
+    pub(super) is_copy: bool,
+    /// The operator creates this file to continue with this node's data alone.
+    pub(super) recovery_marker: PathBuf,
+    pub(super) fs: Arc<dyn Fs>,
 }
 
 impl Storage {
-    pub(crate) fn open(fs: Arc<dyn Fs>, directory: &Path, owner: Position) -> io::Result<Self> {
+    pub(crate) fn open(fs: Arc<dyn Fs>, directory: &Path, owner: Position, on_event: &OnEvent) -> io::Result<Self> {
         // The last process may have been killed between a rename and its sync.
         fs.sync_dir(directory)?;
-        let log = Durable::open(
-            Arc::clone(&fs),
-            directory,
-            "log",
-            Log { owner, vote: None, purged: None, entries: BTreeMap::new() },
-        )?;
-        let stored = log.get().owner;
-        if stored != owner {
+        let empty = Log {
+            owner,
+            vote: None,
+            purged: None,
+            entries: BTreeMap::new(),
+            node: None,
+            cluster: None,
+            floor: None,
+            created: None,
+        };
+        let log = Durable::open(Arc::clone(&fs), directory, "log", empty.clone(), Arc::clone(on_event))?;
+        let stored = log.get();
+        if stored.owner != owner {
             return Err(io::Error::other(format!(
-                "the data belongs to {stored}, but this is {owner}: the number and order of the peers cannot change"
+                "the data belongs to {}, but this is {owner}: the number and order of the peers cannot change, and a new node \
+                 starts with an empty directory",
+                stored.owner
             )));
         }
-        let snapshot = Durable::open(fs, directory, "snapshot", None::<Image>)?;
+        let snapshot = Durable::open(Arc::clone(&fs), directory, "snapshot", None::<Image>, Arc::clone(on_event))?;
+        if snapshot.get().is_some() && stored.vote.is_none() {
+            return Err(io::Error::other(
+                "log is missing; if the other controllers are running, delete the directory to copy their state",
+            ));
+        }
+        let created = stored.created.zip(fs.created_ns(&directory.join("log")));
+        let is_copy = created.is_some_and(|(written, actual)| written != actual);
+        let is_empty = stored.last_id().is_none() && stored.cluster.is_none() && snapshot.get().is_none();
+        if is_empty && (is_copy || stored.node.is_none_or(|node| node < owner.of)) {
+            // Above every position, and exact in any JSON parser.
+            let node: NodeId = (1 + random() % ((1 << 52) / owner.of)) * owner.of + owner.id;
+            log.try_update(&|log| *log = Log { node: Some(node), ..empty.clone() })?;
+        }
         let applied = Arc::new(Mutex::new(Option::clone(&snapshot.get()).unwrap_or_default()));
-        Ok(Self { log, snapshot, applied })
+        Ok(Self { log, snapshot, applied, is_copy, recovery_marker: directory.join("recover"), fs })
     }
 
     /// Reads the local state, which may be behind the leader's.
@@ -79,28 +115,60 @@ impl Storage {
         read(&self.applied.lock().state)
     }
 
-    pub(super) fn last_index(&self) -> Option<u64> {
-        self.log.get().last_id().map(|id| id.index)
+    /// The cluster according to the local state.
+    pub(crate) fn cluster(&self) -> Option<Cluster> {
+        self.applied.lock().cluster.clone()
     }
 
-    async fn save_snapshot(&self, image: Image) -> io::Result<()> {
+    /// The cluster that this directory belongs to. It is known before the state is.
+    pub(crate) fn cluster_id(&self) -> Option<String> {
+        self.log.get().cluster.clone()
+    }
+
+    /// What [`Storage::cluster`] will be if the whole log is committed.
+    pub(super) fn latest_cluster(&self) -> Option<Cluster> {
+        let mut cluster = self.cluster();
+        for entry in self.log.get().entries.values() {
+            if let Payload::Cluster(proposed) = &entry.payload {
+                identify(&mut cluster, proposed.clone());
+            }
+        }
+        cluster
+    }
+
+    pub(super) fn failure(&self) -> Option<String> {
+        self.log.failure().or_else(|| self.snapshot.failure())
+    }
+
+    /// Binds an upgraded directory to its cluster, once the id is committed.
+    async fn bind(&self) {
+        if self.log.get().cluster.is_none()
+            && let Some(Cluster { id, .. }) = self.cluster()
+        {
+            self.log.update(move |log| log.cluster = Some(id.clone())).await;
+        }
+    }
+
+    async fn save_snapshot(&self, image: Image) {
         // A snapshot that was being built must not replace a newer one from the leader.
-        let keep_newer = |stored: &mut Option<Image>| {
+        let keep_newer = move |stored: &mut Option<Image>| {
             if stored.as_ref().is_none_or(|stored| stored.meta.last_log_id <= image.meta.last_log_id) {
-                *stored = Some(image);
+                *stored = Some(image.clone());
             }
         };
-        self.snapshot.update(keep_newer).await
+        self.snapshot.update(keep_newer).await;
     }
 }
 
 impl RaftLogReader<Types> for Storage {
     async fn try_get_log_entries<R: RangeBounds<u64> + Send>(&mut self, range: R) -> io::Result<Vec<EntryOf<Types>>> {
-        Ok(self.log.get().entries.values().filter(|entry| range.contains(&entry.log_id.index)).cloned().collect())
+        let log = self.log.get();
+        let entries = log.entries.values().filter(|entry| range.contains(&entry.log_id.index));
+        Ok(entries.cloned().map(Entry::into_raft).collect())
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<VoteOf<Types>>> {
-        Ok(self.log.get().vote)
+        Ok(self.log.get().vote.into_raft())
     }
 }
 
@@ -109,7 +177,7 @@ impl RaftLogStorage<Types> for Storage {
 
     async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
         let log = self.log.get();
-        Ok(LogState { last_purged_log_id: log.purged, last_log_id: log.last_id() })
+        Ok(LogState { last_purged_log_id: log.purged.into_raft(), last_log_id: log.last_id().into_raft() })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -117,8 +185,9 @@ impl RaftLogStorage<Types> for Storage {
     }
 
     async fn save_vote(&mut self, vote: &VoteOf<Types>) -> io::Result<()> {
-        let vote = *vote;
-        self.log.update(move |log| log.vote = Some(vote)).await
+        let vote = Vote::from_raft(*vote);
+        self.log.update(move |log| log.vote = Some(vote)).await;
+        Ok(())
     }
 
     async fn append<I: IntoIterator<Item = EntryOf<Types>> + Send>(
@@ -126,32 +195,34 @@ impl RaftLogStorage<Types> for Storage {
         entries: I,
         flushed: IOFlushed<Types>,
     ) -> io::Result<()> {
-        let entries: Vec<_> = entries.into_iter().map(|entry| (entry.log_id.index, entry)).collect();
-        self.log.update(|log| log.entries.extend(entries)).await?;
+        let entries: Vec<_> = entries.into_iter().map(|entry| (entry.log_id.index, Entry::from_raft(entry))).collect();
+        self.log.update(move |log| log.entries.extend(entries.clone())).await;
         flushed.io_completed(Ok(()));
         Ok(())
     }
 
     async fn truncate_after(&mut self, last: Option<LogIdOf<Types>>) -> io::Result<()> {
-        self.log.update(move |log| log.entries.retain(|index, _| last.is_some_and(|last| *index <= last.index))).await
+        self.log.update(move |log| log.entries.retain(|index, _| last.is_some_and(|last| *index <= last.index))).await;
+        Ok(())
     }
 
     async fn purge(&mut self, last: LogIdOf<Types>) -> io::Result<()> {
         let purge = move |log: &mut Log| {
             log.entries.retain(|index, _| *index > last.index);
-            log.purged = Some(last);
+            log.purged = Some(LogId::from_raft(last));
         };
-        self.log.update(purge).await
+        self.log.update(purge).await;
+        Ok(())
     }
 }
 
 impl RaftStateMachine<Types> for Storage {
-    type SnapshotData = State;
+    type SnapshotData = Image;
     type SnapshotBuilder = Self;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogIdOf<Types>>, StoredMembershipOf<Types>)> {
         let meta = self.applied.lock().meta.clone();
-        Ok((meta.last_log_id, meta.last_membership))
+        Ok((meta.last_log_id.into_raft(), meta.last_membership.into_raft()))
     }
 
     async fn apply<S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + Send>(
@@ -159,16 +230,8 @@ impl RaftStateMachine<Types> for Storage {
         mut entries: S,
     ) -> io::Result<()> {
         while let Some((entry, responder)) = entries.try_next().await? {
-            let mut applied = self.applied.lock();
-            applied.meta.last_log_id = Some(entry.log_id);
-            let outcome = match entry.payload {
-                EntryPayload::Blank => None,
-                EntryPayload::Normal(proposal) => Some(applied.state.apply(proposal)),
-                EntryPayload::Membership(members) => {
-                    applied.meta.last_membership = StoredMembership::new(Some(entry.log_id), members);
-                    None
-                }
-            };
+            let outcome = self.applied.lock().apply(Entry::from_raft(entry));
+            self.bind().await;
             if let Some(responder) = responder {
                 responder.send(outcome);
             }
@@ -180,24 +243,24 @@ impl RaftStateMachine<Types> for Storage {
         self.clone()
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, state: State) -> io::Result<()> {
-        let image = Image { meta: meta.clone(), state };
-        self.save_snapshot(image.clone()).await?;
+    async fn install_snapshot(&mut self, _: &SnapshotMetaOf<Types>, image: Image) -> io::Result<()> {
+        self.save_snapshot(image.clone()).await;
         *self.applied.lock() = image;
+        self.bind().await;
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<Types, State>>> {
-        Ok(Option::clone(&self.snapshot.get()).map(Image::into_snapshot))
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<Types, Image>>> {
+        Ok(Option::clone(&self.snapshot.get()).into_raft())
     }
 }
 
 impl RaftSnapshotBuilder<Types> for Storage {
-    type SnapshotData = State;
+    type SnapshotData = Image;
 
-    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, State>> {
+    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, Image>> {
         let image = self.applied.lock().clone();
-        self.save_snapshot(image.clone()).await?;
-        Ok(image.into_snapshot())
+        self.save_snapshot(image.clone()).await;
+        Ok(image.into_raft())
     }
 }

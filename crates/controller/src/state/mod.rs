@@ -53,7 +53,7 @@ pub(crate) struct Epochs {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Replica {
     pub(crate) address: String,
-    check_code: String,
+    pub(crate) check_code: String,
     /// The run that registered last; 0 if it named none.
     #[serde(default)]
     pub(crate) run: u64,

@@ -1,19 +1,33 @@
 //! Requests to the controllers. None waits for all of them, because the machine that failed often runs one.
 
+use std::hash::{BuildHasher, RandomState};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use rocketmq_broker_core::config::BrokerConfig;
+use rocketmq_broker_core::error::BrokerError;
 use rocketmq_broker_core::pipeline::replicas::Standing;
-use rocketmq_codec::header::{BrokerHeartbeatRequestHeader, ReplicaGroupHeader};
-use rocketmq_codec::{EncodeHeader, request_code};
+use rocketmq_codec::header::{BrokerHeartbeatRequestHeader, ReplicaGroupHeader, StoreClaim};
+use rocketmq_codec::{EncodeHeader, FrameWriter, request_code, response_code};
 use rocketmq_env::sleep;
 use rocketmq_remoting::{Client, OwnedCommand};
 use rocketmq_store::StoreError;
 use tokio::task::JoinSet;
 
+use super::identity;
 use crate::cluster::node::{Attempt, Node, parsed, successful};
+
+/// A request's header, and who sends it.
+struct Claimed<'a, H>(&'a H, StoreClaim<'static>);
+
+impl<H: EncodeHeader> EncodeHeader for Claimed<'_, H> {
+    fn encode(&self, writer: &mut FrameWriter<'_>) {
+        self.0.encode(writer);
+        self.1.encode(writer);
+    }
+}
 
 pub(crate) struct ControllerApi {
     pub(super) node: Arc<Node>,
@@ -21,20 +35,55 @@ pub(crate) struct ControllerApi {
     /// This replica's id, once it is registered.
     pub(super) id: OnceLock<i64>,
     pub(super) standing: Mutex<Standing>,
+    /// The id in the store, registered or not.
+    pub(super) stored_id: OnceLock<i64>,
+    instance: i64,
+    is_superseded: AtomicBool,
     client: Arc<Client>,
     timeout: Duration,
     leader: Mutex<Option<String>>,
 }
 
 impl ControllerApi {
-    pub(crate) fn new(node: Arc<Node>) -> Self {
+    pub(crate) fn new(node: Arc<Node>) -> Result<Self, BrokerError> {
+        let stored_id = identity::load(&node)
+            .map_err(|cause| BrokerError::Replication(format!("cannot read the identity of the store: {cause}")))?;
         let config = Arc::clone(&node.core.meta.config());
         let client = Arc::new(node.client(
             config.security.name_server_credentials.as_ref().or(config.security.acl.inner_credentials.as_ref()),
         ));
         let timeout = (node.config.heartbeat_timeout / 2).clamp(Duration::from_millis(500), Duration::from_secs(3));
         let standing = Mutex::new(Standing::new(&node.config, node.core.clock.uptime()));
-        Self { node, config, id: OnceLock::new(), standing, client, timeout, leader: Mutex::default() }
+        Ok(Self {
+            instance: RandomState::new().hash_one(node.core.clock.now_ms()).cast_signed(),
+            node,
+            config,
+            id: OnceLock::new(),
+            standing,
+            stored_id: stored_id.map_or_else(OnceLock::new, OnceLock::from),
+            is_superseded: AtomicBool::new(false),
+            client,
+            timeout,
+            leader: Mutex::default(),
+        })
+    }
+
+    pub(crate) fn claim(&self) -> StoreClaim<'static> {
+        let core = &self.node.core;
+        let cluster_id = core.meta.cluster_id.lock().clone();
+        StoreClaim {
+            instance: self.instance,
+            address: core.meta.advertised().address().into(),
+            cluster_id: cluster_id.map(Into::into),
+            replica_id: self.stored_id.get().copied(),
+            log_end: core.store.max_physical_offset(),
+            last_epoch: self.last_epoch(),
+        }
+    }
+
+    /// Whether another process has this store's identity. This one must then have no role until it is registered again.
+    pub(super) fn is_superseded(&self) -> bool {
+        self.is_superseded.load(Ordering::Relaxed)
     }
 
     pub(super) fn group(&self) -> ReplicaGroupHeader<'_> {
@@ -56,7 +105,15 @@ impl ControllerApi {
             Some(leader) => leader,
             None => self.find_leader().await?,
         };
-        Ok(self.client.invoke(&leader, code, header, body, self.timeout).await?)
+        let response = self.client.invoke(&leader, code, &Claimed(header, self.claim()), body, self.timeout).await?;
+        if response.code == response_code::SUCCESS {
+            identity::check_controller(&self.node, &response)?;
+            identity::bind(&self.node, &response)?;
+            self.is_superseded.store(false, Ordering::Relaxed);
+        } else if response.code == response_code::CONTROLLER_BROKER_ID_INVALID && self.stored_id.get().is_some() {
+            self.is_superseded.store(true, Ordering::Relaxed);
+        }
+        Ok(response)
     }
 
     /// The leader's response if it is a success.
@@ -72,14 +129,18 @@ impl ControllerApi {
         let (mut calls, code) = (JoinSet::new(), request_code::CONTROLLER_GET_METADATA_INFO);
         for address in self.node.config.controllers.clone() {
             let (client, timeout) = (Arc::clone(&self.client), self.timeout);
-            calls.spawn(async move { (client.invoke(&address, code, &(), &[], timeout).await, address) });
+            let claim = self.claim();
+            calls.spawn(async move { (client.invoke(&address, code, &claim, &[], timeout).await, address) });
         }
         let mut causes = Vec::new();
         while let Some(joined) = calls.join_next().await {
             let (response, address) = joined?;
             match response.map_err(Into::into).and_then(|response| successful(code, response)) {
                 Ok(response) if parsed(&response, "isLeader") == Some(true) => {
-                    return Ok(self.leader.lock().insert(address).clone());
+                    match identity::check_controller(&self.node, &response) {
+                        Ok(()) => return Ok(self.leader.lock().insert(address).clone()),
+                        Err(cause) => causes.push(cause.to_string()),
+                    }
                 }
                 Ok(_) => causes.push(format!("{address} is not the leader")),
                 Err(cause) => causes.push(cause.to_string()),
@@ -100,7 +161,10 @@ impl ControllerApi {
     /// A broker whose disk has failed sends none, so that another replica takes over.
     pub(super) fn heartbeat(&self) {
         let Node { core, config, .. } = &*self.node;
-        if self.id.get().is_none() || matches!(core.store.writable(), Err(StoreError::Poisoned { .. })) {
+        if self.id.get().is_none()
+            || self.is_superseded()
+            || matches!(core.store.writable(), Err(StoreError::Poisoned { .. }))
+        {
             return;
         }
         // Locked first, so that the position is not older than the idle epoch.
@@ -120,6 +184,7 @@ impl ControllerApi {
             idle_epoch: Some(standing.idle_epoch()),
             impairment: standing.impairment(core.writer.replicas.can_write(), core.clock.uptime()),
         };
+        let header = Claimed(&header, self.claim());
         config
             .controllers
             .iter()

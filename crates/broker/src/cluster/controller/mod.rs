@@ -1,7 +1,7 @@
 //! A broker in controller mode: takes the role that the controller assigns, and as master maintains the in-sync set (`ReplicasManager`).
 
 pub(super) mod api;
-mod identity;
+pub(super) mod identity;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -97,6 +97,9 @@ impl Member<'_> {
 
     async fn round(&mut self) -> Attempt {
         let Node { core, config, .. } = &*self.api.node;
+        if self.api.is_superseded() {
+            self.step_aside()?;
+        }
         let id = match self.api.id.get() {
             Some(id) if self.api.standing.lock().is_registered(self.run_id()) => *id,
             _ => self.register().await?,
@@ -112,6 +115,19 @@ impl Member<'_> {
         }
         while let Some(proposal) = core.writer.replicas.propose() {
             self.alter_set(id, &proposal).await?;
+        }
+        Ok(())
+    }
+
+    /// Two processes must never acknowledge as one replica.
+    fn step_aside(&mut self) -> Attempt {
+        let (Node { core, runtime, .. }, standing) = (&*self.api.node, &self.api.standing);
+        if let Some(&id) = self.api.id.get().filter(|_| standing.lock().is_registered(self.run_id())) {
+            let none = Assignment { epoch: standing.lock().epoch(), ..Assignment::default() };
+            self.upstream.send_replace(None);
+            runtime.demote(id, none.epoch)?;
+            standing.lock().adopt(id, &none, core.clock.uptime());
+            standing.lock().registered(None, core.clock.uptime());
         }
         Ok(())
     }

@@ -41,6 +41,7 @@ impl MasterApi {
             authenticates: false,
         };
         let info = api.ha_info("address").await?;
+        crate::cluster::controller::identity::check_master(node, &info)?;
         api.ha_address = parsed(&info, "masterHaAddress").ok_or("it is not the master")?;
         api.is_native = info.ext_field("tablesVersion").is_some();
         api.authenticates = parsed(&info, "authenticationEnabled") == Some(true);

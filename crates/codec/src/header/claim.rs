@@ -1,0 +1,26 @@
+//! Not Apache's: how a broker identifies its store to this package's controller.
+
+use std::borrow::Cow;
+
+use super::headers;
+
+/// The field with the cluster's id, in the responses of a controller to a [`StoreClaim`] and of a master to its slaves.
+pub const CLUSTER_ID_FIELD: &str = "clusterId";
+
+headers! {
+    /// Additional fields of every request and heartbeat from a broker to a controller. Apache's controller ignores them.
+    pub struct StoreClaim<'a> {
+        /// Random for each start of the broker.
+        instance: i64 = "storeInstance",
+        /// The `host:port` that the broker advertises.
+        address: Cow<'a, str> = "storeAddress",
+        /// The cluster that the store belongs to.
+        cluster_id: Option<Cow<'a, str>> = "clusterId",
+        /// The store's id in its replica group.
+        replica_id: Option<i64> = "storeReplicaId",
+        /// The end of the commit log.
+        log_end: i64 = "storeLogEnd",
+        /// The last epoch of the commit log; 0 without any.
+        last_epoch: i32 = "storeLastEpoch",
+    }
+}

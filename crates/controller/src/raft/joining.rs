@@ -1,0 +1,210 @@
+//! Who founds, joins and votes in a cluster. No I/O.
+//!
+//! Raft is safe only while no node forgets a vote or an entry. So an empty directory is a new node with a random id, which the leader
+//! adds as a learner, and a directory that was restored from a copy first learns from all peers what it may have forgotten.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::format::{Cluster, Greeting, LeaderId, LogId, Membership, NodeId, Store};
+
+/// A node that does not run Raft yet.
+pub(super) struct Candidate<'a> {
+    pub(super) index: usize,
+    /// By position, with its own. `None` for a peer that did not respond.
+    pub(super) greetings: &'a [Option<Greeting>],
+    /// Its directory is a copy, and so may be older than what it has told its peers.
+    pub(super) is_copy: bool,
+    /// The operator has declared the data of all other nodes lost.
+    pub(super) recovers: bool,
+}
+
+/// How a node gets to run Raft.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Run,
+    Found {
+        voters: BTreeSet<NodeId>,
+        seeds: BTreeMap<String, i64>,
+    },
+    /// Runs as a `node` that may have voted and stored entries before. Whatever it confirmed then is known to one of its peers, so it
+    /// takes on their highest vote, and supports no candidate, not even itself, whose log ends before `floor`.
+    Resume {
+        node: NodeId,
+        voted_for: LeaderId,
+        floor: Option<LogId>,
+    },
+    /// Continues as the only voter, under a new cluster id.
+    Recover,
+    Wait(Obstacle),
+}
+
+/// Why a node waits, with the position of the peer that is the cause.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Obstacle {
+    /// Founding needs this peer's response.
+    UnknownPeer(usize),
+    /// It is for the first peer to found the cluster.
+    Founder,
+    /// There is a cluster, whose leader has to add this node.
+    PeerHasCluster(usize),
+    /// This store was a replica, but no controller has data.
+    StoreHasCluster(usize),
+    /// A copy needs this peer's response, and the peer has to reach it.
+    CopyNeedsPeer(usize),
+    /// This peer is empty or of another cluster, so it cannot tell a copy what it has forgotten.
+    CopyNeedsData(usize),
+    /// Recovery needs this peer to run, with an empty directory.
+    RecoveryNeedsEmpty(usize),
+    NothingToRecover,
+}
+
+impl Greeting {
+    pub(super) fn has_joined(&self) -> bool {
+        self.cluster.is_some() || self.last_log_id.is_some()
+    }
+
+    fn runs_this_release(&self) -> bool {
+        self.instance.is_some()
+    }
+}
+
+impl Candidate<'_> {
+    pub(super) fn step(&self, own: &Greeting) -> Step {
+        let step = match (own.has_joined(), self.recovers) {
+            (false, true) => Err(Obstacle::NothingToRecover),
+            (true, true) => self.recover(),
+            (true, false) if self.is_copy => self.resume(own, own.node),
+            (true, false) => Ok(Step::Run),
+            (false, false) => self.found_or_join(own),
+        };
+        step.unwrap_or_else(Step::Wait)
+    }
+
+    /// Fails with the first peer that did not respond, or for which `holds` does not.
+    fn each_peer(&self, holds: impl Fn(&Greeting) -> bool, obstacle: fn(usize) -> Obstacle) -> Result<(), Obstacle> {
+        let mut peers = self.greetings.iter().enumerate().filter(|(index, _)| *index != self.index);
+        peers.find(|(_, peer)| !peer.as_ref().is_some_and(&holds)).map_or(Ok(()), |(index, _)| Err(obstacle(index)))
+    }
+
+    fn find(&self, is_meant: impl Fn(&Greeting) -> bool) -> Option<usize> {
+        self.greetings.iter().position(|greeting| greeting.as_ref().is_some_and(&is_meant))
+    }
+
+    fn recover(&self) -> Result<Step, Obstacle> {
+        self.each_peer(|peer| peer.runs_this_release() && !peer.has_joined(), Obstacle::RecoveryNeedsEmpty)?;
+        Ok(Step::Recover)
+    }
+
+    fn resume(&self, own: &Greeting, node: NodeId) -> Result<Step, Obstacle> {
+        self.each_peer(|peer| peer.reaches_asker, Obstacle::CopyNeedsPeer)?;
+        // During an upgrade, some nodes have the cluster's id before others.
+        let is_foreign =
+            |peer: &Greeting| own.cluster.is_some() && peer.cluster.is_some() && own.cluster != peer.cluster;
+        self.each_peer(|peer| peer.last_log_id.is_some() && !is_foreign(peer), Obstacle::CopyNeedsData)?;
+        let all = || self.greetings.iter().flatten();
+        let voted_for = all().map(|peer| peer.voted_for).max().unwrap_or_default();
+        Ok(Step::Resume { node, voted_for, floor: all().filter_map(|peer| peer.last_log_id).max() })
+    }
+
+    fn found_or_join(&self, own: &Greeting) -> Result<Step, Obstacle> {
+        if let Some(index) = self.find(Greeting::has_joined) {
+            // Until a cluster has an id, some of its controllers may know nodes only by their positions.
+            let by_position = self.find(|peer| peer.cluster.is_some()).is_none();
+            let step = by_position.then(|| self.resume(own, self.index as NodeId).ok()).flatten();
+            return step.ok_or(Obstacle::PeerHasCluster(index));
+        }
+        if let Some(index) = self.find(|peer| matches!(peer.store, Store::Open { was_replica: true, .. })) {
+            return Err(Obstacle::StoreHasCluster(index));
+        }
+        // A silent peer may have the only copy of everything.
+        self.each_peer(|peer| peer.runs_this_release() && peer.store != Store::Opening, Obstacle::UnknownPeer)?;
+        if self.index != 0 || own.store == Store::Opening {
+            return Err(Obstacle::Founder);
+        }
+        let mut seeds = BTreeMap::new();
+        for peer in self.greetings.iter().flatten() {
+            if let Store::Open { broker_name, log_end: log_end @ 1.., .. } = &peer.store {
+                let longest = seeds.entry(broker_name.clone()).or_default();
+                *longest = (*log_end).max(*longest);
+            }
+        }
+        Ok(Step::Found { voters: self.greetings.iter().flatten().map(|peer| peer.node).collect(), seeds })
+    }
+}
+
+/// What a node does with a message of Raft.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Reception {
+    Handle,
+    /// Binds this empty directory to the sender's cluster, and then handles it.
+    Join(String),
+    OtherCluster,
+    /// It is meant for a directory that was at this position before.
+    OtherNode,
+}
+
+/// `to` and `cluster` are the message's.
+pub(super) fn reception(own: &Greeting, to: NodeId, cluster: Option<&str>) -> Reception {
+    match (own.cluster.as_deref(), cluster) {
+        (Some(own), other) if other != Some(own) => Reception::OtherCluster,
+        _ if to != own.node => Reception::OtherNode,
+        // The sender can know the random id only from a greeting.
+        (None, Some(cluster)) if !own.has_joined() => Reception::Join(cluster.to_owned()),
+        _ => Reception::Handle,
+    }
+}
+
+/// Whether a node with this `floor` may ask for or grant a vote for a log that ends at `last_log_id`.
+pub(super) fn may_support(floor: Option<LogId>, last_log_id: Option<LogId>) -> bool {
+    last_log_id >= floor
+}
+
+/// What a leader does about its peers.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Reform {
+    /// Records the cluster's id, and with it that every controller runs this release.
+    Identify,
+    AddLearner(NodeId),
+    RemoveLearner(NodeId),
+    SetVoters(BTreeSet<NodeId>),
+}
+
+/// `greetings` are by position. `has_caught_up` tells whether a learner has every committed entry.
+pub(super) fn reform(
+    cluster: Option<&Cluster>,
+    membership: &Membership,
+    greetings: &[Option<Greeting>],
+    has_caught_up: impl Fn(NodeId) -> bool,
+) -> Option<Reform> {
+    let Some(cluster) = cluster else {
+        let is_upgraded = |peer: &Option<Greeting>| peer.as_ref().is_some_and(Greeting::runs_this_release);
+        return greetings.iter().all(is_upgraded).then_some(Reform::Identify);
+    };
+    let position = |id: NodeId| (id % greetings.len() as u64) as usize;
+    let voters = membership.configs.last()?;
+    debug_assert_eq!(voters.iter().map(|id| position(*id)).collect::<BTreeSet<_>>().len(), voters.len());
+    if membership.configs.len() > 1 {
+        // Completes the change of an earlier leader.
+        return Some(Reform::SetVoters(voters.clone()));
+    }
+    for &learner in membership.nodes.keys().filter(|id| !voters.contains(id)) {
+        match &greetings[position(learner)] {
+            Some(peer) if peer.node != learner => return Some(Reform::RemoveLearner(learner)),
+            Some(_) if has_caught_up(learner) => {
+                let others = voters.iter().copied().filter(|id| position(*id) != position(learner));
+                return Some(Reform::SetVoters(others.chain([learner]).collect()));
+            }
+            _ => {}
+        }
+    }
+    let may_join = |peer: &Greeting| match (&peer.cluster, &peer.store) {
+        (Some(id), _) => *id == cluster.id,
+        (None, Store::Opening) => false,
+        (None, Store::Open { cluster: Some(id), .. }) if !cluster.has_had(id) => false,
+        (None, _) => peer.runs_this_release() && !peer.has_joined(),
+    };
+    let mut peers = greetings.iter().flatten();
+    peers
+        .find(|peer| !membership.nodes.contains_key(&peer.node) && may_join(peer))
+        .map(|peer| Reform::AddLearner(peer.node))
+}

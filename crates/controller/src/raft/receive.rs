@@ -1,0 +1,131 @@
+//! Messages from other controllers.
+
+use std::fmt::Display;
+use std::time::{Duration, Instant};
+
+use rocketmq_codec::Refusal;
+use rocketmq_codec::response_code::{CONTROLLER_INVALID_REQUEST, CONTROLLER_NOT_LEADER};
+use serde::Serialize;
+use tokio::time::timeout;
+
+use super::Consensus;
+use super::convert::Convert;
+use super::format::*;
+use super::joining::{Reception, may_support, reception};
+use super::network::TIMEOUT;
+
+/// Short, because the sender of a message waits for it.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(250);
+
+impl Consensus {
+    /// Handles a peer's message and returns the body of the response.
+    pub(crate) async fn receive(&self, connection: u64, envelope: Envelope) -> Result<Vec<u8>, Refusal> {
+        let Envelope { to, message, cluster, from, is_cut_off } = envelope;
+        if to.of != self.position.of || to.id % to.of != self.position.id {
+            return Err(Refusal::system_error(format_args!(
+                "it is {}, not {to}: give every node the same peers in the same order",
+                self.position
+            )));
+        }
+        match &message {
+            Message::Hello => {
+                let reaches_asker = match from {
+                    Some(from) => self.probe(from).await?,
+                    None => false,
+                };
+                return encode(Ok::<_, Refusal>(Greeting { reaches_asker, ..self.greeting() }));
+            }
+            // Any number but 0 keeps the asker from founding a cluster.
+            Message::LastIndex => return encode(self.greeting().last_log_id.map(|id| id.index).ok_or("it is empty")),
+            _ => self.admit(to.id, cluster.as_deref(), from).await?,
+        }
+        if let Some(failure) = self.storage.log.failure() {
+            return Err(Refusal::system_error(failure));
+        }
+        let raft = self.raft.get().ok_or_else(|| Refusal::new(CONTROLLER_NOT_LEADER, "it has not joined yet"))?;
+        match message {
+            Message::Vote(request) | Message::PreVote(request)
+                if !may_support(self.storage.log.get().floor, request.last_log_id) =>
+            {
+                Err(Refusal::new(CONTROLLER_NOT_LEADER, "it was restored, and votes only for the most complete log"))
+            }
+            Message::Vote(request) => encode(raft.vote(request.into_raft()).await.map(VoteResponse::from_raft)),
+            Message::PreVote(request) => encode(raft.pre_vote(request.into_raft()).await.map(VoteResponse::from_raft)),
+            Message::Append(request) => {
+                let appended = raft.append_entries(request.into_raft()).await.map(AppendResponse::from_raft);
+                if matches!(appended, Ok(AppendResponse::Success)) {
+                    *self.leader_connection.lock() = Some(connection);
+                    if !is_cut_off {
+                        *self.leader_heard.lock() = Some(Instant::now());
+                    }
+                }
+                encode(appended)
+            }
+            Message::Snapshot(vote, image) => {
+                let installed = raft.install_full_snapshot(vote.into_raft(), image.into_raft()).await;
+                encode(installed.map(SnapshotResponse::from_raft))
+            }
+            Message::Hello | Message::LastIndex => unreachable!("handled above"),
+        }
+    }
+
+    async fn admit(&self, to: NodeId, cluster: Option<&str>, from: Option<Process>) -> Result<(), Refusal> {
+        let own = self.greeting();
+        match reception(&own, to, cluster) {
+            Reception::Handle => {}
+            // It has joined by position, and learns the id from the log.
+            Reception::Join(_) if self.raft.get().is_some() => {}
+            Reception::Join(cluster) => {
+                self.invitation.send_replace(Some(cluster.clone()));
+                // If it takes longer, the sender is told that this node has not joined yet.
+                let _ = timeout(TIMEOUT, self.waiting.subscribe().wait_for(Option::is_none)).await;
+                if self.storage.cluster_id() != Some(cluster) {
+                    return Err(Refusal::new(CONTROLLER_NOT_LEADER, "it has not joined yet"));
+                }
+            }
+            Reception::OtherCluster => {
+                return Err(Refusal::new(
+                    CONTROLLER_INVALID_REQUEST,
+                    format!(
+                        "it belongs to cluster {}, and the sender to {}; check the peers and the data directory of both",
+                        own.cluster.unwrap_or_default(),
+                        cluster.unwrap_or("one without an id")
+                    ),
+                ));
+            }
+            Reception::OtherNode => {
+                let what = if own.has_joined() { "another" } else { "an empty" };
+                return Err(Refusal::new(CONTROLLER_NOT_LEADER, format!("it has {what} data directory now")));
+            }
+        }
+        if let Some(from) = from.filter(|from| self.instances.lock().get(&from.index) != Some(&from.instance)) {
+            self.probe(from).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether `from` is the process at its address among the peers.
+    ///
+    /// # Errors
+    /// If another one runs there.
+    async fn probe(&self, from: Process) -> Result<bool, Refusal> {
+        let index = self.peers.index(from.index) as u64;
+        let listed = self.peers.greet(index, None, PROBE_TIMEOUT).await.ok();
+        if listed.as_ref().is_some_and(|listed| listed.instance != Some(from.instance)) {
+            return Err(Refusal::new(
+                CONTROLLER_INVALID_REQUEST,
+                format!(
+                    "{} already runs at {}; stop the second node, whose directory may be a copy",
+                    Position { id: index, ..self.position },
+                    self.peers.address(index)
+                ),
+            ));
+        }
+        self.instances.lock().insert(index, from.instance);
+        Ok(listed.is_some())
+    }
+}
+
+fn encode(result: Result<impl Serialize, impl Display>) -> Result<Vec<u8>, Refusal> {
+    serde_json::to_vec(&result.map_err(Refusal::system_error)?).map_err(Refusal::system_error)
+}
