@@ -133,7 +133,12 @@ export class AccessAdmin {
     const brokers = await this.#requests.chosenWithSlaves(where)
     const copying = await Promise.all(brokers.map(broker => this.#copiesFromMaster(broker, brokers, where)))
     const results = await Promise.allSettled(
-      brokers.map(({ address }) => this.#requests.invoke(address, code, request, where))
+      brokers.map(broker => {
+        // With an old route, a former master would take the change as a slave does, and then lose it.
+        const asMaster = broker.brokerName !== broker.address && masterOf(broker, brokers) === broker
+        const fields = { ...request.fields, ...(asMaster && { asMaster }) }
+        return this.#requests.invoke(broker.address, code, { ...request, fields }, where)
+      })
     )
     const failures = results.flatMap((result, at) =>
       result.status === 'rejected' && !copying[at]
@@ -154,7 +159,7 @@ export class AccessAdmin {
     mastersFirst: readonly BrokerAt[],
     options: AdminCallOptions
   ): Promise<boolean> {
-    const master = mastersFirst.find(({ brokerName }) => brokerName === broker.brokerName)!
+    const master = masterOf(broker, mastersFirst)
     if (master === broker) return false
     const runtimes = await Promise.allSettled(
       [master, broker].map(({ address }) => this.#brokers.runtime(address, options))
@@ -180,4 +185,8 @@ export class AccessAdmin {
       throw error
     }
   }
+}
+
+function masterOf(broker: BrokerAt, mastersFirst: readonly BrokerAt[]): BrokerAt {
+  return mastersFirst.find(({ brokerName }) => brokerName === broker.brokerName)!
 }

@@ -23,6 +23,8 @@ pub const TRANS_CHECK_MAX_TIME_TOPIC: &str = "TRANS_CHECK_MAX_TIME_TOPIC";
 pub const TRANS_CHECK_GROUP: &str = "CID_RMQ_SYS_TRANS";
 /// Where timer messages wait.
 pub const TIMER_TOPIC: &str = "rmq_sys_wheel_timer";
+/// Holds the changes of a replica group's tables. Not Apache's, and not in the topic table.
+pub const CHANGE_TOPIC: &str = "rmq_sys_CHANGE_LOG";
 /// Prefix of the topic with the checkpoints and acks of POP; the cluster's name follows.
 const REVIVE_TOPIC_PREFIX: &str = "rmq_sys_REVIVE_LOG_";
 /// The group whose offsets record the last finished record of each revive queue (`PopAckConstants.java`).
@@ -57,7 +59,8 @@ pub const SYSTEM_TOPICS: [&str; 12] = [
     "RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC",
 ];
 
-const NOT_ALLOWED_SEND_TOPICS: [&str; 8] = [
+const NOT_ALLOWED_SEND_TOPICS: [&str; 9] = [
+    CHANGE_TOPIC,
     RMQ_SYS_SCHEDULE_TOPIC,
     TRANS_HALF_TOPIC,
     TRANS_OP_TOPIC,

@@ -68,18 +68,8 @@ pub fn succeed_with_json(request: &Command<'_>, out: &mut Vec<u8>, body: &impl S
 
 /// Responds with an empty SUCCESS, or SYSTEM_ERROR, when the callback passed to `when` runs.
 pub fn succeed_when(when: impl FnOnce(Written), connection: &Arc<Connection>, request: &Command<'_>) -> Handled {
-    succeed_when_filled(when, connection, request, |_| {})
-}
-
-/// As [`succeed_when`], with whatever `fill` adds.
-pub fn succeed_when_filled(
-    when: impl FnOnce(Written),
-    connection: &Arc<Connection>,
-    request: &Command<'_>,
-    fill: impl FnOnce(&mut FrameWriter<'_>),
-) -> Handled {
     let asker = Asker::of(connection, request);
-    let answer = asker.frame(response_code::SUCCESS, None, fill);
+    let answer = asker.frame(response_code::SUCCESS, None, |_| {});
     when(Box::new(move |written| match written {
         Ok(()) => asker.send(&answer),
         Err(remark) => asker.refuse(&Refusal::system_error(remark)),

@@ -92,10 +92,7 @@ impl CommitLog {
     ) -> Result<(PutTicket, Option<Claim<'d>>), StoreError> {
         let mut state = self.append.lock();
         let state = &mut *state;
-        match self.health.writable() {
-            Err(StoreError::DiskFull { .. }) if batch.uses_disk_reserve => {}
-            writable => writable?,
-        }
+        self.check_writable(batch.uses_disk_reserve)?;
         if let Some(deleted) = batch.entries.iter().position(|entry| !state.offsets.is_open(entry.arrival.slot)) {
             return Err(StoreError::TopicDeleted { topic: batch.topic(deleted) });
         }
@@ -115,17 +112,25 @@ impl CommitLog {
         Ok((PutTicket { end: end as i64, store_timestamp }, claim))
     }
 
+    fn check_writable(&self, uses_disk_reserve: bool) -> Result<(), StoreError> {
+        match self.health.writable() {
+            Err(StoreError::DiskFull { .. }) if uses_disk_reserve => Ok(()),
+            writable => writable,
+        }
+    }
+
     /// Appends records of another log as they are, or the blank that `ends_file`.
     pub(crate) fn append_copy(
         &self,
         bytes: &[u8],
         ends_file: bool,
+        uses_disk_reserve: bool,
         store_timestamp: i64,
         arrivals: &[Arrival],
         dispatcher: &Dispatcher,
     ) -> Result<(), StoreError> {
         let mut state = self.append.lock();
-        self.health.writable()?;
+        self.check_writable(uses_disk_reserve)?;
         if let Err(error) = state.log.append(bytes) {
             self.discard(&mut state.log);
             return Err(error.into());

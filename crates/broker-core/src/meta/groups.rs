@@ -11,6 +11,7 @@ use rocketmq_codec::json;
 use serde::Serialize;
 
 use super::attributes;
+use super::journal::{Journal, Key};
 use crate::config::BrokerConfig;
 use crate::error::BrokerError;
 use crate::names;
@@ -45,6 +46,7 @@ pub struct SubscriptionGroupManager {
     changes: Mutex<()>,
     file: TableFile,
     auto_create: AtomicBool,
+    journal: Arc<Journal>,
 }
 
 /// `config/subscriptionGroup.json`, as [`TableFile`] requires it; it is read as a [`SubscriptionGroupWrapper`].
@@ -58,7 +60,7 @@ struct GroupsFile<'a> {
 
 impl SubscriptionGroupManager {
     /// The system groups, overlaid with `config/subscriptionGroup.json`.
-    pub fn load(config: &BrokerConfig, file: TableFile) -> Result<Self, BrokerError> {
+    pub(crate) fn load(config: &BrokerConfig, file: TableFile, journal: Arc<Journal>) -> Result<Self, BrokerError> {
         let mut table: HashMap<String, Arc<SubscriptionGroupConfig>> = HashMap::new();
         for group in SYSTEM_GROUPS {
             table.insert(group.to_owned(), Arc::new(plain(group)));
@@ -78,6 +80,7 @@ impl SubscriptionGroupManager {
             data_version: Mutex::new(data_version),
             changes: Mutex::new(()),
             file,
+            journal,
             auto_create: AtomicBool::new(config.auto_create_subscription_group),
         })
     }
@@ -161,6 +164,29 @@ impl SubscriptionGroupManager {
         }
     }
 
+    /// The group's forbidden-permission bits, by topic.
+    pub(crate) fn forbidden_of(&self, group: &str) -> BTreeMap<String, i32> {
+        self.forbidden.load().get(group).cloned().unwrap_or_default()
+    }
+
+    /// Applies a record of the change log.
+    pub(crate) fn adopt(&self, group: &str, config: Option<SubscriptionGroupConfig>, forbidden: BTreeMap<String, i32>) {
+        if config.is_none() {
+            self.delete(group);
+        }
+        let _changing = self.changes.lock();
+        if let Some(config) = config.filter(|config| self.get(group).as_deref() != Some(config)) {
+            self.put(config);
+        }
+        if self.forbidden_of(group) != forbidden {
+            let mut all = (**self.forbidden.load()).clone();
+            all.insert(group.to_owned(), forbidden);
+            all.retain(|_, topics| !topics.is_empty());
+            self.forbidden.store(Arc::new(all));
+            self.changed(group, false);
+        }
+    }
+
     /// Makes the table equal to the master's.
     pub(crate) fn replace(&self, master: SubscriptionGroupWrapper) {
         let own: Vec<_> = self.table.read().keys().cloned().collect();
@@ -211,6 +237,7 @@ impl SubscriptionGroupManager {
     fn changed(&self, group: &str, is_new: bool) {
         self.data_version.lock().next(0, self.file.file().now_ms());
         self.file.changed(group, is_new);
+        self.journal.note(|| Key::Group(group.to_owned()));
     }
 
     fn due(&self) -> (PendingWrite, Vec<Arc<SubscriptionGroupConfig>>, DataVersion) {

@@ -14,6 +14,7 @@ use rocketmq_codec::json;
 use rocketmq_env::Clock;
 use serde::{Deserialize, Serialize};
 
+use super::journal::{Journal, Key};
 use crate::persist::table_file::TableFile;
 use crate::persist::{Table, Written};
 
@@ -29,6 +30,18 @@ struct LockEntry {
     client_id: String,
     /// Uptime, so that a step of the wall clock frees no lock.
     expires: Duration,
+    /// The replicas may lack it, so its client has not been told yet.
+    is_new: bool,
+}
+
+/// A lock as a master passes it to its slaves.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HeldLock {
+    group: String,
+    queue: MessageQueue,
+    client_id: String,
+    left_ms: u32,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -47,60 +60,159 @@ pub struct RebalanceLockManager {
     groups: Mutex<HashMap<String, HashMap<MessageQueue, LockEntry>>>,
     renewed_ms: AtomicI64,
     file: TableFile,
+    journal: Arc<Journal>,
 }
 
 impl RebalanceLockManager {
     /// Restores the locks for as long as their holders may still trust them.
-    pub(crate) fn load(clock: Arc<dyn Clock>, file: TableFile) -> Self {
+    pub(crate) fn load(clock: Arc<dyn Clock>, file: TableFile, journal: Arc<Journal>) -> Self {
         let LocksFile { renewed_ms, locks } = file.file().load_or_reset();
         let left_ms = renewed_ms.saturating_add(RENEWAL_WRITE_MS + CLIENT_LEASE_MS - clock.now_ms());
         let mut groups: HashMap<_, HashMap<_, _>> = HashMap::new();
         if let Ok(left_ms) = u64::try_from(left_ms.min(CLIENT_LEASE_MS)) {
             let expires = clock.uptime() + Duration::from_millis(left_ms);
             for (group, queue, client_id) in locks {
-                groups.entry(group).or_default().insert(queue, LockEntry { client_id, expires });
+                groups.entry(group).or_default().insert(queue, LockEntry { client_id, expires, is_new: false });
             }
         }
-        Self { clock, groups: Mutex::new(groups), renewed_ms: renewed_ms.into(), file: file.loaded() }
+        Self { clock, groups: Mutex::new(groups), renewed_ms: renewed_ms.into(), file: file.loaded(), journal }
     }
 
-    /// Takes or renews the locks and returns the queues that `client_id` now holds, in the order requested.
-    pub fn try_lock_batch(&self, group: &str, mut queues: Vec<MessageQueue>, client_id: &str) -> Vec<MessageQueue> {
-        let (now, now_ms) = (self.clock.uptime(), self.clock.now_ms());
-        let mut groups = self.groups.lock();
+    /// Takes or renews the locks. Returns the queues that `client_id` now holds, in the order requested, and whether any is new, and
+    /// so waits for [`settle`](Self::settle).
+    pub(crate) fn try_lock_batch(
+        &self,
+        group: &str,
+        mut queues: Vec<MessageQueue>,
+        client_id: &str,
+    ) -> (Vec<MessageQueue>, bool) {
+        let (now, mut groups, mut has_new) = (self.clock.uptime(), self.groups.lock(), false);
         let locks = groups.entry(group.to_owned()).or_default();
         queues.retain(|queue| locks.get(queue).is_none_or(|lock| lock.client_id == client_id || lock.expires < now));
-        let mut is_changed = !(0..RENEWAL_WRITE_MS).contains(&(now_ms - self.renewed_ms.load(Ordering::Relaxed)));
         for queue in &queues {
-            let before =
-                locks.insert(queue.clone(), LockEntry { client_id: client_id.to_owned(), expires: now + LEASE });
-            is_changed |= before.is_none_or(|before| before.client_id != client_id);
+            let is_new = locks.get(queue).is_none_or(|lock| lock.is_new || lock.expires < now);
+            locks.insert(queue.clone(), LockEntry { client_id: client_id.to_owned(), expires: now + LEASE, is_new });
+            if is_new {
+                self.holder_changed(group, queue);
+            }
+            has_new |= is_new;
         }
-        if is_changed && !queues.is_empty() {
-            self.renewed_ms.store(now_ms, Ordering::Relaxed);
-            self.file.changed("", false);
+        if !queues.is_empty() && self.is_renewal_due() {
+            self.write_file();
         }
+        (queues, has_new)
+    }
+
+    /// Keeps the client's new locks among `queues` if the replicas have confirmed them, and else frees them. Returns those it holds.
+    pub(crate) fn settle(
+        &self,
+        group: &str,
+        mut queues: Vec<MessageQueue>,
+        client_id: &str,
+        is_confirmed: bool,
+    ) -> Vec<MessageQueue> {
+        let mut groups = self.groups.lock();
+        let Some(locks) = groups.get_mut(group) else { return Vec::new() };
+        queues.retain(|queue| {
+            let Some(lock) = locks.get_mut(queue).filter(|lock| lock.client_id == client_id) else { return false };
+            let is_held = !std::mem::take(&mut lock.is_new) || is_confirmed;
+            if !is_held {
+                locks.remove(queue);
+                self.holder_changed(group, queue);
+            }
+            is_held
+        });
         queues
     }
 
+    fn holder_changed(&self, group: &str, queue: &MessageQueue) {
+        self.journal.note(|| Key::Lock { group: group.to_owned(), queue: queue.clone() });
+        self.write_file();
+    }
+
+    fn is_renewal_due(&self) -> bool {
+        !(0..RENEWAL_WRITE_MS).contains(&(self.clock.now_ms() - self.renewed_ms.load(Ordering::Relaxed)))
+    }
+
+    fn write_file(&self) {
+        self.renewed_ms.store(self.clock.now_ms(), Ordering::Relaxed);
+        self.file.changed("", false);
+    }
+
     /// Runs `then` when all changes so far are on disk, or could not be written.
-    pub fn when_written(&self, then: Written) {
+    pub(crate) fn when_written(&self, then: Written) {
         self.file.when_written(then);
     }
 
     /// Releases the locks that `client_id` holds; those of others stay.
-    pub fn unlock_batch(&self, group: &str, queues: &[MessageQueue], client_id: &str) {
+    pub(crate) fn unlock_batch(&self, group: &str, queues: &[MessageQueue], client_id: &str) {
         let mut groups = self.groups.lock();
         let Some(locks) = groups.get_mut(group) else { return };
         for queue in queues {
             if locks.get(queue).is_some_and(|entry| entry.client_id == client_id) {
                 locks.remove(queue);
-                self.file.changed("", false);
+                self.holder_changed(group, queue);
             }
         }
         if locks.is_empty() {
             groups.remove(group);
         }
+    }
+
+    /// The client that holds a queue.
+    pub(crate) fn holder(&self, group: &str, queue: &MessageQueue) -> Option<String> {
+        Some(self.groups.lock().get(group)?.get(queue)?.client_id.clone())
+    }
+
+    /// All locks that have not expired.
+    pub(crate) fn held(&self) -> Vec<HeldLock> {
+        let (now, groups, mut held) = (self.clock.uptime(), self.groups.lock(), Vec::new());
+        for (group, locks) in &*groups {
+            held.extend(locks.iter().filter_map(|(queue, lock)| {
+                let left_ms = lock.expires.checked_sub(now)?.as_millis() as u32;
+                Some(HeldLock {
+                    group: group.clone(),
+                    queue: queue.clone(),
+                    client_id: lock.client_id.clone(),
+                    left_ms,
+                })
+            }));
+        }
+        held
+    }
+
+    /// Applies a record of the change log.
+    pub(crate) fn adopt(&self, group: String, queue: MessageQueue, holder: Option<String>) {
+        let (expires, mut groups) = (self.clock.uptime() + LEASE, self.groups.lock());
+        let locks = groups.entry(group).or_default();
+        match holder {
+            Some(client_id) => locks.insert(queue, LockEntry { client_id, expires, is_new: false }),
+            None => locks.remove(&queue),
+        };
+        self.write_file();
+    }
+
+    /// Makes the locks equal to the master's.
+    pub(crate) fn replace(&self, master: Vec<HeldLock>) {
+        let (now, mut groups) = (self.clock.uptime(), self.groups.lock());
+        let before = std::mem::take(&mut *groups);
+        let mut is_changed = before.values().map(HashMap::len).sum::<usize>() != master.len();
+        for HeldLock { group, queue, client_id, left_ms } in master {
+            let known = before.get(&group).and_then(|locks| locks.get(&queue));
+            is_changed |= known.is_none_or(|known| known.client_id != client_id) || self.is_renewal_due();
+            let expires = now + Duration::from_millis(left_ms.into());
+            groups.entry(group).or_default().insert(queue, LockEntry { client_id, expires, is_new: false });
+        }
+        if is_changed {
+            self.write_file();
+        }
+    }
+
+    /// For a new master: the holders may renew their locks at the former one until their routes change.
+    pub(crate) fn renew_all(&self) {
+        let (now, mut groups) = (self.clock.uptime(), self.groups.lock());
+        let held = groups.values_mut().flat_map(HashMap::values_mut).filter(|lock| lock.expires >= now);
+        held.for_each(|lock| lock.expires = now + LEASE);
     }
 
     /// Whether no member of the group holds a queue now (`RebalanceLockManager#isLockAllExpired`).
@@ -139,7 +251,8 @@ mod tests {
 
     fn load(fs: &FaultFs, clock: Arc<dyn Clock>) -> RebalanceLockManager {
         let file = ConfigFile::new(&fs.process(), &clock, &Default::default(), "/store".as_ref(), "queueLocks.json");
-        RebalanceLockManager::load(Arc::clone(&clock), TableFile::new(file, Parker::new(&clock).unparker()))
+        let writer = Parker::new(&clock).unparker();
+        RebalanceLockManager::load(clock, TableFile::new(file, writer.clone()), Arc::new(Journal::new(writer)))
     }
 
     #[test]
@@ -150,10 +263,10 @@ mod tests {
         assert!(before.persist());
         let locks = load(&fs, clock.clone());
         clock.set_wall_ms(9_000_000);
-        assert!(locks.try_lock_batch("G", vec![queue(0), queue(1)], "b").is_empty());
-        assert_eq!(locks.try_lock_batch("G", vec![queue(0)], "a"), [queue(0)]);
+        assert!(locks.try_lock_batch("G", vec![queue(0), queue(1)], "b").0.is_empty());
+        assert_eq!(locks.try_lock_batch("G", vec![queue(0)], "a").0, [queue(0)]);
         clock.advance(Duration::from_secs(31));
-        assert_eq!(locks.try_lock_batch("G", vec![queue(0), queue(1)], "b"), [queue(1)]);
+        assert_eq!(locks.try_lock_batch("G", vec![queue(0), queue(1)], "b").0, [queue(1)]);
     }
 
     fn queue(id: i32) -> MessageQueue {
@@ -163,12 +276,12 @@ mod tests {
     #[test]
     fn a_queue_belongs_to_one_client_until_it_is_unlocked() {
         let locks = load(&FaultFs::new(), Arc::new(VirtualClock::new(1_000)));
-        assert_eq!(locks.try_lock_batch("G", vec![queue(0), queue(1)], "a"), [queue(0), queue(1)]);
-        assert_eq!(locks.try_lock_batch("G", vec![queue(1), queue(2)], "b"), [queue(2)]);
+        assert_eq!(locks.try_lock_batch("G", vec![queue(0), queue(1)], "a").0, [queue(0), queue(1)]);
+        assert_eq!(locks.try_lock_batch("G", vec![queue(1), queue(2)], "b").0, [queue(2)]);
         locks.unlock_batch("G", &[queue(1)], "b");
-        assert!(locks.try_lock_batch("G", vec![queue(1)], "b").is_empty(), "only the holder unlocks");
+        assert!(locks.try_lock_batch("G", vec![queue(1)], "b").0.is_empty(), "only the holder unlocks");
         locks.unlock_batch("G", &[queue(1)], "a");
-        assert_eq!(locks.try_lock_batch("G", vec![queue(1)], "b"), [queue(1)]);
+        assert_eq!(locks.try_lock_batch("G", vec![queue(1)], "b").0, [queue(1)]);
     }
 
     #[test]
@@ -178,9 +291,9 @@ mod tests {
         locks.try_lock_batch("G", vec![queue(0)], "a");
         clock.advance(Duration::from_secs(60));
         assert!(!locks.is_lock_all_expired("G"));
-        assert!(locks.try_lock_batch("G", vec![queue(0)], "b").is_empty());
+        assert!(locks.try_lock_batch("G", vec![queue(0)], "b").0.is_empty());
         clock.advance(Duration::from_millis(1));
         assert!(locks.is_lock_all_expired("G"));
-        assert_eq!(locks.try_lock_batch("G", vec![queue(0)], "b"), [queue(0)]);
+        assert_eq!(locks.try_lock_batch("G", vec![queue(0)], "b").0, [queue(0)]);
     }
 }

@@ -2,9 +2,11 @@
 
 pub mod advertised;
 pub mod attributes;
+pub(crate) mod checkpoint;
 pub mod consumer_filters;
 pub mod delay_offsets;
 pub mod groups;
+pub(crate) mod journal;
 pub(crate) mod live_config;
 pub mod locks;
 pub mod offsets;
@@ -18,7 +20,7 @@ pub mod topic;
 pub mod topics;
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::Guard;
@@ -35,9 +37,11 @@ use crate::persist::snapshot::Snapshot;
 use crate::persist::table_file::TableFile;
 use crate::stats::BrokerStats;
 use advertised::Advertised;
+use checkpoint::Checkpoint;
 use consumer_filters::ConsumerFilters;
 use delay_offsets::DelayOffsets;
 use groups::SubscriptionGroupManager;
+use journal::Journal;
 use live_config::LiveConfig;
 use locks::RebalanceLockManager;
 use offsets::ConsumerOffsetManager;
@@ -80,6 +84,8 @@ pub struct Meta {
     pub timer_checkpoint: Mutex<Vec<u8>>,
     /// SQL92 filters of groups.
     pub consumer_filters: ConsumerFilters,
+    pub(crate) journal: Arc<Journal>,
+    pub(crate) checkpoint: Checkpoint,
     /// Requests to register with the name servers.
     pub routes: RouteUpdates,
     advertised: OnceLock<Advertised>,
@@ -87,6 +93,8 @@ pub struct Meta {
     pub ha_address: OnceLock<String>,
     /// The cluster that the store belongs to, under this package's controller.
     pub cluster_id: Mutex<Option<String>>,
+    /// Whether this broker, as a slave, gets its users from its master.
+    pub copies_users: AtomicBool,
     /// Negative until a controller has assigned a role.
     broker_id: AtomicI64,
 }
@@ -106,23 +114,28 @@ impl Meta {
         let delays = file("delayOffset.json").after_flush_of(store);
         let delays_lost = "how far delayed messages are delivered: the last ones are duplicated";
         let batches = file("consumerOrderInfo.json").after_flush_of(store);
+        let journal = Arc::new(Journal::new(writer.clone()));
+        let offsets = file("consumerOffset.json").after_flush_of(store);
         Ok(Self {
-            topics: TopicConfigManager::load(&config, table_file("topics.json"), routes.clone())?,
+            topics: TopicConfigManager::load(&config, table_file("topics.json"), routes.clone(), journal.clone())?,
             static_topics: StaticTopics::load(table_file("topicQueueMapping.json"))?,
-            groups: SubscriptionGroupManager::load(&config, table_file("subscriptionGroup.json"))?,
+            groups: SubscriptionGroupManager::load(&config, table_file("subscriptionGroup.json"), journal.clone())?,
             request_modes: RequestModes::load(table_file("messageRequestMode.json"))?,
-            locks: RebalanceLockManager::load(Arc::clone(clock), table_file("queueLocks.json")),
-            offsets: ConsumerOffsetManager::load(&config, file("consumerOffset.json").after_flush_of(store))?,
+            locks: RebalanceLockManager::load(Arc::clone(clock), table_file("queueLocks.json"), journal.clone()),
+            offsets: ConsumerOffsetManager::load(&config, offsets, journal.clone())?,
             // Without the file, the only effect is that blocked queues open early.
             order_infos: Snapshot::new(batches.load().ok().flatten().unwrap_or_default(), batches, None),
             delay_offsets: Snapshot::new(delays.load()?.unwrap_or_default(), delays, Some(delays_lost)),
             consumer_filters: ConsumerFilters::load(file("consumerFilter.json")),
+            checkpoint: Checkpoint::load(file("changeLog.json"), writer.clone()),
+            journal,
             live_config,
             routes,
             advertised: OnceLock::new(),
             ha_address: OnceLock::new(),
             cluster_id: Mutex::default(),
             timer_checkpoint: Mutex::default(),
+            copies_users: AtomicBool::new(false),
             broker_id: AtomicI64::new(if config.replication.controller_mode { -1 } else { config.broker_id }),
         })
     }
@@ -144,6 +157,20 @@ impl Meta {
             (&stats.half_messages, Periodic),
             (&stats.timers.metrics, Periodic),
         ]
+    }
+
+    /// Records that the tables in memory have every change before this position of the commit log.
+    pub(crate) fn set_change_position(&self, position: i64) {
+        self.checkpoint.set_applied(position);
+        self.offsets.set_position(Some(position));
+    }
+
+    /// Moves positions back to the end of the log, so that they do not skip the records that are written there next.
+    pub(crate) fn rewind_change_position(&self, log_end: i64) {
+        if let Some(applied) = self.checkpoint.applied() {
+            self.checkpoint.set_applied(applied.min(log_end));
+        }
+        self.offsets.set_position(self.offsets.position().map(|position| position.min(log_end)));
     }
 
     /// The current settings.

@@ -1,6 +1,7 @@
 //! Offsets that consumers committed (`broker/offset/ConsumerOffsetManager.java`).
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
@@ -8,13 +9,17 @@ use rocketmq_codec::body::DataVersion;
 use rocketmq_codec::json;
 use serde::{Deserialize, Serialize};
 
+use super::journal::{Journal, Key};
 use crate::config::BrokerConfig;
 use crate::error::BrokerError;
+use crate::names;
 use crate::persist::Table;
 use crate::persist::config_file::ConfigFile;
 
 /// Queue id to offset.
 pub type Offsets = BTreeMap<i32, i64>;
+/// Offsets by group and topic; nested so that a commit need not build a key.
+type ByGroup = HashMap<String, HashMap<String, Offsets>>;
 
 /// `config/consumerOffset.json`; keys are `topic@group`.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -29,16 +34,31 @@ struct ConsumerOffsetFile {
     /// cannot if a map in it has numbers as keys.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pending_resets: BTreeMap<String, Vec<(i32, i64)>>,
+    /// See [`OffsetTables::position`]. Apache's broker drops this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    change_log_position: Option<i64>,
+}
+
+/// All offsets as of one moment, by `topic@group`.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct OffsetTables {
+    /// They have every record of the change log before this position of the commit log; `None` without a change log.
+    pub position: Option<i64>,
+    /// The committed offsets.
+    pub committed: BTreeMap<String, Offsets>,
+    /// Resets that no pull has received yet.
+    pub resets: BTreeMap<String, Offsets>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    /// Offsets by group and topic; nested so that a commit need not build a key.
-    groups: HashMap<String, HashMap<String, Offsets>>,
+    groups: ByGroup,
     /// Resets that no pull has received yet.
-    resets: HashMap<String, HashMap<String, Offsets>>,
+    resets: ByGroup,
     data_version: DataVersion,
     commits: u64,
+    position: Option<i64>,
+    saved_position: Option<i64>,
     /// Group, topic and queue of the pending resets that were returned to a held pull.
     announced: HashSet<(String, String, i32)>,
 }
@@ -54,11 +74,12 @@ pub struct ConsumerOffsetManager {
     writing: Mutex<()>,
     file: ConfigFile,
     version_step: AtomicU64,
+    journal: Arc<Journal>,
 }
 
 impl ConsumerOffsetManager {
     /// What `config/consumerOffset.json` holds.
-    pub fn load(config: &BrokerConfig, file: ConfigFile) -> Result<Self, BrokerError> {
+    pub(crate) fn load(config: &BrokerConfig, file: ConfigFile, journal: Arc<Journal>) -> Result<Self, BrokerError> {
         let mut table = State {
             data_version: DataVersion { timestamp: file.now_ms(), ..DataVersion::default() },
             ..State::default()
@@ -66,6 +87,7 @@ impl ConsumerOffsetManager {
         if let Some(stored) = file.load::<ConsumerOffsetFile>()? {
             table.groups = by_group(stored.offset_table);
             table.data_version = stored.data_version;
+            (table.position, table.saved_position) = (stored.change_log_position, stored.change_log_position);
             table.resets = by_group(
                 stored.pending_resets.into_iter().map(|(key, pairs)| (key, Offsets::from_iter(pairs))).collect(),
             );
@@ -76,6 +98,7 @@ impl ConsumerOffsetManager {
             writing: Mutex::default(),
             dirty: AtomicBool::new(false),
             file,
+            journal,
             version_step: AtomicU64::new(config.consumer_offset_update_version_step),
         })
     }
@@ -97,19 +120,27 @@ impl ConsumerOffsetManager {
     }
 
     fn set(&self, table: &mut State, group: &str, topic: &str, queue_id: i32, offset: i64) {
-        match table.groups.get_mut(group).and_then(|topics| topics.get_mut(topic)) {
-            Some(offsets) => {
-                offsets.insert(queue_id, offset);
-            }
-            None => {
-                let offsets = Offsets::from([(queue_id, offset)]);
-                table.groups.entry(group.to_owned()).or_default().insert(topic.to_owned(), offsets);
-            }
+        let before = match table.groups.get_mut(group).and_then(|topics| topics.get_mut(topic)) {
+            Some(offsets) => offsets.insert(queue_id, offset),
+            None => put(&mut table.groups, group, topic, queue_id, Some(offset)),
+        };
+        // If a failover loses a step forward, messages are repeated. If it loses any other commit, they are skipped.
+        if before.is_none_or(|before| offset < before) && !names::is_system_group(group) {
+            self.note(group, topic, queue_id);
         }
         table.commits += 1;
         if table.commits.is_multiple_of(self.version_step.load(Ordering::Relaxed).max(1)) {
             table.data_version.next(0, self.file.now_ms());
         }
+        self.dirty.store(true, Ordering::Release);
+    }
+
+    fn note(&self, group: &str, topic: &str, queue_id: i32) {
+        self.journal.note(|| Key::Offset { group: group.to_owned(), topic: topic.to_owned(), queue_id });
+    }
+
+    fn note_removed(&self, group: &str, topic: &str, offsets: &Offsets) {
+        offsets.keys().for_each(|queue_id| self.note(group, topic, *queue_id));
         self.dirty.store(true, Ordering::Release);
     }
 
@@ -122,6 +153,7 @@ impl ConsumerOffsetManager {
         topics.entry(topic.to_owned()).or_default().insert(queue_id, offset);
         self.has_resets.store(true, Ordering::Release);
         self.set(&mut table, group, topic, queue_id, offset);
+        self.note(group, topic, queue_id);
     }
 
     /// For a queue that is shorter than a group's members believe: sends their next pull to `offset` unless it is there already, and ignores their
@@ -133,6 +165,7 @@ impl ConsumerOffsetManager {
         resets.entry(queue_id).and_modify(|pending| *pending = offset.min(*pending)).or_insert(offset);
         self.has_resets.store(true, Ordering::Release);
         self.dirty.store(true, Ordering::Release);
+        self.note(group, topic, queue_id);
     }
 
     /// The pending reset, for a held pull. It stays pending, because that pull may come from a member that has released
@@ -150,16 +183,8 @@ impl ConsumerOffsetManager {
             return None;
         }
         let mut table = self.table.lock();
-        let topics = table.resets.get_mut(group)?;
-        let offsets = topics.get_mut(topic)?;
-        let offset = offsets.remove(&queue_id)?;
+        let offset = put(&mut table.resets, group, topic, queue_id, None)?;
         self.dirty.store(true, Ordering::Release);
-        if offsets.is_empty() {
-            topics.remove(topic);
-        }
-        if topics.is_empty() {
-            table.resets.remove(group);
-        }
         self.has_resets.store(!table.resets.is_empty(), Ordering::Release);
         let was_announced = table.announced.remove(&(group.to_owned(), topic.to_owned(), queue_id));
         (!was_announced || offset != pull_offset).then_some(offset)
@@ -206,36 +231,72 @@ impl ConsumerOffsetManager {
 
     /// Forgets what the group committed (`#cleanOffset`).
     pub fn clean_group(&self, group: &str) {
-        let mut table = self.table.lock();
-        table.resets.remove(group);
-        if table.groups.remove(group).is_some() {
-            self.dirty.store(true, Ordering::Release);
+        let State { groups, resets, .. } = &mut *self.table.lock();
+        for (topic, offsets) in [groups, resets].into_iter().filter_map(|table| table.remove(group)).flatten() {
+            self.note_removed(group, &topic, &offsets);
         }
     }
 
     /// Forgets what all groups committed on the topic (`#cleanOffsetByTopic`).
     pub fn clean_topic(&self, topic: &str) {
-        let mut table = self.table.lock();
-        let mut was_there = false;
-        table.resets.retain(|_, topics| {
-            topics.remove(topic);
-            !topics.is_empty()
-        });
-        for topics in table.groups.values_mut() {
-            was_there |= topics.remove(topic).is_some();
+        let State { groups, resets, .. } = &mut *self.table.lock();
+        for table in [groups, resets] {
+            table.retain(|group, topics| {
+                topics.remove(topic).inspect(|offsets| self.note_removed(group, topic, offsets));
+                !topics.is_empty()
+            });
         }
-        drop(table);
-        if was_there {
+    }
+
+    /// A queue's offset and its pending reset.
+    pub(crate) fn entry(&self, group: &str, topic: &str, queue_id: i32) -> (Option<i64>, Option<i64>) {
+        let (table, get) =
+            (self.table.lock(), |groups: &ByGroup| groups.get(group)?.get(topic)?.get(&queue_id).copied());
+        (get(&table.groups), get(&table.resets))
+    }
+
+    /// Applies a record of the change log.
+    pub(crate) fn adopt(&self, group: &str, topic: &str, queue_id: i32, offset: Option<i64>, reset: Option<i64>) {
+        let mut table = self.table.lock();
+        put(&mut table.groups, group, topic, queue_id, offset);
+        put(&mut table.resets, group, topic, queue_id, reset);
+        table.announced.remove(&(group.to_owned(), topic.to_owned(), queue_id));
+        self.has_resets.store(!table.resets.is_empty(), Ordering::Release);
+        self.dirty.store(true, Ordering::Release);
+    }
+
+    /// Adopts the master's offsets, lower ones too.
+    pub(crate) fn replace(&self, master: OffsetTables) {
+        let (groups, resets) = (by_group(master.committed), by_group(master.resets));
+        let mut table = self.table.lock();
+        let position = master.position.or(table.position);
+        if (&table.groups, &table.resets, table.position) != (&groups, &resets, position) {
+            self.has_resets.store(!resets.is_empty(), Ordering::Release);
+            (table.groups, table.resets, table.position) = (groups, resets, position);
+            table.announced.clear();
             self.dirty.store(true, Ordering::Release);
         }
     }
 
-    /// Adopts the master's offsets, lower ones too.
-    pub(crate) fn replace(&self, offset_table: BTreeMap<String, Offsets>) {
-        let (groups, mut table) = (by_group(offset_table), self.table.lock());
-        if table.groups != groups || !table.resets.is_empty() {
-            *table = State { groups, data_version: table.data_version.clone(), ..State::default() };
-            self.has_resets.store(false, Ordering::Release);
+    /// Under one lock, or it could have both a reset and the offsets of the pulls that followed it.
+    pub(crate) fn tables(&self) -> OffsetTables {
+        let table = self.table.lock();
+        OffsetTables { position: table.position, committed: by_key(&table.groups), resets: by_key(&table.resets) }
+    }
+
+    /// See [`OffsetTables::position`].
+    pub(crate) fn position(&self) -> Option<i64> {
+        self.table.lock().position
+    }
+
+    /// The position of the file; `None` without a change log.
+    pub(crate) fn saved_position(&self) -> Option<i64> {
+        let table = self.table.lock();
+        table.position.map(|_| table.saved_position.unwrap_or(0))
+    }
+
+    pub(crate) fn set_position(&self, position: Option<i64>) {
+        if std::mem::replace(&mut self.table.lock().position, position) != position {
             self.dirty.store(true, Ordering::Release);
         }
     }
@@ -247,7 +308,29 @@ impl ConsumerOffsetManager {
     }
 }
 
-fn by_key(groups: &HashMap<String, HashMap<String, Offsets>>) -> BTreeMap<String, Offsets> {
+/// Sets or removes an offset, and returns the one before.
+fn put(groups: &mut ByGroup, group: &str, topic: &str, queue_id: i32, offset: Option<i64>) -> Option<i64> {
+    if let Some(offset) = offset {
+        return groups
+            .entry(group.to_owned())
+            .or_default()
+            .entry(topic.to_owned())
+            .or_default()
+            .insert(queue_id, offset);
+    }
+    let topics = groups.get_mut(group)?;
+    let offsets = topics.get_mut(topic)?;
+    let before = offsets.remove(&queue_id);
+    if offsets.is_empty() {
+        topics.remove(topic);
+    }
+    if topics.is_empty() {
+        groups.remove(group);
+    }
+    before
+}
+
+fn by_key(groups: &ByGroup) -> BTreeMap<String, Offsets> {
     let mut offset_table = BTreeMap::new();
     for (group, topics) in groups {
         offset_table.extend(topics.iter().map(|(topic, offsets)| (format!("{topic}@{group}"), offsets.clone())));
@@ -255,7 +338,7 @@ fn by_key(groups: &HashMap<String, HashMap<String, Offsets>>) -> BTreeMap<String
     offset_table
 }
 
-fn by_group(offset_table: BTreeMap<String, Offsets>) -> HashMap<String, HashMap<String, Offsets>> {
+fn by_group(offset_table: BTreeMap<String, Offsets>) -> ByGroup {
     let mut groups: HashMap<_, HashMap<_, _>> = HashMap::new();
     for (key, offsets) in offset_table {
         // Neither name can contain the separator, so a key without it is invalid.
@@ -272,18 +355,24 @@ impl Table for ConsumerOffsetManager {
         if !self.dirty.swap(false, Ordering::AcqRel) {
             return true;
         }
-        // Under one lock, or the file could have both a reset and the offsets of the pulls that followed it.
-        let (offset_table, resets, data_version) = {
-            let table = self.table.lock();
-            (by_key(&table.groups), by_key(&table.resets), table.data_version.clone())
-        };
+        let OffsetTables { position, committed: offset_table, resets } = self.tables();
+        let data_version = self.table.lock().data_version.clone();
         let pending_resets = resets.into_iter().map(|(key, offsets)| (key, Vec::from_iter(offsets))).collect();
         let mut group_topic_map: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for (topic, group) in offset_table.keys().filter_map(|key| key.split_once('@')) {
             group_topic_map.entry(group.to_owned()).or_default().insert(topic.to_owned());
         }
-        let content = ConsumerOffsetFile { data_version, group_topic_map, offset_table, pending_resets };
+        let content = ConsumerOffsetFile {
+            data_version,
+            group_topic_map,
+            offset_table,
+            pending_resets,
+            change_log_position: position,
+        };
         let is_saved = self.file.persist(&json::to_vec_pretty(&content)).is_ok();
+        if is_saved {
+            self.table.lock().saved_position = position;
+        }
         self.dirty.fetch_or(!is_saved, Ordering::Release);
         is_saved
     }

@@ -57,7 +57,7 @@ impl RequestModes {
     }
 
     /// The whole table.
-    pub fn snapshot(&self) -> impl Serialize + use<> {
+    pub fn snapshot(&self) -> RequestModeFile {
         self.modes.lock().clone()
     }
 

@@ -12,6 +12,7 @@ use serde::Serialize;
 use smol_str::SmolStr;
 
 use super::attributes;
+use super::journal::{Journal, Key};
 use super::routes::RouteUpdates;
 use super::system_topics::{auto_create_template, plain, system_topics};
 use super::topic::Topic;
@@ -45,6 +46,7 @@ pub struct TopicConfigManager {
     /// Deleted topics whose queues still exist.
     deleting: Mutex<Vec<String>>,
     routes: RouteUpdates,
+    journal: Arc<Journal>,
 }
 
 /// `config/topics.json`, as [`TableFile`] requires it; it is read as a [`TopicConfigSerializeWrapper`].
@@ -68,7 +70,12 @@ pub struct TopicChanges {
 
 impl TopicConfigManager {
     /// The system topics, overlaid with `config/topics.json`.
-    pub(crate) fn load(config: &BrokerConfig, file: TableFile, routes: RouteUpdates) -> Result<Self, BrokerError> {
+    pub(crate) fn load(
+        config: &BrokerConfig,
+        file: TableFile,
+        routes: RouteUpdates,
+        journal: Arc<Journal>,
+    ) -> Result<Self, BrokerError> {
         let system = system_topics(config);
         let own_system_topics = system.iter().map(|topic| topic.topic_name.clone()).collect();
         let mut table: HashMap<SmolStr, Arc<Topic>> = HashMap::new();
@@ -88,6 +95,7 @@ impl TopicConfigManager {
             bytes: AtomicUsize::new(table.values().map(|topic| json_bytes(&topic.config)).sum()),
             deleting: Mutex::default(),
             routes,
+            journal,
             table: RwLock::new(table),
             generation: AtomicU64::new(1),
             epoch: AtomicI32::new(0),
@@ -108,6 +116,12 @@ impl TopicConfigManager {
         // Prefetch all of it, rather than miss on each cache line.
         prefetch_bytes(Arc::as_ptr(found).cast(), size_of::<Topic>());
         Some(Arc::clone(found))
+    }
+
+    /// The topic's configuration, after any change that is being made.
+    pub(crate) fn config_of(&self, topic: &str) -> Option<TopicConfig> {
+        let _unchanged = self.changes.lock();
+        self.select(topic).map(|topic| topic.config.clone())
     }
 
     /// Whether the topic exists.
@@ -356,6 +370,17 @@ impl TopicConfigManager {
         }
     }
 
+    /// Applies a record of the change log.
+    pub(crate) fn adopt(&self, topic: &str, config: Option<TopicConfig>) {
+        let _changing = self.changes.lock();
+        match config {
+            Some(config) if self.select(topic).is_some_and(|own| own.config == config) => {}
+            Some(config) => drop(self.put(config)),
+            None => self.remove(topic),
+        }
+        self.routes.publish(None);
+    }
+
     /// Drops a topic's cached queue handles, because handles of deleted queues reject puts.
     pub fn forget_queues(&self, topic: &str) {
         let _changing = self.changes.lock();
@@ -379,6 +404,7 @@ impl TopicConfigManager {
             self.bytes.fetch_sub(json_bytes(&removed.config), Ordering::Relaxed);
             *self.unpublished.lock() = None;
             self.file.changed(topic, false);
+            self.journal.note(|| Key::Topic(topic.to_owned()));
             self.changed();
         }
     }
@@ -412,7 +438,8 @@ impl TopicConfigManager {
     /// Puts a configuration into the table; `changes` is held.
     fn put(&self, config: TopicConfig) -> Arc<Topic> {
         // Before the topic becomes visible, so that a sender cannot mistake an older table version for the one that
-        // contains it.
+        // contains it, nor store its message before the topic's record.
+        self.journal.note(|| Key::Topic(config.topic_name.clone()));
         let existing = self.select(&config.topic_name);
         let version = self.file.changed(&config.topic_name, existing.is_none());
         self.bytes.fetch_add(json_bytes(&config), Ordering::Relaxed);
@@ -493,6 +520,7 @@ mod tests {
             &config,
             TableFile::new(file, Parker::new(clock).unparker()),
             RouteUpdates::channel().0,
+            Arc::new(Journal::new(Parker::new(clock).unparker())),
         )
         .unwrap()
     }

@@ -8,8 +8,10 @@ use rocketmq_codec::message::RetryKind;
 use super::background::{in_background, save_offsets};
 use super::topics::{invalid, refuse_system_topic};
 use crate::context::Core;
+use crate::meta::journal::Key;
 use crate::names;
 use crate::persist::Written;
+use crate::pipeline::confirm::Confirmation;
 use crate::services::runner::Attempt;
 
 /// Deletes a topic with its offsets, queues, waiting messages and POP retry topics (`#deleteTopic`). Calls `then` once
@@ -19,6 +21,7 @@ pub fn topic(core: &Arc<Core>, topic: &str, then: Written) -> Result<(), Refusal
         return Err(invalid("The specified topic is blank.".to_owned()));
     }
     refuse_system_topic(core, topic)?;
+    core.writer.check_confirmable()?;
     let mut topics = vec![topic.to_owned()];
     if core.meta.config().clear_retry_topic_when_delete_topic {
         let groups = core.meta.offsets.groups_of(topic);
@@ -42,13 +45,13 @@ pub fn topic(core: &Arc<Core>, topic: &str, then: Written) -> Result<(), Refusal
     core.meta.order_infos.lock().forget(|_, deleted| deleted == topic);
     // Notify waiting consumers that their queues are gone, so that they start over in a new topic of the same name.
     core.waiters.wake_if(|interest| topics.contains(&interest.subscription.data.topic));
-    delete_when_written(core, topics, then);
+    delete_when_written(core, topics, core.writer.confirmation(), then);
     Ok(())
 }
 
 /// Deletes the queues once the topic table is on disk without the topics, or a restart would bring them back empty. `then` gets the result of
 /// the first attempt.
-fn delete_when_written(core: &Arc<Core>, topics: Vec<String>, then: Written) {
+fn delete_when_written(core: &Arc<Core>, topics: Vec<String>, removal: Confirmation, then: Written) {
     let weak = Arc::downgrade(core);
     core.meta.topics.when_written(Box::new(move |written| {
         let Some(core) = weak.upgrade() else { return };
@@ -59,14 +62,10 @@ fn delete_when_written(core: &Arc<Core>, topics: Vec<String>, then: Written) {
                     tracing::error!(cause, "the queues of a deleted topic remain; delete it again")
                 })
             };
-            return delete_when_written(&core, topics, Box::new(log));
+            return delete_when_written(&core, topics, removal, Box::new(log));
         }
-        let (meta, fenced, then) = (Arc::clone(&core.meta), topics.clone(), core.meta.routes.publish_before(then));
-        let finish = move |deleted| {
-            fenced.iter().for_each(|topic| meta.topics.end_deletion(topic));
-            then(deleted);
-        };
-        let delete = move |core: &Core| {
+        let (then, to_delete) = (core.meta.routes.publish_before(then), topics.clone());
+        let prepare = move |core: &Core| {
             // After a crash, old offsets would skip the first messages of a new topic of this name.
             save_offsets(core)?;
             // The store records a deletion only for a topic with queues, and waiting messages are checked against that
@@ -77,24 +76,49 @@ fn delete_when_written(core: &Arc<Core>, topics: Vec<String>, then: Written) {
             {
                 core.store.queue(topic, 0)?;
             }
-            delete_queues(core, &topics)
+            Ok(())
         };
-        in_background(&core, delete, Box::new(finish));
+        delete_when_confirmed(&core, to_delete, removal, prepare, then);
     }));
+}
+
+/// Deletes the queues of topics that are being deleted, after `prepare`, and lets them be created again. It waits for the
+/// confirmation that they have left the table: a master that was replaced must keep the messages that the next one has.
+fn delete_when_confirmed(
+    core: &Arc<Core>,
+    topics: Vec<String>,
+    removal: Confirmation,
+    prepare: impl FnOnce(&Core) -> Attempt + Send + 'static,
+    then: Written,
+) {
+    let (weak, fenced, role) = (Arc::downgrade(core), topics.clone(), removal.clone());
+    let delete = move |core: &Core| {
+        prepare(core)?;
+        core.writer.in_same_role(&role, || delete_queues(core, &topics))?
+    };
+    let confirmed = move |outcome: Result<(), String>| {
+        let Some(core) = weak.upgrade() else { return };
+        let (meta, writer) = (Arc::clone(&core.meta), Arc::clone(&core.writer));
+        let finish = move |deleted: Result<(), String>| {
+            fenced.iter().for_each(|topic| meta.topics.end_deletion(topic));
+            if deleted.is_ok() { writer.confirming(then)(deleted) } else { then(deleted) }
+        };
+        if outcome.is_ok() { in_background(&core, delete, Box::new(finish)) } else { finish(outcome) }
+    };
+    core.writer.when_confirmed(removal, Box::new(confirmed));
 }
 
 /// Deletes the queues of topics that are not in the topic table (`#cleanUnusedTopic`).
 pub fn unused_topics(core: &Arc<Core>, then: Written) {
-    let delete = |core: &Core| {
-        let topics = &core.meta.topics;
-        let mut unused: Vec<String> = core.store.queues().iter().map(|queue| queue.topic().to_owned()).collect();
-        unused.dedup();
-        unused.retain(|topic| !topics.is_system_topic(topic) && topics.begin_deletion_if_unused(topic));
-        let deleted = delete_queues(core, &unused);
-        unused.iter().for_each(|topic| topics.end_deletion(topic));
-        deleted
-    };
-    in_background(core, delete, then);
+    let topics = &core.meta.topics;
+    // Under a controller a slave deletes only what its master has.
+    if core.meta.config().replication.controller_mode && !core.meta.is_master() {
+        return then(Ok(()));
+    }
+    let mut unused: Vec<String> = core.store.queues().iter().map(|queue| queue.topic().to_owned()).collect();
+    unused.dedup();
+    unused.retain(|topic| !topics.is_system_topic(topic) && topics.begin_deletion_if_unused(topic));
+    delete_when_confirmed(core, unused, core.writer.confirmation(), |_| Ok(()), then);
 }
 
 /// Deletes the queues that have no message left in the commit log (`#cleanExpiredConsumeQueue`). Those of a topic with offsets stay: a new
@@ -110,5 +134,8 @@ pub fn expired_queues(core: &Arc<Core>, then: Written) {
 
 fn delete_queues(core: &Core, topics: &[String]) -> Attempt {
     core.store.delete_topics(&topics.iter().map(String::as_str).collect::<Vec<_>>())?;
+    for (topic, position) in core.store.deletions().into_iter().filter(|(topic, _)| topics.contains(topic)) {
+        core.meta.journal.note(|| Key::Deletion { topic, position });
+    }
     Ok(())
 }

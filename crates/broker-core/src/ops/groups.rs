@@ -1,9 +1,11 @@
-//! Administering consumer groups (`broker/processor/AdminBrokerProcessor.java`). Each operation calls `then` when its change is on disk.
+//! Administering consumer groups (`broker/processor/AdminBrokerProcessor.java`). Each operation calls `then` when its change is on disk
+//! and confirmed.
 
 use rocketmq_codec::body::SubscriptionGroupConfig;
 use rocketmq_codec::{Refusal, response_code};
 
 use crate::context::Core;
+use crate::meta::journal::Key;
 use crate::meta::request_modes::RequestMode;
 use crate::persist::Written;
 use crate::stats::measures::{Created, Creation};
@@ -18,15 +20,17 @@ pub fn update(core: &Core, configs: Vec<SubscriptionGroupConfig>, then: Written)
         limits::check_queues(&names::retry_topic(&config.group_name), config.retry_queue_nums.max(0))?;
         core.meta.groups.check_attributes(config).map_err(Refusal::system_error)?;
     }
+    core.writer.check_confirmable()?;
     for config in configs {
         core.meta.groups.update(config).map_err(Refusal::system_error)?;
     }
-    core.meta.groups.when_written(creation.until(then));
+    core.meta.groups.when_written(core.writer.confirming(creation.until(then)));
     Ok(())
 }
 
 /// Deletes a group, and its offsets and popped messages if `clean_offsets`.
-pub fn delete(core: &Core, group: &str, clean_offsets: bool, then: Written) {
+pub fn delete(core: &Core, group: &str, clean_offsets: bool, then: Written) -> Result<(), Refusal> {
+    core.writer.check_confirmable()?;
     core.meta.groups.delete(group);
     core.meta.topics.all().iter().filter_map(|topic| topic.known_stats()).for_each(|stats| stats.forget_group(group));
     if clean_offsets {
@@ -34,7 +38,16 @@ pub fn delete(core: &Core, group: &str, clean_offsets: bool, then: Written) {
         core.checkpoints.discard(|source| source.group == group);
         core.meta.order_infos.lock().forget(|deleted, _| deleted == group);
     }
-    core.meta.groups.when_written(then);
+    core.meta.groups.when_written(core.writer.confirming(then));
+    Ok(())
+}
+
+/// Forbids a group to read a topic, or allows it again.
+pub fn forbid_reading(core: &Core, group: &str, topic: &str, forbid: bool, then: Written) -> Result<(), Refusal> {
+    core.writer.check_confirmable()?;
+    core.meta.groups.forbid_reading(group, topic, forbid);
+    core.meta.groups.when_written(core.writer.confirming(then));
+    Ok(())
 }
 
 /// Sets whether a group pulls or pops a topic (`QueryAssignmentProcessor#setMessageRequestMode`).
@@ -50,7 +63,10 @@ pub fn set_request_mode(core: &Core, asked: RequestMode, then: Written) -> Resul
         let remark = "subscription group does not exist";
         return Err(Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, remark));
     }
+    core.writer.check_confirmable()?;
+    let key = Key::Mode { group: asked.consumer_group.clone(), topic: asked.topic.clone() };
     core.meta.request_modes.set(asked);
-    core.meta.request_modes.when_written(then);
+    core.meta.journal.note(|| key);
+    core.meta.request_modes.when_written(core.writer.confirming(then));
     Ok(())
 }

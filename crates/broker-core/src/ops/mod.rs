@@ -7,6 +7,7 @@ mod backlog;
 pub mod delete;
 pub mod groups;
 pub mod heartbeat;
+pub mod locks;
 pub mod offsets;
 pub mod pop;
 pub mod pop_ack;

@@ -7,6 +7,8 @@ use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::QueueEntry;
 
 use crate::context::Core;
+use crate::meta::journal::Key;
+use crate::persist::Written;
 use crate::pipeline::delivery::store_error;
 
 /// The newest messages count as being in memory up to 40 % of it (`accessMessageInMemoryMaxRatio`); all of them if its size is unknown.
@@ -72,8 +74,22 @@ pub(super) fn commit_unless_stale(core: &Core, group: &str, topic: &str, queue_i
     !is_stale && core.meta.offsets.commit(group, topic, queue_id, offset)
 }
 
-/// Copies one group's offsets to another, for one topic or for all. (`#cloneGroupOffset`)
-pub fn clone_group(core: &Core, source: &str, target: &str, topic: Option<&str>, is_offline: bool) {
+/// Whether a commit would move its group back on a master with slaves, as a consumer's seek does. A failover must not undo that.
+pub fn moves_back(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>) -> bool {
+    let current = |queue_id| core.meta.offsets.query(&commit.consumer_group, &commit.topic, queue_id);
+    core.meta.journal.is_recording() && commit.commit_offset < commit.queue_id.and_then(current)
+}
+
+/// Copies one group's offsets to another, for one topic or for all, and calls `then` once that is confirmed. (`#cloneGroupOffset`)
+pub fn clone_group(
+    core: &Core,
+    source: &str,
+    target: &str,
+    topic: Option<&str>,
+    is_offline: bool,
+    then: Written,
+) -> Result<(), Refusal> {
+    core.writer.check_confirmable()?;
     let topics = topic.map_or_else(|| core.meta.offsets.topics_of(source), |topic| vec![topic.to_owned()]);
     for topic in topics.iter().filter(|topic| core.meta.topics.contains(topic)) {
         if is_offline || !core.clients.consumers.subscribes_only_to_others(source, topic) {
@@ -82,9 +98,12 @@ pub fn clone_group(core: &Core, source: &str, target: &str, topic: Option<&str>,
                     // It replaces the reset that is pending.
                     core.meta.offsets.reset(target, topic, queue_id, offset);
                 }
+                core.meta.journal.note(|| Key::Offset { group: target.to_owned(), topic: topic.clone(), queue_id });
             }
         }
     }
+    core.writer.confirming(then)(Ok(()));
+    Ok(())
 }
 
 /// Bytes of physical memory; `None` if unknown.

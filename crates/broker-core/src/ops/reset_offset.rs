@@ -35,6 +35,7 @@ pub fn reset(
     } else {
         offsets_for_members(core, asked)?
     };
+    core.writer.check_confirmable()?;
     let by_queue = offsets.iter().map(|(queue_id, offset)| (core.meta.queue_key(topic, *queue_id), *offset)).collect();
     if is_server_side && !is_broadcasting {
         let no_pops = core.pop_locks.lock(group, topic);
@@ -61,9 +62,9 @@ pub fn reset(
     Ok(by_queue)
 }
 
-/// Calls `then` when the resets so far would survive a restart.
+/// Calls `then` when the resets so far would survive a restart and a failover.
 pub fn when_saved(core: &Arc<Core>, then: Written) {
-    in_background(core, save_offsets, then);
+    in_background(core, save_offsets, core.writer.confirming(then));
 }
 
 /// The offsets that a reset names, by time or for one queue by number.

@@ -75,6 +75,7 @@ fn check_queue_id(
 }
 
 fn create_topic(core: &Core, header: &SendMessageRequestHeaderV2<'_>) -> Result<Arc<Topic>, Refusal> {
+    core.writer.check_confirmable()?;
     let is_retry = header.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX);
     let flags = match header.unit_mode {
         Some(true) if is_retry => topic_sys_flag::UNIT_SUB,

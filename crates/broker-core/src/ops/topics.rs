@@ -7,12 +7,13 @@ use rocketmq_codec::{Refusal, response_code};
 
 use crate::context::Core;
 use crate::event::BrokerEvent;
+use crate::meta::journal::Key;
 use crate::meta::static_topics::is_served;
 use crate::persist::Written;
 use crate::stats::measures::{Created, Creation};
 use crate::{limits, names};
 
-/// Creates or changes all of the topics, or none. Calls `then` when they are on disk and published, so that the caller finds their routes.
+/// Creates or changes all of the topics, or none. Calls `then` when they are on disk, confirmed and published, so that the caller finds their routes.
 pub fn update(core: &Core, configs: Vec<TopicConfig>, then: Written) -> Result<(), Refusal> {
     let topics = &core.meta.topics;
     let is_system = configs.iter().any(|config| topics.is_system_topic(&config.topic_name));
@@ -31,7 +32,7 @@ pub fn update(core: &Core, configs: Vec<TopicConfig>, then: Written) -> Result<(
         }
     }
     let then = creation.until(then);
-    topics.when_written(if is_changed { core.meta.routes.publish_before(then) } else { then });
+    topics.when_written(core.writer.confirming(if is_changed { core.meta.routes.publish_before(then) } else { then }));
     Ok(())
 }
 
@@ -54,10 +55,12 @@ pub fn update_static(
         return Err(invalid(format!("{topic}: there is a newer mapping of its queues, or one with more of them")));
     }
     meta.topics.update(config, |_| true).map_err(Refusal::system_error)?;
+    let key = Key::Topic(mapping.topic.clone());
     meta.static_topics.set(mapping);
+    meta.journal.note(|| key);
     // A topic that already existed is published again, with its mapping.
     meta.topics.republish_all();
-    let then = meta.routes.publish_before(then);
+    let then = core.writer.confirming(meta.routes.publish_before(then));
     core.meta.static_topics.when_written(Box::new(move |written| match written {
         Ok(()) => meta.topics.when_written(then),
         failed => then(failed),
@@ -78,7 +81,8 @@ fn check_topics(core: &Core, configs: &[TopicConfig]) -> Result<(), Refusal> {
         limits::check_queues(topic, config.write_queue_nums)?;
         core.meta.topics.check_attributes(config).map_err(Refusal::system_error)?;
     }
-    core.meta.topics.check_room(configs, 0)
+    core.meta.topics.check_room(configs, 0)?;
+    core.writer.check_confirmable()
 }
 
 pub(super) fn refuse_system_topic(core: &Core, topic: &str) -> Result<(), Refusal> {

@@ -165,6 +165,36 @@ pub(crate) fn read_record<'r>(
     Ok(decode_record(buffer, false).ok().map(|(record, _)| record))
 }
 
+/// Whether the message at a queue offset, or the first one left after it, lies before a position of the commit log.
+pub(crate) fn is_before(
+    store: &MessageStore,
+    topic: &str,
+    queue_id: i32,
+    offset: i64,
+    position: i64,
+) -> Result<bool, StoreError> {
+    Ok(store.entries(topic, queue_id, offset, 1)?.iter().any(|entry| entry.physical_offset < position))
+}
+
+/// The offset of a queue's first message at or after a position of the commit log.
+pub(crate) fn first_offset_from(
+    store: &MessageStore,
+    topic: &str,
+    queue_id: i32,
+    position: i64,
+) -> Result<i64, StoreError> {
+    let (mut low, mut high) = (store.min_offset(topic, queue_id)?, store.max_offset(topic, queue_id)?);
+    while low < high {
+        let middle = low + (high - low) / 2;
+        if is_before(store, topic, queue_id, middle, position)? {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    Ok(low)
+}
+
 /// A failure of the store as a refusal, with its causes.
 pub(crate) fn store_error(error: StoreError) -> Refusal {
     Refusal::system_error(with_causes(&error))

@@ -3,6 +3,8 @@
 pub(crate) mod acks;
 pub(crate) mod backlog_readers;
 pub(crate) mod batch;
+pub(crate) mod change_log;
+pub(crate) mod confirm;
 pub(crate) mod delivery;
 pub(crate) mod failure;
 pub(crate) mod half_message;

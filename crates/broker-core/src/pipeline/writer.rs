@@ -25,10 +25,10 @@ use crate::stats::BrokerStats;
 
 pub struct Ticket {
     /// End of the write in the commit log.
-    end: i64,
+    pub(super) end: i64,
     awaits_flush: bool,
     /// The term in which slaves have to confirm it, if they have to.
-    awaits_slaves: Option<u32>,
+    pub(super) awaits_slaves: Option<u32>,
     /// The topic is not on disk yet (`TopicConfigManager#createTopicInSendMessageMethod` writes it first).
     awaits_topic: bool,
 }
@@ -74,7 +74,9 @@ pub struct Writer {
     /// Timer slots that take no more messages, as time / precision.
     pub(crate) congested_slots: Mutex<BTreeSet<i64>>,
     /// Read-locked during an append, so that none is in flight once this is set to false.
-    writable: RwLock<bool>,
+    pub(super) writable: RwLock<bool>,
+    /// Held while changes of the tables are read and appended, so that their records are in order.
+    pub(super) recording: Mutex<()>,
     store_failed: AtomicBool,
 }
 
@@ -87,7 +89,7 @@ impl Writer {
         waiters: Arc<QueueWaiters>,
     ) -> Self {
         let acks = PendingAcks::new(&meta.config());
-        let (store_times, congested_slots, writable, store_failed) = Default::default();
+        let (store_times, congested_slots, writable, recording, store_failed) = Default::default();
         let replicas = Arc::new(Replicas::new(&meta.config(), clock.clone(), store.clone(), waiters.clone()));
         Self {
             clock,
@@ -100,6 +102,7 @@ impl Writer {
             store_times,
             congested_slots,
             writable,
+            recording,
             store_failed,
         }
     }
@@ -111,6 +114,14 @@ impl Writer {
 
     /// Stores all messages of a batch, or none. The caller wakes the queue waiters afterwards.
     pub(crate) fn append(&self, batch: &mut Batch) -> Result<Ticket, Refusal> {
+        // A replica that has a message then also has its topic.
+        if self.meta.journal.has_pending() {
+            self.record_changes(false)?;
+        }
+        self.put(batch)
+    }
+
+    pub(super) fn put(&self, batch: &mut Batch) -> Result<Ticket, Refusal> {
         let began_ms = self.clock.now_ms();
         let writable = self.writable.read();
         if !*writable {

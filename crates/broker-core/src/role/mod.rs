@@ -4,7 +4,9 @@ mod change;
 mod left_over;
 mod open;
 mod reconcile;
+mod replay;
 pub mod slave;
+pub mod snapshot;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,6 +18,7 @@ use rocketmq_env::{Clock, Fs, Parker, Worker};
 use crate::config::BrokerConfig;
 use crate::context::Core;
 use crate::error::BrokerError;
+use crate::meta::WritePolicy;
 use crate::meta::routes::RouteUpdates;
 use crate::services::pop::Reviver;
 use crate::services::runner::start_service;
@@ -52,7 +55,7 @@ impl Runtime {
             start_service("expiry", expiry, stats, housekeeping::expire(writer.clone(), clients.clone()))?,
             start_service("stats", Parker::new(clock), stats, counters)?,
             start_service("offsets", Parker::new(clock), stats, offsets)?,
-            start_service("config", table_writer, stats, housekeeping::write_changes(meta.clone(), stats.clone()))?,
+            start_service("config", table_writer, stats, housekeeping::write_changes(writer.clone()))?,
         ];
         Ok(Self { core, writing: Mutex::default(), housekeeping, has_foreign_progress: AtomicBool::new(true) })
     }
@@ -81,6 +84,7 @@ impl Runtime {
         if self.core.stopping.load(Ordering::Acquire) && !writer.meta.config().replication.is_enabled() {
             checkpoints.hand_over();
         }
+        self.set_recording(is_master)?;
         writer.set_writable(writable);
         checkpoints.unload();
         if writable {
@@ -111,6 +115,20 @@ impl Runtime {
         Ok(())
     }
 
+    /// Under a controller every master writes the change log. With fixed roles that starts when a slave asks for the tables.
+    fn set_recording(&self, is_master: bool) -> Result<(), BrokerError> {
+        let Core { store, meta, writer, .. } = &*self.core;
+        if !is_master {
+            meta.journal.stop();
+        } else if meta.config().replication.controller_mode && !meta.journal.is_recording() {
+            replay::catch_up(writer).map_err(|refusal| BrokerError::Replication(refusal.remark))?;
+            meta.locks.renew_all();
+            meta.set_change_position(store.max_physical_offset());
+            meta.journal.start();
+        }
+        Ok(())
+    }
+
     /// Waits until no acknowledgement waits for the disk or for slaves.
     pub async fn drained(&self) {
         self.core.writer.acks.drained().await;
@@ -126,6 +144,8 @@ impl Runtime {
         for worker in &self.housekeeping {
             worker.stop();
         }
+        // The loop below reports what is missing.
+        housekeeping::persist_tables(&self.core.meta, &self.core.stats, WritePolicy::OnChange);
         let tables = self.core.meta.tables(&self.core.stats);
         let unsaved: Vec<_> = tables
             .iter()

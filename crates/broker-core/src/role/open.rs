@@ -11,23 +11,25 @@ use rocketmq_env::{Clock, Fs, Unparker};
 use rocketmq_store::{EpochFile, MessageStore, RunFile};
 
 use super::change::save_runs;
-use super::left_over;
 use super::reconcile::reconcile_offsets;
+use super::{left_over, replay};
 use crate::config::BrokerConfig;
 use crate::context::Core;
 use crate::error::BrokerError;
 use crate::event::BrokerEvent;
-use crate::meta::Meta;
 use crate::meta::live_config::LiveConfig;
 use crate::meta::pop_locks::PopLocks;
 use crate::meta::routes::RouteUpdates;
+use crate::meta::{Meta, WritePolicy};
 use crate::names;
 use crate::persist::config_file::ConfigFile;
 use crate::persist::table_file::TableFile;
+use crate::pipeline::change_log;
 use crate::pipeline::half_message::LatestEnds;
 use crate::pipeline::parsed_properties::BrokerProperties;
 use crate::pipeline::waiters::QueueWaiters;
 use crate::pipeline::writer::Writer;
+use crate::services::housekeeping::persist_tables;
 use crate::services::pop::Checkpoints;
 use crate::services::timer::Timers;
 use crate::services::{delay_levels, transaction_check};
@@ -91,14 +93,15 @@ fn assemble(
     let writer = Arc::new(Writer::new(clock.clone(), store.clone(), meta.clone(), stats.clone(), waiters.clone()));
     runs.iter().for_each(|runs| waiters.set_confirmed(runs.confirmed_before().min(store.max_physical_offset())));
     writer.store_times.observe(&store, &*clock);
+    replay::recover(&writer).map_err(|refusal| BrokerError::Replication(refusal.remark))?;
     let timers = config.timer_wheel_enable.then(|| Timers::load(Arc::clone(&writer), fs)).transpose()?;
     let timers = timers.map(|timers| Arc::new(Mutex::new(timers)));
     let checkpoints = Arc::new(Checkpoints::new(Arc::clone(&writer)));
     guard_waiting_messages(&writer, timers.as_ref(), &checkpoints);
     reconcile_offsets(&store, &meta, started_ms)?;
     left_over::report(&store, &**fs, &config);
-    for (table, _) in meta.tables(&stats) {
-        table.persist();
+    for policy in [WritePolicy::OnChange, WritePolicy::Periodic] {
+        persist_tables(&meta, &stats, policy);
     }
     if let Err(error) = store.writable() {
         // Started on a full disk: reported although nobody has sent anything.
@@ -132,13 +135,15 @@ fn assemble(
     })
 }
 
-/// Keeps retention from deleting a file in which a message still waits. The services then carry those messages forward.
+/// Keeps retention from deleting a file with a change that no table has saved, or in which a message still waits. The services then
+/// carry those messages forward.
 fn guard_waiting_messages(writer: &Arc<Writer>, timers: Option<&Arc<Mutex<Timers>>>, checkpoints: &Arc<Checkpoints>) {
     let (weak_writer, timers) = (Arc::downgrade(writer), timers.map(Arc::downgrade));
     let checkpoints = Arc::downgrade(checkpoints);
     writer.store.set_retention_guard(move |end| {
         let Some((writer, checkpoints)) = weak_writer.upgrade().zip(checkpoints.upgrade()) else { return Ok(true) };
-        if delay_levels::waits_before(&writer, end)?
+        if change_log::is_unsaved_before(&writer.store, &writer.meta, end)?
+            || delay_levels::waits_before(&writer, end)?
             || transaction_check::waits_before(&writer, end)?
             || checkpoints.waits_before(end)?
         {

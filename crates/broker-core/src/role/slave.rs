@@ -1,77 +1,61 @@
 //! What a slave copies from its master: the log, tables and progress (`SlaveSynchronize`). All calls block and must not
 //! run concurrently.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
-use rocketmq_codec::body::{SubscriptionGroupWrapper, TopicConfigSerializeWrapper};
 use rocketmq_codec::message::MessageRecord;
 use rocketmq_log::with_causes;
-use rocketmq_store::StoreError;
+use rocketmq_store::{MessageStore, StoreError};
 
-use super::Runtime;
 use super::reconcile::reconcile_offsets;
+use super::snapshot::{Progress, Tables};
+use super::{Runtime, replay};
 use crate::context::Core;
 use crate::event::BrokerEvent;
 use crate::meta::WritePolicy;
-use crate::meta::delay_offsets::DelayOffsets;
-use crate::meta::offsets::Offsets;
-use crate::meta::request_modes::RequestModeFile;
 use crate::names;
 use crate::pipeline::routing::destination;
 use crate::services::housekeeping::persist_tables;
 use crate::services::runner::Attempt;
 
-/// The progress of the master's consumers and services. It applies only once the slave's log has reached `log_end`:
-/// before that it would skip messages whose retries or deliveries the slave lacks.
-#[derive(Debug)]
-pub struct Progress {
-    /// Offsets of groups and of the transaction checker, by `topic@group`.
-    pub offsets: BTreeMap<String, Offsets>,
-    /// Offsets of the delay levels.
-    pub delays: DelayOffsets,
-    /// The timer checkpoint, if the master has timers.
-    pub timers: Option<Vec<u8>>,
-    /// Deleted topics, each with the log position of its deletion.
-    pub deletions: BTreeMap<String, i64>,
-    /// Start of the master's log after the rest was read.
-    pub log_start: i64,
-    /// Its end.
-    pub log_end: i64,
+/// What was among the records that a slave has appended.
+#[derive(Debug, Default)]
+pub struct Copied {
+    /// Topic and id of each queue that gets a message, now or after a wait, but is not in the topic table on disk.
+    pub unknown_queues: BTreeSet<(String, i32)>,
+    /// Whether there were records of the change log.
+    pub has_changes: bool,
 }
 
 impl Runtime {
-    /// See [`MessageStore::append_copy`](rocketmq_store::MessageStore::append_copy). Adds to `unknown` the topic and id of each queue
-    /// that gets a message, now or after a wait, but is not in the topic table on disk.
-    pub fn append_copy(
-        &self,
-        position: i64,
-        bytes: &[u8],
-        unknown: &mut BTreeSet<(String, i32)>,
-    ) -> Result<usize, StoreError> {
+    /// See [`MessageStore::append_copy`](rocketmq_store::MessageStore::append_copy).
+    pub fn append_copy(&self, position: i64, bytes: &[u8], copied: &mut Copied) -> Result<usize, StoreError> {
         let mut known = (String::new(), 0);
-        self.core
-            .store
-            .append_copy(position, bytes, |record: &MessageRecord<'_>| {
-                let waits = [names::RMQ_SYS_SCHEDULE_TOPIC, names::TIMER_TOPIC, names::TRANS_HALF_TOPIC]
-                    .contains(&&*record.topic);
-                let (topic, queue_id) = waits
-                    .then(|| destination(&record.properties))
-                    .flatten()
-                    .unwrap_or((&record.topic, record.queue_id));
-                if known.0 != topic {
-                    topic.clone_into(&mut known.0);
-                    let topics = &self.core.meta.topics;
-                    known.1 = topics
-                        .select(topic)
-                        .filter(|topic| topics.is_on_disk(topic))
-                        .map_or(0, |topic| topic.config().write_queue_nums);
-                }
-                if queue_id >= known.1 {
-                    unknown.insert((topic.to_owned(), queue_id));
-                }
-            })
-            .inspect_err(|error| self.core.writer.replicas.write_failed(error, bytes.len()))
+        let each = |record: &MessageRecord<'_>| {
+            if record.topic == names::CHANGE_TOPIC {
+                copied.has_changes = true;
+                return true;
+            }
+            let waits =
+                [names::RMQ_SYS_SCHEDULE_TOPIC, names::TIMER_TOPIC, names::TRANS_HALF_TOPIC].contains(&&*record.topic);
+            let (topic, queue_id) =
+                waits.then(|| destination(&record.properties)).flatten().unwrap_or((&record.topic, record.queue_id));
+            if known.0 != topic {
+                topic.clone_into(&mut known.0);
+                let topics = &self.core.meta.topics;
+                known.1 = topics
+                    .select(topic)
+                    .filter(|topic| topics.is_on_disk(topic))
+                    .map_or(0, |topic| topic.config().write_queue_nums);
+            }
+            if queue_id >= known.1 {
+                copied.unknown_queues.insert((topic.to_owned(), queue_id));
+            }
+            false
+        };
+        let appended = self.core.store.append_copy(position, bytes, each);
+        appended.inspect_err(|error| self.core.writer.replicas.write_failed(error, bytes.len()))
     }
 
     /// Lets consumers see what was copied; in controller mode up to the master's confirm offset.
@@ -84,52 +68,94 @@ impl Runtime {
         waiters.wake_arrived(&mut Vec::new());
     }
 
+    /// Applies the new records of the change log, and returns the users that they name.
+    pub fn apply_changes(&self) -> Result<BTreeSet<String>, String> {
+        replay::catch_up(&self.core.writer).map_err(|refusal| refusal.remark)
+    }
+
+    /// For the slave of a master without a change log: its tables are newer than the records of earlier masters.
+    pub fn skip_changes(&self) {
+        self.core.meta.set_change_position(self.core.store.max_physical_offset());
+    }
+
     /// Durably truncates the log at `position`, with everything that points past it.
     pub fn truncate(&self, position: i64) -> Result<(), String> {
-        let Core { store, meta, waiters, timers, latest_ends, clock, .. } = &*self.core;
-        let bytes = store.max_physical_offset() - position;
+        let bytes = self.core.store.max_physical_offset() - position;
         if bytes <= 0 {
             return Ok(());
         }
+        let text =
+            format!("truncated the commit log at {position}: the master does not have the {bytes} bytes behind that");
+        self.shorten_log(position, text, |store| store.truncate(position))
+    }
+
+    /// Durably empties a log that ends before the master's starts.
+    pub fn discard_log(&self) -> Result<(), String> {
+        let Core { store, meta, .. } = &*self.core;
+        let text = format!(
+            "copying the master anew: this log ends at {}, and retention has deleted what follows that",
+            store.max_physical_offset()
+        );
+        let discarded = self.shorten_log(0, text, MessageStore::discard_log);
+        meta.topics.all().iter().for_each(|topic| meta.topics.forget_queues(topic.name()));
+        discarded
+    }
+
+    fn shorten_log(
+        &self,
+        end: i64,
+        text: String,
+        shorten: impl Fn(&MessageStore) -> Result<(), StoreError>,
+    ) -> Result<(), String> {
+        let Core { store, meta, waiters, timers, latest_ends, clock, .. } = &*self.core;
         self.has_foreign_progress.store(true, Ordering::Release);
-        waiters.set_confirmed(waiters.confirmed().min(position));
+        waiters.set_confirmed(waiters.confirmed().min(end));
         let cut = || -> Attempt {
-            store.truncate(position)?;
+            shorten(store)?;
+            meta.rewind_change_position(store.max_physical_offset());
             latest_ends.clear();
             timers.iter().try_for_each(|timers| timers.lock().log_truncated())?;
             Ok(reconcile_offsets(store, meta, clock.now_ms())?)
         };
         cut().map_err(|error| with_causes(&*error))?;
-        let text =
-            format!("truncated the commit log at {position}: the master does not have the {bytes} bytes behind that");
         meta.config().events.emit(BrokerEvent::ReplicationProblem { text });
-        Ok(())
+        self.save(WritePolicy::Periodic)
     }
 
-    /// Replaces topics, groups and request modes by the master's.
-    pub fn adopt_tables(
-        &self,
-        topics: TopicConfigSerializeWrapper,
-        groups: SubscriptionGroupWrapper,
-        modes: RequestModeFile,
-    ) {
+    /// Replaces topics, groups and request modes by the master's. With a change log they are on disk when this returns, because a
+    /// replay could not restore them.
+    pub fn adopt_tables(&self, tables: Tables) -> Result<(), String> {
         let meta = &self.core.meta;
-        meta.static_topics.replace(topics.topic_queue_mapping_detail_map.unwrap_or_default());
-        meta.topics.replace(topics.topic_config_table);
-        meta.groups.replace(groups);
-        meta.request_modes.replace(modes);
+        meta.static_topics.replace(tables.mappings);
+        meta.topics.replace(tables.topics);
+        meta.groups.replace(tables.groups);
+        meta.request_modes.replace(tables.modes);
+        let Some(position) = tables.position else { return Ok(()) };
+        meta.checkpoint.set_applied(position);
+        self.save(WritePolicy::OnChange)
+    }
+
+    fn save(&self, policy: WritePolicy) -> Result<(), String> {
+        let is_saved = persist_tables(&self.core.meta, &self.core.stats, policy);
+        is_saved.then_some(()).ok_or_else(|| "the master's tables cannot be written to config/".to_owned())
     }
 
     /// Replaces this broker's progress by the master's. The log must have reached [`Progress::log_end`].
     pub fn adopt_progress(&self, progress: Progress) -> Result<(), String> {
-        let Core { store, meta, stats, timers, writer, .. } = &*self.core;
+        let Core { store, meta, timers, writer, .. } = &*self.core;
         for (topic, end) in progress.deletions {
             if end > store.min_physical_offset() && !store.is_deleted(&topic, end - 1) {
                 store.repeat_deletion(&topic, end).map_err(|error| with_causes(&error))?;
                 meta.topics.forget_queues(&topic);
             }
         }
+        store.continue_expired_queues(&progress.queue_ends).map_err(|error| with_causes(&error))?;
         meta.offsets.replace(progress.offsets);
+        meta.locks.replace(progress.locks);
+        // They are from this broker's own time as master.
+        meta.order_infos.lock().forget(|_, _| true);
+        // The records that are newer than this progress. Their users were fetched when they arrived.
+        self.apply_changes()?;
         *meta.delay_offsets.lock() = progress.delays;
         if let Some(checkpoint) = progress.timers {
             *meta.timer_checkpoint.lock() = checkpoint;
@@ -141,9 +167,7 @@ impl Runtime {
                 .iter()
                 .try_for_each(|timers| timers.lock().follow().map(drop))
                 .map_err(|error| with_causes(&*error))?;
-            if !persist_tables(meta, stats, WritePolicy::Periodic) {
-                return Err("the master's offsets cannot be written to config/".to_owned());
-            }
+            self.save(WritePolicy::Periodic)?;
             self.has_foreign_progress.store(false, Ordering::Release);
         }
         Ok(())

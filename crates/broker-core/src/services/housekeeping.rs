@@ -40,12 +40,18 @@ pub(crate) fn expire(writer: Arc<Writer>, clients: Arc<Clients>) -> impl FnMut(b
 
 /// Writes the tables that have this policy; returns whether all are up to date.
 pub(crate) fn persist_tables(meta: &Meta, stats: &BrokerStats, policy: WritePolicy) -> bool {
-    meta.tables(stats).iter().filter(|(table, own)| *own == policy && !table.persist()).count() == 0
+    let persist = || meta.tables(stats).iter().filter(|(table, own)| *own == policy && !table.persist()).count() == 0;
+    if policy == WritePolicy::OnChange { meta.checkpoint.save(persist) } else { persist() }
 }
 
 /// Writes tables as soon as they change, so that no event loop waits for the disk.
-pub(crate) fn write_changes(meta: Arc<Meta>, stats: Arc<BrokerStats>) -> impl FnMut(bool) -> Attempt<Duration> {
-    move |_| Ok(if persist_tables(&meta, &stats, WritePolicy::OnChange) { Duration::MAX } else { SECOND })
+pub(crate) fn write_changes(writer: Arc<Writer>) -> impl FnMut(bool) -> Attempt<Duration> {
+    move |_| {
+        // The writer reports a failure of the store, and the next append or confirmation meets it too.
+        let is_recorded = !writer.meta.journal.has_pending() || writer.record_changes(false).is_ok();
+        let is_saved = persist_tables(&writer.meta, &writer.stats, WritePolicy::OnChange);
+        Ok(if is_recorded && is_saved { Duration::MAX } else { SECOND })
+    }
 }
 
 /// Writes offsets and counters. It waits for flushes of the commit log, which must not delay the other tables.

@@ -3,11 +3,11 @@
 use rocketmq_broker_core::ops;
 use rocketmq_codec::body::SubscriptionGroupConfig;
 use rocketmq_codec::{Refusal, json, response_code};
-use rocketmq_remoting::reply::{Handled, field, json_body, succeed, succeed_when_filled, succeed_with_json};
+use rocketmq_remoting::reply::{Handled, field, json_body, succeed, succeed_with_json};
 use serde::{Deserialize, Serialize};
 
 use super::context::Call;
-use super::deferred::respond_when_written;
+use super::deferred::{respond_when_written, respond_with_when_written};
 
 /// `SubscriptionGroupList.java`.
 #[derive(Deserialize)]
@@ -35,8 +35,7 @@ pub(super) fn update_and_create_subscription_group_list(Call { core, connection,
 
 pub(super) fn delete_subscription_group(Call { core, connection, request, .. }: Call<'_>) -> Handled {
     let clean_offsets = request.ext.get("cleanOffset").is_some_and(|clean| clean.eq_ignore_ascii_case("true"));
-    ops::groups::delete(core, field(request, "groupName")?, clean_offsets, respond_when_written(connection, request));
-    Ok(())
+    ops::groups::delete(core, field(request, "groupName")?, clean_offsets, respond_when_written(connection, request))
 }
 
 pub(super) fn get_all_subscription_group_config(Call { core, request, out, .. }: Call<'_>) -> Handled {
@@ -58,16 +57,14 @@ pub(super) fn get_subscription_group_config(Call { core, request, out, .. }: Cal
 }
 
 /// Returns whether a group may read a topic, after applying any requested change.
-pub(super) fn update_and_get_group_forbidden(Call { core, connection, request, .. }: Call<'_>) -> Handled {
+pub(super) fn update_and_get_group_forbidden(Call { core, connection, request, out, .. }: Call<'_>) -> Handled {
     let (group, topic) = (field(request, "group")?, field(request, "topic")?);
-    if let Some(readable) = request.ext.get("readable") {
-        core.meta.groups.forbid_reading(group, topic, !readable.eq_ignore_ascii_case("true"));
-    }
-    let body = GroupForbidden { group, readable: !core.meta.groups.is_read_forbidden(group, topic), topic };
-    let fill = |frame: &mut rocketmq_codec::FrameWriter<'_>| {
-        frame.begin_body().extend_from_slice(&json::to_vec(&body));
+    let Some(readable) = request.ext.get("readable").map(|readable| readable.eq_ignore_ascii_case("true")) else {
+        let readable = !core.meta.groups.is_read_forbidden(group, topic);
+        return succeed_with_json(request, out, &GroupForbidden { group, readable, topic });
     };
-    succeed_when_filled(|then| core.meta.groups.when_written(then), connection, request, fill)
+    let then = respond_with_when_written(connection, request, json::to_vec(&GroupForbidden { group, readable, topic }));
+    ops::groups::forbid_reading(core, group, topic, !readable, then)
 }
 
 pub(super) fn set_message_request_mode(Call { core, connection, request, .. }: Call<'_>) -> Handled {

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use rocketmq_broker_core::ops;
 use rocketmq_codec::body::{ConsumerOffsetSerializeWrapper, MessageQueue, SubscriptionData, TopicList};
 use rocketmq_codec::{Refusal, json, language_code, response_code};
-use rocketmq_remoting::reply::{Handled, field, header, succeed_empty, succeed_when_filled, succeed_with_json};
+use rocketmq_remoting::reply::{Handled, field, header, succeed_with_json};
 use serde::Serialize;
 
 use super::admin_stats::check_stats_queues;
 use super::channel::ResetOffsetBody;
 use super::context::Call;
+use super::deferred::{respond_when_written, respond_with_when_written};
 
 /// `QuerySubscriptionResponseBody.java`.
 #[derive(Serialize)]
@@ -128,21 +129,16 @@ pub(super) fn query_correction_offset(Call { core, request, out, .. }: Call<'_>)
 }
 
 /// Copies one group's offsets to another, for one topic or for all. (`#cloneGroupOffset`)
-pub(super) fn clone_group_offset(Call { core, request, out, .. }: Call<'_>) -> Handled {
+pub(super) fn clone_group_offset(Call { core, connection, request, .. }: Call<'_>) -> Handled {
     let (source, target) = (field(request, "srcGroup")?, field(request, "destGroup")?);
     let topic = request.ext.get("topic").filter(|topic| !topic.trim().is_empty());
     let is_offline = request.ext.get("offline").is_some_and(|flag| flag.eq_ignore_ascii_case("true"));
-    ops::offsets::clone_group(core, source, target, topic, is_offline);
-    succeed_empty(request, out)
+    ops::offsets::clone_group(core, source, target, topic, is_offline, respond_when_written(connection, request))
 }
 
 pub(super) fn reset_offset(Call { core, connection, request, .. }: Call<'_>) -> Handled {
     let offset_table = &ops::reset_offset::reset(core, &header(request)?, request.language == language_code::CPP)?;
     let body = json::to_vec(&ResetOffsetBody { offset_table });
-    succeed_when_filled(
-        |then| ops::reset_offset::when_saved(core, then),
-        connection,
-        request,
-        |frame| frame.begin_body().extend_from_slice(&body),
-    )
+    ops::reset_offset::when_saved(core, respond_with_when_written(connection, request, body));
+    Ok(())
 }

@@ -1,6 +1,7 @@
 //! Users and policies: 3001 to 3010 (`broker/processor/AdminBrokerProcessor.java`). Unlike Apache's, no response has a password.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use rocketmq_auth::{AuditKind, Change, ChangeError};
 use rocketmq_broker_core::ops::access::enforce_revocations;
@@ -10,6 +11,7 @@ use rocketmq_remoting::reply::{Asker, Handled, field, json_body, succeed_with_bo
 use serde::Serialize;
 
 use super::context::Call;
+use super::deferred::respond_when_written;
 
 pub(super) fn create_user(call: Call<'_>) -> Handled {
     apply(&call, Change::CreateUser(user_info(call.request)?))
@@ -76,16 +78,32 @@ fn user_info(request: &Command<'_>) -> Result<UserInfo, Refusal> {
     Ok(UserInfo { username: field(request, "username")?.to_owned(), ..info })
 }
 
-/// Responds once the change is on disk and in force. Changes are applied in order of arrival, off the event loop.
+/// Responds once the change is on disk, in force and confirmed. Changes are applied in order of arrival, off the event loop.
+///
+/// A slave takes them too, because tools send them to every replica, as Apache's do not replicate users. `asMaster` is not Apache's:
+/// the caller takes this broker for the master.
 fn apply(call: &Call<'_>, change: Change) -> Handled {
     let Call { front, core, connection, request, user, .. } = *call;
+    let is_master = core.meta.is_master();
+    if is_master || request.ext.get("asMaster") == Some("true") {
+        core.writer.check_confirmable()?;
+    }
+    let may_have_copied = !is_master && core.meta.copies_users.load(Ordering::Relaxed);
     let (core, access, audit) = (Arc::clone(core), Arc::clone(&front.access), Arc::clone(&front.audit));
     let (asker, caller, user) = (Asker::of(connection, request), call.caller(), user.cloned());
+    let respond = respond_when_written(connection, request);
     let run = move || match access.apply(&change, user.as_deref()) {
-        Ok(_name) => {
+        Ok(name) => {
             enforce_revocations(&core);
             audit.record(AuditKind::Change, || format!("{caller} {change}"));
-            asker.send(&asker.frame(response_code::SUCCESS, None, |_| {}));
+            core.writer.user_changed(name);
+            (if is_master { core.writer.confirming(respond) } else { respond })(Ok(()));
+        }
+        // The master, which gets the same request, says whether the change is valid.
+        Err(ChangeError::Invalid(_))
+            if may_have_copied && matches!(change, Change::CreateUser(_) | Change::DeleteAcl { .. }) =>
+        {
+            respond(Ok(()))
         }
         Err(error) => {
             audit.record(AuditKind::Refusal, || format!("refused a change of users by {caller}: {error}"));

@@ -4,13 +4,12 @@
 use rocketmq_broker_core::clients::channel::ClientChannelInfo;
 use rocketmq_broker_core::ops;
 use rocketmq_codec::body::{
-    CheckClientRequestBody, GetConsumerListByGroupResponseBody, HeartbeatData, LockBatchRequestBody,
-    LockBatchResponseBody,
+    CheckClientRequestBody, GetConsumerListByGroupResponseBody, HeartbeatData, LockBatchResponseBody,
 };
 use rocketmq_codec::header::{GetConsumerListByGroupRequestHeader, HeartbeatResponseHeader};
 use rocketmq_codec::{Refusal, json, response_code};
 use rocketmq_remoting::reply::{
-    Handled, Written, header, json_body, succeed_empty, succeed_when_filled, succeed_with_header, succeed_with_json,
+    Asker, Handled, header, json_body, succeed_empty, succeed_with_header, succeed_with_json,
 };
 
 use super::channel::RemotingChannel;
@@ -58,16 +57,17 @@ pub(super) fn check_client_config(Call { core, request, out, .. }: Call<'_>) -> 
 }
 
 pub(super) fn lock_batch_mq(Call { core, connection, request, .. }: Call<'_>) -> Handled {
-    let asked: LockBatchRequestBody = json_body(request)?;
-    let lock_ok_mq_set = core.meta.locks.try_lock_batch(&asked.consumer_group, asked.mq_set, &asked.client_id);
-    let body = json::to_vec(&LockBatchResponseBody { lock_ok_mq_set });
-    // Granted even if it cannot be written, which is an event: consumers must keep going on a full disk.
-    let when = |then: Written| core.meta.locks.when_written(Box::new(|_| then(Ok(()))));
-    succeed_when_filled(when, connection, request, |frame| frame.begin_body().extend_from_slice(&body))
+    let asker = Asker::of(connection, request);
+    let respond = move |locked| match locked {
+        Ok(lock_ok_mq_set) => asker.send(&asker.frame(response_code::SUCCESS, None, |frame| {
+            frame.begin_body().extend_from_slice(&json::to_vec(&LockBatchResponseBody { lock_ok_mq_set }));
+        })),
+        Err(remark) => asker.refuse(&Refusal::system_error(remark)),
+    };
+    ops::locks::lock(core, json_body(request)?, Box::new(respond))
 }
 
 pub(super) fn unlock_batch_mq(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    let asked: LockBatchRequestBody = json_body(request)?;
-    core.meta.locks.unlock_batch(&asked.consumer_group, &asked.mq_set, &asked.client_id);
+    ops::locks::unlock(core, &json_body(request)?)?;
     succeed_empty(request, out)
 }

@@ -15,6 +15,7 @@ use super::channel::RemotingChannel;
 use super::client_calls::ClientCalls;
 use super::oneways::RefusedOneways;
 use super::serial_queue::SerialQueue;
+use super::snapshots::Snapshots;
 use crate::identity::Identity;
 
 /// The remoting front end's own state.
@@ -23,6 +24,7 @@ pub(crate) struct Front {
     pub(crate) access: Arc<AccessControl>,
     pub(super) audit: Arc<AuditLog>,
     pub(crate) user_changes: SerialQueue,
+    pub(super) snapshots: Snapshots,
     /// Notified when a controller reports that the role has changed.
     pub(crate) role_hint: Arc<Notify>,
     pub(super) client_calls: Arc<ClientCalls>,
@@ -45,6 +47,7 @@ impl Front {
             access: Arc::new(access),
             audit,
             user_changes: SerialQueue::new(),
+            snapshots: Snapshots::new(),
             role_hint: Arc::default(),
             client_calls,
             refused_oneways,

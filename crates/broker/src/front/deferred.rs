@@ -12,9 +12,16 @@ use super::context::Call;
 
 /// Responds SUCCESS, or SYSTEM_ERROR, when it is called.
 pub(super) fn respond_when_written(connection: &Arc<Connection>, request: &Command<'_>) -> Written {
+    respond_with_when_written(connection, request, Vec::new())
+}
+
+/// As [`respond_when_written`], with a body.
+pub(super) fn respond_with_when_written(connection: &Arc<Connection>, request: &Command<'_>, body: Vec<u8>) -> Written {
     let asker = Asker::of(connection, request);
     Box::new(move |written| match written {
-        Ok(()) => asker.send(&asker.frame(response_code::SUCCESS, None, |_| {})),
+        Ok(()) => {
+            asker.send(&asker.frame(response_code::SUCCESS, None, |frame| frame.begin_body().extend_from_slice(&body)))
+        }
         Err(remark) => asker.refuse(&Refusal::system_error(remark)),
     })
 }

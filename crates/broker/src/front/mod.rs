@@ -28,4 +28,5 @@ mod reply_message;
 mod send;
 mod serial_queue;
 mod service;
+mod snapshots;
 mod table;

@@ -10,14 +10,21 @@ use rocketmq_remoting::reply::{Handled, answer, header, succeed_with_header};
 use rocketmq_store::Boundary;
 
 use super::context::Call;
+use super::deferred::respond_when_written;
 
 pub(super) fn query_consumer_offset(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let offset = ops::offsets::query(core, &header(request)?)?;
     succeed_with_header(request, out, &OffsetResponseHeader { offset })
 }
 
-pub(super) fn update_consumer_offset(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    let is_stored = ops::offsets::commit(core, &header(request)?)?;
+pub(super) fn update_consumer_offset(Call { core, connection, request, out, .. }: Call<'_>) -> Handled {
+    let commit = header(request)?;
+    let awaits_replicas = !request.is_oneway() && ops::offsets::moves_back(core, &commit);
+    let is_stored = ops::offsets::commit(core, &commit)?;
+    if is_stored && awaits_replicas {
+        core.writer.confirming(respond_when_written(connection, request))(Ok(()));
+        return Ok(());
+    }
     let remark = (!is_stored).then_some("Offset has been previously reset");
     answer(request, out, Head { remark, ..Head::response(response_code::SUCCESS, request.opaque) }, |_| {})
 }

@@ -90,6 +90,7 @@ impl Service for Front {
             .broker
             .disconnected(kind == CloseKind::Idle, matches!(kind, CloseKind::IoError | CloseKind::MalformedFrame));
         self.client_calls.disconnected(connection);
+        self.snapshots.disconnected(connection);
         forget_clients(&self.core, &*RemotingChannel::of(connection));
         if kind == CloseKind::MalformedFrame && self.audit.admits(AuditKind::Refusal) {
             self.core

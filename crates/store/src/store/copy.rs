@@ -11,6 +11,7 @@ use crate::deletion::DeletedTopicsFile;
 use crate::message::Arrival;
 use crate::record::find_record;
 use crate::recover::{Run, Units, whole_record};
+use crate::unit::Unit;
 
 const OTHER_FILE_SIZE: &str = "the files have another size; all replicas need the same mappedFileSizeCommitLog";
 
@@ -67,7 +68,8 @@ impl MessageStore {
 
     /// Appends the complete records in `bytes`, which start at `position` of another log, and passes each to `each`.
     /// Returns how many bytes that were; the caller passes the rest again when it has more. An empty log can begin at
-    /// the start of any file. Nothing else may write to the store meanwhile.
+    /// the start of any file. Nothing else may write to the store meanwhile. `each` returns whether its record may use the
+    /// [disk's reserve](crate::PutBatch::use_disk_reserve).
     ///
     /// # Errors
     /// [`StoreError::BadCopy`], and those of [`put`](MessageStore::put). Records before the failure may have been appended.
@@ -75,14 +77,14 @@ impl MessageStore {
         &self,
         position: i64,
         bytes: &[u8],
-        mut each: impl FnMut(&MessageRecord<'_>),
+        mut each: impl FnMut(&MessageRecord<'_>) -> bool,
     ) -> Result<usize, StoreError> {
         let mut done = 0;
         while let Some(piece) = self.next_piece(position + done as i64, &bytes[done..])? {
             let at = position + done as i64;
             self.continue_at(at)?;
             done += if is_blank(piece) {
-                self.commit_log.append_copy(&piece[..BLANK_BYTES], true, 0, &[], &self.dispatcher)?;
+                self.commit_log.append_copy(&piece[..BLANK_BYTES], true, true, 0, &[], &self.dispatcher)?;
                 piece.len()
             } else {
                 self.append_records(at, &bytes[done..], &mut each)?
@@ -123,7 +125,7 @@ impl MessageStore {
         &self,
         position: i64,
         bytes: &[u8],
-        each: &mut impl FnMut(&MessageRecord<'_>),
+        each: &mut impl FnMut(&MessageRecord<'_>) -> bool,
     ) -> Result<usize, StoreError> {
         let units = Units {
             queues: &self.queues,
@@ -131,7 +133,7 @@ impl MessageStore {
             dispatched_to: -1,
             config: &self.config,
         };
-        let (mut run, mut done) = (Run::new(), 0);
+        let (mut run, mut done, mut uses_reserve) = (Run::new(), 0, true);
         while let Some(piece) =
             self.next_piece(position + done as i64, &bytes[done..])?.filter(|piece| !is_blank(piece))
         {
@@ -146,7 +148,7 @@ impl MessageStore {
                 self.restart_queue(&record)?;
             }
             units.add(&record, &mut run)?;
-            each(&record);
+            uses_reserve &= each(&record);
             done += piece.len();
         }
         let arrivals: Vec<_> = run
@@ -160,11 +162,42 @@ impl MessageStore {
                 store_timestamp: pending.store_timestamp,
             })
             .collect();
-        self.commit_log.append_copy(&bytes[..done], false, run.last.store_timestamp, &arrivals, &self.dispatcher)?;
+        self.commit_log.append_copy(
+            &bytes[..done],
+            false,
+            uses_reserve,
+            run.last.store_timestamp,
+            &arrivals,
+            &self.dispatcher,
+        )?;
         Ok(done)
     }
 
-    /// Deletions are not in the log, but a queue that starts again at 0 was deleted some time after its last message.
+    /// Lets each queue that has no message here continue at the given offset, as on a replica where its messages have expired. Takes
+    /// topic, queue id and offset. Durable when it returns. Nothing else may write to the store meanwhile.
+    pub fn continue_expired_queues(&self, ends: &[(String, i32, i64)]) -> Result<(), StoreError> {
+        let (log_start, mut is_changed) = (self.min_physical_offset(), false);
+        for (topic, queue_id, end) in ends.iter().filter(|_| log_start > 0) {
+            if self.max_offset(topic, *queue_id)? > 0 {
+                continue;
+            }
+            // The last unit of an expired queue, which is what holds its offset on disk.
+            let (queue, unit) =
+                (self.queues.get(topic, *queue_id)?, Unit { physical_offset: log_start - 1, size: 1, tags_code: 0 });
+            let mut appends = queue.appends();
+            appends.append(end - 1, unit, 0, true);
+            let grown = appends.end();
+            if self.queues.tail_grew(&queue, &grown) {
+                self.queues.write_long_tail(&queue)?;
+            }
+            queue.correct_min_offset(log_start)?;
+            self.commit_log.exclusively(|_, offsets| offsets.set(queue.slot(), queue.max_offset()));
+            is_changed = true;
+        }
+        if is_changed { self.background.sync_queues() } else { Ok(()) }
+    }
+
+    /// Not every master's deletions are in the log, but a queue that starts again at 0 was deleted some time after its last message.
     fn restart_queue(&self, first: &MessageRecord<'_>) -> Result<(), StoreError> {
         self.dispatcher.drain();
         let old = self.queues.find(&first.topic, first.queue_id).filter(|queue| queue.max_offset() > 0);

@@ -18,15 +18,43 @@ impl MessageStore {
     /// [`StoreError::BadCopy`] for a position before the start of the log. After a failure of the disk the store takes no more
     /// writes, and the next start recovers a log that ends somewhere between `position` and its old end.
     pub fn truncate(&self, position: i64) -> Result<(), StoreError> {
-        let (_no_deletion, health) = (self.deleting.lock(), &self.queues.health);
-        health.ensure_running()?;
-        let mut no_housekeeping = self.background.written_to.lock();
+        self.queues.health.ensure_running()?;
         if position >= self.max_physical_offset() {
             return Ok(());
         }
         if position < self.min_physical_offset() {
             return Err(StoreError::BadCopy { position, why: "this log starts later" });
         }
+        let end = self.record_boundary(position)?;
+        self.while_quiet(|| self.cut(end))
+    }
+
+    /// Durably removes all records, queues and keys, so that a copy can begin at any file. Others may read meanwhile, but not write.
+    ///
+    /// # Errors
+    /// After a failure of the disk the store takes no more writes, and the next start recovers some first part of the log.
+    pub fn discard_log(&self) -> Result<(), StoreError> {
+        self.while_quiet(|| {
+            self.background.checkpoint.rewind(0, 0)?;
+            self.dispatcher.rewind(0);
+            // First, because recovery clears the queues of a store without a log.
+            self.commit_log.cut(0)?;
+            let queues = self.queues.all();
+            self.commit_log
+                .exclusively(|_, offsets| queues.iter().for_each(|queue| offsets.set_closed(queue.slot(), true)));
+            for of_topic in queues.chunk_by(|a, b| a.topic() == b.topic()) {
+                self.queues.destroy(of_topic[0].topic(), of_topic)?;
+            }
+            self.deleted_topics.cap(0)?;
+            self.background.index.cut(0)
+        })
+    }
+
+    /// Runs `shorten` while everything is on disk and no background work runs.
+    fn while_quiet(&self, shorten: impl FnOnce() -> Result<(), StoreError>) -> Result<(), StoreError> {
+        let (_no_deletion, health) = (self.deleting.lock(), &self.queues.health);
+        health.ensure_running()?;
+        let mut no_housekeeping = self.background.written_to.lock();
         self.dispatcher.drain();
         self.flush().map_err(|error| StoreError::Poisoned { reason: error.to_string() })?;
         // A sync that is planned or in flight would move the checkpoint beyond the cut.
@@ -34,8 +62,7 @@ impl MessageStore {
         while self.background.syncer.is_busy() {
             thread::sleep(Duration::from_millis(1));
         }
-        let end = self.record_boundary(position)?;
-        self.background.flusher.while_paused(|| self.cut(end)).inspect_err(|error| {
+        self.background.flusher.while_paused(shorten).inspect_err(|error| {
             health.require_recovery(error);
             health.end(End::Poisoned(with_causes(error)));
         })

@@ -23,7 +23,7 @@ fn copy(from: &MessageStore, to: &MessageStore, mut position: i64, step: usize) 
     while from.read_log(position + bytes.len() as i64, step, &mut bytes)? > 0 {
         let mut done = to.compare_copy(position, &bytes)?;
         if position + done as i64 >= to.max_physical_offset() {
-            done += to.append_copy(position + done as i64, &bytes[done..], |_| {})?;
+            done += to.append_copy(position + done as i64, &bytes[done..], |_| false)?;
         }
         bytes.drain(..done);
         position += done as i64;
@@ -58,7 +58,7 @@ fn another_history_another_file_size_and_damage_are_refused() {
     let mut bytes = Vec::new();
     master.read_log(shared, 1000, &mut bytes).unwrap();
     bytes[100] ^= 1;
-    assert!(matches!(slave.append_copy(shared, &bytes, |_| {}), Err(StoreError::BadCopy { .. })));
+    assert!(matches!(slave.append_copy(shared, &bytes, |_| false), Err(StoreError::BadCopy { .. })));
     fill(&slave, "c", 1);
     assert!(matches!(copy(&master, &slave, 0, 100), Err(StoreError::Diverged { position }) if position == shared));
     let config = StoreConfig { commit_log_segment_bytes: 8192, ..small("/store") };

@@ -3,9 +3,9 @@
 use rocketmq_codec::Refusal;
 
 use super::in_flight::{Checkpoint, Place};
-use super::revive_log::{CHECKPOINT_LEAD_MS, Records, first_offset_from, is_before};
+use super::revive_log::{CHECKPOINT_LEAD_MS, Records};
 use super::{State, uptime_ms};
-use crate::pipeline::delivery::CHUNK;
+use crate::pipeline::delivery::{CHUNK, first_offset_from, is_before};
 use crate::pipeline::writer::Writer;
 use crate::services::runner::Attempt;
 

@@ -28,6 +28,7 @@ use crate::limits;
 use crate::pipeline::writer::{Ticket, Writer};
 pub(crate) use in_flight::SourceName;
 use in_flight::{Checkpoint, InFlight};
+pub(crate) use replay::replay_pops_before;
 pub(crate) use revive::{Reviver, is_retry_for};
 use revive_log::{Records, ReviveLog};
 

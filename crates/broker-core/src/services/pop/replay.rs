@@ -1,15 +1,15 @@
 //! Reads the revive topic into memory (`PopReviveService#consumeReviveMessage`).
 
-use rocketmq_codec::json;
 use rocketmq_codec::message::MessageRecord;
 use rocketmq_codec::message::properties::{self, name};
+use rocketmq_codec::{Refusal, json};
 
 use super::in_flight::{Checkpoint, InFlight, Place, SourceName};
 use super::record::{ACK_TAG, AckRecord, BATCH_ACK_TAG, CHECKPOINT_TAG, COPIED_CHECKPOINT_TAG, CheckpointRecord};
-use super::revive_log::ReviveLog;
+use super::revive_log::{Lane, ReviveLog};
 use super::uptime_ms;
 use crate::names;
-use crate::pipeline::delivery::{CHUNK, Delivery};
+use crate::pipeline::delivery::{CHUNK, Delivery, read_record, store_error};
 use crate::pipeline::writer::Writer;
 use crate::services::runner::Attempt;
 
@@ -60,6 +60,35 @@ pub(super) fn read_log(writer: &Writer, log: &mut ReviveLog, in_flight: &mut InF
     }
     delivery.commit()?;
     Ok(is_complete)
+}
+
+/// Moves the groups' offsets as the pops before a position of the commit log did, so that no later replay repeats those.
+pub(crate) fn replay_pops_before(writer: &Writer, position: i64) -> Result<(), Refusal> {
+    let (topic, mut buffer) = (names::revive_topic(&writer.meta.config().broker_cluster_name), Vec::new());
+    for queue in writer.store.queues_of(&topic) {
+        let mut lane = Lane { topic: topic.clone(), queue_id: queue.queue_id(), next: 0 };
+        lane.next = lane.committed(writer, names::POP_OFFSETS_GROUP).unwrap_or(0);
+        loop {
+            let mut entries = writer.store.entries(&topic, lane.queue_id, lane.next, CHUNK).map_err(store_error)?;
+            entries.retain(|entry| entry.physical_offset < position);
+            let Some(last) = entries.last() else { break };
+            lane.next = last.queue_offset + 1;
+            for entry in entries {
+                // A promotion reads these records again, and reports those that are damaged.
+                let message = read_record(&writer.store, entry.physical_offset, &mut buffer)?;
+                if let Some(message) = message
+                    && properties::get(&message.properties, name::TAGS) == Some(CHECKPOINT_TAG)
+                    && let Ok(record) = json::from_slice::<CheckpointRecord<'_>>(message.body)
+                    && let Some(next) = record.next_offset
+                    && !writer.store.is_deleted(&record.topic, entry.physical_offset)
+                {
+                    writer.meta.offsets.replay_pop(&record.group, &record.topic, record.queue_id, next);
+                }
+            }
+            lane.commit(writer, names::POP_OFFSETS_GROUP, lane.next);
+        }
+    }
+    Ok(())
 }
 
 /// Whether a record came through the timer wheel or from a client.

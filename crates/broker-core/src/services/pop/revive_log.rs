@@ -11,7 +11,7 @@ use super::in_flight::{Checkpoint, InFlight, Place, SourceName};
 use super::record::{ACK_TAG, AckRecord, BATCH_ACK_TAG, CHECKPOINT_TAG, COPIED_CHECKPOINT_TAG, CheckpointRecord};
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
-use crate::pipeline::delivery::Delivery;
+use crate::pipeline::delivery::{Delivery, is_before};
 use crate::pipeline::writer::{Ticket, Writer};
 
 /// Checkpoints go to a queue by their invisible time, up to these bounds in seconds. Apache's broker revives each queue
@@ -148,36 +148,6 @@ impl Lane {
         writer.meta.offsets.take_reset(group, &self.topic, self.queue_id, -1);
         writer.meta.offsets.commit(group, &self.topic, self.queue_id, offset);
     }
-}
-
-/// Whether the message at a queue offset, or the first one left after it, lies before a position of the commit log.
-pub(super) fn is_before(
-    store: &MessageStore,
-    topic: &str,
-    queue_id: i32,
-    offset: i64,
-    position: i64,
-) -> Result<bool, StoreError> {
-    Ok(store.entries(topic, queue_id, offset, 1)?.iter().any(|entry| entry.physical_offset < position))
-}
-
-/// The offset of a queue's first message at or after a position of the commit log.
-pub(super) fn first_offset_from(
-    store: &MessageStore,
-    topic: &str,
-    queue_id: i32,
-    position: i64,
-) -> Result<i64, StoreError> {
-    let (mut low, mut high) = (store.min_offset(topic, queue_id)?, store.max_offset(topic, queue_id)?);
-    while low < high {
-        let middle = low + (high - low) / 2;
-        if is_before(store, topic, queue_id, middle, position)? {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    Ok(low)
 }
 
 /// Records that are appended together.

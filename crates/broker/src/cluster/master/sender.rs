@@ -12,8 +12,7 @@ use crate::cluster::frames::{Header, MAX_BODY_BYTES, MasterHandshake, SlaveHands
 use crate::cluster::node::{Attempt, Node, SILENT};
 
 const NOT_MASTER: &str = "this broker is not the master";
-const DELETED: &str =
-    "retention has deleted the part of the log that it needs; empty the slave's directory to copy anew";
+const DELETED: &str = "retention has deleted the part of the log that it needs, so it has to copy the log anew";
 const AHEAD: &str = "its log is longer than the master's, or it is in controller mode and the master is not";
 
 pub(super) struct Sender<'n> {

@@ -3,7 +3,7 @@
 //! Lengths prove nothing, and epochs not always: Apache's broker does not record one that follows an empty one. So a
 //! slave requests its last records again, and compares them.
 
-use rocketmq_broker_core::role::slave::Progress;
+use rocketmq_broker_core::role::snapshot::Progress;
 use rocketmq_remoting::ByteStream;
 use rocketmq_store::{Epoch, EpochFile, StoreError, common_end};
 
@@ -14,7 +14,8 @@ use crate::cluster::node::{Attempt, Node};
 
 const COMPARED_BYTES: i64 = 16 * 1024;
 
-/// A link whose next record is the one that this log lacks. Only in controller mode is anything truncated for that.
+/// A link whose next record is the one that this log lacks. Only in controller mode is anything truncated for that. A log
+/// that retention has passed is discarded.
 pub(super) async fn open_link<'n>(
     node: &'n Node,
     id: i64,
@@ -23,7 +24,15 @@ pub(super) async fn open_link<'n>(
     master: Option<&Progress>,
 ) -> Attempt<Receiver<'n>> {
     let (store, mut distance) = (&node.core.store, COMPARED_BYTES);
+    // Its records are older than what the master has deleted, so they have expired.
+    let is_expired = |master: &Progress| {
+        (1..master.log_start).contains(&store.max_physical_offset())
+            && master.oldest_ms.is_some_and(|oldest_ms| store.last_store_timestamp() <= oldest_ms)
+    };
     loop {
+        if master.is_some_and(is_expired) {
+            node.runtime.discard_log()?;
+        }
         let tls = node.outgoing_tls.as_ref().filter(|_| api.is_some_and(|api| api.is_native));
         let mut stream = node.in_time(async { Ok(ByteStream::connect(address, tls).await?) }).await?;
         if let Some(api) = api {
@@ -34,6 +43,10 @@ pub(super) async fn open_link<'n>(
             None => (Vec::new(), false),
         };
         let end = store.max_physical_offset();
+        // What was truncated may have been all that was recent.
+        if master.is_some_and(is_expired) {
+            continue;
+        }
         // Apache's master sends nothing from before its first epoch.
         let first_epoch =
             epochs.first().filter(|_| api.is_none_or(|api| !api.is_native)).map_or(0, |first| first.start);

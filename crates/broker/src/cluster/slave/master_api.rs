@@ -1,15 +1,10 @@
 //! A slave's requests to its master's main port (`BrokerOuterAPI`).
 
-use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use rocketmq_broker_core::role::slave::Progress;
-use rocketmq_codec::body::{ConsumerOffsetSerializeWrapper, KVTable};
-use rocketmq_codec::request_code::{
-    EXCHANGE_BROKER_HA_INFO, GET_ALL_CONSUMER_OFFSET, GET_ALL_DELAY_OFFSET, GET_BROKER_RUNTIME_INFO,
-    GET_TIMER_CHECK_POINT,
-};
-use rocketmq_codec::{Head, json, response_code};
+use rocketmq_codec::request_code::EXCHANGE_BROKER_HA_INFO;
+use rocketmq_codec::{Head, json};
 use rocketmq_remoting::{Client, OwnedCommand};
 use serde::de::DeserializeOwned;
 
@@ -25,7 +20,10 @@ pub(super) struct MasterApi {
     pub(super) ha_address: String,
     /// It is this project's broker, and has the extensions of request 906.
     pub(super) is_native: bool,
+    /// It writes the changes of its tables to the log.
+    pub(super) has_change_log: bool,
     pub(super) authenticates: bool,
+    snapshots: AtomicU64,
 }
 
 impl MasterApi {
@@ -38,12 +36,15 @@ impl MasterApi {
             own_id: own_id.to_string(),
             ha_address: String::new(),
             is_native: false,
+            has_change_log: false,
             authenticates: false,
+            snapshots: AtomicU64::new(0),
         };
         let info = api.ha_info("address").await?;
         crate::cluster::controller::identity::check_master(node, &info)?;
         api.ha_address = parsed(&info, "masterHaAddress").ok_or("it is not the master")?;
         api.is_native = info.ext_field("tablesVersion").is_some();
+        api.has_change_log = parsed(&info, "hasChangeLog") == Some(true);
         api.authenticates = parsed(&info, "authenticationEnabled") == Some(true);
         Ok(api)
     }
@@ -64,50 +65,32 @@ impl MasterApi {
 
     /// Request 906. `part` selects the body of a native master's response.
     pub(super) async fn ha_info(&self, part: &str) -> Attempt<OwnedCommand> {
-        successful(
-            EXCHANGE_BROKER_HA_INFO,
-            self.call(EXCHANGE_BROKER_HA_INFO, &[("brokerId", &self.own_id), ("part", part)]).await?,
-        )
+        self.ha_part(part, &[], &[]).await
+    }
+
+    pub(super) async fn ha_part(&self, part: &str, fields: &[(&str, &str)], body: &[u8]) -> Attempt<OwnedCommand> {
+        let fields = [&[("brokerId", &*self.own_id), ("part", part)], fields].concat();
+        successful(EXCHANGE_BROKER_HA_INFO, self.call(EXCHANGE_BROKER_HA_INFO, &fields, body).await?)
+    }
+
+    /// A part that comes in pages, from a master with a change log. Must not be called concurrently.
+    pub(super) async fn snapshot<T: DeserializeOwned>(&self, part: &str) -> Attempt<T> {
+        let (name, mut bytes) = (self.snapshots.fetch_add(1, Ordering::Relaxed).to_string(), Vec::new());
+        loop {
+            let page = self.ha_part(part, &[("snapshot", &name), ("from", &bytes.len().to_string())], &[]).await?;
+            bytes.extend_from_slice(&page.body);
+            if page.body.is_empty() || parsed(&page, "length").is_none_or(|length: usize| bytes.len() >= length) {
+                return Ok(serde_json::from_slice(&bytes)?);
+            }
+        }
     }
 
     pub(super) async fn table<T: DeserializeOwned>(&self, code: i32) -> Attempt<T> {
-        Ok(json::from_slice(&successful(code, self.call(code, &[]).await?)?.body)?)
+        Ok(json::from_slice(&successful(code, self.call(code, &[], &[]).await?)?.body)?)
     }
 
-    pub(super) async fn progress(&self) -> Attempt<Progress> {
-        let (offsets, delays, timers, deletions) = tokio::try_join!(
-            self.table::<ConsumerOffsetSerializeWrapper>(GET_ALL_CONSUMER_OFFSET),
-            self.table(GET_ALL_DELAY_OFFSET),
-            self.timers(),
-            self.deletions()
-        )?;
-        // Last, so that it covers everything that the others count as done.
-        let info: KVTable = self.table(GET_BROKER_RUNTIME_INFO).await?;
-        let position = |key| {
-            info.table
-                .get(key)
-                .and_then(|value| value.parse().ok())
-                .ok_or_else(|| format!("its runtime info has no {key}"))
-        };
-        let (log_start, log_end) = (position("commitLogMinOffset")?, position("commitLogMaxOffset")?);
-        Ok(Progress { offsets: offsets.offset_table, delays, timers, deletions, log_start, log_end })
-    }
-
-    async fn timers(&self) -> Attempt<Option<Vec<u8>>> {
-        let response = self.call(GET_TIMER_CHECK_POINT, &[]).await?;
-        // The response of a master with timerWheelEnable=false.
-        if response.code == response_code::SYSTEM_ERROR {
-            return Ok(None);
-        }
-        Ok(Some(successful(GET_TIMER_CHECK_POINT, response)?.body))
-    }
-
-    async fn deletions(&self) -> Attempt<BTreeMap<String, i64>> {
-        Ok(if self.is_native { json::from_slice(&self.ha_info("deletions").await?.body)? } else { BTreeMap::new() })
-    }
-
-    async fn call(&self, code: i32, fields: &[(&str, &str)]) -> Attempt<OwnedCommand> {
-        Ok(self.client.invoke(&self.address, code, &Fields(fields), &[], TIMEOUT).await?)
+    pub(super) async fn call(&self, code: i32, fields: &[(&str, &str)], body: &[u8]) -> Attempt<OwnedCommand> {
+        Ok(self.client.invoke(&self.address, code, &Fields(fields), body, TIMEOUT).await?)
     }
 }
 

@@ -2,8 +2,10 @@
 
 mod history;
 mod master_api;
+mod polling;
 mod receiver;
 mod tables;
+mod users;
 
 use std::time::Duration;
 
@@ -13,7 +15,7 @@ use tokio::sync::watch;
 use super::node::{Attempt, Node, Retry};
 use history::open_link;
 use master_api::MasterApi;
-use tables::Tables;
+use tables::{Snapshot, TableCopy};
 
 const MAX_RETRY_PAUSE: Duration = Duration::from_secs(1);
 const NO_MASTER: &str = "no name server knows a master with this brokerName";
@@ -50,21 +52,13 @@ async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>
         None => None,
     };
     let ha_address = node.config.master_address.first().or(api.as_ref().map(|api| &api.ha_address)).ok_or(NO_MASTER)?;
-    // Before the link opens, so that a slave that has caught up has also reached this progress.
-    let progress = match &api {
-        Some(api) => Some(api.progress().await?),
-        None => None,
-    };
-    let mut receiver = open_link(node, id, ha_address, api.as_ref(), progress.as_ref()).await?;
-    let tables = Tables::new(node, api.as_ref().ok_or(NO_MASTER), progress);
-    tables.refresh().await?;
+    let snapshot = Snapshot::fetch(api.as_ref()).await?;
+    let mut receiver = open_link(node, id, ha_address, api.as_ref(), snapshot.progress.as_ref()).await?;
+    let tables = TableCopy::start(node, api.as_ref().ok_or(NO_MASTER), snapshot).await?;
     tracing::info!(master = ha_address, position = node.core.store.max_physical_offset(), "copying from the master");
     let log = async {
         loop {
-            let unknown_queues = receiver.append()?;
-            // Before the report: an acknowledged message must not be left without its topic.
-            tables.look_up(unknown_queues).await?;
-            tables.adopt_due_progress()?;
+            tables.follow(receiver.append()?).await?;
             if receiver.report()? {
                 retry.succeeded();
             }

@@ -1,8 +1,8 @@
 //! The slave's end of a link: receives the log, and reports its position (`DefaultHAClient`, `AutoSwitchHAClient`).
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
+use rocketmq_broker_core::role::slave::Copied;
 use rocketmq_env::{Sleep, sleep};
 use rocketmq_remoting::ByteStream;
 use rocketmq_store::Epoch;
@@ -143,18 +143,18 @@ impl<'n> Receiver<'n> {
         Ok(taken > 0)
     }
 
-    /// Appends the complete records that have arrived, and returns their queues that the topic table lacks.
-    pub(super) fn append(&mut self) -> Attempt<BTreeSet<(String, i32)>> {
-        let (Node { core, runtime, .. }, mut unknown) = (self.node, BTreeSet::new());
+    /// Appends the complete records that have arrived.
+    pub(super) fn append(&mut self) -> Attempt<Copied> {
+        let (Node { core, runtime, .. }, mut copied) = (self.node, Copied::default());
         // An epoch is on disk before its first byte.
         let reached = self.epochs.partition_point(|epoch| epoch.start <= self.position + self.pending.len() as i64);
         if let Some(file) = core.epochs.as_ref().filter(|_| self.noted_epochs != Some(reached)) {
             file.replace(&self.epochs[..reached])?;
             self.noted_epochs = Some(reached);
         }
-        self.consume(runtime.append_copy(self.position, &self.pending, &mut unknown)?);
+        self.consume(runtime.append_copy(self.position, &self.pending, &mut copied)?);
         runtime.show_copied(self.confirm_offset);
-        Ok(unknown)
+        Ok(copied)
     }
 
     /// Acknowledges what was appended; with `SYNC_FLUSH` once it is on disk. Returns whether the link has proved to work.

@@ -1,84 +1,117 @@
-//! Copies what is not in the log (`SlaveSynchronize`).
+//! Keeps a slave's tables equal to its master's: by the change log if the master has one, and else by polling. The progress of
+//! consumers and services is always polled.
 
-use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rocketmq_auth::AuditKind;
-use rocketmq_broker_core::role::slave::Progress;
-use rocketmq_codec::request_code::{
-    GET_ALL_MESSAGE_REQUEST_MODE, GET_ALL_SUBSCRIPTIONGROUP_CONFIG, GET_ALL_TOPIC_CONFIG,
-};
+use rocketmq_broker_core::role::slave::Copied;
+use rocketmq_broker_core::role::snapshot::{Progress, Tables};
 use rocketmq_env::sleep;
 
 use super::master_api::MasterApi;
-use crate::cluster::node::{Attempt, Node, Retry, parsed};
+use super::polling::{Polling, poll_progress};
+use super::users::{copies_users, copy_all_users, copy_users};
+use crate::cluster::node::{Attempt, Node, Retry};
 
-/// A native master reports in one small response that nothing has changed; Apache's sends all tables each time.
+/// An earlier release reports in one small response that nothing has changed; Apache's sends all tables each time.
 const NATIVE_INTERVAL: Duration = Duration::from_millis(250);
 const APACHE_INTERVAL: Duration = Duration::from_secs(3);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
-pub(super) struct Tables<'a> {
+/// What a slave fetches before it opens a link, so that once it has caught up it has also reached this progress.
+#[derive(Default)]
+pub(super) struct Snapshot {
+    tables: Option<Tables>,
+    pub(super) progress: Option<Progress>,
+}
+
+impl Snapshot {
+    pub(super) async fn fetch(api: Option<&MasterApi>) -> Attempt<Self> {
+        Ok(match api {
+            Some(api) if api.has_change_log => Self {
+                tables: Some(api.snapshot("tables").await?),
+                progress: Some(api.snapshot("progressAndQueues").await?),
+            },
+            Some(api) => Self { tables: None, progress: Some(poll_progress(api).await?) },
+            None => Self::default(),
+        })
+    }
+}
+
+pub(super) struct TableCopy<'a> {
     node: &'a Node,
     /// With `haMasterAddress` the log is copied even while the master's main port is unknown.
     api: Result<&'a MasterApi, &'static str>,
-    /// The version of the copied tables. Locked during a copy, so that an older one cannot overtake it.
-    version: tokio::sync::Mutex<Option<String>>,
+    /// `None` if the master has a change log.
+    polling: Option<Polling>,
     /// Waits for the log.
     progress: Mutex<Option<Progress>>,
-    /// Queues that were looked up since the last round.
-    looked_up: Mutex<BTreeSet<(String, i32)>>,
+    /// The version of this broker's users when all were last copied. Locked during a copy, so that an older one cannot overtake it.
+    users: tokio::sync::Mutex<Option<u64>>,
 }
 
-impl<'a> Tables<'a> {
-    pub(super) fn new(node: &'a Node, api: Result<&'a MasterApi, &'static str>, progress: Option<Progress>) -> Self {
+impl<'a> TableCopy<'a> {
+    /// Adopts the master's tables and users.
+    pub(super) async fn start(
+        node: &'a Node,
+        api: Result<&'a MasterApi, &'static str>,
+        snapshot: Snapshot,
+    ) -> Attempt<Self> {
+        let Snapshot { tables, progress } = snapshot;
         node.core.writer.replicas.upstream.lock().log_end = progress.as_ref().map_or(0, |progress| progress.log_end);
-        Self { node, api, version: None.into(), progress: progress.into(), looked_up: Mutex::default() }
+        node.core.meta.copies_users.store(api.is_ok_and(|api| copies_users(node, api)), Ordering::Relaxed);
+        let polling = tables.is_none().then(Polling::default);
+        tables.map_or(Ok(()), |tables| node.runtime.adopt_tables(tables))?;
+        let copy = Self { node, api, polling, progress: progress.into(), users: None.into() };
+        if let Ok(api) = api {
+            copy.refresh(api).await?;
+        }
+        copy.follow(Copied { has_changes: true, ..Copied::default() }).await?;
+        Ok(copy)
     }
 
-    /// Copies topics, groups, request modes and users, unless they are known to be current.
-    pub(super) async fn refresh(&self) -> Attempt {
-        let (Ok(api), Node { runtime, access, audit, .. }) = (self.api, self.node) else { return Ok(()) };
-        let mut known = self.version.lock().await;
-        let version = if api.is_native { parsed(&api.ha_info("version").await?, "tablesVersion") } else { None };
-        if version.is_some() && version == *known {
-            return Ok(());
+    /// Takes over what the appended records stand for. It comes before their report, so that no acknowledged message is without its
+    /// topic, and no confirmed change is missing.
+    pub(super) async fn follow(&self, copied: Copied) -> Attempt {
+        let Node { runtime, .. } = self.node;
+        match (&self.polling, self.api) {
+            (None, Ok(api)) if copied.has_changes => {
+                let names = runtime.apply_changes()?;
+                if !names.is_empty() && copies_users(self.node, api) {
+                    let mut known = self.users.lock().await;
+                    let was_current = *known == Some(self.node.access.version());
+                    copy_users(self.node, api, names).await?;
+                    *known = was_current.then(|| self.node.access.version());
+                }
+            }
+            (None, _) => {}
+            (Some(polling), api) => {
+                if copied.has_changes {
+                    runtime.skip_changes();
+                }
+                if let Ok(api) = api {
+                    polling.look_up(self.node, api, copied.unknown_queues).await?;
+                }
+            }
         }
-        let (topics, groups, modes) = tokio::try_join!(
-            api.table(GET_ALL_TOPIC_CONFIG),
-            api.table(GET_ALL_SUBSCRIPTIONGROUP_CONFIG),
-            api.table(GET_ALL_MESSAGE_REQUEST_MODE)
-        )?;
-        runtime.adopt_tables(topics, groups, modes);
-        if api.authenticates
-            && access.config().authentication_enabled
-            && access.replace(&api.ha_info("users").await?.body)?
-        {
-            audit.record(AuditKind::Change, || "copied the users and policies of the master".to_owned());
+        self.adopt_due_progress()
+    }
+
+    /// Copies what no record would correct: the tables of a master without a change log, and users that were changed only here.
+    async fn refresh(&self, api: &MasterApi) -> Attempt {
+        if let Some(polling) = &self.polling {
+            return polling.round(self.node, api).await;
         }
-        *known = version;
+        let mut known = self.users.lock().await;
+        if copies_users(self.node, api) && *known != Some(self.node.access.version()) {
+            copy_all_users(self.node, api).await?;
+            *known = Some(self.node.access.version());
+        }
         Ok(())
     }
 
-    /// Refreshes and saves the topics for queues that they lack. Apache's master is asked only once per round and queue, because old
-    /// records of a deleted topic never get theirs.
-    pub(super) async fn look_up(&self, mut queues: BTreeSet<(String, i32)>) -> Attempt {
-        let is_native = self.api.is_ok_and(|api| api.is_native);
-        queues.retain(|queue| {
-            !self.node.core.meta.topics.is_system_topic(&queue.0)
-                && (is_native || self.looked_up.lock().insert(queue.clone()))
-        });
-        if queues.is_empty() {
-            return Ok(());
-        }
-        self.refresh().await?;
-        let (done, written) = tokio::sync::oneshot::channel();
-        self.node.core.meta.topics.when_written(Box::new(move |outcome| drop(done.send(outcome))));
-        Ok(written.await??)
-    }
-
-    pub(super) fn adopt_due_progress(&self) -> Attempt {
+    fn adopt_due_progress(&self) -> Attempt {
         let due =
             self.progress.lock().take_if(|progress| progress.log_end <= self.node.core.store.max_physical_offset());
         Ok(due.map_or(Ok(()), |progress| self.node.runtime.adopt_progress(progress))?)
@@ -100,11 +133,11 @@ impl<'a> Tables<'a> {
 
     async fn round(&self, progress_due: &mut Duration) -> Attempt {
         let (api, core) = (self.api?, &self.node.core);
-        self.looked_up.lock().clear();
-        self.refresh().await?;
+        self.refresh(api).await?;
         if core.clock.uptime() >= *progress_due {
             *progress_due = core.clock.uptime() + PROGRESS_INTERVAL;
-            let progress = api.progress().await?;
+            let progress =
+                if api.has_change_log { api.snapshot("progress").await? } else { poll_progress(api).await? };
             core.writer.replicas.upstream.lock().log_end = progress.log_end;
             // Keep an older snapshot, or a slave that always lags would never reach any.
             self.progress.lock().get_or_insert(progress);

@@ -40,7 +40,11 @@ fn log_and_users_follow_over_tls() {
     master.peer().call(AUTH_CREATE_USER, &[("username", "app")], br#"{"password":"app-secret"}"#);
     let mut app = slave.peer();
     app.signer = Some(Signer::new("app", "app-secret", None));
-    until("the user can pull", || app.pull("T", 0, 0, "*").code == SUCCESS);
+    assert_eq!(app.pull("T", 0, 0, "*").code, SUCCESS);
     master.call(AUTH_DELETE_USER, &[("username", "app")]);
-    until("the user is gone", || app.pull("T", 0, 0, "*").code != SUCCESS);
+    assert_ne!(app.pull("T", 0, 0, "*").code, SUCCESS);
+    let log = master.fs.process().read("/store/commitlog/00000000000000000000".as_ref(), 1 << 20).unwrap();
+    assert!(!String::from_utf8_lossy(&log).contains("secret"));
+    slave.peer().call(AUTH_CREATE_USER, &[("username", "app")], br#"{"password":"app-secret"}"#);
+    until("what only the slave was told is undone", || app.pull("T", 0, 0, "*").code != SUCCESS);
 }

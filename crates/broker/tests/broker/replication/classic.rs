@@ -98,22 +98,28 @@ fn a_slave_with_another_history_says_so_and_changes_nothing() {
 }
 
 #[test]
-fn both_sides_tell_when_the_master_has_deleted_what_a_slave_needs() {
+fn a_slave_that_retention_has_passed_copies_anew_and_expired_queues_keep_their_offsets() {
     let group = Group::new();
     let (master, slave) = (group.start(ASYNC), group.start(SLAVE));
     master.send("a");
-    slave.until_has(&["a"]);
+    master.peer().send("Quiet", 0, b"q", "KEYS\u{1}k");
+    until("it is copied", || slave.end() == master.end());
     let old = slave.stop();
     (0..3).for_each(|_| assert_eq!(master.send(&"x".repeat(40_000)), SUCCESS));
     let fs = master.stop();
     fs.process().remove_file("/store/commitlog/00000000000000000000".as_ref()).unwrap();
     let (master, slave) = (group.restart(fs, ASYNC), group.restart(old, SLAVE));
-    master.until_says("retention has deleted");
-    slave.until_says("the master has deleted");
-    assert_eq!(slave.bodies(), ["a"]);
+    slave.until_says("copying the master anew");
     let new = group.start("brokerRole=SLAVE brokerId=2");
     new.until_says("log begins at 65536");
-    until("it is copied", || new.end() == master.end());
+    master.send("b");
+    for slave in [slave, new] {
+        until("it is copied", || slave.end() == master.end());
+        slave.fs.kill_process();
+        let promoted = Replica::start(Arc::clone(&slave.fs), "");
+        assert_eq!(promoted.peer().pull("T", 0, 4, "*").records()[0].body, b"b");
+        assert_eq!(promoted.peer().send("Quiet", 0, b"q", "").number("queueOffset"), 1);
+    }
 }
 
 #[test]
@@ -139,10 +145,9 @@ fn offsets_count_only_when_the_log_has_reached_them() {
     consume_first(&master);
     let slave = group.start(&format!("{SLAVE} haMasterAddress={}", gate.local_addr().unwrap()));
     let offsets = || parse::<Value>(&slave.call(GET_ALL_CONSUMER_OFFSET, &[]).body)["offsetTable"].clone();
-    for topic in ["U", "V"] {
-        master.peer().update_topic(topic, "1", "1");
-        until("tables follow", || slave.call(GET_TOPIC_CONFIG, &[("topic", topic)]).code == SUCCESS);
-    }
+    until("tables follow", || slave.call(GET_TOPIC_CONFIG, &OFFSET).code == SUCCESS);
+    master.send("b");
+    until("the master is polled again", || slave.fact("replicationLagBytes") == master.end());
     assert_eq!((offsets(), slave.fact("replicationLagBytes")), (json!({}), master.end()));
     let mut frame = vec![0; 12 + master.end() as usize];
     master.link(&[0; 8]).read_exact(&mut frame).unwrap();

@@ -1,6 +1,7 @@
 //! Replicas on in-memory disks, connected by real sockets.
 
 mod access;
+mod changes;
 mod classic;
 mod failover;
 mod pop;

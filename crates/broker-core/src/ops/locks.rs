@@ -1,0 +1,41 @@
+//! Queue locks of orderly consumers (`AdminBrokerProcessor#lockBatchMQ`, `#unlockBatchMQ`).
+
+use std::sync::Arc;
+
+use rocketmq_codec::Refusal;
+use rocketmq_codec::body::{LockBatchRequestBody, MessageQueue};
+
+use crate::context::Core;
+
+/// Gets the queues that a client holds, or why it got none.
+pub type OnLocked = Box<dyn FnOnce(Result<Vec<MessageQueue>, String>) + Send>;
+
+/// Takes or renews locks. A new holder is confirmed like any change. A renewal is not, so that members keep their queues while
+/// replicas are missing.
+pub fn lock(core: &Core, request: LockBatchRequestBody, then: OnLocked) -> Result<(), Refusal> {
+    refuse_on_former_master(core)?;
+    let LockBatchRequestBody { consumer_group: group, client_id, mq_set, .. } = request;
+    let (held, has_new) = core.meta.locks.try_lock_batch(&group, mq_set, &client_id);
+    let meta = Arc::clone(&core.meta);
+    let settle = Box::new(move |outcome: Result<(), String>| {
+        let held = meta.locks.settle(&group, held, &client_id, outcome.is_ok());
+        then(if held.is_empty() { outcome.map(|()| held) } else { Ok(held) });
+    });
+    let settle = if has_new { core.writer.confirming(settle) } else { settle };
+    // Granted even if the file cannot be written, which is an event: consumers must keep going on a full disk.
+    core.meta.locks.when_written(Box::new(|_| settle(Ok(()))));
+    Ok(())
+}
+
+/// Releases the locks that the client holds; those of others stay.
+pub fn unlock(core: &Core, request: &LockBatchRequestBody) -> Result<(), Refusal> {
+    refuse_on_former_master(core)?;
+    core.meta.locks.unlock_batch(&request.consumer_group, &request.mq_set, &request.client_id);
+    Ok(())
+}
+
+/// A client with an old route must not get a queue that the new master gives to another.
+fn refuse_on_former_master(core: &Core) -> Result<(), Refusal> {
+    let is_former = core.meta.config().replication.controller_mode && !core.meta.is_master();
+    if is_former { Err(core.writer.replicas.not_master()) } else { Ok(()) }
+}

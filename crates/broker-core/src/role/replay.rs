@@ -1,0 +1,92 @@
+//! Applies the change log to the tables: on a slave as the records arrive, and at the start to what the files lack.
+
+use std::collections::BTreeSet;
+
+use rocketmq_codec::Refusal;
+
+use crate::event::BrokerEvent;
+use crate::pipeline::change_log::{Change, ChangeSet, read_from};
+use crate::pipeline::delivery::store_error;
+use crate::pipeline::writer::Writer;
+use crate::services::pop::replay_pops_before;
+
+/// Replays the records that are newer than the files. Apache's broker and earlier releases drop the position when they write the
+/// offsets, so without it the files are newer than all records.
+pub(super) fn recover(writer: &Writer) -> Result<(), Refusal> {
+    let Writer { store, meta, .. } = writer;
+    let (end, is_replica) = (store.max_physical_offset(), meta.config().replication.is_enabled());
+    if meta.offsets.position().is_some() && meta.checkpoint.applied().is_some() {
+        meta.rewind_change_position(end);
+        catch_up(writer)?;
+    } else if is_replica {
+        meta.set_change_position(end);
+    }
+    if !is_replica {
+        meta.offsets.set_position(None);
+    }
+    Ok(())
+}
+
+/// Applies the records that the tables in memory lack, and returns the users that those name.
+pub(super) fn catch_up(writer: &Writer) -> Result<BTreeSet<String>, Refusal> {
+    let (meta, mut users) = (&writer.meta, BTreeSet::new());
+    let Some((tables_at, progress_at)) = meta.checkpoint.applied().zip(meta.offsets.position()) else {
+        return Ok(users);
+    };
+    let mut unreadable = 0;
+    let apply = |set: ChangeSet| {
+        let mut has_replayed_pops = false;
+        for change in set.changes() {
+            let Ok(change) = change else {
+                unreadable += 1;
+                continue;
+            };
+            let is_progress = matches!(change, Change::Offset { .. } | Change::Lock { .. } | Change::Deletion { .. });
+            if set.start < if is_progress { progress_at } else { tables_at } {
+                continue;
+            }
+            // A promotion would otherwise replay the pops before a reset after it, and so undo it.
+            if matches!(change, Change::Offset { .. }) && !std::mem::replace(&mut has_replayed_pops, true) {
+                replay_pops_before(writer, set.start)?;
+            }
+            apply(writer, change, &mut users)?;
+        }
+        meta.checkpoint.set_applied(tables_at.max(set.end));
+        meta.offsets.set_position(Some(progress_at.max(set.end)));
+        Ok(())
+    };
+    let skipped = read_from(&writer.store, tables_at.min(progress_at), apply)? + unreadable;
+    if skipped > 0 {
+        let text = format!(
+            "skipped {skipped} changes of the tables that are damaged or from a later release; \
+             this broker gets them when it next connects to a master"
+        );
+        meta.config().events.emit(BrokerEvent::ReplicationProblem { text });
+    }
+    Ok(users)
+}
+
+fn apply(Writer { store, meta, .. }: &Writer, change: Change, users: &mut BTreeSet<String>) -> Result<(), Refusal> {
+    match change {
+        Change::Topic { name, config, mapping } => {
+            match mapping {
+                Some(mapping) => meta.static_topics.set(mapping),
+                None => meta.static_topics.delete(&name),
+            }
+            meta.topics.adopt(&name, config);
+        }
+        Change::Group { name, config, forbidden } => meta.groups.adopt(&name, config, forbidden),
+        Change::Mode(mode) => meta.request_modes.set(mode),
+        Change::Offset { group, topic, queue_id, offset, reset } => {
+            meta.offsets.adopt(&group, &topic, queue_id, offset, reset);
+            meta.order_infos.lock().remove(&group, &topic, queue_id);
+        }
+        Change::Lock { group, queue, holder } => meta.locks.adopt(group, queue, holder),
+        Change::Deletion { topic, position } => {
+            store.repeat_deletion(&topic, position).map_err(store_error)?;
+            meta.topics.forget_queues(&topic);
+        }
+        Change::User { name } => drop(users.insert(name)),
+    }
+    Ok(())
+}

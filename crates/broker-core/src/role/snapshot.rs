@@ -1,0 +1,95 @@
+//! What a master has outside its log, as it passes it to a slave.
+
+use std::collections::BTreeMap;
+
+use rocketmq_codec::body::{SubscriptionGroupWrapper, TopicConfig, TopicQueueMappingDetail};
+use rocketmq_store::StoreError;
+use serde::{Deserialize, Serialize};
+
+use crate::context::Core;
+use crate::meta::delay_offsets::DelayOffsets;
+use crate::meta::locks::HeldLock;
+use crate::meta::offsets::OffsetTables;
+use crate::meta::request_modes::RequestModeFile;
+
+/// The tables that only the change log changes. A slave copies them whenever it connects, which also undoes its changes that were
+/// never confirmed.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Tables {
+    /// They have every change before this position of the commit log; `None` from a master without a change log.
+    pub position: Option<i64>,
+    /// By name.
+    pub topics: BTreeMap<String, TopicConfig>,
+    /// The queue mappings of static topics.
+    pub mappings: BTreeMap<String, TopicQueueMappingDetail>,
+    /// Consumer groups.
+    pub groups: SubscriptionGroupWrapper,
+    /// Whether groups pull or pop.
+    pub modes: RequestModeFile,
+}
+
+impl Tables {
+    /// Reads a master's tables. Every later change is in its log.
+    pub fn of(Core { meta, .. }: &Core) -> Self {
+        // Under a controller, the role alone decides.
+        if !meta.config().replication.controller_mode {
+            meta.journal.start();
+        }
+        Self {
+            position: meta.checkpoint.applied(),
+            topics: meta.topics.snapshot().0,
+            mappings: meta.static_topics.all(),
+            groups: meta.groups.wrapper(),
+            modes: meta.request_modes.snapshot(),
+        }
+    }
+}
+
+/// The progress of the master's consumers and services. It applies only once the slave's log has reached `log_end`:
+/// before that it would skip messages whose retries or deliveries the slave lacks.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Progress {
+    /// Offsets of groups and of the transaction checker.
+    pub offsets: OffsetTables,
+    /// The queue locks of orderly consumers.
+    pub locks: Vec<HeldLock>,
+    /// Offsets of the delay levels.
+    pub delays: DelayOffsets,
+    /// The timer checkpoint, if the master has timers.
+    pub timers: Option<Vec<u8>>,
+    /// Deleted topics, each with the log position of its deletion.
+    pub deletions: BTreeMap<String, i64>,
+    /// Topic, queue id and next offset of each queue, if they were requested. No record shows them once all messages have expired.
+    pub queue_ends: Vec<(String, i32, i64)>,
+    /// The store time of the master's oldest record, in milliseconds since the epoch.
+    pub oldest_ms: Option<i64>,
+    /// Start of the master's log after the rest was read.
+    pub log_start: i64,
+    /// Its end.
+    pub log_end: i64,
+}
+
+impl Progress {
+    /// Reads a master's progress.
+    pub fn of(Core { store, meta, .. }: &Core, with_queue_ends: bool) -> Result<Self, StoreError> {
+        // First: the slave replays the change log from their position over all of this.
+        let offsets = meta.offsets.tables();
+        let queues = if with_queue_ends { store.queues() } else { Vec::new() };
+        let ends = queues.iter().map(|queue| (queue.topic().to_owned(), queue.queue_id(), store.offsets(queue).1));
+        let delays = meta.delay_offsets.lock().clone();
+        let timers = Some(meta.timer_checkpoint.lock().clone()).filter(|checkpoint| !checkpoint.is_empty());
+        Ok(Self {
+            offsets,
+            locks: meta.locks.held(),
+            delays,
+            timers,
+            deletions: store.deletions(),
+            queue_ends: ends.filter(|(.., end)| *end > 0).collect(),
+            oldest_ms: store.earliest_store_time()?,
+            log_start: store.min_physical_offset(),
+            log_end: store.max_physical_offset(),
+        })
+    }
+}

@@ -1,0 +1,111 @@
+//! Polls the whole tables of a master without a change log: Apache's broker, or an earlier release (`SlaveSynchronize`).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use parking_lot::Mutex;
+use rocketmq_broker_core::meta::offsets::OffsetTables;
+use rocketmq_broker_core::role::snapshot::{Progress, Tables};
+use rocketmq_codec::body::{ConsumerOffsetSerializeWrapper, KVTable, TopicConfigSerializeWrapper};
+use rocketmq_codec::request_code::{
+    GET_ALL_CONSUMER_OFFSET, GET_ALL_DELAY_OFFSET, GET_ALL_MESSAGE_REQUEST_MODE, GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
+    GET_ALL_TOPIC_CONFIG, GET_BROKER_RUNTIME_INFO, GET_TIMER_CHECK_POINT,
+};
+use rocketmq_codec::{json, response_code};
+
+use super::master_api::MasterApi;
+use super::users::{copies_users, users_adopted};
+use crate::cluster::node::{Attempt, Node, parsed, successful};
+
+#[derive(Default)]
+pub(super) struct Polling {
+    /// The version of the copied tables. Locked during a copy, so that an older one cannot overtake it.
+    version: tokio::sync::Mutex<Option<String>>,
+    /// Queues that were looked up since the last round.
+    looked_up: Mutex<BTreeSet<(String, i32)>>,
+}
+
+impl Polling {
+    pub(super) async fn round(&self, node: &Node, api: &MasterApi) -> Attempt {
+        self.looked_up.lock().clear();
+        self.refresh(node, api).await
+    }
+
+    /// Copies topics, groups, request modes and users, unless they are known to be current.
+    async fn refresh(&self, node: &Node, api: &MasterApi) -> Attempt {
+        let mut known = self.version.lock().await;
+        let version = if api.is_native { parsed(&api.ha_info("version").await?, "tablesVersion") } else { None };
+        if version.is_some() && version == *known {
+            return Ok(());
+        }
+        let (topics, groups, modes) = tokio::try_join!(
+            api.table::<TopicConfigSerializeWrapper>(GET_ALL_TOPIC_CONFIG),
+            api.table(GET_ALL_SUBSCRIPTIONGROUP_CONFIG),
+            api.table(GET_ALL_MESSAGE_REQUEST_MODE)
+        )?;
+        let mappings = topics.topic_queue_mapping_detail_map.unwrap_or_default();
+        node.runtime.adopt_tables(Tables {
+            position: None,
+            topics: topics.topic_config_table,
+            mappings,
+            groups,
+            modes,
+        })?;
+        if copies_users(node, api) {
+            users_adopted(node, node.access.replace(&api.ha_info("users").await?.body)?);
+        }
+        *known = version;
+        Ok(())
+    }
+
+    /// Refreshes and saves the topics for queues that they lack. Apache's master is asked only once per round and queue, because old
+    /// records of a deleted topic never get theirs.
+    pub(super) async fn look_up(&self, node: &Node, api: &MasterApi, mut queues: BTreeSet<(String, i32)>) -> Attempt {
+        let topics = &node.core.meta.topics;
+        queues.retain(|queue| {
+            !topics.is_system_topic(&queue.0) && (api.is_native || self.looked_up.lock().insert(queue.clone()))
+        });
+        if queues.is_empty() {
+            return Ok(());
+        }
+        self.refresh(node, api).await?;
+        let (done, written) = tokio::sync::oneshot::channel();
+        topics.when_written(Box::new(move |outcome| drop(done.send(outcome))));
+        Ok(written.await??)
+    }
+}
+
+pub(super) async fn poll_progress(api: &MasterApi) -> Attempt<Progress> {
+    let (offsets, delays, timers, deletions) = tokio::try_join!(
+        api.table::<ConsumerOffsetSerializeWrapper>(GET_ALL_CONSUMER_OFFSET),
+        api.table(GET_ALL_DELAY_OFFSET),
+        timers(api),
+        deletions(api)
+    )?;
+    // Last, so that it covers everything that the others count as done.
+    let info: KVTable = api.table(GET_BROKER_RUNTIME_INFO).await?;
+    let number = |key| info.table.get(key).and_then(|value| value.parse().ok());
+    let position = |key| number(key).ok_or_else(|| format!("its runtime info has no {key}"));
+    Ok(Progress {
+        offsets: OffsetTables { committed: offsets.offset_table, ..OffsetTables::default() },
+        delays,
+        timers,
+        deletions,
+        oldest_ms: number("earliestMessageTimeStamp"),
+        log_start: position("commitLogMinOffset")?,
+        log_end: position("commitLogMaxOffset")?,
+        ..Progress::default()
+    })
+}
+
+async fn timers(api: &MasterApi) -> Attempt<Option<Vec<u8>>> {
+    let response = api.call(GET_TIMER_CHECK_POINT, &[], &[]).await?;
+    // The response of a master with timerWheelEnable=false.
+    if response.code == response_code::SYSTEM_ERROR {
+        return Ok(None);
+    }
+    Ok(Some(successful(GET_TIMER_CHECK_POINT, response)?.body))
+}
+
+async fn deletions(api: &MasterApi) -> Attempt<BTreeMap<String, i64>> {
+    Ok(if api.is_native { json::from_slice(&api.ha_info("deletions").await?.body)? } else { BTreeMap::new() })
+}

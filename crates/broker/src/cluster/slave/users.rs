@@ -1,0 +1,44 @@
+//! Copies users and policies. The change log only names them, so that no secret is in it.
+
+use std::collections::BTreeSet;
+
+use rocketmq_auth::AuditKind;
+use rocketmq_broker_core::ops::access::enforce_revocations;
+
+use super::master_api::MasterApi;
+use crate::cluster::node::{Attempt, Node, parsed};
+
+/// Names in one request, so that the response fits a frame.
+const NAMES_PER_REQUEST: usize = 16;
+
+pub(super) fn copies_users(node: &Node, api: &MasterApi) -> bool {
+    api.authenticates && node.access.config().authentication_enabled
+}
+
+pub(super) async fn copy_all_users(node: &Node, api: &MasterApi) -> Attempt {
+    let mut after: Option<String> = None;
+    loop {
+        let fields = Vec::from_iter(after.as_deref().map(|name| ("after", name)));
+        let page = api.ha_part("selectedUsers", &fields, &[]).await?;
+        users_adopted(node, node.access.adopt_users(&page.body)?);
+        after = parsed(&page, "next");
+        if after.is_none() {
+            return Ok(());
+        }
+    }
+}
+
+pub(super) async fn copy_users(node: &Node, api: &MasterApi, names: BTreeSet<String>) -> Attempt {
+    for names in Vec::from_iter(names).chunks(NAMES_PER_REQUEST) {
+        let users = api.ha_part("selectedUsers", &[], &serde_json::to_vec(names)?).await?;
+        users_adopted(node, node.access.adopt_users(&users.body)?);
+    }
+    Ok(())
+}
+
+pub(super) fn users_adopted(node: &Node, have_changed: bool) {
+    if have_changed {
+        enforce_revocations(&node.core);
+        node.audit.record(AuditKind::Change, || "copied the users and policies of the master".to_owned());
+    }
+}

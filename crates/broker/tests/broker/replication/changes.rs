@@ -1,0 +1,191 @@
+//! Changes of the tables, which reach the replicas through the log.
+
+use std::path::Path;
+
+use rocketmq_env::{DiskSpace, OpenMode};
+
+use super::failover::pair;
+use super::scripted_controller::Controller;
+use super::*;
+use crate::pop::client::bodies;
+
+const QUEUE: [(&str, &str); 3] = [("consumerGroup", "CG"), ("topic", "T"), ("queueId", "0")];
+const RARE_CHECKPOINTS: &str = "flushConsumerOffsetInterval=600000";
+
+impl Replica {
+    fn queues_of(&self, topic: &str) -> Option<i64> {
+        let response = self.call(GET_TOPIC_CONFIG, &[("topic", topic)]);
+        (response.code == SUCCESS).then(|| parse::<Value>(&response.body)["writeQueueNums"].as_i64().unwrap())
+    }
+
+    fn commit(&self, offset: &str) -> i32 {
+        self.call(GET_SUBSCRIPTIONGROUP_CONFIG, &[("group", "CG")]);
+        self.call(UPDATE_CONSUMER_OFFSET, &[&QUEUE[..], &[("commitOffset", offset)]].concat()).code
+    }
+
+    fn offset(&self) -> Option<i64> {
+        parse::<Value>(&self.call(GET_ALL_CONSUMER_OFFSET, &[]).body)["offsetTable"]["T@CG"]["0"].as_i64()
+    }
+
+    fn reset(&self) -> i32 {
+        let fields = [("topic", "T"), ("group", "CG"), ("timestamp", "0"), ("isForce", "true"), ("queueId", "0")];
+        self.call(INVOKE_BROKER_TO_RESET_OFFSET, &fields).code
+    }
+
+    /// Whether the client holds the queue afterwards.
+    fn lock(&self, client: &str) -> bool {
+        let body = json!({"consumerGroup": "CG", "clientId": client, "mqSet": [{"topic": "T", "brokerName": "b", "queueId": 0}]});
+        let response = self.peer().call(LOCK_BATCH_MQ, &[], body.to_string().as_bytes());
+        response.code == SUCCESS && parse::<Value>(&response.body)["lockOKMQSet"] != json!([])
+    }
+
+    fn delete_topic(&self) -> i32 {
+        self.call(DELETE_TOPIC_IN_BROKER, &[("topic", "T")]).code
+    }
+
+    fn kill(self) -> Arc<FaultFs> {
+        self.fs.kill_process();
+        self.fs
+    }
+}
+
+fn replace_in_file(fs: &FaultFs, name: &str, from: &str, to: &str) {
+    let (fs, path) = (fs.process(), Path::new("/store/config").join(name));
+    let text = String::from_utf8(fs.read(&path, 1 << 20).unwrap()).unwrap();
+    assert!(text.contains(from), "{text}");
+    fs.open(&path, OpenMode::CreateTruncate).unwrap().write_all_at(text.replace(from, to).as_bytes(), 0).unwrap();
+}
+
+/// The slave of a pair, killed when its files lack a topic and a reset that it has acknowledged.
+fn killed_before_its_checkpoint() -> Arc<FaultFs> {
+    let (_controller, a, b) = pair(RARE_CHECKPOINTS);
+    assert_eq!([a.send("a"), a.commit("1")], [SUCCESS; 2]);
+    b.fs.process().create_dir_all_durably("/store/config/topics.json.tmp".as_ref()).unwrap();
+    assert_eq!([a.peer().update_topic("T", "9", "9").code, a.reset()], [SUCCESS; 2]);
+    let fs = b.kill();
+    fs.process().remove_dir("/store/config/topics.json.tmp".as_ref()).unwrap();
+    fs
+}
+
+#[test]
+fn a_slave_has_each_change_when_it_is_confirmed() {
+    let (controller, a, b) = pair("");
+    assert_eq!((a.peer().update_topic("T", "2", "2").code, b.queues_of("T")), (SUCCESS, Some(2)));
+    assert_eq!([a.send("a"), a.send("b"), a.commit("2"), a.commit("1")], [SUCCESS; 4]);
+    assert_eq!(b.offset(), Some(1), "a commit that moves back");
+    assert_eq!((a.reset(), b.offset()), (SUCCESS, Some(0)));
+    assert!(a.lock("first"));
+    controller.elect(2, &b);
+    assert_eq!([b.lock("second"), b.lock("first")], [false, true]);
+    assert_eq!((b.commit("2"), b.offset()), (SUCCESS, Some(0)), "the reset waits for a pull");
+    controller.until_in_sync(&[1, 2]);
+    assert!(!a.lock("first"), "a former master grants nothing");
+    assert_eq!(b.delete_topic(), SUCCESS);
+    assert_eq!((a.queues_of("T"), a.offset(), a.call(GET_MAX_OFFSET, &QUEUE).number("offset")), (None, None, 0));
+}
+
+#[test]
+fn a_replaced_master_confirms_nothing_and_keeps_the_messages_that_it_was_asked_to_delete() {
+    let (controller, a, b) = pair("slaveTimeout=300");
+    until("a send works", || a.send("kept") == SUCCESS);
+    let kept = a.bodies();
+    controller.0.lock().cut_off.insert(1);
+    controller.elect(2, &b);
+    assert!(!a.lock("first"));
+    assert!(![a.peer().update_topic("U", "1", "1").code, a.reset(), a.delete_topic()].contains(&SUCCESS));
+    controller.0.lock().cut_off.clear();
+    controller.until_in_sync(&[1, 2]);
+    controller.elect(1, &a);
+    assert_eq!((a.queues_of("U"), a.bodies()), (None, kept));
+}
+
+#[test]
+fn pops_before_a_reset_do_not_undo_it_after_a_failover() {
+    let (controller, a, b) = pair("");
+    assert_eq!([a.send("a"), a.send("b")], [SUCCESS; 2]);
+    let mut worker = a.peer();
+    worker.pop(&[]).iter().for_each(|job| worker.ack(job));
+    assert_eq!(a.reset(), SUCCESS);
+    a.power_cut();
+    controller.elect(2, &b);
+    assert_eq!(bodies(&b.peer().pop(&[])), ["a", "b"]);
+}
+
+#[test]
+fn a_start_replays_what_the_files_lack() {
+    let alone = Replica::start(killed_before_its_checkpoint(), "");
+    assert_eq!((alone.queues_of("T"), alone.offset()), (Some(9), Some(0)));
+}
+
+#[test]
+fn old_records_do_not_overwrite_files_that_another_broker_has_written() {
+    let fs = killed_before_its_checkpoint();
+    replace_in_file(&fs, "consumerOffset.json", "changeLogPosition", "droppedByApache");
+    assert_ne!(Replica::start(fs, "").queues_of("T"), Some(9));
+}
+
+#[test]
+fn locks_resets_and_deletions_work_on_full_disks() {
+    let controller = Controller::default();
+    let [a, b] = [1, 2].map(|id| {
+        let fs = FaultFs::new();
+        fs.set_disk_space(Some(DiskSpace { total_bytes: 100, free_bytes: 5, available_bytes: 5 }));
+        controller.start(id, Arc::new(fs), "")
+    });
+    controller.elect(1, &a);
+    controller.until_in_sync(&[1, 2]);
+    b.until_says("95 % full");
+    assert_eq!([a.send("a"), a.commit("1")], [SERVICE_NOT_AVAILABLE, SUCCESS]);
+    assert!(a.lock("first"));
+    assert_eq!((a.reset(), b.offset()), (SUCCESS, Some(0)));
+    assert_eq!((a.delete_topic(), b.queues_of("T")), (SUCCESS, None));
+}
+
+#[test]
+fn with_fixed_roles_changes_work_while_the_slave_is_away_and_reach_it_later() {
+    let group = Group::new();
+    let (master, slave) = (group.start("brokerRole=SYNC_MASTER"), group.start(SLAVE));
+    until("it is connected", || master.fact("inSyncReplicas") == 2);
+    assert_eq!([master.send("a"), master.commit("1")], [SUCCESS; 2]);
+    let fs = slave.stop();
+    until("it is gone", || master.fact("inSyncReplicas") == 1);
+    assert!(master.lock("first"));
+    assert_eq!([master.reset(), master.delete_topic()], [SUCCESS; 2]);
+    let slave = group.restart(fs, SLAVE);
+    until("it follows", || slave.queues_of("T").is_none() && slave.call(GET_MAX_OFFSET, &QUEUE).number("offset") == 0);
+}
+
+#[test]
+fn tables_larger_than_a_page_reach_a_new_slave() {
+    let controller = Controller::default();
+    let a = controller.start(1, Arc::default(), "");
+    controller.elect(1, &a);
+    let groups: Vec<_> = (0..12_000).map(|number| json!({"groupName": format!("{number:0100}")})).collect();
+    let body = json!({"groupConfigList": groups}).to_string();
+    assert_eq!(a.peer().call(UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST, &[], body.as_bytes()).code, SUCCESS);
+    let first_page = a.call(EXCHANGE_BROKER_HA_INFO, &[("part", "tables"), ("snapshot", "1"), ("from", "0")]);
+    assert!(first_page.number("length") > first_page.body.len() as i64);
+    let b = controller.start(2, Arc::default(), "");
+    controller.until_in_sync(&[1, 2]);
+    assert!(b.call(GET_ALL_SUBSCRIPTIONGROUP_CONFIG, &[]).number("totalGroupNum") > 12_000);
+}
+
+#[test]
+fn a_client_cannot_write_to_the_change_log() {
+    let (_controller, a, b) = pair("");
+    assert_eq!(a.send("a"), SUCCESS);
+    let change = br#"{"topic":{"name":"T"}}"#;
+    assert_ne!(a.peer().send("rmq_sys_CHANGE_LOG", 0, change, "").code, SUCCESS);
+    let mut fields = send_fields(
+        "rmq_sys_wheel_timer",
+        "0",
+        "REAL_TOPIC\u{1}rmq_sys_CHANGE_LOG\u{2}REAL_QID\u{1}0\u{2}TIMER_OUT_MS\u{1}1",
+    );
+    fields.iter_mut().filter(|(key, _)| *key == "h").for_each(|flag| flag.1 = "3");
+    let records = || b.call(GET_MAX_OFFSET, &[("topic", "rmq_sys_CHANGE_LOG"), ("queueId", "0")]).number("offset");
+    let before = records();
+    if a.peer().call(SEND_MESSAGE_V2, &fields, change).code == SUCCESS {
+        until("the timer is delivered", || records() > before);
+    }
+    assert_eq!((a.send("b"), b.queues_of("T")), (SUCCESS, Some(4)));
+}
