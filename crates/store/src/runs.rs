@@ -121,3 +121,35 @@ impl RunFile {
 fn random_id() -> u64 {
     (RandomState::new().hash_one(()) >> 11).max(UNTRACKED + 1)
 }
+
+#[cfg(test)]
+mod tests {
+    use rocketmq_env::FaultFs;
+
+    use super::*;
+
+    /// One run on `fs`; returns whether it continues the run `previous`, and its id.
+    fn run(fs: &FaultFs, flush: FlushDiskType, previous: u64, stopped_at: Option<i64>) -> (bool, u64) {
+        let config = StoreConfig { flush_disk_type: flush, ..StoreConfig::new("/store") };
+        let file = RunFile::load(&(fs.process() as Arc<dyn Fs>), &config).unwrap();
+        file.save(stopped_at).unwrap();
+        (file.ids().contains(&previous), *file.ids().last().unwrap())
+    }
+
+    #[test]
+    fn a_crash_is_remembered_through_later_clean_stops() {
+        let (fs, flush) = (FaultFs::new(), FlushDiskType::AsyncFlush);
+        let (_, stopped) = run(&fs, flush, UNTRACKED, Some(5));
+        let (is_intact, crashed) = run(&fs, flush, stopped, None);
+        assert!(is_intact);
+        assert_eq!([(); 2].map(|()| run(&fs, flush, crashed, Some(5)).0), [false; 2]);
+    }
+
+    #[test]
+    fn the_setting_of_the_run_that_crashed_decides() {
+        let fs = FaultFs::new();
+        let (_, synchronous) = run(&fs, FlushDiskType::SyncFlush, UNTRACKED, None);
+        let (is_intact, asynchronous) = run(&fs, FlushDiskType::AsyncFlush, synchronous, None);
+        assert_eq!((is_intact, run(&fs, FlushDiskType::SyncFlush, asynchronous, None).0), (true, false));
+    }
+}

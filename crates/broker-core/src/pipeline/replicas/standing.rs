@@ -157,3 +157,23 @@ impl Standing {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_master_that_its_slaves_did_not_reach_is_passed_over_until_a_set_is_large_enough() {
+        let config = ReplicationConfig { min_in_sync_replicas: 2, ..ReplicationConfig::default() };
+        let mut standing = Standing::new(&config, Duration::ZERO);
+        let mut poll = |timeouts: u32, members: &[i64]| {
+            let set = SyncStateSet { sync_state_set: members.iter().copied().collect(), ..SyncStateSet::default() };
+            let now = config.heartbeat_timeout * timeouts;
+            standing.adopt(1, &Assignment { epoch: 1, master: Some((members[0], String::new())), set }, now);
+            standing.impairment(true, now) == Some(Impairment::TooFewSlaves)
+        };
+        assert_eq!([poll(0, &[1]), poll(1, &[1]), poll(2, &[1])], [false, false, true]);
+        assert_eq!([poll(3, &[2]), poll(42, &[2]), poll(43, &[2])], [true, true, false]);
+        assert_eq!([poll(50, &[1]), poll(52, &[1]), poll(53, &[2]), poll(54, &[2, 3])], [false, true, true, false]);
+    }
+}
