@@ -43,7 +43,8 @@ export class NodeProcess {
     this.address = `127.0.0.1:${plan.port}`
   }
 
-  async start(): Promise<void> {
+  /** `program` is the command line of another build. */
+  async start(program = main): Promise<void> {
     if (!this.#tearingProxy.listening) await once(this.#tearingProxy.listen(0, '127.0.0.1'), 'listening')
     const { dataDir, peers, port, nameServerPort } = this.plan
     const config = writeProperties(`${dataDir}.conf`, {
@@ -63,7 +64,7 @@ export class NodeProcess {
       config
     ]
     const log = openSync(`${dataDir}.log`, 'a')
-    this.#child = spawn(process.execPath, [main, 'broker', ...flags.map(String)], { stdio: ['ignore', log, log] })
+    this.#child = spawn(process.execPath, [program, 'broker', ...flags.map(String)], { stdio: ['ignore', log, log] })
     closeSync(log)
   }
 

@@ -155,3 +155,63 @@ impl Processes {
             || heard.any(|(id, last)| i64::from(last.epoch) > epoch || (group.in_sync.contains(id) && !last.runs(now)))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use rocketmq_codec::request_code::{CONTROLLER_GET_NEXT_BROKER_ID as APPLY, CONTROLLER_GET_REPLICA_INFO as POLL};
+
+    use super::*;
+    use crate::state::{Change, Proposal, State};
+
+    const REGISTER: i32 = CONTROLLER_REGISTER_BROKER;
+
+    /// Replica 1 is from before the cluster had an id, and replica 2 is not.
+    fn refusal(
+        code: i32,
+        cluster_id: Option<&str>,
+        replica_id: Option<i64>,
+        (log_end, last_epoch): (i64, i32),
+    ) -> Option<i32> {
+        let mut state = State::default();
+        for (id, check_code) in [(1, "here;0"), (2, "elsewhere;0;old")] {
+            let change = Change::GrantId { cluster: "c".into(), id, check_code: check_code.into() };
+            state.apply(Proposal { broker_name: "b".into(), change }).unwrap();
+        }
+        let cluster = Cluster { id: "new".into(), former_ids: vec!["old".into()], seeds: [("b".into(), 100)].into() };
+        let cluster_id = cluster_id.map(Into::into);
+        let claim = StoreClaim { instance: 0, address: "here".into(), cluster_id, replica_id, log_end, last_epoch };
+        let (cluster, group) = (Some(&cluster), &state.group("b"));
+        Applicant { code, broker_name: "b", claim: &claim, cluster, group, has_twin: false }
+            .admit()
+            .err()
+            .map(|why| why.code)
+    }
+
+    #[test]
+    fn a_store_is_admitted_only_by_its_own_cluster() {
+        let foreign = Some(CONTROLLER_INVALID_REQUEST);
+        for (cluster, id, expected) in [
+            (Some("new"), 2, None),
+            (Some("old"), 2, None),
+            (Some("other"), 2, foreign),
+            (None, 1, None),
+            (None, 2, foreign),
+            (None, 3, foreign),
+        ] {
+            assert_eq!(refusal(REGISTER, cluster, Some(id), (100, 1)), expected, "{cluster:?} {id}");
+        }
+        assert_eq!(refusal(APPLY, None, None, (100, 1)), foreign);
+    }
+
+    #[test]
+    fn a_shorter_log_waits_for_the_longest_of_the_founders() {
+        assert_eq!(refusal(APPLY, None, None, (99, 0)), Some(CONTROLLER_MASTER_NOT_AVAILABLE));
+        assert_eq!(refusal(APPLY, None, None, (100, 0)), None);
+    }
+
+    #[test]
+    fn a_process_is_superseded_once_its_replica_has_registered_elsewhere() {
+        assert_eq!(refusal(POLL, Some("new"), Some(1), (100, 1)), None);
+        assert_eq!(refusal(POLL, Some("new"), Some(2), (100, 1)), Some(CONTROLLER_BROKER_ID_INVALID));
+    }
+}

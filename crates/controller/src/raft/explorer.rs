@@ -23,8 +23,10 @@ enum Rules {
 enum Violation {
     FoundedOverData,
     CommitContradicted,
+    LeaderLacksCommit,
     VotesBeforeCatchingUp,
     CloneRuns,
+    VoteForgotten,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -129,6 +131,8 @@ struct World {
     links: [[VecDeque<Message>; NODES]; NODES],
     /// What was committed, as far as a disk still has it.
     committed: Vec<Entry>,
+    /// The positions that stored the last commit, whatever has become of their disks.
+    witnesses: [bool; NODES],
     serial: u64,
     by_position: bool,
 }
@@ -170,7 +174,11 @@ impl World {
         // That takes longer than a message does.
         self.links[at].iter_mut().for_each(VecDeque::clear);
         let kept = |disk: &Disk| disk.log.iter().zip(&self.committed).take_while(|(own, other)| own == other).count();
-        self.committed.truncate(self.disks.iter().map(kept).max().unwrap());
+        let kept = self.disks.iter().map(kept).max().unwrap();
+        if kept < self.committed.len() {
+            self.committed.truncate(kept);
+            self.witnesses = [false; NODES];
+        }
     }
 
     fn append(&mut self, at: usize, membership: Option<Membership>) {
@@ -334,11 +342,25 @@ impl World {
                 process.votes.insert(from);
                 if disk.is_quorum(|id| process.votes.contains(id)) {
                     (process.matched, process.committed) = (Some(BTreeMap::new()), 0);
+                    let is_latest = self.committed.last().is_none_or(|last| last.leader < leader);
+                    // The former rules break this too, but they are run on to the damage.
+                    ensure(
+                        self.by_position || !is_latest || disk.log.starts_with(&self.committed),
+                        Violation::LeaderLacksCommit,
+                    )?;
                     self.append(at, None);
                 }
             }
             Body::Append(log) => {
                 let length = log.len();
+                let is_deposed = self.committed.last().is_some_and(|last| last.leader > leader);
+                // A voter that took part in a later commit must not fall back. Others may, until they hear of it.
+                let is_voter = log
+                    .iter()
+                    .rev()
+                    .find_map(|entry| entry.membership.as_ref())
+                    .is_some_and(|all| all.configs.iter().any(|voters| voters.contains(&to)));
+                ensure(self.by_position || !(is_deposed && is_voter && self.witnesses[at]), Violation::VoteForgotten)?;
                 if !disk.log.starts_with(&log) {
                     disk.log = log;
                 }
@@ -356,6 +378,7 @@ impl World {
                     ensure(agrees, if is_rival { Violation::FoundedOverData } else { Violation::CommitContradicted })?;
                     if length > self.committed.len() {
                         self.committed = log.to_vec();
+                        self.witnesses = std::array::from_fn(|index| index == at || index == position(from));
                     }
                 }
             }
@@ -435,6 +458,7 @@ fn schedule(seed: u64, mut disk_faults: u32, restores: bool) -> Vec<Action> {
 fn start(rules: Rules, is_founded: bool) -> World {
     let mut world = World::new(rules);
     assert!(!is_founded || world.heals() == Ok(true));
+    world.backups = world.disks.clone().map(Some);
     world
 }
 
@@ -462,7 +486,7 @@ fn shrink(world: &World, mut actions: Vec<Action>, violation: Violation) -> Vec<
 
 /// `JOINING_SEEDS` explores more.
 fn seeds() -> std::ops::Range<u64> {
-    0..std::env::var("JOINING_SEEDS").map_or(1_000, |count| count.parse().unwrap())
+    0..std::env::var("JOINING_SEEDS").map_or(2_000, |count| count.parse().unwrap())
 }
 
 fn rediscover(wanted: Violation, disk_faults: u32) -> Vec<Action> {

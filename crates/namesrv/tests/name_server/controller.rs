@@ -3,6 +3,7 @@
 use std::net::TcpListener;
 
 use rocketmq_auth::SecurityConfig;
+use rocketmq_controller::STATUS_REQUEST;
 use rocketmq_env::SystemClock;
 use rocketmq_namesrv::ControllerConfig;
 
@@ -110,6 +111,11 @@ impl Cluster {
         })
     }
 
+    fn until_status(&self, index: usize, part: &str) {
+        let status = || self.connect(index).unwrap().call(STATUS_REQUEST, &[], &[]).body;
+        eventually(|| String::from_utf8_lossy(status().as_ref()).contains(part).then_some(()));
+    }
+
     fn next_id(&self) -> String {
         ext(&self.request(request_code::CONTROLLER_GET_NEXT_BROKER_ID, &[], ""), "nextBrokerId").to_owned()
     }
@@ -149,8 +155,7 @@ fn the_state_survives_restarts_and_the_loss_of_each_disk_in_turn() {
         cluster.stop(index);
         std::fs::remove_dir_all(cluster.directory_of(index)).unwrap();
         cluster.start(index);
-        let log = cluster.directory_of(index).join("log");
-        eventually(|| std::fs::read_to_string(&log).ok().filter(|text| text.contains(r#""id":2,"check_code""#)));
+        cluster.until_status(index, r#""state":"follower""#);
     }
     (0..3).for_each(|index| cluster.stop(index));
     (0..2).for_each(|index| cluster.start(index));
