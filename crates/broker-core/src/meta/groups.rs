@@ -21,6 +21,9 @@ use crate::persist::{Table, Written};
 /// Forbidden to read (`PermName#INDEX_PERM_READ`).
 const READ_BIT: i32 = 1 << 2;
 
+/// Groups in one response, at about 500 bytes each.
+const PAGE_GROUPS: usize = 10_000;
+
 /// Groups that every broker knows (`SubscriptionGroupManager#init`).
 const SYSTEM_GROUPS: [&str; 8] = [
     "TOOLS_CONSUMER",
@@ -219,6 +222,23 @@ impl SubscriptionGroupManager {
             forbidden_table: (**self.forbidden.load()).clone(),
             data_version: self.data_version.lock().clone(),
         }
+    }
+
+    /// The groups from number `first` on, by name, that fit one response; from the start if the table is no longer at `version`. Also
+    /// returns the number of all groups (`#subGroupTable`).
+    pub fn page(&self, first: usize, version: Option<&DataVersion>) -> (SubscriptionGroupWrapper, usize) {
+        let (mut groups, data_version) = {
+            let _unchanged = self.changes.lock();
+            (self.table.read().values().cloned().collect::<Vec<_>>(), self.data_version())
+        };
+        groups.sort_unstable_by(|a, b| a.group_name.cmp(&b.group_name));
+        let rest = groups.get(if version == Some(&data_version) { first } else { 0 }..).unwrap_or_default();
+        // Apache's clients stop when one group is left.
+        let count = if rest.len() > PAGE_GROUPS + 1 { PAGE_GROUPS } else { rest.len() };
+        let subscription_group_table =
+            rest[..count].iter().map(|group| (group.group_name.clone(), (**group).clone())).collect();
+        let forbidden_table = (**self.forbidden.load()).clone();
+        (SubscriptionGroupWrapper { subscription_group_table, forbidden_table, data_version }, groups.len())
     }
 
     /// Runs `then` when all changes so far are in the file or could not be written, see [`TableFile::when_written`].

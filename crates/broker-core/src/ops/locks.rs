@@ -14,7 +14,13 @@ pub type OnLocked = Box<dyn FnOnce(Result<Vec<MessageQueue>, String>) + Send>;
 /// replicas are missing.
 pub fn lock(core: &Core, request: LockBatchRequestBody, then: OnLocked) -> Result<(), Refusal> {
     refuse_on_former_master(core)?;
-    let LockBatchRequestBody { consumer_group: group, client_id, mq_set, .. } = request;
+    let LockBatchRequestBody { consumer_group: group, client_id, mut mq_set, .. } = request;
+    if let Some(Err(refusal)) = core.meta.is_master().then(|| core.writer.check_confirmable()) {
+        mq_set.retain(|queue| core.meta.locks.holder(&group, queue).as_ref() == Some(&client_id));
+        if mq_set.is_empty() {
+            return Err(refusal);
+        }
+    }
     let (held, has_new) = core.meta.locks.try_lock_batch(&group, mq_set, &client_id);
     let meta = Arc::clone(&core.meta);
     let settle = Box::new(move |outcome: Result<(), String>| {

@@ -39,9 +39,19 @@ pub(super) fn delete_subscription_group(Call { core, connection, request, .. }: 
 }
 
 pub(super) fn get_all_subscription_group_config(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    let body = core.meta.groups.wrapper();
+    let (body, total) = match request.ext.get("groupSeq") {
+        Some(first) => {
+            let version = request.ext.get("dataVersion").and_then(|text| json::from_slice(text.as_bytes()).ok());
+            core.meta.groups.page(first.parse().map_err(Refusal::system_error)?, version.as_ref())
+        }
+        None => {
+            let all = core.meta.groups.wrapper();
+            let total = all.subscription_group_table.len();
+            (all, total)
+        }
+    };
     succeed(request, out, |frame| {
-        frame.ext_i64("totalGroupNum", body.subscription_group_table.len() as i64);
+        frame.ext_i64("totalGroupNum", total as i64);
         frame.begin_body().extend_from_slice(&json::to_vec(&body));
     })
 }

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use parking_lot::Mutex;
 use rocketmq_broker_core::meta::offsets::OffsetTables;
 use rocketmq_broker_core::role::snapshot::{Progress, Tables};
-use rocketmq_codec::body::{ConsumerOffsetSerializeWrapper, KVTable, TopicConfigSerializeWrapper};
+use rocketmq_codec::body::{
+    ConsumerOffsetSerializeWrapper, KVTable, SubscriptionGroupWrapper, TopicConfigSerializeWrapper,
+};
 use rocketmq_codec::request_code::{
     GET_ALL_CONSUMER_OFFSET, GET_ALL_DELAY_OFFSET, GET_ALL_MESSAGE_REQUEST_MODE, GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
     GET_ALL_TOPIC_CONFIG, GET_BROKER_RUNTIME_INFO, GET_TIMER_CHECK_POINT,
@@ -39,7 +41,7 @@ impl Polling {
         }
         let (topics, groups, modes) = tokio::try_join!(
             api.table::<TopicConfigSerializeWrapper>(GET_ALL_TOPIC_CONFIG),
-            api.table(GET_ALL_SUBSCRIPTIONGROUP_CONFIG),
+            groups(api),
             api.table(GET_ALL_MESSAGE_REQUEST_MODE)
         )?;
         let mappings = topics.topic_queue_mapping_detail_map.unwrap_or_default();
@@ -95,6 +97,31 @@ pub(super) async fn poll_progress(api: &MasterApi) -> Attempt<Progress> {
         log_end: position("commitLogMaxOffset")?,
         ..Progress::default()
     })
+}
+
+/// All groups, page by page (`BrokerOuterAPI#getAllSubscriptionGroupConfig`).
+async fn groups(api: &MasterApi) -> Attempt<SubscriptionGroupWrapper> {
+    let mut all = SubscriptionGroupWrapper::default();
+    loop {
+        let (first, version) =
+            (all.subscription_group_table.len(), String::from_utf8(json::to_vec(&all.data_version))?);
+        let fields = [("groupSeq", &*first.to_string()), ("dataVersion", &version)];
+        let response = successful(
+            GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
+            api.call(GET_ALL_SUBSCRIPTIONGROUP_CONFIG, &fields, &[]).await?,
+        )?;
+        let page: SubscriptionGroupWrapper = json::from_slice(&response.body)?;
+        if first > 0 && page.data_version != all.data_version {
+            return Err("its groups changed while they were copied".into());
+        }
+        all.data_version = page.data_version;
+        all.subscription_group_table.extend(page.subscription_group_table);
+        all.forbidden_table.extend(page.forbidden_table);
+        let count = all.subscription_group_table.len();
+        if count == first || parsed(&response, "totalGroupNum").is_none_or(|total: usize| count >= total) {
+            return Ok(all);
+        }
+    }
 }
 
 async fn timers(api: &MasterApi) -> Attempt<Option<Vec<u8>>> {

@@ -167,7 +167,11 @@ fn tables_larger_than_a_page_reach_a_new_slave() {
     assert!(first_page.number("length") > first_page.body.len() as i64);
     let b = controller.start(2, Arc::default(), "");
     controller.until_in_sync(&[1, 2]);
-    assert!(b.call(GET_ALL_SUBSCRIPTIONGROUP_CONFIG, &[]).number("totalGroupNum") > 12_000);
+    let first = b.call(GET_ALL_SUBSCRIPTIONGROUP_CONFIG, &[("groupSeq", "0")]);
+    let version = parse::<Value>(&first.body)["dataVersion"].to_string();
+    let rest = b.call(GET_ALL_SUBSCRIPTIONGROUP_CONFIG, &[("groupSeq", "10000"), ("dataVersion", &version)]);
+    let count = |page: &Received| parse::<Value>(&page.body)["subscriptionGroupTable"].as_object().unwrap().len();
+    assert_eq!((count(&first), count(&rest), rest.number("totalGroupNum")), (10_000, 2_008, 12_008));
 }
 
 #[test]
