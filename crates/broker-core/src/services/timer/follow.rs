@@ -12,10 +12,21 @@ use crate::pipeline::delivery::CHUNK;
 use crate::services::runner::Attempt;
 
 pub(super) const WAS_SLAVE: &str = "the broker was a slave";
+/// The shared read time of an idle master advances by this many slots at once, because each step costs a slave a flush.
+const IDLE_STEP_SLOTS: i64 = 3_600;
 
 impl Timers {
+    /// Offers the checkpoint to slaves. Apache's, once promoted, visits every slot from the read time on, which takes minutes from
+    /// 1970. So that time advances even while there are no timers and nothing is written.
     pub(super) fn share_checkpoint(&self) {
-        *self.writer.meta.timer_checkpoint.lock() = self.checkpoint.encode();
+        let mut shared = self.checkpoint.clone();
+        if self.damage.is_none() && self.checkpoint_due.is_none() {
+            let now_ms = self.writer.clock.now_ms();
+            let first_ms = self.wheel.first().map_or(now_ms, |(time, _)| time * self.precision_ms);
+            let step_ms = IDLE_STEP_SLOTS * self.precision_ms;
+            shared.read_ms = shared.read_ms.max(first_ms.min(now_ms - now_ms.rem_euclid(step_ms)));
+        }
+        *self.writer.meta.timer_checkpoint.lock() = shared.encode();
     }
 
     /// A slave's round: saves the master's latest checkpoint.

@@ -149,6 +149,9 @@ impl Timers {
                 self.close_open_slots();
                 self.write_checkpoint()?;
             }
+            if self.checkpoint_due.is_none() {
+                self.share_checkpoint();
+            }
         }
         Ok(if has_more? { Duration::ZERO } else { pause })
     }
