@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -19,7 +19,11 @@ pub type OnAck = Box<dyn FnOnce(Result<(), Refusal>) + Send>;
 /// One waiting acknowledgement; completed by whichever comes first, the disk or the timeout.
 pub(super) struct PendingAck {
     then: Mutex<Option<OnAck>>,
+    began: Duration,
     deadline: Duration,
+    waits_for_slaves: AtomicBool,
+    /// It has timed out, and counts in [`Total::overdue`] until the replicas drop it.
+    is_overdue: AtomicBool,
     bytes: usize,
     total: Arc<Total>,
 }
@@ -28,9 +32,17 @@ pub(super) struct PendingAck {
 struct Total {
     bytes: AtomicUsize,
     emptied: Notify,
+    /// Writes that the slaves did not confirm in time, and still have not.
+    overdue: AtomicUsize,
 }
 
 impl PendingAck {
+    /// Notes that it no longer waits for the disk.
+    pub(super) fn left_to_slaves(self: Arc<Self>) -> Arc<Self> {
+        self.waits_for_slaves.store(true, Ordering::Relaxed);
+        self
+    }
+
     pub(super) fn is_complete(&self) -> bool {
         self.then.lock().is_none()
     }
@@ -44,25 +56,41 @@ impl PendingAck {
     }
 }
 
+impl Drop for PendingAck {
+    fn drop(&mut self) {
+        if *self.is_overdue.get_mut() {
+            self.total.overdue.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+}
+
 /// All waiting acknowledgements.
 pub(crate) struct PendingAcks {
     timeout_ms: AtomicU64,
+    /// If it is longer, one that still waits for the disk after `timeout_ms` gets this long in all.
+    flush_timeout_ms: AtomicU64,
+    /// In controller mode: the remark while the slaves are overdue.
+    stalled: Option<String>,
     /// Response code and remark after the timeout.
     timed_out: (i32, &'static str),
     max_bytes: usize,
     total: Arc<Total>,
     /// In the order of their deadlines.
     pending: Mutex<VecDeque<Arc<PendingAck>>>,
+    /// Those that got more time for the disk, with their new deadlines.
+    extended: Mutex<Vec<(Duration, Arc<PendingAck>)>>,
 }
 
 fn timeout_ms(config: &BrokerConfig) -> u64 {
-    let for_slaves = u64::try_from(config.replication.slave_timeout.as_millis()).unwrap_or(u64::MAX);
-    match (config.replication.ack_rule(), config.store.flush_disk_type) {
-        (AckRule::MasterOnly, _) => config.sync_flush_timeout,
-        (_, FlushDiskType::SyncFlush) => for_slaves.max(config.sync_flush_timeout),
-        _ => for_slaves,
+    match config.replication.ack_rule() {
+        AckRule::MasterOnly => config.sync_flush_timeout,
+        _ => u64::try_from(config.replication.slave_timeout.as_millis()).unwrap_or(u64::MAX),
     }
     .max(1)
+}
+
+fn flush_timeout_ms(config: &BrokerConfig) -> u64 {
+    if config.store.flush_disk_type == FlushDiskType::SyncFlush { config.sync_flush_timeout } else { 0 }
 }
 
 impl PendingAcks {
@@ -78,25 +106,44 @@ impl PendingAcks {
             };
             (code, "the slaves did not confirm the message within slaveTimeout")
         };
+        let stalled = format!(
+            "the slaves of broker {} have confirmed nothing for longer than slaveTimeout; check them and the controllers",
+            config.broker_name
+        );
         Self {
             timeout_ms: AtomicU64::new(timeout_ms(config)),
+            flush_timeout_ms: AtomicU64::new(flush_timeout_ms(config)),
+            stalled: config.replication.controller_mode.then_some(stalled),
             timed_out,
             max_bytes: config.max_deferred_reply_bytes,
             total: Arc::default(),
             pending: Mutex::default(),
+            extended: Mutex::default(),
         }
     }
 
     /// Acknowledgements that wait already keep their deadline, and no later one fails before them.
     pub(crate) fn reconfigure(&self, config: &BrokerConfig) {
         self.timeout_ms.store(timeout_ms(config), Ordering::Relaxed);
+        self.flush_timeout_ms.store(flush_timeout_ms(config), Ordering::Relaxed);
     }
 
     fn timeout(&self) -> Duration {
         Duration::from_millis(self.timeout_ms.load(Ordering::Relaxed))
     }
 
-    /// Refuses new writes while too many responses wait.
+    /// In controller mode, refuses while the slaves have not confirmed a write that timed out. A client's retry then learns the cause
+    /// in the little time that it has left, and stores no duplicate.
+    pub(crate) fn check_slaves(&self) -> Result<(), Refusal> {
+        match &self.stalled {
+            Some(remark) if self.total.overdue.load(Ordering::Relaxed) > 0 => {
+                Err(Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark.clone()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses new writes while too many responses wait, or [the slaves are overdue](Self::check_slaves).
     pub(crate) fn check_capacity(&self) -> Result<(), Refusal> {
         if self.total.bytes.load(Ordering::Relaxed) >= self.max_bytes {
             return Err(Refusal::new(
@@ -104,13 +151,14 @@ impl PendingAcks {
                 "[OVERLOAD]system busy, start flow control for a while",
             ));
         }
-        Ok(())
+        self.check_slaves()
     }
 
     pub(super) fn add(&self, now: Duration, bytes: usize, then: OnAck) -> Arc<PendingAck> {
         self.total.bytes.fetch_add(bytes, Ordering::AcqRel);
         let (then, total) = (Mutex::new(Some(then)), Arc::clone(&self.total));
-        let ack = Arc::new(PendingAck { then, deadline: now + self.timeout(), bytes, total });
+        let (deadline, (waits_for_slaves, is_overdue)) = (now + self.timeout(), Default::default());
+        let ack = Arc::new(PendingAck { then, began: now, deadline, waits_for_slaves, is_overdue, bytes, total });
         let mut pending = self.pending.lock();
         while pending.front().is_some_and(|ack| ack.is_complete()) {
             pending.pop_front();
@@ -123,10 +171,25 @@ impl PendingAcks {
     pub(crate) fn expire(&self, now: Duration) -> Duration {
         let mut pending = self.pending.lock();
         let count = pending.iter().take_while(|ack| ack.deadline <= now).count();
-        let expired: Vec<_> = pending.drain(..count).collect();
+        let due: Vec<_> = pending.drain(..count).filter(|ack| !ack.is_complete()).collect();
         let next = pending.front().map_or(self.timeout(), |ack| ack.deadline - now);
         drop(pending);
-        for ack in expired {
+        let flush_timeout = Duration::from_millis(self.flush_timeout_ms.load(Ordering::Relaxed));
+        let last_deadline = |ack: &PendingAck| {
+            if ack.waits_for_slaves.load(Ordering::Relaxed) { now } else { ack.began + flush_timeout }
+        };
+        let mut extended = self.extended.lock();
+        extended.extend(due.into_iter().map(|ack| (last_deadline(&ack), ack)));
+        let expired: Vec<_> =
+            extended.extract_if(.., |(deadline, ack)| *deadline <= now || ack.is_complete()).collect();
+        let next = extended.iter().map(|(deadline, _)| *deadline - now).fold(next, Duration::min);
+        drop(extended);
+        for (_, ack) in expired {
+            // Before the response, which the retry follows.
+            if ack.waits_for_slaves.load(Ordering::Relaxed) && !ack.is_complete() {
+                ack.is_overdue.store(true, Ordering::Relaxed);
+                self.total.overdue.fetch_add(1, Ordering::Relaxed);
+            }
             ack.complete(Err(Refusal::new(self.timed_out.0, self.timed_out.1)));
         }
         next

@@ -183,7 +183,7 @@ impl Writer {
         let unavailable = |remark| Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark);
         let slaves = ticket.awaits_slaves.map(|term| (Arc::clone(&self.replicas), term));
         let after_disk = move |outcome| match (outcome, slaves) {
-            (Ok(()), Some((replicas, term))) => replicas.complete_when_copied(term, ticket.end, ack),
+            (Ok(()), Some((replicas, term))) => replicas.complete_when_copied(term, ticket.end, ack.left_to_slaves()),
             (outcome, _) => ack.complete(outcome),
         };
         let after_topic = move |written: Result<(), String>| match written {

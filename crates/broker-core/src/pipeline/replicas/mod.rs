@@ -166,7 +166,7 @@ impl Replicas {
         (self.rule != AckRule::MasterOnly).then(|| self.term.load(Ordering::Acquire))
     }
 
-    pub(super) fn check_enough(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_enough(&self) -> Result<(), Refusal> {
         if !self.are_too_few.load(Ordering::Acquire) {
             return Ok(());
         }
