@@ -2,6 +2,10 @@
 #
 #   docker compose -f docker/compose.cluster.yaml up --build --wait
 #
+# To upgrade, repeat this for each node; it returns when the next may follow:
+#
+#   docker compose -f docker/compose.cluster.yaml up --build --wait mq1
+#
 # Clients join this network and use namesrvAddr 'mq1:9876;mq2:9876;mq3:9876'. gRPC clients use port 8081 (docs/grpc.md).
 
 # Compose would name the project, and so the volumes, after this folder.
@@ -10,6 +14,13 @@ name: rocketmq-native
 x-node: &node
   build: { context: .., dockerfile: docker/Dockerfile }
   command: rocketmq-native broker --peers mq1,mq2,mq3 --grpc-port 8081 --data /data
+  # Healthy means "in sync, and the next node may be stopped", so while one node is down, none is. The nodes must not depend on
+  # each other's health to start.
+  healthcheck:
+    test: [CMD, rocketmq-native, ready]
+    interval: 10s
+    timeout: 10s
+    start_period: 5m
   restart: unless-stopped
   stop_grace_period: 1m
 

@@ -57,6 +57,13 @@ groups:
         annotations:
           summary: Disk flushes on {{ $labels.instance }} take more than a second on average.
 
+      - alert: RocketMQDiskNotWritable
+        expr: rocketmq_send_obstacle{cause="disk"} == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Broker {{ $labels.instance }} cannot write to its disk. Run "rocketmq-native doctor".
+
   # Only replicated brokers have these metrics. Replicas share the node_id label, which is their brokerName.
   - name: rocketmq-replication
     rules:
@@ -74,3 +81,35 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Broker {{ $labels.node_id }} has only {{ $value }} in-sync replicas.
+
+      # A slave has the cause "not_master", which is normal.
+      - alert: RocketMQSendsNotAccepted
+        expr: rocketmq_send_obstacle{cause="too_few_replicas"} == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Broker {{ $labels.node_id }} has too few replicas to acknowledge sends.
+
+      # Every broker reports every controller and replica, so these fire even if the node itself cannot be scraped.
+      - alert: RocketMQControllerNotVoting
+        expr: max by (cluster, controller) (rocketmq_controller_state{state!~"leader|follower"})
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Controller {{ $labels.controller }} does not vote. Run "rocketmq-native doctor", and stop no other node.
+
+      - alert: RocketMQNoControllerLeader
+        expr: |
+          max by (cluster, node_id) (rocketmq_controller_state)
+            unless max by (cluster, node_id) (rocketmq_controller_state{state="leader"})
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The controllers of broker {{ $labels.node_id }} have no leader, so no master can be elected.
+
+      - alert: RocketMQReplicaDown
+        expr: max by (cluster, node_id, replica_id, replica) (rocketmq_replica_alive) == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Replica {{ $labels.replica_id }} of broker {{ $labels.node_id }} ({{ $labels.replica }}) is down.

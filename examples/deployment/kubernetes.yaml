@@ -16,7 +16,7 @@ metadata:
 spec:
   # Headless: clients and peers connect to individual pods.
   clusterIP: None
-  # The nodes must resolve each other before they are ready.
+  # Nodes and clients must resolve pods that are not ready: while one of three is down, none is.
   publishNotReadyAddresses: true
   selector: { app: mq }
   ports:
@@ -43,9 +43,10 @@ spec:
   serviceName: mq
   # Must match --peers, and cannot be changed after the first start.
   replicas: 3
+  # No pod is ready before all three run, so they must not wait for each other to start.
   podManagementPolicy: Parallel
-  # An open port does not mean that a replica is in sync, so pods are replaced manually, one at a time.
-  updateStrategy: { type: OnDelete }
+  # Replaces the next pod only when the last one is ready.
+  updateStrategy: { type: RollingUpdate }
   selector:
     matchLabels: { app: mq }
   template:
@@ -77,8 +78,11 @@ spec:
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
           # No liveness probe: it could interrupt a long crash recovery.
+          # Ready means "in sync, and the next pod may be stopped".
           readinessProbe:
-            tcpSocket: { port: 10911 }
+            httpGet: { path: /ready, port: 5557 }
+            periodSeconds: 5
+            timeoutSeconds: 3
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: config, mountPath: /etc/rocketmq, readOnly: true }

@@ -3,6 +3,7 @@ import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { BrokerData } from '../route/topic-route-data.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
 import { timers } from '../timers.js'
+import { type ControllerStatus, surveyControllers } from './controllers.js'
 import { ResponseBody } from './response-body.js'
 import type { AdminCallOptions, AdminRequests, RequestParts } from './requests.js'
 import { hasResponseCode } from './requests.js'
@@ -24,8 +25,17 @@ export interface Replica {
   readonly address: string
   /** Whether its heartbeats reach the controller. */
   readonly alive: boolean
-  /** Whether it is in the in-sync set, from which masters are elected. */
+  /** Whether it is in the in-sync set, whose members sends wait for. */
   readonly inSync: boolean
+  /** Whether it is known to have every acknowledged message, and so can be elected. The same as `inSync` under Apache's controller. */
+  readonly eligible: boolean
+}
+
+/** Whether a node is in sync, and the next one may be stopped. */
+export interface Readiness {
+  readonly ready: boolean
+  /** Why not. */
+  readonly reason: string | undefined
 }
 
 /** The replicas that share a broker name, as the controller sees them. */
@@ -37,6 +47,8 @@ export interface ReplicaGroup {
   readonly masterEpoch: number
   /** Sorted by id, the master included. */
   readonly replicas: readonly Replica[]
+  /** While there is no master: why, and what to do. Apache's controller does not report it. */
+  readonly noMasterCause: string | undefined
 }
 
 /**
@@ -78,6 +90,23 @@ export class ReplicaAdmin {
     throw new NotSupportedError(
       `no controller runs at ${controllers.join(', ')}: start the nodes with --peers, or give the addresses of Apache's controllers`
     )
+  }
+
+  /** The state of each controller, including peers that were not given. Empty if no server that responds runs one. */
+  controllers(options: ControllerCallOptions = {}): Promise<ControllerStatus[]> {
+    return surveyControllers(this.#requests, options.controllers ?? this.#requests.nameServers, options)
+  }
+
+  /**
+   * Asks one broker process whether it is in sync, and any one other node may be stopped. Without a controller, a master is ready
+   * while it acknowledges sends, and a slave once it has caught up.
+   *
+   * @param address its `host:port`
+   * @throws NotSupportedError for Apache's broker, and those of earlier releases
+   */
+  async readiness(address: string, options: AdminCallOptions = {}): Promise<Readiness> {
+    const { extFields } = await this.#requests.invoke(address, RequestCode.GET_BROKER_READINESS, {}, options)
+    return { ready: extFields['ready'] === 'true', reason: extFields['reason'] }
   }
 
   /** The groups that the controller manages, of the brokers that are registered. */
@@ -147,7 +176,7 @@ export class ReplicaAdmin {
   }
 
   /**
-   * Makes the controller forget a replica whose data is gone for good. If it was the last one in sync, another is elected, and the
+   * Makes the controller forget a replica whose data is gone for good. If it was the last eligible one, another is elected, and the
    * messages that this one lacks are lost.
    *
    * @throws BrokerError if the replica is alive or unknown
@@ -223,11 +252,18 @@ function parseGroup(brokerName: string, info: ResponseBody): ReplicaGroup {
       id: each.number('brokerId'),
       address: each.text('brokerAddress'),
       alive: each.flag('alive'),
-      inSync
+      inSync,
+      eligible: 'eligible' in each.members ? each.flag('eligible') : inSync
     }))
   const replicas = [...members('inSyncReplicas', true), ...members('notInSyncReplicas', false)].sort(
     (a, b) => a.id - b.id
   )
   const master = replicas.find(({ id }) => id === info.number('masterBrokerId'))
-  return { brokerName, master, masterEpoch: info.number('masterEpoch'), replicas }
+  return {
+    brokerName,
+    master,
+    masterEpoch: info.number('masterEpoch'),
+    replicas,
+    noMasterCause: info.text('noMasterCause') || undefined
+  }
 }

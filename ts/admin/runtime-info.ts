@@ -9,6 +9,23 @@ export function brokerProblems(runtime: Readonly<Record<string, string>>): { sta
   }
 }
 
+/** What keeps a broker from storing or acknowledging messages. A slave's role is not counted. */
+export function sendObstacle(
+  runtime: Readonly<Record<string, string>>
+): { readonly isDisk: boolean; readonly text: string } | undefined {
+  const { sendObstacle: kind = '', sendObstacleDescription: description, brokerId = '0', masterEpoch = '0' } = runtime
+  if (kind === '' || kind === 'not_master') return undefined
+  const isDisk = kind === 'disk'
+  // With fixed roles there is no election, and a master stores what its slaves do not confirm.
+  const effect =
+    brokerId !== '0'
+      ? 'cannot write'
+      : isDisk || masterEpoch !== '0'
+        ? 'accepts no sends'
+        : 'responds to sends with FLUSH_SLAVE_TIMEOUT'
+  return { isDisk, text: `${effect}: ${description}` }
+}
+
 /** Whether runtime information comes from this package's broker. Its version reads like Apache's. */
 export function isNativeBroker(runtime: Readonly<Record<string, string>>): boolean {
   return 'droppedMessages' in runtime

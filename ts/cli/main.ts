@@ -8,6 +8,7 @@ import { groupsCommand } from './admin/groups.js'
 import { lagCommand } from './admin/lag.js'
 import { messagesCommand } from './admin/messages.js'
 import { offsetsCommand } from './admin/offsets.js'
+import { readyCommand } from './admin/ready.js'
 import { replicasCommand } from './admin/replicas.js'
 import { topicsCommand } from './admin/topics.js'
 import { usersCommand } from './admin/users.js'
@@ -47,6 +48,7 @@ const servers = [brokerCommand(), namesrvCommand(), sendCommand(), consumeComman
 const administration = [
   clusterCommand(),
   replicasCommand(),
+  readyCommand(),
   topicsCommand(),
   groupsCommand(),
   lagCommand(),

@@ -1,6 +1,6 @@
 import type { Admin } from '../admin/admin.js'
 import type { AdminCallOptions } from '../admin/requests.js'
-import { listBrokers } from './brokers.js'
+import { listBrokers, showFailover } from './brokers.js'
 import { listDeadLetters, replay, showDeadLetters } from './dead-letters.js'
 import { listDelayed } from './delayed.js'
 import { listGroups, showGroup } from './groups.js'
@@ -36,6 +36,7 @@ export function apiOf(admin: Admin, monitor: Monitor): Api {
     reads: new Map<string, Read>([
       ['/api/overview', async () => showOverview(monitor)],
       ['/api/brokers', (_query, options) => listBrokers(admin, options)],
+      ['/api/failover', (_query, options) => showFailover(admin, options)],
       ['/api/topics', (query, options) => listTopics(admin, query, options)],
       ['/api/topic', (query, options) => showTopic(admin, query, options)],
       ['/api/groups', (query, options) => listGroups(admin, monitor, query, options)],

@@ -1,8 +1,8 @@
 import type { Admin } from '../admin/admin.js'
-import { brokerProblems } from '../admin/runtime-info.js'
+import { brokerProblems, sendObstacle } from '../admin/runtime-info.js'
 import type { AdminCallOptions } from '../admin/requests.js'
 import { orFailed } from './pages.js'
-import type { BrokerRow, BrokerRuntime } from './types.js'
+import type { BrokerRow, BrokerRuntime, Failover } from './types.js'
 
 /** All brokers, masters and slaves. */
 export async function listBrokers(admin: Admin, options: AdminCallOptions): Promise<BrokerRow[]> {
@@ -20,9 +20,23 @@ export async function listBrokers(admin: Admin, options: AdminCallOptions): Prom
   return listed.map(row => ({ ...row, lagBytes: lag.get(row.address) }))
 }
 
+/** The controllers, and the replica groups that they manage. */
+export async function showFailover(admin: Admin, options: AdminCallOptions): Promise<Failover> {
+  const controllers = await admin.replicas.controllers(options)
+  // Without a leader the request would wait for an election.
+  const hasLeader = controllers.some(({ state, hasQuorum }) => state === 'leader' && hasQuorum)
+  return {
+    controllers,
+    groups: hasLeader
+      ? await orFailed(admin.replicas.list(options))
+      : { error: 'The controllers have no leader, so no master can be elected.' }
+  }
+}
+
 /** The names of the fields are those of `broker/processor/AdminBrokerProcessor.java#prepareRuntimeInfo`. */
 async function runtimeOf(admin: Admin, address: string, options: AdminCallOptions): Promise<BrokerRuntime> {
   const facts = await admin.brokers.runtime(address, options)
+  const obstacle = sendObstacle(facts)
   const number = (name: string): number => Number(facts[name] ?? 0) || 0
   return {
     version: facts['brokerVersionDesc'] ?? '',
@@ -30,7 +44,8 @@ async function runtimeOf(admin: Admin, address: string, options: AdminCallOption
     putTps: rate(facts['putTps']),
     getTps: rate(facts['getTransferredTps'] ?? facts['getTransferedTps']),
     putToday: number('msgPutTotalTodayNow') - number('msgPutTotalTodayMorning'),
-    problems: Object.values(brokerProblems(facts)),
+    problems: [...(obstacle === undefined ? [] : [obstacle.text]), ...Object.values(brokerProblems(facts))],
+    acceptsSends: facts['sendObstacle'] === '' && 'brokerRole' in facts,
     diskRatio: Math.max(0, number('commitLogDiskRatio'), number('consumeQueueDiskRatio')) || null,
     diskCapacity: facts['commitLogDirCapacity'] ?? '',
     earliestTimestamp: Math.max(0, number('earliestMessageTimeStamp'))

@@ -3,7 +3,9 @@
  *
  * @packageDocumentation
  */
+import type { ControllerStatus } from '../admin/controllers.js'
 import type { FailureReason } from '../admin/failure-reasons.js'
+import type { ReplicaGroup } from '../admin/replicas.js'
 import type { Finding } from '../doctor/finding.js'
 import type { MessageFailure } from '../message/failure.js'
 
@@ -53,6 +55,12 @@ export interface BrokerRow {
   readonly lagBytes?: number | undefined
 }
 
+/** Automatic failover. `controllers` is empty without it. */
+export interface Failover {
+  readonly controllers: readonly ControllerStatus[]
+  readonly groups: readonly ReplicaGroup[] | Failed
+}
+
 /** A broker's runtime figures. */
 export interface BrokerRuntime {
   readonly version: string
@@ -61,8 +69,10 @@ export interface BrokerRuntime {
   readonly putTps: number
   readonly getTps: number
   readonly putToday: number
-  /** Stalled background tasks and dropped messages. */
+  /** What keeps it from accepting sends, stalled background tasks, and dropped messages. */
   readonly problems: readonly string[]
+  /** True for a master with replicas that acknowledges sends. */
+  readonly acceptsSends: boolean
   /** 0 to 1; null when the broker cannot measure it. */
   readonly diskRatio: number | null
   /** As the broker writes it, such as `Total : 1.0 TiB, Free : 0.4 TiB.` */

@@ -11,6 +11,7 @@ export async function examineCluster(
   const { findings, brokers, isProxy } = await examineNameServers(admin)
   report(findings)
   report(await examineBrokers(admin, brokers))
-  report(await examineReplication(admin, brokers))
+  // Controllers explain why no broker is registered, too. A name server that is down has its own finding.
+  if (findings.some(({ level }) => level === 'ok')) report(await examineReplication(admin, brokers))
   return { hasBrokers: brokers.length > 0, isProxy }
 }

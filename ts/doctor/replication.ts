@@ -1,9 +1,10 @@
 import type { Admin } from '../admin/admin.js'
-import type { ReplicaGroup } from '../admin/replicas.js'
+import type { Replica, ReplicaGroup } from '../admin/replicas.js'
 import { RouteError } from '../errors.js'
 import type { BrokerData } from '../route/topic-route-data.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
 import { size } from '../format.js'
+import { judgeControllers } from './controllers.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 
@@ -13,10 +14,10 @@ const CHECK_LINK =
 
 /** Whether slaves keep up, and whether a failover would succeed. */
 export async function examineReplication(admin: Admin, brokers: readonly BrokerData[]): Promise<Finding[]> {
-  if (brokers.length === 0) return []
   const findings = await Promise.all([
     examineLag(admin),
-    examineController(admin),
+    admin.replicas.controllers().then(judgeControllers),
+    examineGroups(admin, brokers),
     ...brokers.map(broker => examineLinks(admin, broker))
   ])
   return findings.flat()
@@ -44,32 +45,36 @@ async function examineLinks(admin: Admin, { brokerName, brokerAddrs }: BrokerDat
   ]
 }
 
-async function examineController(admin: Admin): Promise<Finding[]> {
+async function examineGroups(admin: Admin, brokers: readonly BrokerData[]): Promise<Finding[]> {
   try {
     return (await admin.replicas.list()).flatMap(judge)
   } catch (error) {
     // Other errors mean that there is no controller, or that a name server fails, which has its own finding.
     if (!(error instanceof RouteError)) return []
-    return [warning(`no failover is possible: ${error.message}`, 'start the nodes that are down')]
+    const advice = 'start the nodes that are down'
+    return brokers.some(({ brokerAddrs }) => brokerAddrs.has(MASTER_ID))
+      ? [warning(`no failover is possible: ${error.message}`, advice)]
+      : [fault(`sends fail, and no master can be elected: ${error.message}`, advice)]
   }
 }
 
-function judge({ brokerName, master, replicas }: ReplicaGroup): Finding[] {
-  if (master?.alive !== true) {
-    const eligible = replicas.filter(({ inSync }) => inSync).map(({ address }) => address)
-    return [
-      fault(
-        `broker ${brokerName} has no in-sync replica that could be elected`,
-        `start ${eligible.join(' or ') || 'a replica'}`
-      )
-    ]
-  }
+function judge({ brokerName, master, replicas, noMasterCause }: ReplicaGroup): Finding[] {
   const missing = replicas.filter(({ alive, inSync }) => !alive || !inSync)
-  if (missing.length === 0) return [ok(`all ${replicas.length} replicas of broker ${brokerName} are in sync`)]
-  return missing.map(({ id, address, alive }) =>
+  const describe = ({ id, address, alive }: Replica): Finding =>
     warning(
       `replica ${id} of broker ${brokerName} (${address}) is ${alive ? 'not in sync' : 'down'}`,
       alive ? CHECK_LINK : `start it, or if its data is gone: rocketmq-native replicas remove ${brokerName} ${id}`
     )
-  )
+  if (master?.alive !== true) {
+    const eligible = replicas.filter(each => each.eligible).map(({ address }) => address)
+    return [
+      fault(
+        `broker ${brokerName} has no in-sync replica that could be elected`,
+        noMasterCause ?? `start ${eligible.join(' or ') || 'a replica'}`
+      ),
+      ...missing.filter(({ alive }) => !alive).map(describe)
+    ]
+  }
+  if (missing.length === 0) return [ok(`all ${replicas.length} replicas of broker ${brokerName} are in sync`)]
+  return missing.map(describe)
 }

@@ -1,5 +1,5 @@
 import type { Admin } from '../admin/admin.js'
-import { brokerProblems } from '../admin/runtime-info.js'
+import { brokerProblems, sendObstacle } from '../admin/runtime-info.js'
 import { ProxyAddressError } from '../admin/name-servers.js'
 import { BrokerError, NotSupportedError, toError } from '../errors.js'
 import type { BrokerData } from '../route/topic-route-data.js'
@@ -91,10 +91,21 @@ export async function examineBrokers(admin: Admin, brokers: readonly BrokerData[
   const machines = brokers.flatMap(({ brokerName, brokerAddrs }) =>
     [...brokerAddrs.values()].map(address => ({ brokerName, address }))
   )
+  const examined = await Promise.all(machines.map(machine => examine(admin, machine)))
+  const isElected = (name: string): boolean =>
+    examined.some(
+      ({ brokerName, config }) => brokerName === name && !isError(config) && config['enableControllerMode'] === 'true'
+    )
   const findings = brokers
     .filter(({ brokerAddrs }) => !brokerAddrs.has(MASTER_ID))
-    .map(({ brokerName }) => fault(`broker ${brokerName} has no master, so it accepts no writes`, 'start its master'))
-  const examined = await Promise.all(machines.map(machine => examine(admin, machine)))
+    .map(({ brokerName }) =>
+      fault(
+        `broker ${brokerName} has no master, so it accepts no writes`,
+        isElected(brokerName)
+          ? 'an election needs a majority of the controllers, and an eligible replica'
+          : 'start its master'
+      )
+    )
   return [...findings, ...examined.flatMap(judge)]
 }
 
@@ -129,10 +140,29 @@ function judge({ brokerName, address, runtime, config, nowMs }: Examined): Findi
     ...(dropped === undefined
       ? []
       : [warning(`${who} ${dropped}`, 'its log names the topics; send these messages again if they are still needed')]),
+    ...sendsOf(who, runtime, settings),
     ...diskOf(who, runtime, settings),
     ...permissionOf(who, brokerName, settings),
     ...exposureOf(who, address, runtime, settings)
   ]
+}
+
+function sendsOf(
+  who: string,
+  runtime: Readonly<Record<string, string>>,
+  config: Readonly<Record<string, string>>
+): Finding[] {
+  const obstacle = sendObstacle(runtime)
+  if (obstacle === undefined) {
+    const isWritable = (Number(config['brokerPermission'] ?? PermName.WRITE) & PermName.WRITE) !== 0
+    return runtime['brokerId'] === '0' && runtime['sendObstacle'] === '' && isWritable
+      ? [ok(`${who} accepts sends`)]
+      : []
+  }
+  const advice = obstacle.isDisk
+    ? 'free space or repair the disk; after a failed flush, restart the broker'
+    : 'start or reconnect its slaves, and a majority of the controllers if it has any'
+  return [fault(`${who} ${obstacle.text}`, advice)]
 }
 
 /** A broker does not report its time, only its start time and uptime. */

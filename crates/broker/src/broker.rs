@@ -157,7 +157,7 @@ impl Broker {
                 counted.refused_oneways.report_counts();
             }
         });
-        let metrics_address = start_metrics(core, loops, &tasks)?;
+        let metrics_address = start_metrics(core, &front, loops, &tasks)?;
         Ok(Broker {
             servers,
             local_address,
@@ -271,7 +271,12 @@ impl Broker {
 }
 
 /// Serves the metrics if they are enabled, and returns the address.
-fn start_metrics(core: &Arc<Core>, loops: &EventLoops, tasks: &Tasks) -> Result<Option<SocketAddr>, BrokerError> {
+fn start_metrics(
+    core: &Arc<Core>,
+    front: &Front,
+    loops: &EventLoops,
+    tasks: &Tasks,
+) -> Result<Option<SocketAddr>, BrokerError> {
     let config = core.meta.config();
     if config.metrics_exporter_type != MetricsExporterType::Prom {
         return Ok(None);
@@ -279,7 +284,7 @@ fn start_metrics(core: &Arc<Core>, loops: &EventLoops, tasks: &Tasks) -> Result<
     let address = SocketAddr::new(config.metrics_prom_exporter_host, config.metrics_prom_exporter_port);
     let listener = Listener::bind(address, loops)?;
     let address = listener.address;
-    tasks.spawn("metrics", serve_metrics(listener, Arc::clone(core)));
+    tasks.spawn("metrics", serve_metrics(listener, Arc::clone(core), front.name_server_client.clone()));
     Ok(Some(address))
 }
 

@@ -1,6 +1,6 @@
-//! Serves the metrics to Prometheus over HTTP.
+//! Serves the metrics to Prometheus, and the readiness to probes, over HTTP.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use hyper::body::Incoming;
@@ -12,12 +12,13 @@ use hyper_util::rt::TokioIo;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::metrics::prometheus::metrics_page;
 use rocketmq_env::sleep;
+use rocketmq_remoting::Client;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinError, spawn_blocking};
 
+use crate::cluster::survey::survey;
 use crate::listener::Listener;
 
-const PATH: &str = "/metrics";
 /// How long a client may take to send its request and read the response.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Further connections are closed at once.
@@ -25,18 +26,21 @@ const MAX_CONNECTIONS: usize = 8;
 const MAX_REQUEST_BYTES: usize = 16 * 1024;
 
 /// Runs until it is dropped.
-pub(crate) async fn serve_metrics(listener: Listener, core: Arc<Core>) {
+pub(crate) async fn serve_metrics(listener: Listener, core: Arc<Core>, client: Weak<Client>) {
     let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {
         let (socket, _) = listener.accept(&core.clock).await;
         let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else { continue };
-        let (timeout, core) = (sleep(&core.clock, TIMEOUT), Arc::clone(&core));
+        let (timeout, core, client) = (sleep(&core.clock, TIMEOUT), Arc::clone(&core), client.clone());
         let connection = http1::Builder::new()
             .keep_alive(false)
             .half_close(true)
             .title_case_headers(true)
             .max_buf_size(MAX_REQUEST_BYTES)
-            .serve_connection(TokioIo::new(socket), service_fn(move |request| respond(Arc::clone(&core), request)));
+            .serve_connection(
+                TokioIo::new(socket),
+                service_fn(move |request| respond(Arc::clone(&core), client.clone(), request)),
+            );
         tokio::spawn(async move {
             tokio::select! {
                 // An error means that the client has gone, or does not speak HTTP.
@@ -48,12 +52,22 @@ pub(crate) async fn serve_metrics(listener: Listener, core: Arc<Core>) {
     }
 }
 
-async fn respond(core: Arc<Core>, request: Request<Incoming>) -> Result<Response<String>, JoinError> {
-    let (status, body) = if request.method() == Method::GET && request.uri().path() == PATH {
-        // With many topics it takes too long for an event loop.
-        (StatusCode::OK, spawn_blocking(move || metrics_page(&core)).await?)
-    } else {
-        (StatusCode::NOT_FOUND, format!("There is GET {PATH} here.\n"))
+async fn respond(
+    core: Arc<Core>,
+    client: Weak<Client>,
+    request: Request<Incoming>,
+) -> Result<Response<String>, JoinError> {
+    let (status, body) = match (request.method(), request.uri().path()) {
+        (&Method::GET, "/metrics") => {
+            let cluster = survey(&core, &client).await;
+            // With many topics it takes too long for an event loop.
+            (StatusCode::OK, spawn_blocking(move || metrics_page(&core, &cluster)).await?)
+        }
+        (&Method::GET, "/ready") => match survey(&core, &client).await.readiness(&core) {
+            Ok(()) => (StatusCode::OK, "ready\n".to_owned()),
+            Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")),
+        },
+        _ => (StatusCode::NOT_FOUND, "There is GET /metrics here, and GET /ready.\n".to_owned()),
     };
     let mut response = Response::new(body);
     *response.status_mut() = status;

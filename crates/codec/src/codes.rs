@@ -169,6 +169,10 @@ pub mod request_code {
     pub const CLEAN_BROKER_DATA: i32 = 1_011;
     pub const CONTROLLER_GET_NEXT_BROKER_ID: i32 = 1_012;
     pub const CONTROLLER_APPLY_BROKER_ID: i32 = 1_013;
+    /// Not Apache's.
+    pub const CONTROLLER_GET_STATUS: i32 = 21_001;
+    /// Not Apache's.
+    pub const GET_BROKER_READINESS: i32 = 21_010;
     pub const UPDATE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_001;
     pub const REMOVE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_002;
     pub const GET_COLD_DATA_FLOW_CTR_INFO: i32 = 2_003;

@@ -54,10 +54,11 @@ async function list(options: Options): Promise<void> {
       options,
       async () => {
         const [groups, lag] = await Promise.all([admin.replicas.list(options), admin.replicas.lag()])
-        return groups.flatMap(({ brokerName, master, masterEpoch, replicas }) =>
+        return groups.flatMap(({ brokerName, master, masterEpoch, replicas, noMasterCause }) =>
           replicas.map(replica => ({
             brokerName,
             masterEpoch,
+            noMasterCause,
             ...replica,
             role: replica === master ? 'master' : 'slave',
             lagBytes: replica.alive ? lag.get(replica.address) : undefined
@@ -66,17 +67,24 @@ async function list(options: Options): Promise<void> {
       },
       (replicas, width) => {
         if (replicas.length === 0) return ['no broker is registered with the controller']
-        const rows = replicas.map(({ brokerName, id, address, role, alive, inSync, lagBytes, masterEpoch }) => [
-          brokerName,
-          String(id),
-          address,
-          role,
-          alive ? 'yes' : 'no',
-          inSync ? 'yes' : 'no',
-          lagBytes === undefined ? '-' : size(lagBytes),
-          String(masterEpoch)
-        ])
-        return table(['BROKER', 'ID', 'ADDRESS', 'ROLE', 'ALIVE', 'IN SYNC', 'LAG', 'EPOCH'], rows, width)
+        const rows = replicas.map(
+          ({ brokerName, id, address, role, alive, inSync, lagBytes, masterEpoch, eligible }) => [
+            brokerName,
+            String(id),
+            address,
+            role,
+            alive ? 'yes' : 'no',
+            inSync ? 'yes' : 'no',
+            lagBytes === undefined ? '-' : size(lagBytes),
+            String(masterEpoch),
+            eligible ? 'yes' : 'no'
+          ]
+        )
+        const causes = replicas.flatMap(({ brokerName, noMasterCause }) =>
+          noMasterCause === undefined ? [] : [`${brokerName} has no master: ${noMasterCause}`]
+        )
+        const head = ['BROKER', 'ID', 'ADDRESS', 'ROLE', 'ALIVE', 'IN SYNC', 'LAG', 'EPOCH', 'ELIGIBLE']
+        return [...table(head, rows, width), ...new Set(causes)]
       }
     )
   )
@@ -93,9 +101,9 @@ async function handOver(broker: string, options: Options): Promise<void> {
 async function remove(broker: string, id: number, options: Options): Promise<void> {
   await withAdmin(options, async admin => {
     const { replicas } = await admin.replicas.get(broker, options)
-    const isLast = replicas.every(each => each.inSync === (each.id === id))
+    const isLast = replicas.every(each => !each.eligible || each.id === id)
     await confirm(
-      `Remove replica ${id} of ${broker}?${isLast ? ' It is the last one in sync, so messages may be lost.' : ''}`,
+      `Remove replica ${id} of ${broker}?${isLast ? ' No other is known to have every message, so messages may be lost.' : ''}`,
       options
     )
     await admin.replicas.remove(broker, id, options)

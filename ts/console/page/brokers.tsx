@@ -1,6 +1,7 @@
 import type { JSX } from 'preact'
 import type { BrokerRow, BrokerRuntime } from '../types.js'
 import { span } from '../../format.js'
+import { FailoverTables } from './failover.js'
 import { ago, count, percent, rate } from './format.js'
 import type { Column } from './parts.js'
 import { Alert, Table } from './parts.js'
@@ -24,6 +25,7 @@ const COLUMNS: readonly Column<BrokerRow>[] = [
         {lagBytes !== undefined && (
           <div class="quiet">{lagBytes === 0 ? 'up to date' : `${count(lagBytes)} bytes behind`}</div>
         )}
+        {!('error' in runtime) && runtime.acceptsSends && <div class="quiet">accepts sends</div>}
         {('error' in runtime ? [runtime.error] : runtime.problems).map(text => (
           <div key={text} class="failure">
             {text}
@@ -50,6 +52,7 @@ export function Brokers(): JSX.Element {
       <h1>Brokers</h1>
       <Alert error={error} />
       <Table columns={COLUMNS} rows={data} keyOf={({ address }) => address} empty="No broker is registered." />
+      <FailoverTables />
     </>
   )
 }

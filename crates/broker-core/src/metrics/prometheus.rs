@@ -4,8 +4,10 @@
 
 use rocketmq_codec::language_code;
 
+use super::cluster::ClusterView;
 use super::lag::write_lags;
 use super::replication::write_replication;
+use super::sends::write_sends;
 use crate::context::Core;
 use crate::meta::topic::Topic;
 use crate::names;
@@ -37,7 +39,7 @@ const TIMER_BOUNDS: [i64; 8] = [5, 60, 300, 900, 3_600, 14_400, 28_800, 86_400];
 type Total = (&'static str, &'static str, fn(&TopicStats) -> u64);
 
 /// All metrics as they are now.
-pub fn metrics_page(core: &Core) -> String {
+pub fn metrics_page(core: &Core, cluster: &ClusterView) -> String {
     let config = core.meta.config();
     let mut page = Page::new(&[
         ("cluster", &config.broker_cluster_name),
@@ -58,6 +60,8 @@ pub fn metrics_page(core: &Core) -> String {
     write_storage(core, &mut page);
     write_timers(core, &mut page);
     write_replication(core, &mut page);
+    write_sends(core, &mut page);
+    cluster.write(core, &mut page);
     write_health(&mut page, &core.stats.health);
     if let Some(measures) = &core.stats.measures {
         measures.write(&mut page);

@@ -8,6 +8,7 @@ use std::time::Duration;
 use rocketmq_codec::{Refusal, VERSION};
 
 use super::replication::replication_facts;
+use super::sends::send_facts;
 use crate::context::Core;
 use crate::names;
 use crate::stats::history::Totals;
@@ -18,6 +19,7 @@ pub fn runtime_info(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
     table.extend(counted_facts(core));
     table.extend(timer_facts(core)?);
     table.extend(replication_facts(core));
+    table.extend(send_facts(core));
     let dropped = core.stats.health.dropped();
     let services = core.stats.health.services().into_iter();
     let stalled: Vec<_> = services.filter_map(|(service, stall)| Some(format!("{service}: {}", stall?))).collect();

@@ -7,4 +7,5 @@ pub(crate) mod node;
 pub(crate) mod registration;
 pub(crate) mod replication;
 mod slave;
+pub(crate) mod survey;
 pub(crate) mod topic_routes;

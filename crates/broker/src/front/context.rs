@@ -9,7 +9,7 @@ use rocketmq_broker_core::ops::send::{AddedSend, SendBatch};
 use rocketmq_broker_core::stats::measures::Served;
 use rocketmq_codec::{Command, SerializeType};
 use rocketmq_remoting::{Client, Connection};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 
 use super::channel::RemotingChannel;
 use super::client_calls::ClientCalls;
@@ -17,6 +17,9 @@ use super::oneways::RefusedOneways;
 use super::serial_queue::SerialQueue;
 use super::snapshots::Snapshots;
 use crate::identity::Identity;
+
+/// Each check in flight has requests at all controllers.
+pub(super) const MAX_READINESS_CHECKS: usize = 16;
 
 /// The remoting front end's own state.
 pub(crate) struct Front {
@@ -30,7 +33,8 @@ pub(crate) struct Front {
     pub(super) client_calls: Arc<ClientCalls>,
     pub(crate) refused_oneways: RefusedOneways,
     /// Weak, because it owns the event loops whose connections own this front end.
-    pub(super) name_server_client: Weak<Client>,
+    pub(crate) name_server_client: Weak<Client>,
+    pub(super) readiness_checks: Arc<Semaphore>,
 }
 
 impl Front {
@@ -52,6 +56,7 @@ impl Front {
             client_calls,
             refused_oneways,
             name_server_client,
+            readiness_checks: Arc::new(Semaphore::new(MAX_READINESS_CHECKS)),
         }
     }
 }

@@ -23,6 +23,7 @@ mod pull;
 mod query;
 mod query_assignment;
 mod query_queue;
+mod readiness;
 mod replication;
 mod reply_message;
 mod send;

@@ -169,6 +169,7 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         GET_BROKER_CONFIG => row(Control, GET, &[Cluster], admin_settings::get_broker_config),
         GET_BROKER_RUNTIME_INFO => row(Control, GET, &[Cluster], admin_stats::get_broker_runtime_info),
         GET_BROKER_HA_STATUS => row(Control, GET, &[Cluster], replication::get_broker_ha_status),
+        GET_BROKER_READINESS => row(Control, GET, &[Cluster], super::readiness::get_broker_readiness),
         EXCHANGE_BROKER_HA_INFO => row(Control, UPDATE, &[Cluster], replication::exchange_broker_ha_info),
         GET_TIMER_CHECK_POINT => row(Control, GET, &[Cluster], replication::get_timer_check_point),
         GET_BROKER_EPOCH_CACHE => row(Control, GET, &[Cluster], replication::get_broker_epoch_cache),

@@ -7,6 +7,7 @@ mod failover;
 mod pop;
 mod random_faults;
 mod scripted_controller;
+mod unconfirmed;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

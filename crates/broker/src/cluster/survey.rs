@@ -1,0 +1,86 @@
+//! Asks the controllers for their states and this broker's replica group, when a probe or a scrape needs them.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::metrics::cluster::{ClusterView, ControllerState};
+use rocketmq_codec::body::{BrokerReplicasInfo, ReplicasInfo};
+use rocketmq_codec::request_code::{
+    CONTROLLER_GET_METADATA_INFO, CONTROLLER_GET_STATUS, CONTROLLER_GET_SYNC_STATE_DATA,
+};
+use rocketmq_codec::{json, response_code};
+use rocketmq_remoting::{Client, OwnedCommand};
+use serde::Deserialize;
+
+use super::node::parsed;
+
+/// For each request. A frozen controller delays the result by this long.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Status {
+    state: String,
+    has_quorum: bool,
+}
+
+/// Nothing is cached, so that a node which was just stopped never counts.
+pub(crate) async fn survey(core: &Core, client: &Weak<Client>) -> ClusterView {
+    let config = Arc::clone(&core.meta.config());
+    let Some(client) = client.upgrade().filter(|_| config.replication.controller_mode) else {
+        return ClusterView::default();
+    };
+    let ask = |address: &String| {
+        let (client, address, name) = (Arc::clone(&client), address.clone(), config.broker_name.clone());
+        tokio::spawn(async move { tokio::join!(state_of(&client, &address), group_at(&client, &address, &name)) })
+    };
+    let calls: Vec<_> = config.replication.controllers.iter().map(|address| (address, ask(address))).collect();
+    let mut view = ClusterView::default();
+    for (address, call) in calls {
+        let (state, group) = call.await.unwrap_or((ControllerState::Unreachable, None));
+        view.controllers.push((address.clone(), state));
+        view.group =
+            view.group.into_iter().chain(group).max_by_key(|group| (group.master_epoch, group.sync_state_set_epoch));
+    }
+    view
+}
+
+async fn state_of(client: &Client, address: &str) -> ControllerState {
+    let Ok(response) = client.invoke(address, CONTROLLER_GET_STATUS, &(), &[], TIMEOUT).await else {
+        return ControllerState::Unreachable;
+    };
+    match body_of::<Status>(&response).as_ref().map(|status| (status.state.as_str(), status.has_quorum)) {
+        Some(("leader", true)) => ControllerState::Leader,
+        Some(("follower", true)) => ControllerState::Follower,
+        Some(("leader" | "follower", false)) => ControllerState::NoQuorum,
+        Some(("learner", _)) => ControllerState::Learner,
+        Some(("waiting", _)) => ControllerState::Waiting,
+        Some(_) => ControllerState::Failed,
+        None => state_by_metadata(client, address).await,
+    }
+}
+
+/// Apache's controllers, and those of earlier releases, report only who leads.
+async fn state_by_metadata(client: &Client, address: &str) -> ControllerState {
+    match client.invoke(address, CONTROLLER_GET_METADATA_INFO, &(), &[], TIMEOUT).await {
+        Err(_) => ControllerState::Unreachable,
+        Ok(response) if response.code != response_code::SUCCESS => ControllerState::Failed,
+        Ok(response) if parsed(&response, "isLeader") == Some(true) => ControllerState::Leader,
+        Ok(response) => match response.ext_field("controllerLeaderAddress") {
+            None | Some("") => ControllerState::NoQuorum,
+            Some(_) => ControllerState::Follower,
+        },
+    }
+}
+
+/// Only the leader describes a group.
+async fn group_at(client: &Client, address: &str, broker_name: &str) -> Option<ReplicasInfo> {
+    let names = json::to_vec(&[broker_name]);
+    let response = client.invoke(address, CONTROLLER_GET_SYNC_STATE_DATA, &(), &names, TIMEOUT).await.ok()?;
+    body_of::<BrokerReplicasInfo>(&response)?.replicas_info_table.remove(broker_name)
+}
+
+fn body_of<T: serde::de::DeserializeOwned>(response: &OwnedCommand) -> Option<T> {
+    json::from_slice(&response.body).ok().filter(|_| response.code == response_code::SUCCESS)
+}

@@ -1,0 +1,44 @@
+//! What clients and operators learn while slaves confirm nothing.
+
+use std::time::{Duration, Instant};
+
+use super::scripted_controller::Controller;
+use super::*;
+
+/// The default `sendMsgTimeout` of Apache's clients and ours.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(3);
+
+fn obstacle(replica: &Replica) -> String {
+    parse::<KVTable>(&replica.call(GET_BROKER_RUNTIME_INFO, &[]).body).table["sendObstacle"].clone()
+}
+
+#[test]
+fn by_default_the_master_responds_before_clients_give_up() {
+    let default = BrokerConfigFile::parse("").unwrap().config.replication.slave_timeout;
+    assert!(default + Duration::from_millis(500) <= CLIENT_TIMEOUT);
+}
+
+#[test]
+fn a_flushed_send_waits_for_slaves_no_longer_than_slave_timeout() {
+    let settings = "brokerRole=SYNC_MASTER flushDiskType=SYNC_FLUSH syncFlushTimeout=20000 slaveTimeout=1000";
+    let (master, began) = (Replica::start(Arc::default(), settings), Instant::now());
+    assert_eq!(master.send("a"), FLUSH_SLAVE_TIMEOUT);
+    assert!(began.elapsed() < Duration::from_secs(10));
+    assert_eq!(obstacle(&master), "too_few_replicas");
+}
+
+#[test]
+fn under_a_controller_a_retry_is_refused_at_once_until_the_frozen_slave_confirms() {
+    let controller = Controller::default();
+    let master = controller.start(1, Arc::default(), "slaveTimeout=200");
+    controller.elect(1, &master);
+    let mut frozen = master.link(&[1, 0, 0, 2, 2, 0, 0].map(i32::to_be_bytes).concat());
+    controller.until_in_sync(&[1, 2]);
+    assert_eq!(master.send("a"), SERVICE_NOT_AVAILABLE);
+    let (end, retry) = (master.end(), master.peer().send("T", 0, b"a", ""));
+    assert!(retry.code == SERVICE_NOT_AVAILABLE && retry.remark.contains("slaves of broker b"), "{}", retry.remark);
+    assert_eq!((master.end(), obstacle(&master)), (end, "too_few_replicas".to_owned()));
+    frozen.write_all(&[&2_i32.to_be_bytes()[..], &end.to_be_bytes()].concat()).unwrap();
+    until("sends are accepted", || obstacle(&master).is_empty());
+    master.begin_send("b");
+}

@@ -1,0 +1,88 @@
+import { BrokerError, NotSupportedError, toError } from '../errors.js'
+import { RequestCode } from '../remoting/request-code.js'
+import type { AdminCallOptions, AdminRequests } from './requests.js'
+import { ResponseBody } from './response-body.js'
+
+/** One controller, as it reports itself. */
+export interface ControllerStatus {
+  /** `host:port` at which it was asked. */
+  readonly address: string
+  /**
+   * Only a `'leader'` and a `'follower'` vote. A `'learner'` is catching up, a `'waiting'` one has not joined a cluster, and a
+   * `'failed'` one cannot work. Apache's controllers, and those of earlier releases, report only the first two.
+   */
+  readonly state: 'leader' | 'follower' | 'learner' | 'waiting' | 'failed' | 'unreachable'
+  /** Whether it belongs to a majority with a leader. */
+  readonly hasQuorum: boolean
+  /** The identity of its cluster, if it has one. */
+  readonly clusterId: string | undefined
+  /** What is wrong, and what to do about it. */
+  readonly problem: string | undefined
+}
+
+interface Report {
+  readonly status: ControllerStatus
+  /** Its position in `peers`. */
+  readonly index?: number
+  readonly peers?: readonly string[]
+}
+
+/** The controllers at these addresses, and their other peers. Empty if none of the servers that respond runs a controller. */
+export async function surveyControllers(
+  requests: AdminRequests,
+  addresses: readonly string[],
+  options: AdminCallOptions
+): Promise<ControllerStatus[]> {
+  const ask = async (some: readonly string[]): Promise<Report[]> =>
+    (await Promise.all(some.map(address => reportOf(requests, address, options)))).filter(each => each !== undefined)
+  const reports = await ask(addresses)
+  if (reports.every(({ status }) => status.state === 'unreachable')) return []
+  // Nodes may know each other by other addresses than clients do, so peers are compared by position.
+  const peers = reports.find(report => report.peers !== undefined)?.peers ?? []
+  const isListed = (peer: string, at: number): boolean =>
+    addresses.includes(peer) || reports.some(({ index }) => index === at)
+  if (reports.length < peers.length) reports.push(...(await ask(peers.filter((peer, at) => !isListed(peer, at)))))
+  return reports.map(({ status }) => status)
+}
+
+async function reportOf(
+  requests: AdminRequests,
+  address: string,
+  options: AdminCallOptions
+): Promise<Report | undefined> {
+  try {
+    return await statusOf(requests, address, options).catch((error: unknown) => {
+      // A name server of an earlier release asks for credentials before it finds the request unknown.
+      if (error instanceof NotSupportedError || error instanceof BrokerError)
+        return metadataOf(requests, address, options)
+      throw error
+    })
+  } catch (error) {
+    if (options.signal?.aborted === true) throw error
+    if (error instanceof NotSupportedError || error instanceof BrokerError) return undefined
+    return {
+      status: { address, state: 'unreachable', hasQuorum: false, clusterId: undefined, problem: toError(error).message }
+    }
+  }
+}
+
+async function statusOf(requests: AdminRequests, address: string, options: AdminCallOptions): Promise<Report> {
+  const response = await requests.invoke(address, RequestCode.CONTROLLER_GET_STATUS, {}, options)
+  const body = ResponseBody.parse('the status of a controller', response.body)
+  const status = {
+    address,
+    state:
+      (['leader', 'follower', 'learner', 'waiting'] as const).find(each => each === body.text('state')) ?? 'failed',
+    hasQuorum: body.flag('hasQuorum'),
+    clusterId: body.text('clusterId') || undefined,
+    problem: body.text('problem') || undefined
+  } as const
+  return { status, index: body.number('index'), peers: body.texts('peers') }
+}
+
+async function metadataOf(requests: AdminRequests, address: string, options: AdminCallOptions): Promise<Report> {
+  const { extFields } = await requests.invoke(address, RequestCode.CONTROLLER_GET_METADATA_INFO, {}, options)
+  const state = extFields['isLeader'] === 'true' ? 'leader' : 'follower'
+  const hasQuorum = state === 'leader' || Boolean(extFields['controllerLeaderAddress'])
+  return { status: { address, state, hasQuorum, clusterId: undefined, problem: undefined } }
+}
