@@ -39,7 +39,7 @@ test('readiness, doctor, console and metrics show each node that is lost, and wh
     (await Promise.all(servers.map(server => get(server, '/ready')))).every(text => text === '200 ready\n')
   )
   const controllers = network.nameServerAddress.split(';')
-  const states = await admin.replicas.controllers({ controllers })
+  const states = await admin.replicas.controllers({ controllers: controllers.slice(0, 1) })
   assert.deepEqual(states.map(({ state }) => state).sort(), ['follower', 'follower', 'leader'])
 
   const { address } = (await admin.replicas.get('broker-a')).master!

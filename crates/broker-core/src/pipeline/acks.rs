@@ -132,7 +132,7 @@ impl PendingAcks {
         Duration::from_millis(self.timeout_ms.load(Ordering::Relaxed))
     }
 
-    /// In controller mode, refuses while the slaves have not confirmed a write that timed out. A client's retry then learns the cause
+    /// In controller mode, refuses sends while the slaves have not confirmed a write that timed out. A client's retry then learns the cause
     /// in the little time that it has left, and stores no duplicate.
     pub(crate) fn check_slaves(&self) -> Result<(), Refusal> {
         match &self.stalled {
@@ -143,7 +143,7 @@ impl PendingAcks {
         }
     }
 
-    /// Refuses new writes while too many responses wait, or [the slaves are overdue](Self::check_slaves).
+    /// Refuses new writes while too many responses wait.
     pub(crate) fn check_capacity(&self) -> Result<(), Refusal> {
         if self.total.bytes.load(Ordering::Relaxed) >= self.max_bytes {
             return Err(Refusal::new(
@@ -151,7 +151,7 @@ impl PendingAcks {
                 "[OVERLOAD]system busy, start flow control for a while",
             ));
         }
-        self.check_slaves()
+        Ok(())
     }
 
     pub(super) fn add(&self, now: Duration, bytes: usize, then: OnAck) -> Arc<PendingAck> {

@@ -130,6 +130,7 @@ impl Writer {
         }
         if batch.puts.has_sends() {
             self.replicas.check_enough()?;
+            self.acks.check_slaves()?;
         }
         let stored = self.store.put(&mut batch.records);
         let stored = stored
