@@ -77,7 +77,14 @@ export const FAULTS: Readonly<Record<string, (scene: Scene) => Promise<void>>> =
       from => from === scene.master.index,
       () => scene.settle(scene.master)
     ),
-  // Its heartbeats still arrive, so it may stay the master, but it must not acknowledge alone.
+  // Its heartbeats still arrive, and say that it gets no responses.
+  'cut links to master': scene =>
+    cut(
+      scene,
+      (_, to) => to === scene.master.index,
+      () => scene.settle(scene.master)
+    ),
+  // Until it is replaced, it must not acknowledge alone.
   'cut links to master, then kill it': scene =>
     cut(
       scene,
