@@ -1,6 +1,6 @@
 /** Directories that are empty, copied, restored or of another cluster. */
 import assert from 'node:assert/strict'
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, describe, test } from 'node:test'
@@ -231,6 +231,29 @@ describe('the identity of clusters and directories', { concurrency: 3 }, () => {
     await using _last = await startServer(last)
     await send(network, 'second')
     await untilStored(network, 'first', 'second')
+  })
+
+  test("a single broker's messages are kept when it joins a cluster whose retention has passed them", async t => {
+    const [events, directory] = [new Events(), scratch(t)]
+    const config = { mappedFileSizeCommitLog: 1 << 20 }
+    {
+      await using single = await startServer({ dataDir: directory, config })
+      await send(single, 'foreign')
+    }
+    await using cluster = await startCluster({ config, onEvent: events.onEvent })
+    await using producer = await startProducer(cluster, { compressMsgBodyOverHowmuch: 1 << 20, onError })
+    for (let count = 0; count < 5; count++) await producer.send({ topic, body: Buffer.alloc(400_000) })
+    await stopAtOnce(cluster.nodes)
+    for (const { dataDir } of cluster.nodes) {
+      rmSync(join(dataDir, 'commitlog', readdirSync(join(dataDir, 'commitlog')).toSorted()[0]!))
+    }
+    const newcomer = cluster.nodes[0]!
+    replace(newcomer.dataDir, directory)
+    await Promise.all(cluster.nodes.map(node => node.restart()))
+    await events.until(/node 0: .*Nothing was changed/)
+    await newcomer.stop()
+    await using alone = await startServer({ dataDir: newcomer.dataDir, config })
+    await untilStored(alone, 'foreign')
   })
 
   test('a controller that could not write goes on once it can', async () => {

@@ -88,7 +88,7 @@ export class Cluster {
   }
 
   /**
-   * Waits until the nodes that run and are not isolated have a master, and are exactly the in-sync set.
+   * Waits until the nodes that run and are not isolated have a master, are exactly the in-sync set, and all vote.
    *
    * @throws ServerError after 20 s, as when they are not a majority
    */
@@ -143,6 +143,11 @@ export class Cluster {
       const addresses = view !== undefined && 'length' in view ? view[0]?.brokerAddrs : undefined
       if (addresses?.get(MASTER_ID) !== master.brokerAddress || addresses.size < up.length) {
         throw new ServerError(`not all brokers have registered with ${nameServerAddress}`)
+      }
+    }
+    for (const { address, state, problem } of await this.#admin.replicas.controllers()) {
+      if ((state === 'waiting' || state === 'learner') && up.some(node => node.nameServerAddress === address)) {
+        throw new ServerError(`the controller at ${address} does not vote yet: ${problem ?? 'it is catching up'}`)
       }
     }
     return master

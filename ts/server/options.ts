@@ -97,6 +97,7 @@ export const NAME_SERVER_OPTIONS = {
   port: int(9_876, 0, MAX_PORT),
   /**
    * All name servers, as `host` or `host:port`, in the same order on each. They run a controller that elects masters. Needs `dataDir`.
+   * A new cluster forms once all run.
    * @default none: no controller
    */
   peers,
@@ -153,7 +154,7 @@ export const SERVER_OPTIONS = {
   advertise: custom<string | undefined, string>(undefined, hostName),
   /**
    * The nodes of a cluster with automatic failover, as `host` or `host:port` of their name servers: at least three, in the same order
-   * on each. This node's entry sets `nameServerPort`, and the defaults of `advertise` and `host`.
+   * on each. This node's entry sets `nameServerPort`, and the defaults of `advertise` and `host`. A new cluster forms once all run.
    * @default none: a single node
    */
   peers,

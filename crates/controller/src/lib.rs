@@ -25,7 +25,7 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 use rocketmq_codec::header::{BrokerHeartbeatRequestHeader, Header, StoreClaim};
-use rocketmq_codec::{Command, request_code, response_code};
+use rocketmq_codec::{Command, response_code};
 use rocketmq_env::Fs;
 use rocketmq_remoting::reply::{Asker, Handled, Refusal};
 use rocketmq_remoting::{Client, Connection};
@@ -37,7 +37,6 @@ use node::Node;
 use raft::Consensus;
 use raft::format::Store;
 pub use raft::network::RAFT_REQUEST;
-pub use raft::status::STATUS_REQUEST;
 use raft::storage::Storage;
 
 const MAX_REQUESTS_IN_FLIGHT: usize = 1024;
@@ -233,10 +232,9 @@ impl BrokerRequest {
                 (consensus.storage.cluster(), consensus.storage.read(|state| state.group(broker_name)));
             Applicant { code, broker_name, claim, cluster: cluster.as_ref(), group: &group, has_twin }.admit()
         };
-        // The local state may be behind. That is good enough only to let a member go on.
-        let joins = code == request_code::CONTROLLER_REGISTER_BROKER
-            || (claim.replica_id.is_none() && code != request_code::CONTROLLER_GET_METADATA_INFO);
-        if !joins && check().is_ok() {
+        // The local state may be behind, so it refuses nobody, and admits nobody before it has the cluster's seeds.
+        let lacks_cluster = consensus.is_upgraded() && consensus.storage.cluster().is_none();
+        if !lacks_cluster && check().is_ok() {
             return Ok(());
         }
         consensus.confirm_leadership().await?;

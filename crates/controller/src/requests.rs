@@ -65,7 +65,9 @@ pub(crate) fn handle(
             let envelope = serde_json::from_slice(request.body).map_err(Refusal::system_error)?;
             async move { Ok(Response::new((), node.consensus.receive(connection, envelope).await?)) }.boxed()
         }
-        crate::STATUS_REQUEST => async move { Ok(Response::new((), node.consensus.status_json()?)) }.boxed(),
+        request_code::CONTROLLER_GET_STATUS => {
+            async move { Ok(Response::new((), node.consensus.status_json()?)) }.boxed()
+        }
         request_code::CONTROLLER_GET_METADATA_INFO => metadata(node).boxed(),
         request_code::CONTROLLER_GET_NEXT_BROKER_ID => next_id(node, name()?).boxed(),
         request_code::CONTROLLER_APPLY_BROKER_ID => {

@@ -6,7 +6,7 @@ use rocketmq_auth::{
     AccessControl, Actions, AuditKind, AuditLog, Denied, Resource, SecurityConfig, SecurityError, Users,
 };
 use rocketmq_codec::{Command, request_code, response_code};
-use rocketmq_controller::{RAFT_REQUEST, STATUS_REQUEST};
+use rocketmq_controller::RAFT_REQUEST;
 use rocketmq_remoting::reply::{Handled, Refusal};
 use rocketmq_remoting::{Connection, Trust};
 
@@ -108,7 +108,7 @@ fn is_lookup(code: i32) -> bool {
             | GET_HAS_UNIT_SUB_TOPIC_LIST
             | GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST
             | CONTROLLER_GET_METADATA_INFO
-            | STATUS_REQUEST
+            | CONTROLLER_GET_STATUS
             | CONTROLLER_GET_REPLICA_INFO
             | CONTROLLER_GET_SYNC_STATE_DATA
             | GET_KV_CONFIG

@@ -7,5 +7,6 @@ pub(crate) mod node;
 pub(crate) mod registration;
 pub(crate) mod replication;
 mod slave;
+mod store_identity;
 pub(crate) mod survey;
 pub(crate) mod topic_routes;

@@ -9,7 +9,7 @@ mod joining;
 pub(crate) mod network;
 mod receive;
 mod start;
-pub(crate) mod status;
+mod status;
 pub(crate) mod storage;
 #[cfg(test)]
 mod tests;

@@ -7,9 +7,7 @@ use serde::Serialize;
 use super::Consensus;
 use super::start::RECOVERY;
 
-/// The request code for a controller's status, as JSON. Apache does not use it.
-pub const STATUS_REQUEST: i32 = 21_001;
-
+/// The body of the response to `CONTROLLER_GET_STATUS`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Status {

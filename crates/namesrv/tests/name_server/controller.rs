@@ -3,7 +3,6 @@
 use std::net::TcpListener;
 
 use rocketmq_auth::SecurityConfig;
-use rocketmq_controller::STATUS_REQUEST;
 use rocketmq_env::SystemClock;
 use rocketmq_namesrv::ControllerConfig;
 
@@ -112,8 +111,8 @@ impl Cluster {
     }
 
     fn until_status(&self, index: usize, part: &str) {
-        let status = || self.connect(index).unwrap().call(STATUS_REQUEST, &[], &[]).body;
-        eventually(|| String::from_utf8_lossy(status().as_ref()).contains(part).then_some(()));
+        let status = || self.connect(index).unwrap().call(request_code::CONTROLLER_GET_STATUS, &[], &[]).body;
+        eventually(|| String::from_utf8_lossy(&status()).contains(part).then_some(()));
     }
 
     fn next_id(&self) -> String {

@@ -16,8 +16,8 @@ use rocketmq_remoting::{Client, OwnedCommand};
 use rocketmq_store::StoreError;
 use tokio::task::JoinSet;
 
-use super::identity;
 use crate::cluster::node::{Attempt, Node, parsed, successful};
+use crate::cluster::store_identity;
 
 /// A request's header, and who sends it.
 struct Claimed<'a, H>(&'a H, StoreClaim<'static>);
@@ -46,7 +46,7 @@ pub(crate) struct ControllerApi {
 
 impl ControllerApi {
     pub(crate) fn new(node: Arc<Node>) -> Result<Self, BrokerError> {
-        let stored_id = identity::load(&node)
+        let stored_id = store_identity::load(&node)
             .map_err(|cause| BrokerError::Replication(format!("cannot read the identity of the store: {cause}")))?;
         let config = Arc::clone(&node.core.meta.config());
         let client = Arc::new(node.client(
@@ -107,8 +107,8 @@ impl ControllerApi {
         };
         let response = self.client.invoke(&leader, code, &Claimed(header, self.claim()), body, self.timeout).await?;
         if response.code == response_code::SUCCESS {
-            identity::check_controller(&self.node, &response)?;
-            identity::bind(&self.node, &response)?;
+            store_identity::check_controller(&self.node, &response)?;
+            store_identity::bind(&self.node, &response)?;
             self.is_superseded.store(false, Ordering::Relaxed);
         } else if response.code == response_code::CONTROLLER_BROKER_ID_INVALID && self.stored_id.get().is_some() {
             self.is_superseded.store(true, Ordering::Relaxed);
@@ -137,7 +137,7 @@ impl ControllerApi {
             let (response, address) = joined?;
             match response.map_err(Into::into).and_then(|response| successful(code, response)) {
                 Ok(response) if parsed(&response, "isLeader") == Some(true) => {
-                    match identity::check_controller(&self.node, &response) {
+                    match store_identity::check_controller(&self.node, &response) {
                         Ok(()) => return Ok(self.leader.lock().insert(address).clone()),
                         Err(cause) => causes.push(cause.to_string()),
                     }

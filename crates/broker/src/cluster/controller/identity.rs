@@ -1,79 +1,34 @@
-//! The identity of a store. `brokerIdentity` has its replica id (`BrokerMetadata`, `TempBrokerMetadata`), and `clusterIdentity`, which
-//! is not Apache's, the id of the cluster that granted it.
+//! `brokerIdentity`: the id under which the controller knows this directory (`BrokerMetadata`, `TempBrokerMetadata`).
 
-use std::sync::Arc;
-
-use rocketmq_codec::header::{ApplyBrokerIdRequestHeader, CLUSTER_ID_FIELD, ReplicaGroupHeader};
+use rocketmq_codec::header::{ApplyBrokerIdRequestHeader, ReplicaGroupHeader};
 use rocketmq_codec::request_code::{CONTROLLER_APPLY_BROKER_ID, CONTROLLER_GET_NEXT_BROKER_ID};
 use rocketmq_codec::response_code;
-use rocketmq_remoting::OwnedCommand;
 use rocketmq_store::config_file::ConfigFile;
 
 use super::api::ControllerApi;
-use crate::cluster::node::{Attempt, Node, parsed, successful};
+use crate::cluster::node::{Attempt, parsed, successful};
+use crate::cluster::store_identity::{REPLICA_FILE, file, text_of};
 
-const CLUSTER_FILE: &str = "clusterIdentity";
-const REPLICA_FILE: &str = "brokerIdentity";
-const MAX_CLUSTER_ID_BYTES: usize = 64;
+/// Replicas that start together apply for the same id. Up to this many get theirs without a pause.
+const APPLICATIONS: usize = 8;
 
-fn file(node: &Node, name: &str) -> ConfigFile {
-    ConfigFile::new(Arc::clone(&node.fs), node.core.meta.config().store.root.join(name))
-}
-
-fn text_of(file: &ConfigFile) -> Attempt<Option<String>> {
-    Ok(file.load(|bytes| String::from_utf8(bytes.to_vec()))?.map(|loaded| loaded.value.trim().to_owned()))
-}
-
-/// Loads the cluster's id, and returns the replica id, whichever group it is of.
-pub(super) fn load(node: &Node) -> Attempt<Option<i64>> {
-    *node.core.meta.cluster_id.lock() = text_of(&file(node, CLUSTER_FILE))?;
-    Ok(text_of(&file(node, REPLICA_FILE))?.and_then(|text| text.rsplit('#').next()?.parse().ok()))
-}
-
-/// Checks the successful response of a controller. One that has a cluster id has accepted this store, under that id or a former one.
-pub(super) fn check_controller(node: &Node, response: &OwnedCommand) -> Attempt {
-    match &*node.core.meta.cluster_id.lock() {
-        Some(own) if response.ext_field(CLUSTER_ID_FIELD).is_none() => Err(format!(
-            "this store belongs to cluster {own}, but the controller is of a cluster without an id. The data is unchanged; check \
-             controllerAddr or the peers"
-        )
-        .into()),
-        _ => Ok(()),
-    }
-}
-
-/// Binds the store to the cluster whose controller has accepted it.
-pub(super) fn bind(node: &Node, response: &OwnedCommand) -> Attempt {
-    let known = &node.core.meta.cluster_id;
-    if let Some(id) = response.ext_field(CLUSTER_ID_FIELD).filter(|id| known.lock().as_deref() != Some(id)) {
-        if id.len() > MAX_CLUSTER_ID_BYTES {
-            return Err(format!("the controller's cluster id exceeds {MAX_CLUSTER_ID_BYTES} bytes").into());
-        }
-        file(node, CLUSTER_FILE).persist(id.as_bytes())?;
-        *known.lock() = Some(id.to_owned());
-    }
-    Ok(())
-}
-
-/// Checks a master's response to 906. The controller names a master by its address, which another cluster may have taken over.
-pub(in crate::cluster) fn check_master(node: &Node, response: &OwnedCommand) -> Attempt {
-    match (node.core.meta.cluster_id.lock().as_deref(), response.ext_field(CLUSTER_ID_FIELD)) {
-        (Some(own), Some(other)) if own != other => Err(format!(
-            "it belongs to cluster {other}, and this store to {own}. Nothing was changed; check its address"
-        )
-        .into()),
-        _ => Ok(()),
-    }
-}
-
-/// The stored id, or a new one. The application is stored before it is sent, so that it can be repeated after a crash.
+/// The stored id, or a new one.
 pub(super) async fn load_or_apply(api: &ControllerApi) -> Attempt<i64> {
+    for _ in 0..APPLICATIONS {
+        if let Some(id) = try_once(api).await? {
+            return Ok(*api.stored_id.get_or_init(|| id));
+        }
+    }
+    Err("the controller keeps refusing the broker ids that it offers".into())
+}
+
+/// `None` if another broker took the id. The application is stored before it is sent, so that it can be repeated after a crash.
+async fn try_once(api: &ControllerApi) -> Attempt<Option<i64>> {
     let (identity, application) = (file(&api.node, REPLICA_FILE), file(&api.node, "brokerIdentity-temp"));
     let ReplicaGroupHeader { cluster_name, broker_name } = api.group();
     let prefix = format!("{cluster_name}#{broker_name}#");
     if let Some((id, _)) = read(&identity, &prefix)? {
-        api.stored_id.get_or_init(|| id);
-        return Ok(id);
+        return Ok(Some(id));
     }
     let (id, code) = match read(&application, &prefix)? {
         Some(stored) => stored,
@@ -97,12 +52,12 @@ pub(super) async fn load_or_apply(api: &ControllerApi) -> Attempt<i64> {
     let response = api.call(CONTROLLER_APPLY_BROKER_ID, &header, &[]).await?;
     if response.code == response_code::CONTROLLER_BROKER_ID_INVALID {
         api.node.fs.remove_file(application.path())?;
+        return Ok(None);
     }
     successful(CONTROLLER_APPLY_BROKER_ID, response)?;
     identity.persist(format!("{prefix}{id}").as_bytes())?;
-    api.stored_id.get_or_init(|| id);
     api.node.fs.remove_file(application.path())?;
-    Ok(id)
+    Ok(Some(id))
 }
 
 /// The id in a file, and the check code after it.

@@ -1,7 +1,7 @@
 //! A broker in controller mode: takes the role that the controller assigns, and as master maintains the in-sync set (`ReplicasManager`).
 
 pub(super) mod api;
-pub(super) mod identity;
+mod identity;
 
 use std::sync::Arc;
 use std::time::Duration;

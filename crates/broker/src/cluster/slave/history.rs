@@ -27,6 +27,8 @@ pub(super) async fn open_link<'n>(
     // Its records are older than what the master has deleted, so they have expired.
     let is_expired = |master: &Progress| {
         (1..master.log_start).contains(&store.max_physical_offset())
+            // Under a controller, a log without epochs is that of a former single broker, and no copy of this master's.
+            && node.core.epochs.as_ref().is_none_or(|file| !file.up_to(store.max_physical_offset()).is_empty())
             && master.oldest_ms.is_some_and(|oldest_ms| store.last_store_timestamp() <= oldest_ms)
     };
     loop {

@@ -41,7 +41,7 @@ impl MasterApi {
             snapshots: AtomicU64::new(0),
         };
         let info = api.ha_info("address").await?;
-        crate::cluster::controller::identity::check_master(node, &info)?;
+        crate::cluster::store_identity::check_master(node, &info)?;
         api.ha_address = parsed(&info, "masterHaAddress").ok_or("it is not the master")?;
         api.is_native = info.ext_field("tablesVersion").is_some();
         api.has_change_log = parsed(&info, "hasChangeLog") == Some(true);
