@@ -78,7 +78,13 @@ export class AdminRequests {
     options: AdminCallOptions
   ): Promise<RemotingCommand> {
     const bytes = body === undefined ? undefined : Buffer.from(typeof body === 'string' ? body : JSON.stringify(body))
-    const request = this.instance.brokerApi.invoke(address, code, { ...fields }, this.limits(options), bytes)
+    const request = this.instance.brokerApi.invokeWhenAvailable(
+      address,
+      code,
+      { ...fields },
+      this.limits(options),
+      bytes
+    )
     const response = await supported(address, request)
     this.#versions.set(address, response.version)
     return response

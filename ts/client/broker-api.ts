@@ -7,9 +7,13 @@ import type { ExtField, RemotingCommand } from '../remoting/types.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { PermName } from '../route/topic-route-data.js'
 import { parseFastJson } from '../route/fast-json.js'
+import { timers } from '../timers.js'
 import type { SubscriptionData } from './heartbeat.js'
 import type { WaitOptions } from './name-server-api.js'
 import type { Remoting } from './remoting.js'
+
+const UNAVAILABLE_RETRIES = 20
+const UNAVAILABLE_PAUSE_MS = 50
 
 /** A topic to create or update. */
 export interface TopicSettings {
@@ -103,7 +107,7 @@ export class BrokerApi {
   async createTopic(address: string, settings: TopicSettings, options: WaitOptions): Promise<void> {
     const { topic, defaultTopic, readQueueNums, writeQueueNums, topicSysFlag = 0 } = settings
     const perm = settings.perm ?? PermName.READ | PermName.WRITE
-    await this.invoke(
+    await this.invokeWhenAvailable(
       address,
       RequestCode.UPDATE_AND_CREATE_TOPIC,
       {
@@ -308,6 +312,19 @@ export class BrokerApi {
 
   async #offset(address: string, code: number, fields: ExtFields, options: WaitOptions): Promise<Long> {
     return offsetOf(await this.invoke(address, code, fields, options), address, code)
+  }
+
+  /** As {@link invoke}, but retries briefly while the broker is unavailable: a new master refuses changes until a slave has joined. */
+  async invokeWhenAvailable(...request: Parameters<BrokerApi['invoke']>): Promise<RemotingCommand> {
+    for (let retries = 0; ; retries++) {
+      try {
+        return await this.invoke(...request)
+      } catch (error) {
+        const isUnavailable = error instanceof BrokerError && error.responseCode === ResponseCode.SERVICE_NOT_AVAILABLE
+        if (!isUnavailable || retries === UNAVAILABLE_RETRIES) throw error
+      }
+      await new Promise(resolve => timers.setTimeout(resolve, UNAVAILABLE_PAUSE_MS))
+    }
   }
 
   /** Sends any request. @throws BrokerError for any unsuccessful response */

@@ -128,6 +128,11 @@ impl PendingAcks {
         self.flush_timeout_ms.store(flush_timeout_ms(config), Ordering::Relaxed);
     }
 
+    /// Whether a write has timed out that the slaves have still not confirmed.
+    pub(super) fn are_slaves_overdue(&self) -> bool {
+        self.total.overdue.load(Ordering::Relaxed) > 0
+    }
+
     fn timeout(&self) -> Duration {
         Duration::from_millis(self.timeout_ms.load(Ordering::Relaxed))
     }
@@ -136,7 +141,7 @@ impl PendingAcks {
     /// in the little time that it has left, and stores no duplicate.
     pub(crate) fn check_slaves(&self) -> Result<(), Refusal> {
         match &self.stalled {
-            Some(remark) if self.total.overdue.load(Ordering::Relaxed) > 0 => {
+            Some(remark) if self.are_slaves_overdue() => {
                 Err(Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark.clone()))
             }
             _ => Ok(()),

@@ -20,7 +20,10 @@ pub(crate) struct Confirmation(Result<Ticket, String>);
 impl Writer {
     /// Refuses a change before it is made, if it could not be confirmed.
     pub fn check_confirmable(&self) -> Result<(), Refusal> {
-        if self.meta.is_master() { self.replicas.check_enough() } else { Err(self.replicas.not_master()) }
+        if !self.meta.is_master() {
+            return Err(self.replicas.not_master());
+        }
+        self.replicas.check_enough().and_then(|()| self.acks.check_slaves())
     }
 
     /// Records the changes so far. The result is to be called when their files are written, and calls `then` once the replicas have
@@ -60,7 +63,7 @@ impl Writer {
             _ => then(Ok(())),
         };
         match recorded {
-            Ok(ticket) if has_controller || self.replicas.links().iter().any(|(_, is_in_sync)| *is_in_sync) => {
+            Ok(ticket) if has_controller || self.has_responsive_slave() => {
                 let finish = move |outcome: Result<(), Refusal>| finish(outcome.map_err(|refusal| refusal.remark));
                 self.acknowledge(ticket, WAITING_BYTES, Box::new(finish));
             }
@@ -77,6 +80,10 @@ impl Writer {
             return Err(self.replicas.not_master());
         }
         Ok(work())
+    }
+
+    fn has_responsive_slave(&self) -> bool {
+        !self.acks.are_slaves_overdue() && self.replicas.links().iter().any(|(_, is_in_sync)| *is_in_sync)
     }
 
     fn has_controller(&self) -> bool {

@@ -91,8 +91,10 @@ fn a_replaced_master_confirms_nothing_and_keeps_the_messages_that_it_was_asked_t
     let kept = a.bodies();
     controller.0.lock().cut_off.insert(1);
     controller.elect(2, &b);
+    assert_ne!(a.delete_topic(), SUCCESS);
+    assert_eq!(a.queues_of("T"), None, "the deletion has begun");
     assert!(!a.lock("first"));
-    assert!(![a.peer().update_topic("U", "1", "1").code, a.reset(), a.delete_topic()].contains(&SUCCESS));
+    assert!(![a.peer().update_topic("U", "1", "1").code, a.reset()].contains(&SUCCESS));
     controller.0.lock().cut_off.clear();
     controller.until_in_sync(&[1, 2]);
     controller.elect(1, &a);
