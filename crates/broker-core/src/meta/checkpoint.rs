@@ -1,6 +1,6 @@
 //! `config/changeLog.json`: up to which position of the commit log the files of the tables have every change.
 
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::hash::{BuildHasher, RandomState};
 
 use parking_lot::Mutex;
 use rocketmq_codec::json;
@@ -9,17 +9,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::persist::config_file::ConfigFile;
 
-#[derive(Default, Serialize, Deserialize)]
-struct CheckpointFile {
+#[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Content {
     position: Option<i64>,
+    /// Random, and the same on all replicas of one log.
+    log_id: Option<String>,
 }
 
 /// The position of the tables in the change log. The offsets have their own, because they are written less often.
 #[derive(Debug)]
-pub(crate) struct Checkpoint {
-    /// Of the tables in memory. This and `saved` are negative while they are unknown.
-    applied: AtomicI64,
-    saved: AtomicI64,
+pub struct Checkpoint {
+    /// Of the tables in memory.
+    current: Mutex<Content>,
+    saved: Mutex<Content>,
     file: Mutex<ConfigFile>,
     writer: Unparker,
 }
@@ -27,34 +30,52 @@ pub(crate) struct Checkpoint {
 impl Checkpoint {
     /// `writer` is woken to call [`save`](Self::save).
     pub(crate) fn load(file: ConfigFile, writer: Unparker) -> Self {
-        let position = file.load_or_reset::<CheckpointFile>().position.unwrap_or(-1);
-        Self { applied: position.into(), saved: position.into(), file: Mutex::new(file), writer }
+        let content: Content = file.load_or_reset();
+        Self { current: content.clone().into(), saved: content.into(), file: file.into(), writer }
     }
 
     /// The tables in memory have every change before this position.
     pub(crate) fn applied(&self) -> Option<i64> {
-        Some(self.applied.load(Ordering::Acquire)).filter(|position| *position >= 0)
+        self.current.lock().position
     }
 
     /// The files have every change before this position.
     pub(crate) fn saved(&self) -> i64 {
-        self.saved.load(Ordering::Acquire)
+        self.saved.lock().position.unwrap_or(0)
     }
 
     pub(crate) fn set_applied(&self, position: i64) {
-        if self.applied.swap(position, Ordering::AcqRel) != position {
+        if self.current.lock().position.replace(position) != Some(position) {
             self.writer.unpark();
         }
+    }
+
+    /// The id of the log that this one is a copy of, or that others copy.
+    pub fn log_id(&self) -> Option<String> {
+        self.current.lock().log_id.clone()
+    }
+
+    /// For a master: the id of its log, which gets one if it has none.
+    pub(crate) fn name_log(&self) -> String {
+        let random = || format!("{:016x}", RandomState::new().hash_one(()));
+        let id = self.current.lock().log_id.get_or_insert_with(random).clone();
+        self.writer.unpark();
+        id
+    }
+
+    /// For a slave whose log the master's continues.
+    pub(crate) fn adopt(&self, log_id: Option<String>, position: i64) {
+        *self.current.lock() = Content { position: Some(position), log_id };
     }
 
     /// Calls `persist_tables`, never concurrently, and then writes the position. Returns whether all is on disk. Blocks.
     pub(crate) fn save(&self, persist_tables: impl FnOnce() -> bool) -> bool {
         let file = self.file.lock();
-        let position = self.applied.load(Ordering::Acquire);
-        let write = || file.persist(&json::to_vec_pretty(&CheckpointFile { position: Some(position) })).is_ok();
-        let is_saved = persist_tables() && (position == self.saved() || write());
+        let content = self.current.lock().clone();
+        let is_changed = content != *self.saved.lock();
+        let is_saved = persist_tables() && (!is_changed || file.persist(&json::to_vec_pretty(&content)).is_ok());
         if is_saved {
-            self.saved.store(position, Ordering::Release);
+            *self.saved.lock() = content;
         }
         is_saved
     }

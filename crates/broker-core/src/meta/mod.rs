@@ -2,7 +2,7 @@
 
 pub mod advertised;
 pub mod attributes;
-pub(crate) mod checkpoint;
+pub mod checkpoint;
 pub mod consumer_filters;
 pub mod delay_offsets;
 pub mod groups;
@@ -85,7 +85,8 @@ pub struct Meta {
     /// SQL92 filters of groups.
     pub consumer_filters: ConsumerFilters,
     pub(crate) journal: Arc<Journal>,
-    pub(crate) checkpoint: Checkpoint,
+    /// How much of the change log the tables have.
+    pub checkpoint: Checkpoint,
     /// Requests to register with the name servers.
     pub routes: RouteUpdates,
     advertised: OnceLock<Advertised>,

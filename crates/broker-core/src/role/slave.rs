@@ -131,7 +131,7 @@ impl Runtime {
         meta.groups.replace(tables.groups);
         meta.request_modes.replace(tables.modes);
         let Some(position) = tables.position else { return Ok(()) };
-        meta.checkpoint.set_applied(position);
+        meta.checkpoint.adopt(tables.log_id, position);
         self.save(WritePolicy::OnChange)
     }
 

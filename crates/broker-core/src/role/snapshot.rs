@@ -19,6 +19,8 @@ use crate::meta::request_modes::RequestModeFile;
 pub struct Tables {
     /// They have every change before this position of the commit log; `None` from a master without a change log.
     pub position: Option<i64>,
+    /// Tells a slave whether its log is a copy of this master's, even if the two no longer overlap.
+    pub log_id: Option<String>,
     /// By name.
     pub topics: BTreeMap<String, TopicConfig>,
     /// The queue mappings of static topics.
@@ -38,6 +40,7 @@ impl Tables {
         }
         Self {
             position: meta.checkpoint.applied(),
+            log_id: Some(meta.checkpoint.name_log()),
             topics: meta.topics.snapshot().0,
             mappings: meta.static_topics.all(),
             groups: meta.groups.wrapper(),

@@ -3,12 +3,12 @@
 //! Lengths prove nothing, and epochs not always: Apache's broker does not record one that follows an empty one. So a
 //! slave requests its last records again, and compares them.
 
-use rocketmq_broker_core::role::snapshot::Progress;
 use rocketmq_remoting::ByteStream;
 use rocketmq_store::{Epoch, EpochFile, StoreError, common_end};
 
 use super::master_api::MasterApi;
 use super::receiver::{AHEAD, DELETED, Receiver, START_ANEW};
+use super::tables::Snapshot;
 use crate::cluster::frames::{MasterHandshake, SlaveHandshake};
 use crate::cluster::node::{Attempt, Node};
 
@@ -21,18 +21,12 @@ pub(super) async fn open_link<'n>(
     id: i64,
     address: &str,
     api: Option<&MasterApi>,
-    master: Option<&Progress>,
+    snapshot: &Snapshot,
 ) -> Attempt<Receiver<'n>> {
     let (store, mut distance) = (&node.core.store, COMPARED_BYTES);
-    // Its records are older than what the master has deleted, so they have expired.
-    let is_expired = |master: &Progress| {
-        (1..master.log_start).contains(&store.max_physical_offset())
-            // Under a controller, a log without epochs is that of a former single broker, and no copy of this master's.
-            && node.core.epochs.as_ref().is_none_or(|file| !file.up_to(store.max_physical_offset()).is_empty())
-            && master.oldest_ms.is_some_and(|oldest_ms| store.last_store_timestamp() <= oldest_ms)
-    };
+    let master = snapshot.progress.as_ref();
     loop {
-        if master.is_some_and(is_expired) {
+        if snapshot.has_passed(node) {
             node.runtime.discard_log()?;
         }
         let tls = node.outgoing_tls.as_ref().filter(|_| api.is_some_and(|api| api.is_native));
@@ -46,7 +40,7 @@ pub(super) async fn open_link<'n>(
         };
         let end = store.max_physical_offset();
         // What was truncated may have been all that was recent.
-        if master.is_some_and(is_expired) {
+        if snapshot.has_passed(node) {
             continue;
         }
         // Apache's master sends nothing from before its first epoch.

@@ -53,7 +53,7 @@ async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>
     };
     let ha_address = node.config.master_address.first().or(api.as_ref().map(|api| &api.ha_address)).ok_or(NO_MASTER)?;
     let snapshot = Snapshot::fetch(api.as_ref()).await?;
-    let mut receiver = open_link(node, id, ha_address, api.as_ref(), snapshot.progress.as_ref()).await?;
+    let mut receiver = open_link(node, id, ha_address, api.as_ref(), &snapshot).await?;
     let tables = TableCopy::start(node, api.as_ref().ok_or(NO_MASTER), snapshot).await?;
     tracing::info!(master = ha_address, position = node.core.store.max_physical_offset(), "copying from the master");
     let log = async {

@@ -37,6 +37,19 @@ impl Snapshot {
             None => Self::default(),
         })
     }
+
+    /// Whether this slave's log is a copy of the master's, and so old that retention has deleted all of it there.
+    pub(super) fn has_passed(&self, Node { core, .. }: &Node) -> bool {
+        let (Some(master), end) = (&self.progress, core.store.max_physical_offset()) else { return false };
+        let is_copy = match &core.epochs {
+            // The controller has identified the master. A log without epochs is that of a former single broker.
+            Some(file) => !file.up_to(end).is_empty(),
+            None => self.tables.as_ref().is_some_and(|tables| tables.log_id == core.meta.checkpoint.log_id()),
+        };
+        is_copy
+            && (1..master.log_start).contains(&end)
+            && master.oldest_ms.is_some_and(|oldest_ms| core.store.last_store_timestamp() <= oldest_ms)
+    }
 }
 
 pub(super) struct TableCopy<'a> {

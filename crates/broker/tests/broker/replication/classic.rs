@@ -104,12 +104,16 @@ fn a_slave_that_retention_has_passed_copies_anew_and_expired_queues_keep_their_o
     master.send("a");
     master.peer().send("Quiet", 0, b"q", "KEYS\u{1}k");
     until("it is copied", || slave.end() == master.end());
-    let old = slave.stop();
+    let (old, other) = (slave.stop(), Replica::start(Arc::default(), ""));
+    other.send("own");
     (0..3).for_each(|_| assert_eq!(master.send(&"x".repeat(40_000)), SUCCESS));
     let fs = master.stop();
     fs.process().remove_file("/store/commitlog/00000000000000000000".as_ref()).unwrap();
     let (master, slave) = (group.restart(fs, ASYNC), group.restart(old, SLAVE));
     slave.until_says("copying the master anew");
+    let foreign = group.restart(other.stop(), "brokerRole=SLAVE brokerId=3");
+    foreign.until_says("the master has deleted");
+    assert_eq!(foreign.bodies(), ["own"]);
     let new = group.start("brokerRole=SLAVE brokerId=2");
     new.until_says("log begins at 65536");
     master.send("b");
