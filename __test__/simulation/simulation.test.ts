@@ -8,7 +8,11 @@ import { STEPS } from './steps/index.js'
 import { buildServer } from './system/server-process.js'
 import { MODES } from './world.js'
 
-const SEEDS = { single: Array.from({ length: 20 }, (_, at) => at + 1), replicated: [] as number[] }
+const SEEDS = {
+  single: Array.from({ length: 20 }, (_, at) => at + 1),
+  // A run with replicas takes longer, so these are chosen to cover every step.
+  replicated: [2, 31, 58, 60, 71, 73]
+}
 const SHRINK_MS = 90_000
 
 describe('the simulation', { concurrency: 4 }, () => {
@@ -22,15 +26,14 @@ describe('the simulation', { concurrency: 4 }, () => {
       })
     }
 
-    if (mode === 'single')
-      it(`covers every step and every kind of consumer with the ${mode} seeds`, () => {
-        const scenarios = SEEDS[mode].flatMap(seed => fc.sample(new Scenarios(mode, []), { seed, numRuns: 1 }))
-        const covered = scenarios.flatMap(({ steps, groups }) => [
-          ...steps.map(([name]) => name),
-          ...groups.map(({ kind }) => kind)
-        ])
-        assert.deepEqual(new Set(covered), new Set([...Object.keys(STEPS[mode]), ...PUSH_KINDS, ...PULL_KINDS]))
-      })
+    it(`covers every step and every kind of consumer with the ${mode} seeds`, () => {
+      const scenarios = SEEDS[mode].flatMap(seed => fc.sample(new Scenarios(mode, []), { seed, numRuns: 1 }))
+      const covered = scenarios.flatMap(({ steps, groups }) => [
+        ...steps.map(([name]) => name),
+        ...groups.map(({ kind }) => kind)
+      ])
+      assert.deepEqual(new Set(covered), new Set([...Object.keys(STEPS[mode]), ...PUSH_KINDS, ...PULL_KINDS]))
+    })
   }
 
   it('shrinks a scenario to the steps that matter in fewer than 50 attempts', () => {
