@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { type TestContext, describe, test } from 'node:test'
 import { Network } from '../../ts/cluster/network.js'
 import { Admin, Broker, type ClusterNode, NameServer, startCluster, startServer } from '../../ts/index.js'
+import { FAILOVER_DEFAULTS } from '../../ts/server/peers.js'
 import { until } from '../interop/helpers/until.js'
 import { startProducer } from './helpers/clients.js'
 
@@ -34,6 +35,15 @@ async function untilStored(target: Target, ...expected: string[]): Promise<void>
     return true
   }
   await until('exactly these messages are stored', read, WAIT)
+}
+
+async function untilListedAsSlave(admin: Admin, { nameServerAddress }: Target, broker: string): Promise<void> {
+  const isSlave = async (): Promise<boolean> => {
+    const view = (await admin.nameServers.brokers()).get(nameServerAddress)
+    const addresses = view !== undefined && 'length' in view ? view[0]!.brokerAddrs : new Map<number, string>()
+    return !addresses.has(0) && [...addresses.values()].includes(broker)
+  }
+  await until(`${broker} has a slave id`, isSlave, WAIT)
 }
 
 function scratch(t: TestContext): string {
@@ -179,15 +189,15 @@ describe('the identity of clusters and directories', { concurrency: 3 }, () => {
     const network = await Network.open(1, directory)
     t.after(() => network.close())
     const { peers, nameServerPort, dataDir } = network.nodes[0]!
-    await using _controller = await NameServer.start({ peers, port: nameServerPort, dataDir })
-    await using _foreign = await Broker.start({
+    await using controller = await NameServer.start({ peers, port: nameServerPort, dataDir })
+    await using _ = await Broker.start({
       config: {
         brokerName: 'broker-a',
         listenPort: portOf(master.brokerAddress),
         storePathRootDir: join(directory, 'store'),
         enableControllerMode: true,
-        controllerAddr: peers[0]!,
-        namesrvAddr: peers[0]!
+        controllerAddr: controller.address,
+        namesrvAddr: controller.address
       }
     })
     // Ends the links to the former master, and leaves the controllers without a majority.
@@ -210,7 +220,7 @@ describe('the identity of clusters and directories', { concurrency: 3 }, () => {
     const { nameServerPort } = network.nodes[0]!
     const peers = cluster.nodes.map(node => (node === original ? network.nameServerAddress : node.nameServerAddress))
     const config = { mappedFileSizeCommitLog: 8 << 20, maxHashSlotNum: 100, maxIndexNum: 1_000 }
-    await using _twin = await startServer({ peers, nameServerPort, dataDir: copy, config, onEvent: events.onEvent })
+    await using _ = await startServer({ peers, nameServerPort, dataDir: copy, config, onEvent: events.onEvent })
     await events.until(/the controller is refused: peer 3 of 3 already runs at/)
     await events.until(
       new RegExp(`has the identity of replica \\d of broker-a, which already runs at ${original.brokerAddress}`)
@@ -226,11 +236,11 @@ describe('the identity of clusters and directories', { concurrency: 3 }, () => {
       await using single = await startServer({ dataDir: last!.dataDir })
       await send(single, 'first')
     }
-    await using _first = await startServer(first)
-    await using _second = await startServer(second)
-    await using _last = await startServer(last)
-    await send(network, 'second')
-    await untilStored(network, 'first', 'second')
+    await using firstNode = await startServer(first)
+    await using secondNode = await startServer(second)
+    await using _ = await startServer(last)
+    await send(firstNode, 'second')
+    await untilStored(secondNode, 'first', 'second')
   })
 
   test("a single broker's messages are kept when it joins a cluster whose retention has passed them", async t => {
@@ -271,20 +281,50 @@ describe('the identity of clusters and directories', { concurrency: 3 }, () => {
     assert.match(readFileSync(join(controllerOf(unlucky), 'log'), 'utf8'), /Register/)
   })
 
+  test('a name server without a quorum names a master for as long as it hears the whole in-sync set', async t => {
+    const network = await Network.open(3, scratch(t))
+    t.after(() => network.close())
+    const servers = await Promise.all(
+      network.nodes.map(({ peers, nameServerPort, dataDir }) =>
+        NameServer.start({ peers, port: nameServerPort, dataDir })
+      )
+    )
+    const addresses = network.nameServerAddress
+    const config = { ...FAILOVER_DEFAULTS, brokerName: 'b', enableControllerMode: true, listenPort: 0 }
+    const brokers = await Promise.all(
+      network.nodes.slice(1).map(({ dataDir }) =>
+        Broker.start({
+          config: {
+            ...config,
+            controllerAddr: addresses,
+            namesrvAddr: addresses,
+            storePathRootDir: join(dataDir, 'store')
+          }
+        })
+      )
+    )
+    try {
+      await send(network, 'first')
+      const left = { nameServerAddress: servers[0]!.address }
+      await using admin = new Admin({ namesrvAddr: left.nameServerAddress, onError })
+      await admin.start()
+      const { master } = await admin.replicas.get('b', { controllers: addresses.split(';') })
+      await Promise.all(servers.slice(1).map(server => server.shutdown()))
+      await until('the quorum is lost', async () => !(await admin.replicas.controllers())[0]!.hasQuorum, WAIT)
+      await send(left, 'second')
+      await brokers.find(broker => broker.address !== master!.address)!.shutdown()
+      await untilListedAsSlave(admin, left, master!.address)
+    } finally {
+      await Promise.all([...brokers, ...servers].map(server => server.shutdown()))
+    }
+  })
+
   test('an isolated name server lists its own master as a slave', async () => {
     await using cluster = await clusterWithMessage()
     const master = await cluster.master()
     await using admin = new Admin({ namesrvAddr: master.nameServerAddress, onError })
     await admin.start()
     master.isolate()
-    await until(
-      'the former master has a slave id',
-      async () => {
-        const view = (await admin.nameServers.brokers()).get(master.nameServerAddress)
-        const addresses = view !== undefined && 'length' in view ? view[0]!.brokerAddrs : new Map<number, string>()
-        return !addresses.has(0) && [...addresses.values()].includes(master.brokerAddress)
-      },
-      WAIT
-    )
+    await untilListedAsSlave(admin, master, master.brokerAddress)
   })
 })

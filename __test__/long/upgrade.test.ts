@@ -54,6 +54,8 @@ for (const keepsData of [true, false]) {
     await untilInSync()
     await until('the topic is created', () => admin.topics.create(TOPIC).then(() => true), WAIT)
     await load.start()
+    await settle()
+    load.takeLongestGapMs()
     for (const node of nodes) {
       const others = nodes.filter(other => other !== node)
       if ((await settle()) === node) await handOver(others[0]!)
@@ -64,6 +66,7 @@ for (const keepsData of [true, false]) {
       await settle()
       // Each release is the master of the other.
       await handOver(node)
+      console.log(`node ${node.index}: longest pause ${load.takeLongestGapMs()} ms`)
     }
 
     const ids = await until('every store has a cluster id', () =>
@@ -82,7 +85,7 @@ for (const keepsData of [true, false]) {
     await untilInSync()
     await Promise.all(nodes.map(node => node.stop('SIGKILL')))
     console.log(
-      `${load.promised.size} acknowledged, ${load.failures.length} failed, longest pause ${load.takeLongestGapMs()} ms`
+      `${load.promised.size} acknowledged, ${load.failures.length} failed; kill -9: longest pause ${load.takeLongestGapMs()} ms`
     )
     judge(
       load,
