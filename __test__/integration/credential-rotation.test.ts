@@ -34,7 +34,8 @@ test("the nodes' credentials are rotated node by node while sends go on, which e
 
   await using producer = await startProducer(network, { ...client, sendMsgTimeout: 30_000 })
   const rotated = new AbortController()
-  let sent = 0
+  await producer.send({ topic: 'Orders', body: '0' })
+  let sent = 1
   const rotate = async (): Promise<void> => {
     for (const credentials of [{ ...OLD, alsoAccept: NEW }, { ...NEW, alsoAccept: OLD }, NEW]) {
       for (const index of servers.keys()) {

@@ -57,8 +57,8 @@ pub struct ReplicationConfig {
     /// `inSyncReplicas`: how many replicas, including the master, must have a message before it is acknowledged.
     /// Default: 2 for `SYNC_MASTER`.
     pub in_sync_replicas: Option<usize>,
-    /// `slaveTimeout`: how long a send waits for slaves, in milliseconds. Apache's default is `3000`, at which clients have
-    /// already given up. Default: `2500`.
+    /// `slaveTimeout`: how long a send may wait for slaves, in milliseconds. The response leaves a sixth earlier, at most
+    /// 500 ms, so that it reaches a client with the same timeout. Default: `3000`.
     pub slave_timeout: Duration,
     /// `slaveReadEnable`: a slave serves pulls. Apache's default is `false`. Default: `true`.
     pub slave_read_enable: bool,
@@ -110,7 +110,7 @@ impl Default for ReplicationConfig {
             master_address: Vec::new(),
             allowed_addresses: Vec::new(),
             in_sync_replicas: None,
-            slave_timeout: Duration::from_millis(2_500),
+            slave_timeout: Duration::from_secs(3),
             slave_read_enable: true,
             transfer_batch_bytes: 512 * 1024,
             link_heartbeat_interval: Duration::from_secs(5),

@@ -13,6 +13,9 @@ use tokio::sync::Notify;
 use crate::config::BrokerConfig;
 use crate::config::replication::AckRule;
 
+/// `slaveTimeout` and the clients' timeout have the same default, and the client's clock starts first.
+const MAX_RESPONSE_MARGIN_MS: u64 = 500;
+
 /// Called once: the write may be acknowledged, or the client gets this refusal instead.
 pub type OnAck = Box<dyn FnOnce(Result<(), Refusal>) + Send>;
 
@@ -84,7 +87,10 @@ pub(crate) struct PendingAcks {
 fn timeout_ms(config: &BrokerConfig) -> u64 {
     match config.replication.ack_rule() {
         AckRule::MasterOnly => config.sync_flush_timeout,
-        _ => u64::try_from(config.replication.slave_timeout.as_millis()).unwrap_or(u64::MAX),
+        _ => {
+            let limit = u64::try_from(config.replication.slave_timeout.as_millis()).unwrap_or(u64::MAX);
+            limit - (limit / 6).min(MAX_RESPONSE_MARGIN_MS)
+        }
     }
     .max(1)
 }
@@ -107,7 +113,7 @@ impl PendingAcks {
             (code, "the slaves did not confirm the message within slaveTimeout")
         };
         let stalled = format!(
-            "the slaves of broker {} have confirmed nothing for longer than slaveTimeout; check them and the controllers",
+            "the slaves of broker {} did not confirm an earlier message within slaveTimeout; check them and the controllers",
             config.broker_name
         );
         Self {
@@ -208,6 +214,26 @@ impl PendingAcks {
                 return;
             }
             emptied.await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::BrokerConfigFile;
+
+    #[test]
+    fn slaves_time_out_before_a_default_client_does_and_the_disk_keeps_its_longer_timeout() {
+        let file = BrokerConfigFile::parse("brokerRole=SYNC_MASTER\nflushDiskType=SYNC_FLUSH").unwrap();
+        let acks = PendingAcks::new(&file.config);
+        let add = || acks.add(Duration::ZERO, 1, Box::new(|outcome| assert!(outcome.is_err())));
+        let (at_disk, at_slaves) = (add(), add().left_to_slaves());
+        for (millis, expected) in
+            [(2_499, [false, false]), (2_500, [true, false]), (4_999, [true, false]), (5_000, [true, true])]
+        {
+            acks.expire(Duration::from_millis(millis));
+            assert_eq!([at_slaves.is_complete(), at_disk.is_complete()], expected, "{millis}");
         }
     }
 }

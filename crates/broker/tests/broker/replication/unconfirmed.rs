@@ -5,17 +5,8 @@ use std::time::{Duration, Instant};
 use super::scripted_controller::Controller;
 use super::*;
 
-/// The default `sendMsgTimeout` of Apache's clients and ours.
-const CLIENT_TIMEOUT: Duration = Duration::from_secs(3);
-
 fn obstacle(replica: &Replica) -> String {
     parse::<KVTable>(&replica.call(GET_BROKER_RUNTIME_INFO, &[]).body).table["sendObstacle"].clone()
-}
-
-#[test]
-fn by_default_the_master_responds_before_clients_give_up() {
-    let default = BrokerConfigFile::parse("").unwrap().config.replication.slave_timeout;
-    assert!(default + Duration::from_millis(500) <= CLIENT_TIMEOUT);
 }
 
 #[test]
@@ -41,4 +32,15 @@ fn under_a_controller_a_retry_is_refused_at_once_until_the_frozen_slave_confirms
     frozen.write_all(&[&2_i32.to_be_bytes()[..], &end.to_be_bytes()].concat()).unwrap();
     until("sends are accepted", || obstacle(&master).is_empty());
     master.begin_send("b");
+}
+
+#[test]
+fn a_full_disk_is_the_obstacle_until_a_send_is_stored_again() {
+    let (master, body) = (Replica::start(Arc::default(), "brokerRole=ASYNC_MASTER"), "x".repeat(40_000));
+    assert_eq!((master.send(&body), obstacle(&master)), (SUCCESS, String::new()));
+    master.fs.set_free_bytes(Some(0));
+    until("a send fails", || master.send(&body) != SUCCESS);
+    assert_eq!(obstacle(&master), "disk");
+    master.fs.set_free_bytes(None);
+    until("there is no obstacle", || master.send(&body) == SUCCESS && obstacle(&master).is_empty());
 }
