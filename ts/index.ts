@@ -151,8 +151,8 @@ export type {
   StatsItem,
   WaitingMessages
 } from './admin/brokers.js'
-export type { ControllerStatus } from './admin/controllers.js'
-export type { ControllerCallOptions, Readiness, Replica, ReplicaAdmin, ReplicaGroup } from './admin/replicas.js'
+export type { ControllerStatus, Replica, ReplicaGroup } from './admin/failover-state.js'
+export type { ControllerCallOptions, Readiness, ReplicaAdmin } from './admin/replicas.js'
 export type { ClientAdmin, ConsumerInfo, ProducerInfo } from './admin/clients.js'
 export type { ClientConnection, GroupMembers, GroupSubscription } from './admin/group-members.js'
 export type { GroupConfig, GroupSettings } from './admin/group-settings.js'

@@ -1,24 +1,8 @@
 import { BrokerError, NotSupportedError, toError } from '../errors.js'
 import { RequestCode } from '../remoting/request-code.js'
+import type { ControllerStatus } from './failover-state.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
 import { ResponseBody } from './response-body.js'
-
-/** One controller, as it reports itself. */
-export interface ControllerStatus {
-  /** `host:port` at which it was asked. */
-  readonly address: string
-  /**
-   * Only a `'leader'` and a `'follower'` vote. A `'learner'` is catching up, a `'waiting'` one has not joined a cluster, and a
-   * `'failed'` one cannot work. Apache's controllers, and those of earlier releases, report only the first two.
-   */
-  readonly state: 'leader' | 'follower' | 'learner' | 'waiting' | 'failed' | 'unreachable'
-  /** Whether it belongs to a majority with a leader. */
-  readonly hasQuorum: boolean
-  /** The identity of its cluster, if it has one. */
-  readonly clusterId: string | undefined
-  /** What is wrong, and what to do about it. */
-  readonly problem: string | undefined
-}
 
 interface Report {
   readonly status: ControllerStatus

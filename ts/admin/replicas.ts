@@ -3,7 +3,8 @@ import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { BrokerData } from '../route/topic-route-data.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
 import { timers } from '../timers.js'
-import { type ControllerStatus, surveyControllers } from './controllers.js'
+import { surveyControllers } from './controllers.js'
+import type { ControllerStatus, Replica, ReplicaGroup } from './failover-state.js'
 import { ResponseBody } from './response-body.js'
 import type { AdminCallOptions, AdminRequests, RequestParts } from './requests.js'
 import { hasResponseCode } from './requests.js'
@@ -17,38 +18,11 @@ export interface ControllerCallOptions extends AdminCallOptions {
   readonly controllers?: readonly string[] | undefined
 }
 
-/** One copy of a broker. */
-export interface Replica {
-  /** The id that the controller granted. Routes list the master as 0 instead. */
-  readonly id: number
-  /** `host:port` */
-  readonly address: string
-  /** Whether its heartbeats reach the controller. */
-  readonly alive: boolean
-  /** Whether it is in the in-sync set, whose members sends wait for. */
-  readonly inSync: boolean
-  /** Whether it is known to have every acknowledged message, and so can be elected. The same as `inSync` under Apache's controller. */
-  readonly eligible: boolean
-}
-
 /** Whether a node is in sync, and the next one may be stopped. */
 export interface Readiness {
   readonly ready: boolean
   /** Why not. */
   readonly reason: string | undefined
-}
-
-/** The replicas that share a broker name, as the controller sees them. */
-export interface ReplicaGroup {
-  readonly brokerName: string
-  /** The replica that was elected last. It is not `alive` while no other can take over. */
-  readonly master: Replica | undefined
-  /** Rises with every election. */
-  readonly masterEpoch: number
-  /** Sorted by id, the master included. */
-  readonly replicas: readonly Replica[]
-  /** While there is no master: why, and what to do. Apache's controller does not report it. */
-  readonly noMasterCause: string | undefined
 }
 
 /**

@@ -3,9 +3,8 @@
  *
  * @packageDocumentation
  */
-import type { ControllerStatus } from '../admin/controllers.js'
+import type { ControllerStatus, ReplicaGroup } from '../admin/failover-state.js'
 import type { FailureReason } from '../admin/failure-reasons.js'
-import type { ReplicaGroup } from '../admin/replicas.js'
 import type { Finding } from '../doctor/finding.js'
 import type { MessageFailure } from '../message/failure.js'
 

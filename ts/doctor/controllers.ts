@@ -1,4 +1,4 @@
-import type { ControllerStatus } from '../admin/controllers.js'
+import type { ControllerStatus } from '../admin/failover-state.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 

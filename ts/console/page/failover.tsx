@@ -1,14 +1,11 @@
 import type { JSX } from 'preact'
+import type { ControllerStatus, Replica, ReplicaGroup } from '../../admin/failover-state.js'
 import type { Failover } from '../types.js'
 import type { Column } from './parts.js'
 import { Alert, Table } from './parts.js'
 import { useApi } from './use-api.js'
 
-type Controller = Failover['controllers'][number]
-type Group = Extract<Failover['groups'], readonly unknown[]>[number]
-type Replica = Group['replicas'][number]
-
-const CONTROLLER_COLUMNS: readonly Column<Controller>[] = [
+const CONTROLLER_COLUMNS: readonly Column<ControllerStatus>[] = [
   {
     title: 'Controller',
     cell: ({ address, problem }) => (
@@ -40,14 +37,14 @@ export function FailoverTables(): JSX.Element | null {
   )
 }
 
-function ControllerBadge({ state, hasQuorum }: Controller): JSX.Element {
+function ControllerBadge({ state, hasQuorum }: ControllerStatus): JSX.Element {
   if (state === 'leader' || state === 'follower') {
     return hasQuorum ? <span class="badge ok">{state}</span> : <span class="badge fault">no majority</span>
   }
   return <span class={`badge ${state === 'learner' || state === 'waiting' ? 'warning' : 'fault'}`}>{state}</span>
 }
 
-function Replicas({ brokerName, master, masterEpoch, replicas, noMasterCause }: Group): JSX.Element {
+function Replicas({ brokerName, master, masterEpoch, replicas, noMasterCause }: ReplicaGroup): JSX.Element {
   const columns: readonly Column<Replica>[] = [
     {
       title: 'Replica',

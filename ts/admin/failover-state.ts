@@ -1,0 +1,45 @@
+// No imports: the console's page uses these types, and has none of Node's.
+
+/** One copy of a broker. */
+export interface Replica {
+  /** The id that the controller granted. Routes list the master as 0 instead. */
+  readonly id: number
+  /** `host:port` */
+  readonly address: string
+  /** Whether its heartbeats reach the controller. */
+  readonly alive: boolean
+  /** Whether it is in the in-sync set, whose members sends wait for. */
+  readonly inSync: boolean
+  /** Whether it is known to have every acknowledged message, and so can be elected. The same as `inSync` under Apache's controller. */
+  readonly eligible: boolean
+}
+
+/** The replicas that share a broker name, as the controller sees them. */
+export interface ReplicaGroup {
+  readonly brokerName: string
+  /** The replica that was elected last. It is not `alive` while no other can take over. */
+  readonly master: Replica | undefined
+  /** Rises with every election. */
+  readonly masterEpoch: number
+  /** Sorted by id, the master included. */
+  readonly replicas: readonly Replica[]
+  /** While there is no master: why, and what to do. Apache's controller does not report it. */
+  readonly noMasterCause: string | undefined
+}
+
+/** One controller, as it reports itself. */
+export interface ControllerStatus {
+  /** `host:port` at which it was asked. */
+  readonly address: string
+  /**
+   * Only a `'leader'` and a `'follower'` vote. A `'learner'` is catching up, a `'waiting'` one has not joined a cluster, and a
+   * `'failed'` one cannot work. Apache's controllers, and those of earlier releases, report only the first two.
+   */
+  readonly state: 'leader' | 'follower' | 'learner' | 'waiting' | 'failed' | 'unreachable'
+  /** Whether it belongs to a majority with a leader. */
+  readonly hasQuorum: boolean
+  /** The identity of its cluster, if it has one. */
+  readonly clusterId: string | undefined
+  /** What is wrong, and what to do about it. */
+  readonly problem: string | undefined
+}
