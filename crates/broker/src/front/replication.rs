@@ -4,12 +4,11 @@ use std::hash::{DefaultHasher, Hasher};
 
 use rocketmq_broker_core::pipeline::replicas::Link;
 use rocketmq_codec::body::{EpochEntry, EpochEntryCache};
-use rocketmq_codec::{Refusal, json};
+use rocketmq_codec::{Refusal, json, response_code};
 use rocketmq_remoting::reply::{Handled, succeed, succeed_empty, succeed_with_body, succeed_with_json};
 use serde::Serialize;
 
 use super::context::Call;
-use super::snapshots::{selected_users, snapshot_page, user_copier};
 
 /// `TimerCheckpoint#encode`.
 const TIMER_CHECKPOINT_BYTES: usize = 56;
@@ -78,17 +77,22 @@ pub(super) fn get_broker_ha_status(Call { core, request, out, .. }: Call<'_>) ->
 
 /// Tells a slave where to connect. Only the fields that start with `master` are Apache's. `tablesVersion` and the parts that are
 /// served here are for slaves of an earlier release, which poll.
-pub(super) fn exchange_broker_ha_info(call: Call<'_>) -> Handled {
-    if !call.core.meta.is_master() {
-        return Err(call.core.writer.replicas.not_master());
+pub(super) fn exchange_broker_ha_info(Call { front, core, connection, request, out, user, .. }: Call<'_>) -> Handled {
+    let (meta, access) = (&core.meta, &front.access);
+    if !meta.is_master() {
+        return Err(core.writer.replicas.not_master());
     }
-    match call.request.ext.get("part") {
-        Some(part @ ("tables" | "progress" | "progressAndQueues")) => return snapshot_page(call, part),
-        Some("selectedUsers") => return selected_users(call),
+    let super_user = || {
+        let refusal = || Refusal::new(response_code::NO_PERMISSION, "only a super user may copy the users");
+        user.filter(|user| user.is_super()).ok_or_else(refusal)
+    };
+    match request.ext.get("part") {
+        Some(part @ ("tables" | "progress" | "progressAndQueues")) => {
+            return front.snapshots.page(core, connection, request, part);
+        }
+        Some("selectedUsers") => return front.snapshots.users(access, connection, request, super_user()?),
         _ => {}
     }
-    let Call { front, core, request, out, user, .. } = call;
-    let (meta, access) = (&core.meta, &front.access);
     let ha_address = meta.ha_address.get().ok_or_else(|| {
         Refusal::system_error("this broker has no replication port: set brokerRole=ASYNC_MASTER or SYNC_MASTER")
     })?;
@@ -102,7 +106,7 @@ pub(super) fn exchange_broker_ha_info(call: Call<'_>) -> Handled {
     )));
     let body = match request.ext.get("part") {
         Some("deletions") => json::to_vec(&core.store.deletions()),
-        Some("users") => access.export(user_copier(user)?).map_err(Refusal::system_error)?,
+        Some("users") => access.export(super_user()?).map_err(Refusal::system_error)?,
         _ => Vec::new(),
     };
     succeed(request, out, |frame| {

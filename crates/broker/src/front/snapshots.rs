@@ -4,14 +4,13 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use rocketmq_auth::{Selection, User};
+use rocketmq_auth::{AccessControl, Selection, User};
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::role::snapshot::{Progress, Tables};
-use rocketmq_codec::{Refusal, response_code};
+use rocketmq_codec::{Command, Refusal, response_code};
 use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::{Asker, Handled, field, json_body};
 
-use super::context::Call;
 use super::serial_queue::SerialQueue;
 
 const PAGE_BYTES: usize = 4 * 1024 * 1024;
@@ -38,42 +37,73 @@ impl Snapshots {
     pub(super) fn disconnected(&self, connection: &Connection) {
         self.kept.lock().remove(&connection.id());
     }
-}
 
-/// Responds with the page of `part` that starts at byte `from`, and with the `length` of all pages.
-pub(super) fn snapshot_page(Call { front, core, connection, request, .. }: Call<'_>, part: &str) -> Handled {
-    let (name, part) = (field(request, "snapshot")?.to_owned(), part.to_owned());
-    let from: usize = field(request, "from")?.parse().map_err(Refusal::system_error)?;
-    let (asker, connection) = (Asker::of(connection, request), Arc::clone(connection));
-    let (core, kept) = (Arc::clone(core), Arc::clone(&front.snapshots.kept));
-    let page = move |asker: &Asker| {
-        let earlier = kept.lock().remove(&connection.id()).filter(|earlier| earlier.name == name);
-        let bytes = match earlier {
-            _ if from == 0 => build(&core, &part)?,
-            Some(earlier) => earlier.bytes,
-            None => return Err(Refusal::system_error("the snapshot is gone; start again at its first page")),
-        };
-        let page = bytes.get(from..bytes.len().min(from.saturating_add(PAGE_BYTES))).unwrap_or_default();
-        let response = asker.frame(response_code::SUCCESS, None, |frame| {
-            frame.ext_i64("length", bytes.len() as i64);
-            frame.begin_body().extend_from_slice(page);
-        });
-        let mut kept = kept.lock();
-        if from.saturating_add(PAGE_BYTES) < bytes.len() && connection.is_open() {
-            if kept.len() >= MAX_KEPT {
-                return Err(Refusal::new(
-                    response_code::SYSTEM_BUSY,
-                    format!("{MAX_KEPT} slaves are copying the tables"),
-                ));
+    /// Responds with the page of `part` that starts at byte `from`, and with the `length` of all pages.
+    pub(super) fn page(
+        &self,
+        core: &Arc<Core>,
+        connection: &Arc<Connection>,
+        request: &Command<'_>,
+        part: &str,
+    ) -> Handled {
+        let (name, part) = (field(request, "snapshot")?.to_owned(), part.to_owned());
+        let from: usize = field(request, "from")?.parse().map_err(Refusal::system_error)?;
+        let (asker, connection) = (Asker::of(connection, request), Arc::clone(connection));
+        let (core, kept) = (Arc::clone(core), Arc::clone(&self.kept));
+        let page = move |asker: &Asker| {
+            let earlier = kept.lock().remove(&connection.id()).filter(|earlier| earlier.name == name);
+            let bytes = match earlier {
+                _ if from == 0 => build(&core, &part)?,
+                Some(earlier) => earlier.bytes,
+                None => return Err(Refusal::system_error("the snapshot is gone; start again at its first page")),
+            };
+            let page = bytes.get(from..bytes.len().min(from.saturating_add(PAGE_BYTES))).unwrap_or_default();
+            let response = asker.frame(response_code::SUCCESS, None, |frame| {
+                frame.ext_i64("length", bytes.len() as i64);
+                frame.begin_body().extend_from_slice(page);
+            });
+            let mut kept = kept.lock();
+            if from.saturating_add(PAGE_BYTES) < bytes.len() && connection.is_open() {
+                if kept.len() >= MAX_KEPT {
+                    return Err(Refusal::new(
+                        response_code::SYSTEM_BUSY,
+                        format!("{MAX_KEPT} slaves are copying the tables"),
+                    ));
+                }
+                kept.insert(connection.id(), Kept { name, bytes });
             }
-            kept.insert(connection.id(), Kept { name, bytes });
-        }
-        Ok(response)
-    };
-    front.snapshots.builder.push(move || match page(&asker) {
-        Ok(response) => asker.send(&response),
-        Err(refusal) => asker.refuse(&refusal),
-    })
+            Ok(response)
+        };
+        self.builder.push(move || match page(&asker) {
+            Ok(response) => asker.send(&response),
+            Err(refusal) => asker.refuse(&refusal),
+        })
+    }
+
+    /// Responds with the users that the body names, or with the page `after` a name and the `next` such name. They are encrypted.
+    pub(super) fn users(
+        &self,
+        access: &Arc<AccessControl>,
+        connection: &Arc<Connection>,
+        request: &Command<'_>,
+        requester: &Arc<User>,
+    ) -> Handled {
+        let (requester, access) = (Arc::clone(requester), Arc::clone(access));
+        let selection = match request.ext.get("after") {
+            Some(name) => Selection::After(name.to_owned()),
+            None if request.body.is_empty() => Selection::After(String::new()),
+            None => Selection::Names(json_body(request)?),
+        };
+        let asker = Asker::of(connection, request);
+        // It waits for a change that is being written.
+        self.builder.push(move || match access.export_users(&selection, &requester) {
+            Ok(users) => asker.send(&asker.frame(response_code::SUCCESS, None, |frame| {
+                users.next.iter().for_each(|next| frame.ext_str("next", next));
+                frame.begin_body().extend_from_slice(&users.sealed);
+            })),
+            Err(error) => asker.refuse(&Refusal::system_error(error)),
+        })
+    }
 }
 
 fn build(core: &Core, part: &str) -> Result<Vec<u8>, Refusal> {
@@ -82,29 +112,4 @@ fn build(core: &Core, part: &str) -> Result<Vec<u8>, Refusal> {
         _ => serde_json::to_vec(&Progress::of(core, part == "progressAndQueues").map_err(Refusal::system_error)?),
     };
     bytes.map_err(Refusal::system_error)
-}
-
-/// Responds with the users that the body names, or with the page `after` a name and the `next` such name. They are encrypted.
-pub(super) fn selected_users(Call { front, connection, request, user, .. }: Call<'_>) -> Handled {
-    let (requester, access) = (Arc::clone(user_copier(user)?), Arc::clone(&front.access));
-    let selection = match request.ext.get("after") {
-        Some(name) => Selection::After(name.to_owned()),
-        None if request.body.is_empty() => Selection::After(String::new()),
-        None => Selection::Names(json_body(request)?),
-    };
-    let asker = Asker::of(connection, request);
-    // It waits for a change that is being written.
-    front.snapshots.builder.push(move || match access.export_users(&selection, &requester) {
-        Ok(users) => asker.send(&asker.frame(response_code::SUCCESS, None, |frame| {
-            users.next.iter().for_each(|next| frame.ext_str("next", next));
-            frame.begin_body().extend_from_slice(&users.sealed);
-        })),
-        Err(error) => asker.refuse(&Refusal::system_error(error)),
-    })
-}
-
-/// The caller, if it may copy the users.
-pub(super) fn user_copier(user: Option<&Arc<User>>) -> Result<&Arc<User>, Refusal> {
-    let refusal = || Refusal::new(response_code::NO_PERMISSION, "only a super user may copy the users");
-    user.filter(|user| user.is_super()).ok_or_else(refusal)
 }
