@@ -146,13 +146,13 @@ impl Processes {
         }
     }
 
-    /// For a controller without a quorum: whether the master of `epoch` may have been replaced. A successor comes from the in-sync
-    /// set, so it has not while all members are heard in its epoch. Members that were never heard are left out: after a restart
+    /// For a controller without a quorum: whether the master of `epoch` may have been replaced. A successor is in sync or
+    /// eligible, so it has not while all of those are heard in its epoch. Those that were never heard are left out: after a restart
     /// the local set may be outdated.
     pub(crate) fn may_be_replaced(&self, broker_name: &str, group: &Group, epoch: i64, now: Duration) -> bool {
         let mut heard = self.0.get(broker_name).into_iter().flatten();
         i64::from(group.epochs.master) > epoch
-            || heard.any(|(id, last)| i64::from(last.epoch) > epoch || (group.in_sync.contains(id) && !last.runs(now)))
+            || heard.any(|(id, last)| i64::from(last.epoch) > epoch || (group.is_complete(*id) && !last.runs(now)))
     }
 }
 

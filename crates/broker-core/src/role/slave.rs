@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use rocketmq_codec::message::MessageRecord;
 use rocketmq_log::with_causes;
-use rocketmq_store::{MessageStore, StoreError};
+use rocketmq_store::{MessageStore, RunFile, StoreError};
 
 use super::reconcile::reconcile_offsets;
 use super::snapshot::{Progress, Tables};
@@ -91,7 +91,9 @@ impl Runtime {
 
     /// Durably empties a log that ends before the master's starts.
     pub fn discard_log(&self) -> Result<(), String> {
-        let Core { store, meta, .. } = &*self.core;
+        let Core { store, meta, runs, .. } = &*self.core;
+        // The controller must not take the new copy for the log that it knows.
+        runs.iter().try_for_each(RunFile::start_anew).map_err(|error| with_causes(&error))?;
         let text = format!(
             "copying the master anew: this log ends at {}, and retention has deleted what follows that",
             store.max_physical_offset()
