@@ -41,6 +41,13 @@ async function setUp(t: TestContext, onEvent: (line: string) => void = onError) 
   return { cluster, admin, send, markFlushed }
 }
 
+function copy(from: string, to: string): void {
+  for (const name of ['commitlog', 'consumequeue', 'checkpoint', 'intactRuns.json']) {
+    rmSync(join(to, name), { recursive: true, force: true })
+    cpSync(join(from, name), join(to, name), { recursive: true })
+  }
+}
+
 describe('elections', { concurrency: true }, () => {
   it('a replica that loses power as it is elected is replaced, and takes no message with it', async t => {
     let victim: ClusterNode | undefined
@@ -70,12 +77,6 @@ describe('elections', { concurrency: true }, () => {
     const { cluster, admin, send, markFlushed } = await setUp(t)
     const longest = await cluster.master()
     const [shortened, restored] = cluster.nodes.filter(node => node !== longest) as [ClusterNode, ClusterNode]
-    const copy = (from: string, to: string): void => {
-      for (const name of ['commitlog', 'consumequeue', 'checkpoint', 'intactRuns.json']) {
-        rmSync(join(to, name), { recursive: true, force: true })
-        cpSync(join(from, name), join(to, name), { recursive: true })
-      }
-    }
     await send()
     await restored.stop()
     copy(restored.dataDir, `${restored.dataDir}-backup`)
