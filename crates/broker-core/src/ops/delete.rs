@@ -112,7 +112,7 @@ fn delete_when_confirmed(
 pub fn unused_topics(core: &Arc<Core>, then: Written) {
     let topics = &core.meta.topics;
     // Under a controller a slave deletes only what its master has.
-    if core.meta.config().replication.controller_mode && !core.meta.is_master() {
+    if core.writer.has_controller() && !core.meta.is_master() {
         return then(Ok(()));
     }
     let mut unused: Vec<String> = core.store.queues().iter().map(|queue| queue.topic().to_owned()).collect();

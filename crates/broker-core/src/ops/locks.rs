@@ -42,6 +42,6 @@ pub fn unlock(core: &Core, request: &LockBatchRequestBody) -> Result<(), Refusal
 
 /// A client with an old route must not get a queue that the new master gives to another.
 fn refuse_on_former_master(core: &Core) -> Result<(), Refusal> {
-    let is_former = core.meta.config().replication.controller_mode && !core.meta.is_master();
+    let is_former = core.writer.has_controller() && !core.meta.is_master();
     if is_former { Err(core.writer.replicas.not_master()) } else { Ok(()) }
 }

@@ -137,6 +137,8 @@ pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>)
     if request.orderly {
         close_queues(core, request, &taken, &mut popped);
     } else {
+        // A pop that cannot be confirmed would hide its messages, and use up an attempt.
+        core.writer.check_confirmable()?;
         let receipt = core.checkpoints.add(&taken, request.invisible_time)?;
         (popped.pop_time, popped.revive_queue_id, ticket) = (receipt.pop_time, receipt.revive_queue_id, receipt.ticket);
     }

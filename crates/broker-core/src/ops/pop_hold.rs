@@ -132,13 +132,18 @@ fn hold(
 }
 
 /// Responds once the checkpoints are durable. If they never are, the messages are delivered anyway: the group's offset
-/// is not durable either then, so the worst outcome is a duplicate.
+/// is not durable either then, so the worst outcome is a duplicate. Not under a controller, where the next master would not know
+/// their handles.
 fn deliver(core: &Core, popped: Popped, ticket: Ticket, records: &[u8], respond: OnPopped) {
     if ticket.is_ready() {
         return respond(Ok(popped), records);
     }
-    let records = records.to_vec();
-    core.writer.acknowledge(ticket, records.len(), Box::new(move |_durable| respond(Ok(popped), &records)));
+    let (records, bytes, has_controller) = (records.to_vec(), records.len(), core.writer.has_controller());
+    let respond = move |durable| match durable {
+        Err(refusal) if has_controller => respond(Err(refusal), &[]),
+        _ => respond(Ok(popped), &records),
+    };
+    core.writer.acknowledge(ticket, bytes, Box::new(respond));
 }
 
 /// What a waiter must recheck without an arrival: messages that arrived while it was being queued, unconfirmed

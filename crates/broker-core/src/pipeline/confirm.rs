@@ -86,7 +86,7 @@ impl Writer {
         !self.acks.are_slaves_overdue() && self.replicas.links().iter().any(|(_, is_in_sync)| *is_in_sync)
     }
 
-    fn has_controller(&self) -> bool {
+    pub(crate) fn has_controller(&self) -> bool {
         self.meta.config().replication.controller_mode
     }
 

@@ -31,7 +31,7 @@ pub struct Copied {
 impl Runtime {
     /// See [`MessageStore::append_copy`](rocketmq_store::MessageStore::append_copy).
     pub fn append_copy(&self, position: i64, bytes: &[u8], copied: &mut Copied) -> Result<usize, StoreError> {
-        let mut known = (String::new(), 0);
+        let (mut known, is_master_full) = ((String::new(), 0), self.core.writer.replicas.upstream.lock().is_full);
         let each = |record: &MessageRecord<'_>| {
             if record.topic == names::CHANGE_TOPIC {
                 copied.has_changes = true;
@@ -52,7 +52,7 @@ impl Runtime {
             if queue_id >= known.1 {
                 copied.unknown_queues.insert((topic.to_owned(), queue_id));
             }
-            false
+            is_master_full
         };
         let appended = self.core.store.append_copy(position, bytes, each);
         appended.inspect_err(|error| self.core.writer.replicas.write_failed(error, bytes.len()))

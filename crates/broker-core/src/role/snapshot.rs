@@ -68,6 +68,8 @@ pub struct Progress {
     pub queue_ends: Vec<(String, i32, i64)>,
     /// The store time of the master's oldest record, in milliseconds since the epoch.
     pub oldest_ms: Option<i64>,
+    /// See [`Upstream::is_full`](crate::pipeline::replicas::Upstream::is_full).
+    pub is_full: bool,
     /// Start of the master's log after the rest was read.
     pub log_start: i64,
     /// Its end.
@@ -91,6 +93,7 @@ impl Progress {
             deletions: store.deletions(),
             queue_ends: ends.filter(|(.., end)| *end > 0).collect(),
             oldest_ms: store.earliest_store_time()?,
+            is_full: matches!(store.writable(), Err(StoreError::DiskFull { .. })),
             log_start: store.min_physical_offset(),
             log_end: store.max_physical_offset(),
         })

@@ -35,6 +35,8 @@ pub struct Upstream {
     pub log_start: i64,
     /// Its end.
     pub log_end: i64,
+    /// Its disk is above the limit, so it writes only what may use the reserve.
+    pub is_full: bool,
     /// When the last frame arrived, in milliseconds since the epoch.
     pub last_read_ms: i64,
     /// When the last report was sent.

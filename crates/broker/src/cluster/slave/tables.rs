@@ -72,7 +72,7 @@ impl<'a> TableCopy<'a> {
         snapshot: Snapshot,
     ) -> Attempt<Self> {
         let Snapshot { tables, progress } = snapshot;
-        node.core.writer.replicas.upstream.lock().log_end = progress.as_ref().map_or(0, |progress| progress.log_end);
+        note_upstream(node, progress.as_ref().unwrap_or(&Progress::default()));
         node.core.meta.copies_users.store(api.is_ok_and(|api| copies_users(node, api)), Ordering::Relaxed);
         let polling = tables.is_none().then(Polling::default);
         tables.map_or(Ok(()), |tables| node.runtime.adopt_tables(tables))?;
@@ -151,10 +151,16 @@ impl<'a> TableCopy<'a> {
             *progress_due = core.clock.uptime() + PROGRESS_INTERVAL;
             let progress =
                 if api.has_change_log { api.snapshot("progress").await? } else { poll_progress(api).await? };
-            core.writer.replicas.upstream.lock().log_end = progress.log_end;
+            note_upstream(self.node, &progress);
             // Keep an older snapshot, or a slave that always lags would never reach any.
             self.progress.lock().get_or_insert(progress);
         }
         self.adopt_due_progress()
     }
+}
+
+/// What counts at once, and not only when the log has reached it.
+fn note_upstream(node: &Node, progress: &Progress) {
+    let mut upstream = node.core.writer.replicas.upstream.lock();
+    (upstream.log_end, upstream.is_full) = (progress.log_end, progress.is_full);
 }

@@ -127,17 +127,19 @@ fn old_records_do_not_overwrite_files_that_another_broker_has_written() {
 }
 
 #[test]
-fn locks_resets_and_deletions_work_on_full_disks() {
-    let controller = Controller::default();
-    let [a, b] = [1, 2].map(|id| {
-        let fs = FaultFs::new();
+fn pops_locks_resets_and_deletions_work_on_full_disks() {
+    let (controller, a, b) = pair("");
+    assert_eq!(a.send("a"), SUCCESS);
+    let [a, b] = [(1, a), (2, b)].map(|(id, replica)| {
+        let fs = replica.stop();
         fs.set_disk_space(Some(DiskSpace { total_bytes: 100, free_bytes: 5, available_bytes: 5 }));
-        controller.start(id, Arc::new(fs), "")
+        controller.start(id, fs, "")
     });
     controller.elect(1, &a);
     controller.until_in_sync(&[1, 2]);
     b.until_says("95 % full");
-    assert_eq!([a.send("a"), a.commit("1")], [SERVICE_NOT_AVAILABLE, SUCCESS]);
+    assert_eq!(a.send("b"), SERVICE_NOT_AVAILABLE);
+    assert_eq!(bodies(&a.peer().pop(&[])), ["a"]);
     assert!(a.lock("first"));
     assert_eq!((a.reset(), b.offset()), (SUCCESS, Some(0)));
     assert_eq!((a.delete_topic(), b.queues_of("T")), (SUCCESS, None));

@@ -50,3 +50,12 @@ fn a_message_is_popped_only_once_it_is_confirmed() {
     controller.0.lock().cut_off.clear();
     assert_eq!(bodies(&jobs(&worker.receive())), ["unconfirmed"]);
 }
+
+#[test]
+fn a_replaced_master_delivers_no_pop() {
+    let (controller, a, b) = pair("slaveTimeout=300");
+    until("a send works", || a.send("job") == SUCCESS);
+    controller.0.lock().cut_off.insert(1);
+    controller.elect(2, &b);
+    assert_eq!(a.call(POP_MESSAGE, &pop_fields(&[])).code, SERVICE_NOT_AVAILABLE);
+}
