@@ -12,6 +12,7 @@ import { startProducer } from './helpers/clients.js'
 
 const topic = 'Orders'
 const onError = (): void => undefined
+const SMALL_FILES = { mappedFileSizeCommitLog: 8 << 20, maxHashSlotNum: 100, maxIndexNum: 1_000 }
 const WAIT = { timeoutMs: 30_000 }
 /** Copies are recognized by the creation times of files. */
 const skip = process.platform === 'win32'
@@ -71,8 +72,7 @@ class Events {
 
 /** A cluster with the message `first`. Its small files are quick to copy. */
 async function clusterWithMessage(events = new Events()): ReturnType<typeof startCluster> {
-  const config = { mappedFileSizeCommitLog: 8 << 20, maxHashSlotNum: 100, maxIndexNum: 1_000 }
-  const cluster = await startCluster({ onEvent: events.onEvent, config })
+  const cluster = await startCluster({ onEvent: events.onEvent, config: SMALL_FILES })
   await send(cluster, 'first')
   return cluster
 }
@@ -85,6 +85,48 @@ async function stopAtOnce(nodes: readonly ClusterNode[]): Promise<void> {
 }
 
 describe('the identity of clusters and directories', { concurrency: 3 }, () => {
+  test('nodes that start without their commit log do not erase the one that has it', async () => {
+    await using cluster = await clusterWithMessage()
+    await stopAtOnce(cluster.nodes)
+    const [first, second, keeper] = cluster.nodes as [ClusterNode, ClusterNode, ClusterNode]
+    for (const node of [first, second]) rmSync(join(node.dataDir, 'commitlog'), { recursive: true })
+    await Promise.all([first.restart(), second.restart()])
+    await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
+    await admin.start()
+    await until(
+      'no master is elected',
+      async () => (await admin.replicas.get('broker-a')).noMasterCause?.includes('start one'),
+      WAIT
+    )
+    await keeper.restart()
+    await untilStored(cluster, 'first')
+  })
+
+  test('a node that took messages without its peers does not start with them', async () => {
+    await using cluster = await clusterWithMessage()
+    const node = cluster.nodes[0]!
+    await node.stop()
+    const alone = await startServer({ dataDir: node.dataDir, config: SMALL_FILES })
+    await send(alone, 'alone')
+    await alone.shutdown()
+    await assert.rejects(node.restart(), /while it ran without a controller/)
+  })
+
+  test('the controllers report a removed replica that returns', async () => {
+    await using cluster = await clusterWithMessage()
+    await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
+    await admin.start()
+    const master = await cluster.master()
+    const node = cluster.nodes.find(each => each !== master)!
+    const { id } = (await admin.replicas.get('broker-a')).replicas.find(each => each.address === node.brokerAddress)!
+    await node.stop()
+    await until('it is removed', () => admin.replicas.remove('broker-a', id).then(() => true), WAIT)
+    await node.restart()
+    const refusals = async (): Promise<string> =>
+      (await admin.replicas.controllers()).flatMap(each => each.refusals).join()
+    await until('the remedy is named', async () => /was removed.*empty directory/.test(await refusals()), WAIT)
+  })
+
   test('two empty nodes wait for the third, which an operator can recover the cluster from', async () => {
     const events = new Events()
     await using cluster = await clusterWithMessage(events)

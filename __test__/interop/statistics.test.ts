@@ -167,6 +167,8 @@ describe('of the same work', () => {
       'bindAddress',
       'droppedMessages',
       'lastDropReason',
+      'sendObstacle',
+      'sendObstacleDescription',
       'stalledServices',
       'tlsMode'
     ]

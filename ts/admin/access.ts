@@ -147,7 +147,7 @@ export class AccessAdmin {
     )
     if (failures.length === 0) return
     const { error } = failures[0]!
-    if (results.some(({ status }) => status === 'fulfilled')) {
+    if (results.some(({ status }, at) => status === 'fulfilled' && !copying[at])) {
       error.message += `; the change was applied on all brokers except ${failures.map(({ address }) => address).join(', ')}`
     }
     throw error

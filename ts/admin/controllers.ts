@@ -59,7 +59,8 @@ async function statusOf(requests: AdminRequests, address: string, options: Admin
       (['leader', 'follower', 'learner', 'waiting'] as const).find(each => each === body.text('state')) ?? 'failed',
     hasQuorum: body.flag('hasQuorum'),
     clusterId: body.text('clusterId') || undefined,
-    problem: body.text('problem') || undefined
+    problem: body.text('problem') || undefined,
+    refusals: body.texts('refusals')
   } as const
   return { status, index: body.number('index'), peers: body.texts('peers') }
 }

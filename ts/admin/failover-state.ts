@@ -42,4 +42,6 @@ export interface ControllerStatus {
   readonly clusterId: string | undefined
   /** What is wrong, and what to do about it. */
   readonly problem: string | undefined
+  /** Why it keeps refusing brokers, such as one with a removed or foreign directory. Only a leader of this package reports that. */
+  readonly refusals?: readonly string[]
 }

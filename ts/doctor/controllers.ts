@@ -2,9 +2,10 @@ import type { ControllerStatus } from '../admin/failover-state.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 
-/** A finding for each controller, and one if they belong to different clusters. */
+/** A finding for each controller and each broker that they refuse, and one if they belong to different clusters. */
 export function judgeControllers(controllers: readonly ControllerStatus[]): Finding[] {
-  const findings = controllers.map(judge)
+  const refusals = [...new Set(controllers.flatMap(controller => controller.refusals ?? []))]
+  const findings = [...controllers.map(judge), ...refusals.map(why => fault('a controller refuses a broker', why))]
   const members = controllers.filter(({ clusterId }) => clusterId !== undefined)
   if (new Set(members.map(({ clusterId }) => clusterId)).size <= 1) return findings
   const list = members.map(({ address, clusterId }) => `${address} to ${clusterId}`).join(', ')

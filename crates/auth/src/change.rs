@@ -3,11 +3,16 @@
 use std::fmt;
 
 use rocketmq_codec::body::{AclInfo, UserInfo};
+use rocketmq_codec::json;
 
 use crate::error::SecurityError;
 use crate::policy::{PolicyType, Rule};
 use crate::resource::Pattern;
 use crate::user::{User, Users};
+use crate::user_file::StoredUser;
+
+/// A user with its policies, as JSON. A slave gets it in one frame.
+const MAX_USER_BYTES: usize = 8 * 1024 * 1024;
 
 /// A change. Its `Display` form is for the audit log and has no password.
 #[derive(Debug, Clone)]
@@ -89,6 +94,12 @@ impl Change {
                     return Err("the request has no policy entries".to_owned());
                 }
                 user.rules.put(rules);
+                if json::to_vec(&StoredUser::of(&user)).len() > MAX_USER_BYTES {
+                    return Err(format!(
+                        "the policies of {} would exceed {MAX_USER_BYTES} bytes; use prefixes",
+                        acl.subject
+                    ));
+                }
                 user
             }
             Self::DeleteAcl { subject, policy_type, resource } => {

@@ -18,6 +18,9 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 const KEPT: &str = "Its data is unchanged. Check the peers and the data directory; to copy this cluster's data instead, start \
     the node with an empty directory";
 
+const REFOUND: &str = "If the controllers have lost their data, empty no store: restore their directories, or delete \
+    clusterIdentity*, brokerIdentity* and epochFileCheckpoint* in the last master's store and start it before the other replicas";
+
 /// A broker's request, and what the controller knows.
 pub(crate) struct Applicant<'a> {
     pub(crate) code: i32,
@@ -39,11 +42,19 @@ impl Applicant<'_> {
         if let Some(id) = claim.cluster_id.as_deref().filter(|id| !cluster.is_some_and(|own| own.has_had(id))) {
             return refuse(
                 CONTROLLER_INVALID_REQUEST,
-                format!("has a store of cluster {id}, but this is {own}. {KEPT}"),
+                format!("has a store of cluster {id}, but this is {own}. {KEPT}. {REFOUND}"),
             );
         }
         if code == CONTROLLER_GET_METADATA_INFO {
             return Ok(());
+        }
+        let survivor = cluster.and_then(|cluster| cluster.survivor.as_ref()).filter(|(name, _)| name == broker_name);
+        let is_from_before = claim.cluster_id.as_deref().is_some_and(|id| id != own);
+        if is_from_before && survivor.is_some_and(|(_, id)| claim.replica_id != Some(*id)) {
+            let why = format!(
+                "has a store that was declared lost when the cluster was recovered, and may have messages that the cluster lacks. {KEPT}"
+            );
+            return refuse(CONTROLLER_INVALID_REQUEST, why);
         }
         let Some(id) = claim.replica_id else {
             // Epochs of two clusters can be equal, and a slave truncates by them. A log without any is compared with the master's.
@@ -54,9 +65,9 @@ impl Applicant<'_> {
                 );
             }
             let seed = cluster.and_then(|cluster| cluster.seeds.get(broker_name));
-            if let Some(end) = seed.filter(|end| claim.log_end < **end) {
+            if seed.is_some_and(|end| claim.log_end < *end) {
                 let why = format!(
-                    "waits for the node that had {end} bytes of messages when the cluster was founded, which must be the first \
+                    "waits for the node that had messages or topics when the cluster was founded, which must be the first \
                      master of {broker_name}; start it, or empty the directories of the others to found the cluster again"
                 );
                 return refuse(CONTROLLER_MASTER_NOT_AVAILABLE, why);
@@ -73,6 +84,10 @@ impl Applicant<'_> {
             );
         }
         match replica {
+            None if registers => refuse(
+                CONTROLLER_BROKER_NEED_TO_BE_REGISTERED,
+                format!("has the store of replica {id} of {broker_name}, which was removed. {KEPT}"),
+            ),
             Some(replica) if (registers && has_twin) || (!registers && replica.address != claim.address) => refuse(
                 CONTROLLER_BROKER_ID_INVALID,
                 format!(
@@ -177,7 +192,12 @@ mod tests {
             let change = Change::GrantId { cluster: "c".into(), id, check_code: check_code.into() };
             state.apply(Proposal { broker_name: "b".into(), change }).unwrap();
         }
-        let cluster = Cluster { id: "new".into(), former_ids: vec!["old".into()], seeds: [("b".into(), 100)].into() };
+        let cluster = Cluster {
+            id: "new".into(),
+            former_ids: vec!["old".into()],
+            seeds: [("b".into(), 100)].into(),
+            survivor: None,
+        };
         let cluster_id = cluster_id.map(Into::into);
         let claim = StoreClaim { instance: 0, address: "here".into(), cluster_id, replica_id, log_end, last_epoch };
         let (cluster, group) = (Some(&cluster), &state.group("b"));

@@ -14,6 +14,7 @@ mod explorer;
 mod liveness;
 mod node;
 mod raft;
+mod refusals;
 mod requests;
 mod state;
 
@@ -122,6 +123,7 @@ impl Controller {
             broker_name: broker_name.to_owned(),
             cluster: claim.cluster_id.as_deref().map(str::to_owned),
             was_replica: claim.cluster_id.is_some() || claim.replica_id.is_some() || claim.last_epoch > 0,
+            replica_id: claim.replica_id,
             log_end: claim.log_end,
         });
     }
@@ -238,7 +240,13 @@ impl BrokerRequest {
             return Ok(());
         }
         consensus.confirm_leadership().await?;
-        check()
+        // Waiting for the first master is part of founding a cluster.
+        let is_lasting = |refusal: &Refusal| refusal.code != response_code::CONTROLLER_MASTER_NOT_AVAILABLE;
+        check().inspect_err(|refusal| {
+            if is_lasting(refusal) {
+                consensus.refusals.record(&claim.address, &refusal.remark);
+            }
+        })
     }
 }
 

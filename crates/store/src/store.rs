@@ -52,6 +52,7 @@ pub struct MessageStore {
     closed: AtomicBool,
     pub(crate) deleted_topics: Arc<DeletedTopics>,
     strays: Vec<PathBuf>,
+    has_lost_flushed_records: bool,
     /// One deletion of queues at a time.
     pub(crate) deleting: Mutex<()>,
     /// The directory's lock; `None` once closed.
@@ -74,6 +75,11 @@ impl MessageStore {
     /// the way.
     pub fn stray_files(&self) -> &[PathBuf] {
         &self.strays
+    }
+
+    /// Whether the commit log ended before its checkpoint when the store was opened, as when its volume is not mounted.
+    pub fn has_lost_flushed_records(&self) -> bool {
+        self.has_lost_flushed_records
     }
 
     /// The queue, created (in memory only) if missing.

@@ -49,6 +49,7 @@ pub struct SubscriptionGroupManager {
     changes: Mutex<()>,
     file: TableFile,
     auto_create: AtomicBool,
+    is_copy: AtomicBool,
     journal: Arc<Journal>,
 }
 
@@ -84,6 +85,7 @@ impl SubscriptionGroupManager {
             changes: Mutex::new(()),
             file,
             journal,
+            is_copy: AtomicBool::new(false),
             auto_create: AtomicBool::new(config.auto_create_subscription_group),
         })
     }
@@ -97,8 +99,20 @@ impl SubscriptionGroupManager {
         if !may_create || names::validate_group(group).is_err() {
             return None;
         }
+        if self.is_copy() {
+            return Some(Arc::new(plain(group)));
+        }
         let _changing = self.changes.lock();
         Some(self.get(group).unwrap_or_else(|| self.put(plain(group))))
+    }
+
+    /// Whether the table follows a master's change log. It then gets no group of its own, which a promotion would bring back.
+    pub(crate) fn is_copy(&self) -> bool {
+        self.is_copy.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_is_copy(&self, is_copy: bool) {
+        self.is_copy.store(is_copy, Ordering::Relaxed);
     }
 
     /// The group's configuration, if it is there.

@@ -27,14 +27,16 @@ pub(crate) struct Journal {
     /// Stays set until the keys are in the log, so that no message overtakes the change that it depends on.
     has_pending: AtomicBool,
     pending: Mutex<BTreeSet<Key>>,
+    /// With fixed roles: the connections of the slaves that have copied the tables.
+    followers: Mutex<BTreeSet<u64>>,
     recorder: Unparker,
 }
 
 impl Journal {
     /// `recorder` is woken to write the keys, in case no append does that first.
     pub(crate) fn new(recorder: Unparker) -> Self {
-        let (is_recording, has_pending, pending) = Default::default();
-        Self { is_recording, has_pending, pending, recorder }
+        let (is_recording, has_pending, pending, followers) = Default::default();
+        Self { is_recording, has_pending, pending, followers, recorder }
     }
 
     pub(crate) fn is_recording(&self) -> bool {
@@ -43,6 +45,23 @@ impl Journal {
 
     pub(crate) fn start(&self) {
         self.is_recording.store(true, Ordering::SeqCst);
+    }
+
+    pub(crate) fn add_follower(&self, connection: u64) {
+        let mut followers = self.followers.lock();
+        followers.insert(connection);
+        self.start();
+    }
+
+    pub(crate) fn disconnected(&self, connection: u64) {
+        self.followers.lock().remove(&connection);
+    }
+
+    pub(crate) fn stop_unless_followed(&self) {
+        let followers = self.followers.lock();
+        if followers.is_empty() {
+            self.stop();
+        }
     }
 
     /// Forgets the keys: as a slave, this broker gets the tables of the next master.

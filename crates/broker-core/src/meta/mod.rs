@@ -96,6 +96,8 @@ pub struct Meta {
     pub cluster_id: Mutex<Option<String>>,
     /// Whether this broker, as a slave, gets its users from its master.
     pub copies_users: AtomicBool,
+    /// Set when a slave's users were changed by a request, so that it copies the master's again.
+    pub has_own_users: AtomicBool,
     /// Negative until a controller has assigned a role.
     broker_id: AtomicI64,
 }
@@ -118,7 +120,13 @@ impl Meta {
         let journal = Arc::new(Journal::new(writer.clone()));
         let offsets = file("consumerOffset.json").after_flush_of(store);
         Ok(Self {
-            topics: TopicConfigManager::load(&config, table_file("topics.json"), routes.clone(), journal.clone())?,
+            topics: TopicConfigManager::load(
+                &config,
+                table_file("topics.json"),
+                file("unfinishedDeletions.json"),
+                routes.clone(),
+                journal.clone(),
+            )?,
             static_topics: StaticTopics::load(table_file("topicQueueMapping.json"))?,
             groups: SubscriptionGroupManager::load(&config, table_file("subscriptionGroup.json"), journal.clone())?,
             request_modes: RequestModes::load(table_file("messageRequestMode.json"))?,
@@ -137,6 +145,7 @@ impl Meta {
             cluster_id: Mutex::default(),
             timer_checkpoint: Mutex::default(),
             copies_users: AtomicBool::new(false),
+            has_own_users: AtomicBool::new(false),
             broker_id: AtomicI64::new(if config.replication.controller_mode { -1 } else { config.broker_id }),
         })
     }
@@ -146,6 +155,7 @@ impl Meta {
         use WritePolicy::{OnChange, Periodic};
         vec![
             (&self.live_config, OnChange),
+            (&self.topics.unfinished, OnChange),
             (&self.topics, OnChange),
             (&self.static_topics, OnChange),
             (&self.groups, OnChange),

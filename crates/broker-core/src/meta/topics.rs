@@ -18,6 +18,8 @@ use super::system_topics::{auto_create_template, plain, system_topics};
 use super::topic::Topic;
 use crate::config::BrokerConfig;
 use crate::error::BrokerError;
+use crate::persist::config_file::ConfigFile;
+use crate::persist::snapshot::Snapshot;
 use crate::persist::table_file::{PendingWrite, TableFile};
 use crate::persist::{Table, Written};
 use crate::{limits, names};
@@ -45,6 +47,8 @@ pub struct TopicConfigManager {
     bytes: AtomicUsize,
     /// Deleted topics whose queues still exist.
     deleting: Mutex<Vec<String>>,
+    /// Under a controller: deletions that have begun, on any master, and that the current one has to finish.
+    pub(super) unfinished: Snapshot<BTreeSet<String>>,
     routes: RouteUpdates,
     journal: Arc<Journal>,
 }
@@ -73,6 +77,7 @@ impl TopicConfigManager {
     pub(crate) fn load(
         config: &BrokerConfig,
         file: TableFile,
+        unfinished: ConfigFile,
         routes: RouteUpdates,
         journal: Arc<Journal>,
     ) -> Result<Self, BrokerError> {
@@ -94,6 +99,7 @@ impl TopicConfigManager {
         Ok(Self {
             bytes: AtomicUsize::new(table.values().map(|topic| json_bytes(&topic.config)).sum()),
             deleting: Mutex::default(),
+            unfinished: Snapshot::new(unfinished.load_or_reset(), unfinished, None),
             routes,
             journal,
             table: RwLock::new(table),
@@ -118,10 +124,10 @@ impl TopicConfigManager {
         Some(Arc::clone(found))
     }
 
-    /// The topic's configuration, after any change that is being made.
-    pub(crate) fn config_of(&self, topic: &str) -> Option<TopicConfig> {
+    /// The topic's configuration and whether its deletion is unfinished, after any change that is being made.
+    pub(crate) fn entry(&self, topic: &str) -> (Option<TopicConfig>, bool) {
         let _unchanged = self.changes.lock();
-        self.select(topic).map(|topic| topic.config.clone())
+        (self.select(topic).map(|topic| topic.config.clone()), self.unfinished.lock().contains(topic))
     }
 
     /// Whether the topic exists.
@@ -269,7 +275,7 @@ impl TopicConfigManager {
 
     /// Refuses to recreate a topic whose queues are about to be deleted: its new messages would go with them.
     pub(crate) fn check_not_deleting(&self, topic: &str) -> Result<(), Refusal> {
-        if self.deleting.lock().iter().any(|deleting| deleting == topic) {
+        if self.deleting.lock().iter().any(|deleting| deleting == topic) || self.unfinished.lock().contains(topic) {
             let remark = format!("topic {topic} is being deleted; retry in a moment to create it again");
             return Err(Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark));
         }
@@ -371,8 +377,9 @@ impl TopicConfigManager {
     }
 
     /// Applies a record of the change log.
-    pub(crate) fn adopt(&self, topic: &str, config: Option<TopicConfig>) {
+    pub(crate) fn adopt(&self, topic: &str, config: Option<TopicConfig>, is_deleting: bool) {
         let _changing = self.changes.lock();
+        self.set_unfinished(topic, is_deleting);
         match config {
             Some(config) if self.select(topic).is_some_and(|own| own.config == config) => {}
             Some(config) => drop(self.put(config)),
@@ -390,11 +397,38 @@ impl TopicConfigManager {
         self.generation.fetch_add(1, Ordering::Release);
     }
 
-    /// Removes a topic (`#deleteTopicConfig`). It cannot be created again until [`end_deletion`](Self::end_deletion).
-    pub(crate) fn begin_deletion(&self, topic: &str) {
+    /// Removes a topic (`#deleteTopicConfig`). It cannot be created again until [`end_deletion`](Self::end_deletion), and if the deletion
+    /// `may_be_resumed` not before it is [finished](Self::set_unfinished).
+    pub(crate) fn begin_deletion(&self, topic: &str, may_be_resumed: bool) {
         let _changing = self.changes.lock();
+        self.set_unfinished(topic, may_be_resumed);
         self.deleting.lock().push(topic.to_owned());
         self.remove(topic);
+    }
+
+    pub(crate) fn set_unfinished(&self, topic: &str, is_unfinished: bool) {
+        let mut unfinished = self.unfinished.lock();
+        if if is_unfinished { unfinished.insert(topic.to_owned()) } else { unfinished.remove(topic) } {
+            self.journal.note(|| Key::Topic(topic.to_owned()));
+        }
+    }
+
+    pub(crate) fn unfinished_deletions(&self) -> BTreeSet<String> {
+        self.unfinished.lock().clone()
+    }
+
+    pub(crate) fn replace_unfinished_deletions(&self, topics: BTreeSet<String>) {
+        *self.unfinished.lock() = topics;
+    }
+
+    /// Begins again the unfinished deletions that nothing works on. A topic that a broker without them has created again stays.
+    pub(crate) fn resume_deletions(&self) -> Vec<String> {
+        let (_changing, mut deleting) = (self.changes.lock(), self.deleting.lock());
+        let idle = self.unfinished_deletions().into_iter().filter(|topic| !deleting.contains(topic));
+        let (recreated, resumed): (Vec<_>, Vec<_>) = idle.partition(|topic| self.contains(topic));
+        recreated.iter().for_each(|topic| self.set_unfinished(topic, false));
+        deleting.extend_from_slice(&resumed);
+        resumed
     }
 
     /// Takes a topic out of the table; `changes` is held.
@@ -510,15 +544,15 @@ mod tests {
     use super::*;
     use crate::config::BrokerConfig;
     use crate::event::EventSink;
-    use crate::persist::config_file::ConfigFile;
 
     /// The topics of a process started now.
     fn topics(fs: &Arc<dyn Fs>, clock: &Arc<dyn Clock>) -> TopicConfigManager {
         let config = BrokerConfig::new("/store");
-        let file = ConfigFile::new(fs, clock, &EventSink::default(), &config.store.root, "topics.json");
+        let file = |name| ConfigFile::new(fs, clock, &EventSink::default(), &config.store.root, name);
         TopicConfigManager::load(
             &config,
-            TableFile::new(file, Parker::new(clock).unparker()),
+            TableFile::new(file("topics.json"), Parker::new(clock).unparker()),
+            file("unfinishedDeletions.json"),
             RouteUpdates::channel().0,
             Arc::new(Journal::new(Parker::new(clock).unparker())),
         )

@@ -1,6 +1,7 @@
 //! Deleting topics and queues (`broker/processor/AdminBrokerProcessor.java`).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use rocketmq_codec::Refusal;
 use rocketmq_codec::message::RetryKind;
@@ -13,6 +14,8 @@ use crate::names;
 use crate::persist::Written;
 use crate::pipeline::confirm::Confirmation;
 use crate::services::runner::Attempt;
+
+const RESUME_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Deletes a topic with its offsets, queues, waiting messages and POP retry topics (`#deleteTopic`). Calls `then` once
 /// the name servers are updated.
@@ -32,7 +35,7 @@ pub fn topic(core: &Arc<Core>, topic: &str, then: Written) -> Result<(), Refusal
     }
     for topic in &topics {
         core.meta.static_topics.delete(topic);
-        core.meta.topics.begin_deletion(topic);
+        core.meta.topics.begin_deletion(topic, core.writer.has_controller());
         core.meta.offsets.clean_topic(topic);
         // A member that misses the deletion would take its offsets into a new topic of this name.
         for group in core.clients.consumers.groups_subscribing(topic) {
@@ -47,6 +50,20 @@ pub fn topic(core: &Arc<Core>, topic: &str, then: Written) -> Result<(), Refusal
     core.waiters.wake_if(|interest| topics.contains(&interest.subscription.data.topic));
     delete_when_written(core, topics, core.writer.confirmation(), then);
     Ok(())
+}
+
+/// A round of a master under a controller: finishes the deletions that a failover or missing replicas have interrupted. Returns the
+/// pause.
+pub(crate) fn resume(core: &Arc<Core>) -> Duration {
+    let topics = if core.writer.check_confirmable().is_ok() { core.meta.topics.resume_deletions() } else { Vec::new() };
+    if !topics.is_empty() {
+        topics.iter().for_each(|topic| core.meta.offsets.clean_topic(topic));
+        let log = |deleted: Result<(), String>| {
+            deleted.unwrap_or_else(|cause| tracing::warn!(cause, "the deletion of a topic is not finished yet"))
+        };
+        delete_when_written(core, topics, core.writer.confirmation(), Box::new(log));
+    }
+    RESUME_INTERVAL
 }
 
 /// Deletes the queues once the topic table is on disk without the topics, or a restart would bring them back empty. `then` gets the result of
@@ -137,5 +154,6 @@ fn delete_queues(core: &Core, topics: &[String]) -> Attempt {
     for (topic, position) in core.store.deletions().into_iter().filter(|(topic, _)| topics.contains(topic)) {
         core.meta.journal.note(|| Key::Deletion { topic, position });
     }
+    topics.iter().for_each(|topic| core.meta.topics.set_unfinished(topic, false));
     Ok(())
 }

@@ -49,7 +49,9 @@ fn register_consumer(
     let is_order = consumer.subscription_data_set.iter().any(|sub| core.meta.topics.is_order_topic(&sub.topic));
     let flags = if consumer.unit_mode { topic_sys_flag::UNIT_SUB } else { 0 };
     let retry_topic = names::retry_topic(&consumer.group_name);
-    core.meta.topics.ensure(&retry_topic, group.retry_queue_nums, is_order, flags)?;
+    if !core.meta.groups.is_copy() {
+        core.meta.topics.ensure(&retry_topic, group.retry_queue_nums, is_order, flags)?;
+    }
     let change = core.clients.consumers.register(consumer, client, without_sub);
     if let Some(change) = change.filter(|_| group.notify_consumer_ids_changed_enable) {
         notify_consumer_ids_changed(core, &change);
@@ -74,6 +76,7 @@ pub fn unregister(core: &Core, connection: &dyn ClientChannel, leaving: &Unregis
 /// Removes the clients of a closed connection.
 pub fn forget_clients(core: &Core, connection: &dyn ClientChannel) {
     core.waiters.wake_if(|interest| interest.channel.id() == connection.id());
+    core.meta.journal.disconnected(connection.id());
     core.clients.producers.disconnected(connection);
     for change in core.clients.consumers.disconnected(connection) {
         notify_consumer_ids_changed(core, &change);

@@ -1,5 +1,6 @@
 //! Committed offsets (`broker/processor/ConsumerManageProcessor.java`).
 
+use std::cmp::Ordering;
 use std::sync::LazyLock;
 
 use rocketmq_codec::header::{QueryConsumerOffsetRequestHeader, UpdateConsumerOffsetRequestHeader};
@@ -47,7 +48,7 @@ pub(super) fn starts_in_memory(core: &Core, topic: &str, queue_id: i32) -> Resul
 
 /// Stores an offset. Returns false, and stores nothing, while a reset of the queue is pending, or if the offset is from a deleted topic.
 pub fn commit(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>) -> Result<bool, Refusal> {
-    if core.meta.groups.get(&commit.consumer_group).is_none() {
+    if core.meta.groups.get(&commit.consumer_group).is_none() && !core.meta.groups.is_copy() {
         let remark = format!("Group {} not exist!", commit.consumer_group);
         return Err(Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, remark));
     }
@@ -74,10 +75,26 @@ pub(super) fn commit_unless_stale(core: &Core, group: &str, topic: &str, queue_i
     !is_stale && core.meta.offsets.commit(group, topic, queue_id, offset)
 }
 
-/// Whether a commit would move its group back on a master with slaves, as a consumer's seek does. A failover must not undo that.
-pub fn moves_back(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>) -> bool {
+/// Whether a commit is a change that no failover may undo: it moves its group back, as a seek does, or the group has no member that
+/// would repeat it, as when a tool commits.
+pub fn is_change(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>) -> bool {
     let current = |queue_id| core.meta.offsets.query(&commit.consumer_group, &commit.topic, queue_id);
-    core.meta.journal.is_recording() && commit.commit_offset < commit.queue_id.and_then(current)
+    (core.meta.journal.is_recording() || core.writer.has_controller())
+        && match commit.commit_offset.cmp(&commit.queue_id.and_then(current)) {
+            Ordering::Less => true,
+            // It may repeat one that was not confirmed.
+            Ordering::Equal => {
+                core.meta.is_master() && core.meta.offsets.position() > Some(core.writer.replicas.confirm_offset())
+            }
+            Ordering::Greater => core.clients.consumers.members(&commit.consumer_group).is_empty(),
+        }
+}
+
+/// Calls `then` when the replicas have a commit that [is a change](is_change).
+pub fn confirm(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>, then: Written) {
+    let (group, topic) = (commit.consumer_group.to_string(), commit.topic.to_string());
+    core.meta.journal.note(|| Key::Offset { group, topic, queue_id: commit.queue_id.unwrap_or_default() });
+    core.writer.confirming(then)(Ok(()));
 }
 
 /// Copies one group's offsets to another, for one topic or for all, and calls `then` once that is confirmed. (`#cloneGroupOffset`)

@@ -34,6 +34,9 @@ pub(crate) enum Change {
         name: String,
         config: Option<TopicConfig>,
         mapping: Option<TopicQueueMappingDetail>,
+        /// It was removed, and its queues are still to be deleted.
+        #[serde(default)]
+        is_deleting: bool,
     },
     Group {
         name: String,
@@ -69,7 +72,8 @@ impl Change {
     pub(super) fn of(key: &Key, meta: &Meta) -> Self {
         match key.clone() {
             Key::Topic(name) => {
-                Self::Topic { config: meta.topics.config_of(&name), mapping: meta.static_topics.mapping(&name), name }
+                let (config, is_deleting) = meta.topics.entry(&name);
+                Self::Topic { config, is_deleting, mapping: meta.static_topics.mapping(&name), name }
             }
             Key::Group(name) => {
                 let config = meta.groups.get(&name).as_deref().cloned();

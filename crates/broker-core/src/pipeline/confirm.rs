@@ -93,6 +93,13 @@ impl Writer {
     /// Appends the journal's changes. What cannot be written stays in the journal.
     pub(crate) fn record_changes(&self, even_if_empty: bool) -> Result<Ticket, Refusal> {
         let _recording = self.recording.lock();
+        // A slave that returns copies the tables. Records without one would only keep the two from swapping their roles.
+        if !self.has_controller() && self.replicas.links().is_empty() {
+            self.meta.journal.stop_unless_followed();
+            if !self.meta.journal.is_recording() {
+                return Ok(Ticket::default());
+            }
+        }
         let mut keys = VecDeque::from_iter(self.meta.journal.take());
         let mut outcome = if even_if_empty { self.record_set(&mut keys) } else { Ok(Ticket::default()) };
         while outcome.is_ok() && !keys.is_empty() {

@@ -5,12 +5,14 @@ mod left_over;
 mod open;
 mod reconcile;
 mod replay;
+mod single_run;
 pub mod slave;
 pub mod snapshot;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use rocketmq_env::{Clock, Fs, Parker, Worker};
@@ -20,6 +22,7 @@ use crate::context::Core;
 use crate::error::BrokerError;
 use crate::meta::WritePolicy;
 use crate::meta::routes::RouteUpdates;
+use crate::ops::delete;
 use crate::services::pop::Reviver;
 use crate::services::runner::start_service;
 use crate::services::transaction_check::TransactionCheck;
@@ -96,6 +99,11 @@ impl Runtime {
             writing.push(start_service("delays", Parker::new(clock), stats, delay_levels::service(writer.clone()))?);
             let mut check = TransactionCheck::new(writer.clone(), clients.clone());
             writing.push(start_service("transactions", Parker::new(clock), stats, move |last| check.round(last))?);
+            if writer.has_controller() {
+                let core = Arc::downgrade(&self.core);
+                let round = move |_| Ok(core.upgrade().map_or(Duration::MAX, |core| delete::resume(&core)));
+                writing.push(start_service("deletions", Parker::new(clock), stats, round)?);
+            }
             if let Some(timers) = timers.clone() {
                 let checkpoints = checkpoints.clone();
                 let round = move |last| {
@@ -122,6 +130,7 @@ impl Runtime {
             meta.journal.stop();
         } else if meta.config().replication.controller_mode && !meta.journal.is_recording() {
             replay::catch_up(writer).map_err(|refusal| BrokerError::Replication(refusal.remark))?;
+            meta.groups.set_is_copy(false);
             meta.locks.renew_all();
             meta.set_change_position(store.max_physical_offset());
             meta.journal.start();

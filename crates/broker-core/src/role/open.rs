@@ -12,7 +12,7 @@ use rocketmq_store::{EpochFile, MessageStore, RunFile};
 
 use super::change::save_runs;
 use super::reconcile::reconcile_offsets;
-use super::{left_over, replay};
+use super::{left_over, replay, single_run};
 use crate::config::BrokerConfig;
 use crate::context::Core;
 use crate::error::BrokerError;
@@ -60,6 +60,14 @@ pub(super) fn open_core(
         .then(|| RunFile::load(fs, &live_config.get().store))
         .transpose()?;
     let store = MessageStore::open(live_config.get().store.clone(), Arc::clone(fs), Arc::clone(clock))?;
+    let lacks_tables =
+        || store.max_physical_offset() > 0 && fs.exists(&root.join("config/topics.json")).is_ok_and(|exists| !exists);
+    if let Some(Err(error)) =
+        runs.as_ref().filter(|_| store.has_lost_flushed_records() || lacks_tables()).map(RunFile::start_anew)
+    {
+        // It has taken effect in memory, which is what the controller gets.
+        tracing::warn!(cause = %error, "cannot record that this replica is incomplete");
+    }
     save_runs(runs.as_ref(), None);
     // Nothing is deleted before it is known which messages wait.
     store.set_retention_guard(|_| Ok(true));
@@ -87,6 +95,19 @@ fn assemble(
     runs: Option<RunFile>,
 ) -> Result<Core, BrokerError> {
     let (config, started_ms) = (meta.config(), clock.now_ms());
+    let epochs = EpochFile::load(Arc::clone(fs), &config.store.root);
+    let single_run = ConfigFile::new(fs, &clock, &config.events, &config.store.root, single_run::FILE);
+    let epochs = if config.replication.controller_mode {
+        let epochs = epochs?;
+        single_run::end(&single_run, &epochs, store.max_physical_offset())?;
+        Some(epochs)
+    } else {
+        // A file that cannot be read keeps the broker out of a cluster anyway.
+        if let Some(epochs) = epochs.ok().filter(|_| meta.is_master()) {
+            single_run::begin(&single_run, &epochs, store.max_physical_offset());
+        }
+        None
+    };
     let waiters = Arc::new(QueueWaiters::new(config.max_held_pulls));
     let listener = Arc::clone(&waiters);
     store.set_arrival_listener(Arc::new(move |arrivals| listener.note_arrivals(arrivals)));
@@ -108,9 +129,8 @@ fn assemble(
         writer.store_refused(&error);
     }
     let loader = std::process::id().cast_signed() ^ (started_ms & 0x7FFF_FFFF) as i32;
-    let epochs = config.replication.controller_mode.then(|| EpochFile::load(Arc::clone(fs), &config.store.root));
     Ok(Core {
-        epochs: epochs.transpose()?,
+        epochs,
         runs,
         clock,
         store,

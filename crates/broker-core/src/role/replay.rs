@@ -21,6 +21,10 @@ pub(super) fn recover(writer: &Writer) -> Result<(), Refusal> {
     } else if is_replica {
         meta.set_change_position(end);
     }
+    if !meta.config().replication.controller_mode {
+        // Their removal may never have been confirmed.
+        meta.topics.replace_unfinished_deletions(BTreeSet::new());
+    }
     if !is_replica {
         meta.offsets.set_position(None);
     }
@@ -68,12 +72,12 @@ pub(super) fn catch_up(writer: &Writer) -> Result<BTreeSet<String>, Refusal> {
 
 fn apply(Writer { store, meta, .. }: &Writer, change: Change, users: &mut BTreeSet<String>) -> Result<(), Refusal> {
     match change {
-        Change::Topic { name, config, mapping } => {
+        Change::Topic { name, config, mapping, is_deleting } => {
             match mapping {
                 Some(mapping) => meta.static_topics.set(mapping),
                 None => meta.static_topics.delete(&name),
             }
-            meta.topics.adopt(&name, config);
+            meta.topics.adopt(&name, config, is_deleting);
         }
         Change::Group { name, config, forbidden } => meta.groups.adopt(&name, config, forbidden),
         Change::Mode(mode) => meta.request_modes.set(mode),

@@ -31,7 +31,7 @@ pub struct Copied {
 impl Runtime {
     /// See [`MessageStore::append_copy`](rocketmq_store::MessageStore::append_copy).
     pub fn append_copy(&self, position: i64, bytes: &[u8], copied: &mut Copied) -> Result<usize, StoreError> {
-        let (mut known, is_master_full) = ((String::new(), 0), self.core.writer.replicas.upstream.lock().is_full);
+        let (mut known, may_use_reserve) = ((String::new(), 0), self.may_use_reserve());
         let each = |record: &MessageRecord<'_>| {
             if record.topic == names::CHANGE_TOPIC {
                 copied.has_changes = true;
@@ -52,10 +52,21 @@ impl Runtime {
             if queue_id >= known.1 {
                 copied.unknown_queues.insert((topic.to_owned(), queue_id));
             }
-            is_master_full
+            may_use_reserve
         };
         let appended = self.core.store.append_copy(position, bytes, each);
         appended.inspect_err(|error| self.core.writer.replicas.write_failed(error, bytes.len()))
+    }
+
+    /// A slave that stopped at its limit would leave the in-sync set, and then not even a deletion could be confirmed. So it uses half
+    /// of its reserve while the master's disk fills too, and the rest for what a full master still writes.
+    fn may_use_reserve(&self) -> bool {
+        match self.core.store.writable() {
+            Err(StoreError::DiskFull { used_percent, limit_percent, .. }) => {
+                2 * used_percent <= limit_percent + 100 || self.core.writer.replicas.upstream.lock().is_full
+            }
+            _ => false,
+        }
     }
 
     /// Lets consumers see what was copied; in controller mode up to the master's confirm offset.
@@ -130,6 +141,8 @@ impl Runtime {
         let meta = &self.core.meta;
         meta.static_topics.replace(tables.mappings);
         meta.topics.replace(tables.topics);
+        meta.topics.replace_unfinished_deletions(tables.unfinished_deletions);
+        meta.groups.set_is_copy(tables.position.is_some());
         meta.groups.replace(tables.groups);
         meta.request_modes.replace(tables.modes);
         let Some(position) = tables.position else { return Ok(()) };

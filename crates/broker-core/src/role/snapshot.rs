@@ -1,6 +1,6 @@
 //! What a master has outside its log, as it passes it to a slave.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rocketmq_codec::body::{SubscriptionGroupWrapper, TopicConfig, TopicQueueMappingDetail};
 use rocketmq_store::StoreError;
@@ -23,6 +23,8 @@ pub struct Tables {
     pub log_id: Option<String>,
     /// By name.
     pub topics: BTreeMap<String, TopicConfig>,
+    /// Topics whose queues are still to be deleted.
+    pub unfinished_deletions: BTreeSet<String>,
     /// The queue mappings of static topics.
     pub mappings: BTreeMap<String, TopicQueueMappingDetail>,
     /// Consumer groups.
@@ -32,16 +34,17 @@ pub struct Tables {
 }
 
 impl Tables {
-    /// Reads a master's tables. Every later change is in its log.
-    pub fn of(Core { meta, .. }: &Core) -> Self {
+    /// Reads a master's tables for the slave on this connection. Every later change is in its log.
+    pub fn of(Core { meta, .. }: &Core, connection: u64) -> Self {
         // Under a controller, the role alone decides.
         if !meta.config().replication.controller_mode {
-            meta.journal.start();
+            meta.journal.add_follower(connection);
         }
         Self {
             position: meta.checkpoint.applied(),
             log_id: Some(meta.checkpoint.name_log()),
             topics: meta.topics.snapshot().0,
+            unfinished_deletions: meta.topics.unfinished_deletions(),
             mappings: meta.static_topics.all(),
             groups: meta.groups.wrapper(),
             modes: meta.request_modes.snapshot(),

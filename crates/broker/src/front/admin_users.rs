@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use rocketmq_auth::{AuditKind, Change, ChangeError};
+use rocketmq_auth::{AccessControl, AuditKind, Change, ChangeError};
 use rocketmq_broker_core::ops::access::enforce_revocations;
 use rocketmq_codec::body::{AclInfo, UserInfo};
 use rocketmq_codec::{Command, Refusal, json, response_code};
@@ -97,14 +97,11 @@ fn apply(call: &Call<'_>, change: Change) -> Handled {
             enforce_revocations(&core);
             audit.record(AuditKind::Change, || format!("{caller} {change}"));
             core.writer.user_changed(name);
+            core.meta.has_own_users.fetch_or(!is_master, Ordering::AcqRel);
             (if is_master { core.writer.confirming(respond) } else { respond })(Ok(()));
         }
         // The master, which gets the same request, says whether the change is valid.
-        Err(ChangeError::Invalid(_))
-            if may_have_copied && matches!(change, Change::CreateUser(_) | Change::DeleteAcl { .. }) =>
-        {
-            respond(Ok(()))
-        }
+        Err(ChangeError::Invalid(_)) if may_have_copied && is_in_effect(&access, &change) => respond(Ok(())),
         Err(error) => {
             audit.record(AuditKind::Refusal, || format!("refused a change of users by {caller}: {error}"));
             let is_forbidden = matches!(error, ChangeError::NeedsSuperUser(_));
@@ -113,4 +110,13 @@ fn apply(call: &Call<'_>, change: Change) -> Handled {
         }
     };
     front.user_changes.push(run)
+}
+
+/// Whether a change may have failed only because it has been made.
+fn is_in_effect(access: &AccessControl, change: &Change) -> bool {
+    match change {
+        Change::CreateUser(info) => access.users().get(&info.username).is_some(),
+        Change::DeleteAcl { subject, .. } => access.users().subject(subject).is_ok(),
+        _ => false,
+    }
 }

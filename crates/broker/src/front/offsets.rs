@@ -19,10 +19,13 @@ pub(super) fn query_consumer_offset(Call { core, request, out, .. }: Call<'_>) -
 
 pub(super) fn update_consumer_offset(Call { core, connection, request, out, .. }: Call<'_>) -> Handled {
     let commit = header(request)?;
-    let awaits_replicas = !request.is_oneway() && ops::offsets::moves_back(core, &commit);
+    let awaits_replicas = !request.is_oneway() && ops::offsets::is_change(core, &commit);
+    if awaits_replicas {
+        core.writer.check_confirmable()?;
+    }
     let is_stored = ops::offsets::commit(core, &commit)?;
     if is_stored && awaits_replicas {
-        core.writer.confirming(respond_when_written(connection, request))(Ok(()));
+        ops::offsets::confirm(core, &commit, respond_when_written(connection, request));
         return Ok(());
     }
     let remark = (!is_stored).then_some("Offset has been previously reset");

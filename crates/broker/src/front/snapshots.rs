@@ -53,7 +53,7 @@ impl Snapshots {
         let page = move |asker: &Asker| {
             let earlier = kept.lock().remove(&connection.id()).filter(|earlier| earlier.name == name);
             let bytes = match earlier {
-                _ if from == 0 => build(&core, &part)?,
+                _ if from == 0 => build(&core, &part, connection.id())?,
                 Some(earlier) => earlier.bytes,
                 None => return Err(Refusal::system_error("the snapshot is gone; start again at its first page")),
             };
@@ -106,9 +106,9 @@ impl Snapshots {
     }
 }
 
-fn build(core: &Core, part: &str) -> Result<Vec<u8>, Refusal> {
+fn build(core: &Core, part: &str, connection: u64) -> Result<Vec<u8>, Refusal> {
     let bytes = match part {
-        "tables" => serde_json::to_vec(&Tables::of(core)),
+        "tables" => serde_json::to_vec(&Tables::of(core, connection)),
         _ => serde_json::to_vec(&Progress::of(core, part == "progressAndQueues").map_err(Refusal::system_error)?),
     };
     bytes.map_err(Refusal::system_error)

@@ -18,7 +18,7 @@ headers! {
         cluster_id: Option<Cow<'a, str>> = "clusterId",
         /// The store's id in its replica group.
         replica_id: Option<i64> = "storeReplicaId",
-        /// The end of the commit log.
+        /// The end of the commit log; at least 1 if the store has topics.
         log_end: i64 = "storeLogEnd",
         /// The last epoch of the commit log; 0 without any.
         last_epoch: i32 = "storeLastEpoch",

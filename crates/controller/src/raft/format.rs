@@ -71,6 +71,9 @@ pub(crate) struct Cluster {
     pub(crate) former_ids: Vec<String>,
     /// By broker name, the end of the longest commit log that a founder had, until that group has had a master.
     pub(crate) seeds: BTreeMap<String, i64>,
+    /// The broker name and replica id of the node that it was recovered from. The other stores of that group were declared lost.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) survivor: Option<(String, i64)>,
 }
 
 impl Cluster {
@@ -240,6 +243,7 @@ pub(crate) enum Store {
         cluster: Option<String>,
         /// It has a cluster id, a replica id or epochs.
         was_replica: bool,
+        replica_id: Option<i64>,
         log_end: i64,
     },
 }

@@ -72,7 +72,7 @@ impl Candidate<'_> {
     pub(super) fn step(&self, own: &Greeting) -> Step {
         let step = match (own.has_joined(), self.recovers) {
             (false, true) => Err(Obstacle::NothingToRecover),
-            (true, true) => self.recover(),
+            (true, true) => self.recover(own),
             (true, false) if self.is_copy => self.resume(own, own.node),
             (true, false) => Ok(Step::Run),
             (false, false) => self.found_or_join(own),
@@ -90,8 +90,13 @@ impl Candidate<'_> {
         self.greetings.iter().position(|greeting| greeting.as_ref().is_some_and(&is_meant))
     }
 
-    fn recover(&self) -> Result<Step, Obstacle> {
-        self.each_peer(|peer| peer.runs_this_release() && !peer.has_joined(), Obstacle::RecoveryNeedsEmpty)?;
+    fn recover(&self, own: &Greeting) -> Result<Step, Obstacle> {
+        let has_no_replica = |store: &Store| matches!(store, Store::NoBroker | Store::Open { was_replica: false, .. });
+        let is_empty = |peer: &Greeting| peer.runs_this_release() && !peer.has_joined() && has_no_replica(&peer.store);
+        self.each_peer(is_empty, Obstacle::RecoveryNeedsEmpty)?;
+        if own.store == Store::Opening {
+            return Err(Obstacle::UnknownPeer(self.index));
+        }
         Ok(Step::Recover)
     }
 

@@ -29,6 +29,7 @@ use rocketmq_remoting::Client;
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
+use crate::refusals::Refusals;
 use crate::state::{Change, Group, Proposal};
 use crate::{ControllerConfig, OnEvent};
 use convert::{Command, Convert, Types};
@@ -84,6 +85,7 @@ pub(crate) struct Consensus {
     waiting: watch::Sender<Option<String>>,
     /// The cluster that has added this empty node.
     invitation: watch::Sender<Option<String>>,
+    pub(crate) refusals: Refusals,
     position: Position,
     process: Process,
     /// By position, the process that is known to have no twin.
@@ -109,6 +111,7 @@ impl Consensus {
         let position = Position::from(config);
         let this = Arc::new(Self {
             raft: OnceLock::new(),
+            refusals: Refusals::default(),
             waiting: watch::Sender::new(Some("the controller is starting".to_owned())),
             invitation: watch::Sender::new(None),
             position,

@@ -112,13 +112,17 @@ impl Consensus {
                 debug_assert!(!own.has_joined() && voters.len() as u64 == self.position.of);
                 let id = new_cluster_id();
                 (self.on_event)(format!("the controller founds cluster {id}"));
-                (voters, Cluster { id, seeds, former_ids: Vec::new() })
+                (voters, Cluster { id, seeds, ..Cluster::default() })
             }
             Step::Recover => {
                 // A new id, so that the lost directories cannot overrule this one if they turn up again.
                 let mut cluster = self.storage.latest_cluster().unwrap_or_default();
                 let former = std::mem::replace(&mut cluster.id, new_cluster_id());
                 cluster.former_ids.extend(Some(former).filter(|id| !id.is_empty()));
+                cluster.survivor = match &own.store {
+                    Store::Open { broker_name, replica_id: Some(id), .. } => Some((broker_name.clone(), *id)),
+                    _ => None,
+                };
                 (self.on_event)(format!("the controller recovers from its own data, as cluster {}", cluster.id));
                 ([own.node].into(), cluster)
             }
@@ -172,8 +176,8 @@ impl Consensus {
                 at(index)
             ),
             Obstacle::RecoveryNeedsEmpty(index) => format!(
-                "{marker} exists, so every other peer must run with an empty controller directory, also {}. Delete the file to \
-                 start normally",
+                "{marker} exists, so every other peer must run with an empty directory, also {}. If a store there has newer \
+                 messages, found a new cluster from that store instead. Delete the file to start normally",
                 at(index)
             ),
             Obstacle::NothingToRecover => format!("{marker} exists, but this node has no data; delete the file"),

@@ -19,6 +19,8 @@ struct Status {
     has_quorum: bool,
     /// The cause, and what the operator can do.
     problem: Option<String>,
+    /// Why brokers are refused.
+    refusals: Vec<String>,
 }
 
 impl Consensus {
@@ -55,6 +57,7 @@ impl Consensus {
             leader: leader.map(|id| self.peers.address(id).to_owned()),
             has_quorum,
             problem,
+            refusals: self.refusals.reasons(),
         }
     }
 

@@ -85,7 +85,8 @@ impl Storage {
         };
         let log = Durable::open(Arc::clone(&fs), directory, "log", empty.clone(), Arc::clone(on_event))?;
         let stored = log.get();
-        if stored.owner != owner {
+        let is_unused = stored.vote.is_none() && stored.last_id().is_none() && stored.cluster.is_none();
+        if stored.owner != owner && !is_unused {
             return Err(io::Error::other(format!(
                 "the data belongs to {}, but this is {owner}: the number and order of the peers cannot change, and a new node \
                  starts with an empty directory",
@@ -101,7 +102,7 @@ impl Storage {
         let created = stored.created.zip(fs.created_ns(&directory.join("log")));
         let is_copy = created.is_some_and(|(written, actual)| written != actual);
         let is_empty = stored.last_id().is_none() && stored.cluster.is_none() && snapshot.get().is_none();
-        if is_empty && (is_copy || stored.node.is_none_or(|node| node < owner.of)) {
+        if is_empty && (is_copy || stored.owner != owner || stored.node.is_none_or(|node| node < owner.of)) {
             // Above every position, and exact in any JSON parser.
             let node: NodeId = (1 + random() % ((1 << 52) / owner.of)) * owner.of + owner.id;
             log.try_update(&|log| *log = Log { node: Some(node), ..empty.clone() })?;

@@ -95,7 +95,7 @@ impl MessageStore {
         pending_writes: Option<(PendingWrites, String)>,
         lock: Arc<dyn File>,
     ) -> Result<Arc<Self>, StoreError> {
-        let Parts { log, queues, deleted_topics, checkpoint, recovered, strays } = parts;
+        let Parts { log, queues, deleted_topics, checkpoint, recovered, strays, has_lost_flushed_records } = parts;
         let health = Arc::clone(&queues.health);
         let disk = Disk::new(Arc::clone(&fs), &config, Arc::clone(&health));
         let (pending_writes, reason) = pending_writes.unzip();
@@ -176,6 +176,7 @@ impl MessageStore {
             closed: AtomicBool::new(false),
             deleted_topics,
             strays,
+            has_lost_flushed_records,
             deleting: Mutex::default(),
             lock: Mutex::new(Some(lock)),
         }))
@@ -261,6 +262,7 @@ pub(crate) struct Parts {
     recovered: Recovered,
     /// See [`MessageStore::stray_files`].
     strays: Vec<PathBuf>,
+    has_lost_flushed_records: bool,
 }
 
 impl Parts {
@@ -295,6 +297,9 @@ impl Parts {
             was_clean,
         };
         let recovered = recovery.run()?;
-        Ok(Self { log, queues, deleted_topics: Arc::new(deleted_topics), checkpoint, recovered, strays })
+        let end = log.reader().end() as i64;
+        let has_lost_flushed_records = checkpoint.values().flushed_position.is_some_and(|flushed| flushed > end);
+        let deleted_topics = Arc::new(deleted_topics);
+        Ok(Self { log, queues, deleted_topics, checkpoint, recovered, strays, has_lost_flushed_records })
     }
 }

@@ -39,6 +39,8 @@ pub(crate) struct ControllerApi {
     pub(super) stored_id: OnceLock<i64>,
     instance: i64,
     is_superseded: AtomicBool,
+    /// At the start. They count as a byte of the log, so that a cluster is founded on them.
+    had_topics: bool,
     client: Arc<Client>,
     timeout: Duration,
     leader: Mutex<Option<String>>,
@@ -54,7 +56,10 @@ impl ControllerApi {
         ));
         let timeout = (node.config.heartbeat_timeout / 2).clamp(Duration::from_millis(500), Duration::from_secs(3));
         let standing = Mutex::new(Standing::new(&node.config, node.core.clock.uptime()));
+        let topics = &node.core.meta.topics;
+        let had_topics = topics.all().iter().any(|topic| !topics.is_system_topic(topic.name()));
         Ok(Self {
+            had_topics,
             instance: RandomState::new().hash_one(node.core.clock.now_ms()).cast_signed(),
             node,
             config,
@@ -76,7 +81,7 @@ impl ControllerApi {
             address: core.meta.advertised().address().into(),
             cluster_id: cluster_id.map(Into::into),
             replica_id: self.stored_id.get().copied(),
-            log_end: core.store.max_physical_offset(),
+            log_end: core.store.max_physical_offset().max(self.had_topics.into()),
             last_epoch: self.last_epoch(),
         }
     }

@@ -13,8 +13,7 @@ use crate::cluster::node::{Attempt, Failure, Node, SILENT};
 const READ_BYTES: usize = 1024 * 1024;
 pub(super) const AHEAD: &str = "this slave has diverged: its log is longer than the master's";
 pub(super) const DELETED: &str = "the master has deleted the part of the log that this slave needs next";
-pub(super) const START_ANEW: &str =
-    "Nothing was changed; to copy the master anew, start this slave on an empty directory";
+pub(super) const START_ANEW: &str = "Nothing was changed. Make sure that the master has every message you need; then, to copy it anew, start this slave on an empty directory";
 
 pub(super) struct Receiver<'n> {
     node: &'n Node,

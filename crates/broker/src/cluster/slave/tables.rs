@@ -60,8 +60,8 @@ pub(super) struct TableCopy<'a> {
     polling: Option<Polling>,
     /// Waits for the log.
     progress: Mutex<Option<Progress>>,
-    /// The version of this broker's users when all were last copied. Locked during a copy, so that an older one cannot overtake it.
-    users: tokio::sync::Mutex<Option<u64>>,
+    /// Whether all users have been copied. Locked during a copy, so that an older one cannot overtake it.
+    has_users: tokio::sync::Mutex<bool>,
 }
 
 impl<'a> TableCopy<'a> {
@@ -76,7 +76,7 @@ impl<'a> TableCopy<'a> {
         node.core.meta.copies_users.store(api.is_ok_and(|api| copies_users(node, api)), Ordering::Relaxed);
         let polling = tables.is_none().then(Polling::default);
         tables.map_or(Ok(()), |tables| node.runtime.adopt_tables(tables))?;
-        let copy = Self { node, api, polling, progress: progress.into(), users: None.into() };
+        let copy = Self { node, api, polling, progress: progress.into(), has_users: false.into() };
         if let Ok(api) = api {
             copy.refresh(api).await?;
         }
@@ -92,10 +92,8 @@ impl<'a> TableCopy<'a> {
             (None, Ok(api)) if copied.has_changes => {
                 let names = runtime.apply_changes()?;
                 if !names.is_empty() && copies_users(self.node, api) {
-                    let mut known = self.users.lock().await;
-                    let was_current = *known == Some(self.node.access.version());
+                    let _copying = self.has_users.lock().await;
                     copy_users(self.node, api, names).await?;
-                    *known = was_current.then(|| self.node.access.version());
                 }
             }
             (None, _) => {}
@@ -116,10 +114,11 @@ impl<'a> TableCopy<'a> {
         if let Some(polling) = &self.polling {
             return polling.round(self.node, api).await;
         }
-        let mut known = self.users.lock().await;
-        if copies_users(self.node, api) && *known != Some(self.node.access.version()) {
+        let mut has_users = self.has_users.lock().await;
+        *has_users &= !self.node.core.meta.has_own_users.swap(false, Ordering::AcqRel);
+        if copies_users(self.node, api) && !*has_users {
             copy_all_users(self.node, api).await?;
-            *known = Some(self.node.access.version());
+            *has_users = true;
         }
         Ok(())
     }

@@ -8,9 +8,6 @@ use rocketmq_broker_core::ops::access::enforce_revocations;
 use super::master_api::MasterApi;
 use crate::cluster::node::{Attempt, Node, parsed};
 
-/// Names in one request, so that the response fits a frame.
-const NAMES_PER_REQUEST: usize = 16;
-
 pub(super) fn copies_users(node: &Node, api: &MasterApi) -> bool {
     api.authenticates && node.access.config().authentication_enabled
 }
@@ -29,8 +26,9 @@ pub(super) async fn copy_all_users(node: &Node, api: &MasterApi) -> Attempt {
 }
 
 pub(super) async fn copy_users(node: &Node, api: &MasterApi, names: BTreeSet<String>) -> Attempt {
-    for names in Vec::from_iter(names).chunks(NAMES_PER_REQUEST) {
-        let users = api.ha_part("selectedUsers", &[], &serde_json::to_vec(names)?).await?;
+    // One at a time, because a user with its policies can fill half a frame.
+    for name in names {
+        let users = api.ha_part("selectedUsers", &[], &serde_json::to_vec(&[name])?).await?;
         users_adopted(node, node.access.adopt_users(&users.body)?);
     }
     Ok(())

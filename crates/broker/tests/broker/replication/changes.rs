@@ -71,7 +71,10 @@ fn killed_before_its_checkpoint() -> Arc<FaultFs> {
 fn a_slave_has_each_change_when_it_is_confirmed() {
     let (controller, a, b) = pair("");
     assert_eq!((a.peer().update_topic("T", "2", "2").code, b.queues_of("T")), (SUCCESS, Some(2)));
-    assert_eq!([a.send("a"), a.send("b"), a.commit("2"), a.commit("1")], [SUCCESS; 4]);
+    assert_eq!([a.send("a"), a.send("b"), a.commit("1"), a.commit("2")], [SUCCESS; 4]);
+    assert_eq!(b.offset(), Some(2), "a tool's commit");
+    let mut member = a.peer();
+    assert_eq!([member.heartbeat("client", "CG", "T").code, a.commit("1")], [SUCCESS; 2]);
     assert_eq!(b.offset(), Some(1), "a commit that moves back");
     assert_eq!((a.reset(), b.offset()), (SUCCESS, Some(0)));
     assert!(a.lock("first"));
@@ -132,12 +135,12 @@ fn pops_locks_resets_and_deletions_work_on_full_disks() {
     assert_eq!(a.send("a"), SUCCESS);
     let [a, b] = [(1, a), (2, b)].map(|(id, replica)| {
         let fs = replica.stop();
-        fs.set_disk_space(Some(DiskSpace { total_bytes: 100, free_bytes: 5, available_bytes: 5 }));
+        fs.set_disk_space(Some(DiskSpace { total_bytes: 100, free_bytes: 3, available_bytes: 3 }));
         controller.start(id, fs, "")
     });
     controller.elect(1, &a);
     controller.until_in_sync(&[1, 2]);
-    b.until_says("95 % full");
+    b.until_says("97 % full");
     assert_eq!(a.send("b"), SERVICE_NOT_AVAILABLE);
     assert_eq!(bodies(&a.peer().pop(&[])), ["a"]);
     assert!(a.lock("first"));
@@ -154,7 +157,11 @@ fn with_fixed_roles_changes_work_while_the_slave_is_away_and_reach_it_later() {
     let fs = slave.stop();
     until("it is gone", || master.fact("inSyncReplicas") == 1);
     assert!(master.lock("first"));
-    assert_eq!([master.reset(), master.delete_topic()], [SUCCESS; 2]);
+    until("changes leave the log as it is", || {
+        let end = master.end();
+        master.reset() == SUCCESS && master.end() == end
+    });
+    assert_eq!(master.delete_topic(), SUCCESS);
     let slave = group.restart(fs, SLAVE);
     until("it follows", || slave.queues_of("T").is_none() && slave.call(GET_MAX_OFFSET, &QUEUE).number("offset") == 0);
 }
@@ -196,4 +203,38 @@ fn a_client_cannot_write_to_the_change_log() {
         until("the timer is delivered", || records() > before);
     }
     assert_eq!((a.send("b"), b.queues_of("T")), (SUCCESS, Some(4)));
+}
+
+#[test]
+fn a_slave_that_reaches_its_limit_before_the_master_stays_in_sync() {
+    let (controller, fs) = (Controller::default(), FaultFs::new());
+    fs.set_disk_space(Some(DiskSpace { total_bytes: 100, free_bytes: 9, available_bytes: 9 }));
+    let (a, b) = (controller.start(1, Arc::default(), ""), controller.start(2, Arc::new(fs), ""));
+    controller.elect(1, &a);
+    assert_eq!(a.send("a"), SUCCESS);
+    b.until_has(&["a"]);
+}
+
+#[test]
+fn the_next_master_finishes_a_deletion_that_was_interrupted() {
+    let (controller, a, b) = pair("slaveTimeout=300 haMaxTimeSlaveNotCatchup=600000");
+    until("a send works", || a.send("old") == SUCCESS);
+    let c = controller.start(3, Arc::default(), "");
+    controller.until_in_sync(&[1, 2, 3]);
+    controller.0.lock().cut_off.insert(1);
+    c.stop();
+    assert_ne!(a.delete_topic(), SUCCESS);
+    until("the slave has the removal", || b.queues_of("T").is_none());
+    controller.elect(2, &b);
+    until("the topic can be created again", || b.send("new") == SUCCESS);
+    assert_eq!(b.bodies(), ["new"]);
+}
+
+#[test]
+fn a_slave_keeps_no_group_of_its_own_and_takes_no_seek() {
+    let (_controller, a, b) = pair("");
+    assert_eq!(b.peer().heartbeat("client", "Own", "T").code, SUCCESS);
+    let groups = |replica: &Replica| replica.call(GET_ALL_SUBSCRIPTIONGROUP_CONFIG, &[]).number("totalGroupNum");
+    assert_eq!((groups(&b), b.queues_of("%RETRY%Own")), (groups(&a), None));
+    assert_eq!([a.send("a"), a.commit("1"), b.commit("0")], [SUCCESS, SUCCESS, SERVICE_NOT_AVAILABLE]);
 }

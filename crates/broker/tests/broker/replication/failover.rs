@@ -122,7 +122,9 @@ fn a_history_that_parts_within_one_epoch_is_found_by_its_records() {
     for _ in 0..8 {
         assert_eq!([alone.send(&"b".repeat(9000)), a.send(&"a".repeat(9001))], [SUCCESS; 2]);
     }
-    let b = controller.start(2, alone.stop(), "");
+    let fs = alone.stop();
+    fs.process().remove_file("/store/config/singleRun.json".as_ref()).unwrap();
+    let b = controller.start(2, fs, "");
     until("the logs are equal", || b.bodies() == a.bodies());
 }
 
