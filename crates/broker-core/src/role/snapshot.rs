@@ -69,8 +69,6 @@ pub struct Progress {
     pub deletions: BTreeMap<String, i64>,
     /// Topic, queue id and next offset of each queue, if they were requested. No record shows them once all messages have expired.
     pub queue_ends: Vec<(String, i32, i64)>,
-    /// The store time of the master's oldest record, in milliseconds since the epoch.
-    pub oldest_ms: Option<i64>,
     /// See [`Upstream::is_full`](crate::pipeline::replicas::Upstream::is_full).
     pub is_full: bool,
     /// Start of the master's log after the rest was read.
@@ -81,24 +79,23 @@ pub struct Progress {
 
 impl Progress {
     /// Reads a master's progress.
-    pub fn of(Core { store, meta, .. }: &Core, with_queue_ends: bool) -> Result<Self, StoreError> {
+    pub fn of(Core { store, meta, .. }: &Core, with_queue_ends: bool) -> Self {
         // First: the slave replays the change log from their position over all of this.
         let offsets = meta.offsets.tables();
         let queues = if with_queue_ends { store.queues() } else { Vec::new() };
         let ends = queues.iter().map(|queue| (queue.topic().to_owned(), queue.queue_id(), store.offsets(queue).1));
         let delays = meta.delay_offsets.lock().clone();
         let timers = Some(meta.timer_checkpoint.lock().clone()).filter(|checkpoint| !checkpoint.is_empty());
-        Ok(Self {
+        Self {
             offsets,
             locks: meta.locks.held(),
             delays,
             timers,
             deletions: store.deletions(),
             queue_ends: ends.filter(|(.., end)| *end > 0).collect(),
-            oldest_ms: store.earliest_store_time()?,
             is_full: matches!(store.writable(), Err(StoreError::DiskFull { .. })),
             log_start: store.min_physical_offset(),
             log_end: store.max_physical_offset(),
-        })
+        }
     }
 }

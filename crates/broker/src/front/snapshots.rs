@@ -109,7 +109,7 @@ impl Snapshots {
 fn build(core: &Core, part: &str, connection: u64) -> Result<Vec<u8>, Refusal> {
     let bytes = match part {
         "tables" => serde_json::to_vec(&Tables::of(core, connection)),
-        _ => serde_json::to_vec(&Progress::of(core, part == "progressAndQueues").map_err(Refusal::system_error)?),
+        _ => serde_json::to_vec(&Progress::of(core, part == "progressAndQueues")),
     };
     bytes.map_err(Refusal::system_error)
 }

@@ -25,8 +25,10 @@ pub(super) async fn open_link<'n>(
 ) -> Attempt<Receiver<'n>> {
     let (store, mut distance) = (&node.core.store, COMPARED_BYTES);
     let master = snapshot.progress.as_ref();
+    let master_start = master.map_or(0, |master| master.log_start);
+    let is_passed = || (1..master_start).contains(&store.max_physical_offset());
     loop {
-        if snapshot.has_passed(node) {
+        if is_passed() && snapshot.is_of_own_log(node) {
             node.runtime.discard_log()?;
         }
         let tls = node.outgoing_tls.as_ref().filter(|_| api.is_some_and(|api| api.is_native));
@@ -39,19 +41,18 @@ pub(super) async fn open_link<'n>(
             None => (Vec::new(), false),
         };
         let end = store.max_physical_offset();
-        // What was truncated may have been all that was recent.
-        if snapshot.has_passed(node) {
+        if is_passed() && shares_epoch {
+            node.runtime.discard_log()?;
             continue;
         }
         // Apache's master sends nothing from before its first epoch.
         let first_epoch =
             epochs.first().filter(|_| api.is_none_or(|api| !api.is_native)).map_or(0, |first| first.start);
-        let master_start = master.map_or(0, |master| master.log_start);
         let lowest = master_start.max(first_epoch).max(store.min_physical_offset()).min(end);
         let from = store.record_before(end, distance)?.max(lowest);
         let mut receiver = Receiver::start(node, stream, address, epochs, from)?;
         let is_ahead = !shares_epoch && master.is_some_and(|master| end > master.log_end);
-        if is_ahead || (1..master_start).contains(&end) {
+        if is_ahead || is_passed() {
             return Err(receiver.give_up(if is_ahead { AHEAD } else { DELETED }).await);
         }
         let Err(failure) = receiver.compare().await else { return Ok(receiver) };

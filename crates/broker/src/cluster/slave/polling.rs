@@ -87,14 +87,14 @@ pub(super) async fn poll_progress(api: &MasterApi) -> Attempt<Progress> {
     )?;
     // Last, so that it covers everything that the others count as done.
     let info: KVTable = api.table(GET_BROKER_RUNTIME_INFO).await?;
-    let number = |key| info.table.get(key).and_then(|value| value.parse().ok());
-    let position = |key| number(key).ok_or_else(|| format!("its runtime info has no {key}"));
+    let position = |key| {
+        info.table.get(key).and_then(|value| value.parse().ok()).ok_or_else(|| format!("its runtime info has no {key}"))
+    };
     Ok(Progress {
         offsets: OffsetTables { committed: offsets.offset_table, ..OffsetTables::default() },
         delays,
         timers,
         deletions,
-        oldest_ms: number("earliestMessageTimeStamp"),
         log_start: position("commitLogMinOffset")?,
         log_end: position("commitLogMaxOffset")?,
         ..Progress::default()

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use rocketmq_broker_core::role::slave::Copied;
 use rocketmq_broker_core::role::snapshot::{Progress, Tables};
 use rocketmq_env::sleep;
+use rocketmq_store::EpochFile;
 
 use super::master_api::MasterApi;
 use super::polling::{Polling, poll_progress};
@@ -38,17 +39,14 @@ impl Snapshot {
         })
     }
 
-    /// Whether this slave's log is a copy of the master's, and so old that retention has deleted all of it there.
-    pub(super) fn has_passed(&self, Node { core, .. }: &Node) -> bool {
-        let (Some(master), end) = (&self.progress, core.store.max_physical_offset()) else { return false };
-        let is_copy = match &core.epochs {
-            // The controller has identified the master. A log without epochs is that of a former single broker.
-            Some(file) => !file.up_to(end).is_empty(),
-            None => self.tables.as_ref().is_some_and(|tables| tables.log_id == core.meta.checkpoint.log_id()),
+    /// Whether this slave's log is known to be a copy of the master's, even if the two do not overlap.
+    pub(super) fn is_of_own_log(&self, Node { core, .. }: &Node) -> bool {
+        // A log without epochs is that of a former single broker.
+        let is_of_cluster = |epochs: &EpochFile| {
+            core.meta.cluster_id.lock().is_some() && !epochs.up_to(core.store.max_physical_offset()).is_empty()
         };
-        is_copy
-            && (1..master.log_start).contains(&end)
-            && master.oldest_ms.is_some_and(|oldest_ms| core.store.last_store_timestamp() <= oldest_ms)
+        core.epochs.as_ref().is_some_and(is_of_cluster)
+            || self.tables.as_ref().is_some_and(|tables| tables.log_id == core.meta.checkpoint.log_id())
     }
 }
 
