@@ -592,6 +592,7 @@ describe('a message the listener fails at', () => {
     assert.equal(properties.get('ORIGIN_MESSAGE_ID'), '7F00000100002A9F4B3C000000000001')
     assert.equal(properties.get('DELAY'), '5', 'the third delivery')
     assert.equal(properties.has('MIN_OFFSET'), false)
+    assert.equal(properties.has('WAIT'), false)
     await consumer.shutdown()
     const stored = remoting.offsetUpdates.find(({ extFields }) => extFields['topic'] === 'T')
     assert.equal(stored!.extFields['commitOffset'], 101)

@@ -191,6 +191,19 @@ describe('what a user gives', () => {
     await producer.shutdown()
   })
 
+  it('as a received retry waits for the store, although its broker has marked it otherwise', async () => {
+    const remoting = routed()
+    const producer = await started(remoting)
+    const record = recordsAt([5])
+    record.write('WAIT\u0001none', record.indexOf('WAIT\u0001true'))
+    const received = new MessageExt(record, 0, { brokerName: 'a' } as never)
+    assert.deepEqual([received.reconsumeTimes, received.waitStoreMsgOK], [2, false])
+    remoting.route({ T: { a: 2, b: 2 }, [received.topic]: { a: 2 } })
+    await producer.send(received)
+    assert.equal(decodeProperties(remoting.sends[0]!.fields.properties).get('WAIT'), 'true')
+    await producer.shutdown()
+  })
+
   it('as one signal for many sends has one listener, and none at their end', async () => {
     const remoting = routed()
     const { onSend } = remoting

@@ -23,8 +23,12 @@ export const DEAD_LETTER = -1
 /** Left free for the properties that a broker adds to a delayed message. */
 const BROKER_PROPERTIES_BYTES = 1_024
 
-/** Properties of the earlier delivery. Those of timers would delay the copy again, or disable its own delay. */
+/**
+ * Properties of the earlier delivery. Those of timers would delay the copy again, or disable its own delay. Brokers put WAIT=false
+ * on every retry, with which the copy would be acknowledged before it is replicated.
+ */
 const STALE_PROPERTIES = [
+  MessageConst.WAIT,
   MessageConst.MIN_OFFSET,
   MessageConst.MAX_OFFSET,
   MessageConst.DELAY,

@@ -72,7 +72,9 @@ export function toMessage<Body>(given: Sendable<Body>, serializer: Serializer<un
 
 /** Copies a received message for sending, without its ids, delays and broker-added properties. */
 function sendAgain(received: MessageExt): Message {
-  const { topic, body, tags, keys, flag, waitStoreMsgOK } = received
+  const { topic, body, tags, keys, flag } = received
+  // On a retry, `false` comes from the broker and not from the sender.
+  const waitStoreMsgOK = received.waitStoreMsgOK || received.reconsumeTimes > 0
   const message = new Message({ topic, body, tags, keys, flag, waitStoreMsgOK })
   for (const [name, value] of received.properties) {
     if (!RESERVED_PROPERTIES.has(name)) message.putUserProperty(name, value)

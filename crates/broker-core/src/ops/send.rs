@@ -177,9 +177,10 @@ impl SendBatch {
         let mut topic = topic;
         let source = header.properties.as_deref().unwrap_or_default();
         let mut parsed = core.broker_properties.load().edit(source, &mut self.properties);
-        if header.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX)
-            && let Some(found) = dead_letter_topic(core, topic, header)?
-        {
+        let is_retry = header.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX);
+        // A consumer's copy inherits WAIT=false from an earlier send-back, and its offset moves on with the response.
+        parsed.no_wait &= !is_retry;
+        if is_retry && let Some(found) = dead_letter_topic(core, topic, header)? {
             let group = header.topic.trim_start_matches(names::RETRY_GROUP_TOPIC_PREFIX);
             if let Some(origin) = properties::get(source, properties::name::RETRY_TOPIC)
                 .and_then(|origin| core.meta.topics.select(origin))

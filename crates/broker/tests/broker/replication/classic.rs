@@ -64,6 +64,7 @@ fn sends_and_retries_wait_for_a_slave_by_default() {
         FLUSH_SLAVE_TIMEOUT
     );
     assert_eq!(master.peer().send("T", 0, b"b", "WAIT\u{1}false").code, SUCCESS);
+    assert_eq!(master.peer().send("%RETRY%CG", 0, b"c", "WAIT\u{1}false").code, FLUSH_SLAVE_TIMEOUT);
 }
 
 #[test]
