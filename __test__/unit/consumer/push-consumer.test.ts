@@ -13,7 +13,7 @@ import type { MessageListenerConcurrently } from '../../../ts/consumer/listener/
 import { decodeProperties } from '../../../ts/message/properties.js'
 import type { PulledBatch } from '../../../ts/remoting/types.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
-import { range, recordsAt } from '../helpers/records.js'
+import { range, recordsAt, retryAt } from '../helpers/records.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
@@ -576,7 +576,9 @@ describe('a message the listener fails at', () => {
     )
     remoting.answers.set(RequestCode.SEND_MESSAGE_V2, () => (refusals-- > 0 ? { code: 2, remark: 'busy' } : {}))
     await pulling(fixture, t)
-    remoting.pulls.find(({ extFields }) => extFields['topic'] === 'T')!.answer(found([100]))
+    remoting.pulls
+      .find(({ extFields }) => extFields['topic'] === 'T')!
+      .answer({ ...found([100]), messages: retryAt(100) })
     await settle()
     assert.match(reports[0]!, /sending .* sent to the group as a new message instead: connection lost/)
     const sends = remoting.requestsOf(RequestCode.SEND_MESSAGE_V2)

@@ -14,6 +14,13 @@ export function recordsAt(offsets: readonly number[], name = 'v1'): Buffer {
   )
 }
 
+/** One such record with WAIT=false, as brokers mark a retry. That replaces its keys, which are as long. */
+export function retryAt(offset: number): Buffer {
+  const record = recordsAt([offset])
+  record.write('WAIT\u0001false', record.indexOf('KEYS\u0001k1 k2'))
+  return record
+}
+
 /** The whole numbers from `first`, `count` of them. */
 export function range(first: number, count: number): number[] {
   return Array.from({ length: count }, (_, index) => first + index)

@@ -10,7 +10,7 @@ import { decodeProperties } from '../../../ts/message/properties.js'
 import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { FakeRemoting, registryOf } from '../helpers/fake-remoting.js'
-import { recordsAt } from '../helpers/records.js'
+import { recordsAt, retryAt } from '../helpers/records.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 const OPTIONS: ProducerOptions = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg' }
@@ -194,9 +194,7 @@ describe('what a user gives', () => {
   it('as a received retry waits for the store, although its broker has marked it otherwise', async () => {
     const remoting = routed()
     const producer = await started(remoting)
-    const record = recordsAt([5])
-    record.write('WAIT\u0001none', record.indexOf('WAIT\u0001true'))
-    const received = new MessageExt(record, 0, { brokerName: 'a' } as never)
+    const received = new MessageExt(retryAt(5), 0, { brokerName: 'a' } as never)
     assert.deepEqual([received.reconsumeTimes, received.waitStoreMsgOK], [2, false])
     remoting.route({ T: { a: 2, b: 2 }, [received.topic]: { a: 2 } })
     await producer.send(received)

@@ -354,7 +354,7 @@ impl World {
             Body::Append(log) => {
                 let length = log.len();
                 let is_deposed = self.committed.last().is_some_and(|last| last.leader > leader);
-                // A voter that took part in a later commit must not fall back. Others may, until they hear of it.
+                // A voter that took part in a later commit must not fall back. Others may, until they learn of it.
                 let is_voter = log
                     .iter()
                     .rev()
