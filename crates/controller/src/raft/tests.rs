@@ -109,6 +109,6 @@ fn identities_keep_their_format() {
         r#"{"to":{"id":1,"of":3},"message":"Hello","cluster":"b","from":{"index":0,"instance":4},"is_cut_off":true}"#,
     );
     assert_unchanged::<format::Greeting>(
-        r#"{"node":9,"instance":4,"cluster":"b","voted_for":{"term":1,"node_id":2},"last_log_id":LOG_ID,"store":{"Open":{"broker_name":"g","cluster":null,"was_replica":false,"log_end":7}},"reaches_asker":true}"#,
+        r#"{"node":9,"instance":4,"cluster":"b","voted_for":{"term":1,"node_id":2},"last_log_id":LOG_ID,"store":{"Open":{"broker_name":"g","cluster":null,"was_replica":false,"replica_id":3,"log_end":7}},"reaches_asker":true}"#,
     );
 }
