@@ -122,7 +122,7 @@ impl Runtime {
     ) -> Result<(), String> {
         let Core { store, meta, waiters, timers, latest_ends, clock, .. } = &*self.core;
         self.has_foreign_progress.store(true, Ordering::Release);
-        waiters.set_confirmed(waiters.confirmed().min(end));
+        waiters.log_truncated(end);
         let cut = || -> Attempt {
             shorten(store)?;
             meta.rewind_change_position(store.max_physical_offset());

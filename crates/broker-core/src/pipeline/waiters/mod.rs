@@ -102,6 +102,12 @@ impl QueueWaiters {
         self.confirmed.store(position, Ordering::SeqCst);
     }
 
+    /// The log is cut at `end`. What replaces a waiter's message may lie before where that was.
+    pub(crate) fn log_truncated(&self, end: i64) {
+        self.set_confirmed(self.confirmed().min(end));
+        self.unconfirmed.lock().iter_mut().for_each(|(at, _)| *at = end.min(*at));
+    }
+
     pub(crate) fn wake_confirmed(&self) {
         let confirmed = self.confirmed();
         let woken =

@@ -23,7 +23,7 @@ fn a_deposed_master_acknowledges_nothing_shows_nothing_and_is_truncated() {
     controller.0.lock().cut_off.insert(1);
     controller.elect(2, &b);
     let mut consumer = a.peer();
-    let pull = consumer.frame(PULL_MESSAGE, &pull_fields("T", "0", "1", "*", "6", "20000"), &[]);
+    let pull = consumer.frame(PULL_MESSAGE, &pull_fields("T", "0", "1", "*", "6", "600000"), &[]);
     consumer.write(&pull);
     let mut sending = a.begin_send("lost");
     assert_eq!(a.bodies(), ["kept"]);
