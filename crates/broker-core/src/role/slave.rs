@@ -102,9 +102,11 @@ impl Runtime {
 
     /// Durably empties a log that ends before the master's starts.
     pub fn discard_log(&self) -> Result<(), String> {
-        let Core { store, meta, runs, .. } = &*self.core;
+        let Core { store, meta, runs, writer, .. } = &*self.core;
         // The controller must not take the new copy for the log that it knows.
         runs.iter().try_for_each(RunFile::start_anew).map_err(|error| with_causes(&error))?;
+        // Register now: a registration that comes after the copy has caught up takes it out of the in-sync set again.
+        writer.replicas.review.notify_one();
         let text = format!(
             "copying the master anew: this log ends at {}, and retention has deleted what follows that",
             store.max_physical_offset()
