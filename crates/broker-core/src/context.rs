@@ -10,14 +10,13 @@ use rocketmq_env::Clock;
 use rocketmq_store::{EpochFile, MessageStore, RunFile};
 
 use crate::clients::Clients;
+use crate::group::Groups;
 use crate::meta::Meta;
-use crate::meta::pop_locks::PopLocks;
 use crate::pipeline::backlog_readers::BacklogReaders;
 use crate::pipeline::half_message::LatestEnds;
 use crate::pipeline::parsed_properties::BrokerProperties;
 use crate::pipeline::waiters::QueueWaiters;
 use crate::pipeline::writer::Writer;
-use crate::services::pop::Checkpoints;
 use crate::services::timer::Timers;
 use crate::stats::BrokerStats;
 
@@ -45,8 +44,7 @@ pub struct Core {
     pub stopping: AtomicBool,
     /// `None` if they are switched off.
     pub(crate) timers: Option<Arc<Mutex<Timers>>>,
-    pub(crate) checkpoints: Arc<Checkpoints>,
-    pub(crate) pop_locks: PopLocks,
+    pub(crate) groups: Groups,
     pub(crate) backlog_readers: Arc<BacklogReaders>,
     pub(crate) latest_ends: LatestEnds,
     pub(crate) broker_properties: ArcSwap<BrokerProperties>,

@@ -9,6 +9,8 @@ use rocketmq_codec::message::RetryKind;
 pub const RETRY_GROUP_TOPIC_PREFIX: &str = "%RETRY%";
 /// Prefix of a group's dead letter topic.
 pub const DLQ_GROUP_TOPIC_PREFIX: &str = "%DLQ%";
+/// Queues of a dead letter topic (`DLQ_NUMS_PER_GROUP`).
+pub(crate) const DLQ_QUEUES: i32 = 1;
 /// Template from which a topic is created when a producer sends to one that does not exist.
 pub const AUTO_CREATE_TOPIC_KEY_TOPIC: &str = "TBW102";
 /// Where messages of a delay level wait.
@@ -74,6 +76,11 @@ const NOT_ALLOWED_SEND_TOPICS: [&str; 9] = [
 /// The retry topic of a consumer group.
 pub fn retry_topic(group: &str) -> String {
     format!("{RETRY_GROUP_TOPIC_PREFIX}{group}")
+}
+
+/// The inverse of [`retry_topic`]; `None` for a topic that holds no retries. That group need not exist.
+pub fn pull_owner(topic: &str) -> Option<&str> {
+    topic.strip_prefix(RETRY_GROUP_TOPIC_PREFIX)
 }
 
 /// The topic that holds what a group pops: `topic` itself, or a retry topic (`KeyBuilder#buildPopRetryTopic`).

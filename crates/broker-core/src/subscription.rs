@@ -80,6 +80,12 @@ impl Subscription {
         }
     }
 
+    /// Whether the two have the same expression.
+    pub(crate) fn has_filter_of(&self, other: &SubscriptionData) -> bool {
+        self.data.sub_string == other.sub_string
+            && is_tag_type(&self.data.expression_type) == is_tag_type(&other.expression_type)
+    }
+
     /// Its filter; `None` matches all messages. An invalid expression also gives `None`, but no pull is served with it.
     pub fn filter(&self) -> Option<&Filter> {
         self.filter.as_ref().ok()?.as_ref()

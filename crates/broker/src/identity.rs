@@ -26,11 +26,13 @@ impl Identity {
         Ok(())
     }
 
-    /// Whether it may still be a member of a group, even if its password has changed.
-    pub(crate) fn may_stay_in(&self, group: &str, address: IpAddr) -> bool {
+    /// Whether it still has Sub on a group or a topic, even if its password has changed.
+    pub(crate) fn may_keep(&self, resource: Resource<'_>, address: IpAddr) -> bool {
         let Some(user) = &self.user else { return true };
-        self.access.users().get(user.name()).filter(|user| user.is_enabled()).is_some_and(|user| {
-            !self.needs_permission || authorize(user, Resource::group(group), Actions::SUB, address).is_ok()
-        })
+        self.access
+            .users()
+            .get(user.name())
+            .filter(|user| user.is_enabled())
+            .is_some_and(|user| !self.needs_permission || authorize(user, resource, Actions::SUB, address).is_ok())
     }
 }

@@ -108,6 +108,7 @@ fn main() {
             topic_sys_flag: Some(0),
             group_sys_flag: Some(0),
             forbidden_type: None,
+            generation: None,
         };
         measure(&format!("encode pull response {serialize_type:?}, no body"), || {
             out.clear();

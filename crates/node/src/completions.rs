@@ -8,7 +8,7 @@
 //! 2 RESPONSE    i32 code | i32 version | u32 remark len or NONE | u32 ext count | u32 body index or NONE | remark | ext*
 //! 3 PULLED      i32 code | i32 suggestWhichBrokerId | i64 nextBegin | i64 min | i64 max | i64 offsetDelta | u32 message count
 //!               u32 body index or NONE | u32 remark len or NONE | u32 unreadable len or NONE | u32 inline body len
-//!               inline body | remark | unreadable
+//!               i64 generation | inline body | remark | unreadable
 //! 4 FAILED      u32 failure kind | u32 message len | message
 //! 5 REQUESTED   i32 code | i32 version | u32 oneway | u32 channel | u32 remark len or NONE | u32 ext count | u32 body index or NONE
 //!               remark | ext*                                                                        token: opaque
@@ -208,6 +208,7 @@ impl Completions {
         record.i32(code).i32(suggest).i64(header.next_begin_offset).i64(header.min_offset).i64(header.max_offset);
         record.i64(header.offset_delta.unwrap_or_default()).u32(length(count)).u32(body);
         record.len(remark).len(unreadable.as_deref()).u32(length(inline.len()));
+        record.i64(header.generation.unwrap_or_default());
         record.out.extend_from_slice(&inline);
         record.text(remark.unwrap_or_default()).text(unreadable.as_deref().unwrap_or_default());
         record.end();

@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::RwLock;
 use rocketmq_codec::body::{ConsumeFromWhere, ConsumeType, ConsumerData, MessageModel, SubscriptionData};
 
 use super::channel::{ClientChannel, ClientChannelInfo};
+use super::filters::Filters;
 use crate::subscription::{Filter, Subscription};
 
 /// One connected group.
@@ -17,6 +19,10 @@ struct ConsumerGroupInfo {
     consume_from_where: Option<ConsumeFromWhere>,
     subscriptions: HashMap<String, Arc<Subscription>>,
     channels: HashMap<u64, ClientChannelInfo>,
+    filters: Filters,
+    /// The connections of the members whose heartbeats say that they pop.
+    popping: HashSet<u64>,
+    has_popped: AtomicBool,
 }
 
 impl ConsumerGroupInfo {
@@ -37,8 +43,20 @@ impl ConsumerGroupInfo {
         self.message_model != Some(MessageModel::Broadcasting)
     }
 
-    fn connections(&self) -> Vec<Arc<dyn ClientChannel>> {
-        self.channels.values().map(|client| Arc::clone(&client.connection)).collect()
+    /// The members that have to rebalance.
+    fn rebalancing(&self) -> Vec<Arc<dyn ClientChannel>> {
+        self.channels.values().filter(|_| self.is_clustering()).map(|client| Arc::clone(&client.connection)).collect()
+    }
+
+    fn remove(&mut self, group: &str, connection: u64) -> Option<Change> {
+        self.channels.remove(&connection)?;
+        self.popping.remove(&connection);
+        let outdated = self.filters.set(connection, &[], 0);
+        Some(Change { group: group.to_owned(), rebalancing: self.rebalancing(), outdated })
+    }
+
+    fn subscribes(&self, topic: &str) -> bool {
+        self.subscriptions.contains_key(topic) || self.filters.current(topic).is_some()
     }
 
     /// Applies a heartbeat's subscriptions; true if a topic was added or dropped. A higher version of a known topic
@@ -64,13 +82,25 @@ impl ConsumerGroupInfo {
     }
 }
 
-/// A membership change to notify a group's members of.
+/// What a member's heartbeat or departure has changed.
 #[derive(Debug)]
-pub struct Change {
-    /// The group.
-    pub group: String,
-    /// Its members after the change.
-    pub members: Vec<Arc<dyn ClientChannel>>,
+pub(crate) struct Change {
+    pub(crate) group: String,
+    /// The members to notify.
+    pub(crate) rebalancing: Vec<Arc<dyn ClientChannel>>,
+    /// The topics on which the member's filter has changed or ended.
+    pub(crate) outdated: Vec<String>,
+}
+
+/// How the connected members of a group read.
+pub(crate) struct Reading {
+    pub(crate) group: String,
+    /// Those that any member subscribes to.
+    pub(crate) topics: Vec<String>,
+    /// A member's heartbeat says that it pops.
+    pub(crate) declares_pop: bool,
+    /// A pop has arrived since the first member joined.
+    pub(crate) has_popped: bool,
 }
 
 /// Why a group has no subscription that a pull could use.
@@ -104,9 +134,8 @@ pub struct ConsumerManager {
 }
 
 impl ConsumerManager {
-    /// Applies one group of a heartbeat (`#registerConsumer`; `without_sub` is `#registerConsumerWithoutSub`). The
-    /// members must be notified of the change if the group has that enabled; broadcasting groups never are.
-    pub fn register(&self, data: &ConsumerData, client: &ClientChannelInfo, without_sub: bool) -> Option<Change> {
+    /// Applies one group of a heartbeat (`#registerConsumer`; `without_sub` is `#registerConsumerWithoutSub`).
+    pub(crate) fn register(&self, data: &ConsumerData, client: &ClientChannelInfo, without_sub: bool) -> Change {
         let mut groups = self.groups.write();
         let info = groups.entry(data.group_name.clone()).or_insert_with(|| ConsumerGroupInfo {
             consume_type: data.consume_type,
@@ -114,25 +143,33 @@ impl ConsumerManager {
             consume_from_where: data.consume_from_where,
             subscriptions: HashMap::new(),
             channels: HashMap::new(),
+            filters: Filters::default(),
+            popping: HashSet::new(),
+            has_popped: AtomicBool::new(false),
         });
         info.consume_type = data.consume_type;
         info.message_model = data.message_model;
         info.consume_from_where = data.consume_from_where;
-        let known = info.channels.insert(client.connection.id(), client.clone());
-        let mut changed = known.is_none();
+        let (id, mut outdated) = (client.connection.id(), Vec::new());
+        let mut changed = info.channels.insert(id, client.clone()).is_none();
+        if data.consume_type == Some(ConsumeType::ConsumePop) {
+            info.popping.insert(id);
+        } else {
+            info.popping.remove(&id);
+        }
         if !without_sub {
             changed |= info.update_subscriptions(&data.subscription_data_set, client.last_update_ms);
+            outdated = info.filters.set(id, &data.subscription_data_set, client.last_update_ms);
         }
-        (changed && info.is_clustering())
-            .then(|| Change { group: data.group_name.clone(), members: info.connections() })
+        let rebalancing = if changed { info.rebalancing() } else { Vec::new() };
+        Change { group: data.group_name.clone(), rebalancing, outdated }
     }
 
-    /// Removes a consumer that unregistered (`#unregisterConsumer`).
-    pub fn unregister(&self, group: &str, connection: &dyn ClientChannel) -> Option<Change> {
+    /// Removes a consumer that unregistered (`#unregisterConsumer`); `None` if it was no member.
+    pub(crate) fn unregister(&self, group: &str, connection: &dyn ClientChannel) -> Option<Change> {
         let mut groups = self.groups.write();
         let info = groups.get_mut(group)?;
-        info.channels.remove(&connection.id());
-        let change = info.is_clustering().then(|| Change { group: group.to_owned(), members: info.connections() });
+        let change = info.remove(group, connection.id());
         if info.channels.is_empty() {
             groups.remove(group);
         }
@@ -140,15 +177,40 @@ impl ConsumerManager {
     }
 
     /// Removes all consumers registered on a connection (`#doChannelCloseEvent`).
-    pub fn disconnected(&self, connection: &dyn ClientChannel) -> Vec<Change> {
+    pub(crate) fn disconnected(&self, connection: &dyn ClientChannel) -> Vec<Change> {
         let mut changes = Vec::new();
         self.groups.write().retain(|group, info| {
-            if info.channels.remove(&connection.id()).is_some() && info.is_clustering() {
-                changes.push(Change { group: group.clone(), members: info.connections() });
-            }
+            changes.extend(info.remove(group, connection.id()));
             !info.channels.is_empty()
         });
         changes
+    }
+
+    /// Notes a pop, and returns the group's current filter if the pop has another.
+    pub(crate) fn popping(&self, group: &str, own: &Subscription) -> Option<Arc<Subscription>> {
+        let groups = self.groups.read();
+        let info = groups.get(group)?;
+        info.has_popped.store(true, Ordering::Relaxed);
+        // No pop with an invalid expression would ever take the messages that wait for it.
+        let current = info.filters.current(&own.data.topic).filter(|current| current.filter.is_ok());
+        current.filter(|current| !current.has_filter_of(&own.data)).cloned()
+    }
+
+    /// How each connected group reads, unless it broadcasts.
+    pub(crate) fn readings(&self) -> Vec<Reading> {
+        let groups = self.groups.read();
+        let reading = |(group, info): (&String, &ConsumerGroupInfo)| Reading {
+            group: group.clone(),
+            topics: info.filters.topics().cloned().collect(),
+            declares_pop: !info.popping.is_empty(),
+            has_popped: info.has_popped.load(Ordering::Relaxed),
+        };
+        groups.iter().filter(|(_, info)| info.is_clustering()).map(reading).collect()
+    }
+
+    /// Whether a connected member subscribes to the topic.
+    pub(crate) fn subscribes(&self, group: &str, topic: &str) -> bool {
+        self.groups.read().get(group).is_some_and(|info| info.filters.current(topic).is_some())
     }
 
     /// What the group subscribes to on the topic.
@@ -206,11 +268,7 @@ impl ConsumerManager {
     /// Connected groups that subscribe to the topic (`#queryTopicConsumeByWho`).
     pub fn groups_subscribing(&self, topic: &str) -> Vec<String> {
         let groups = self.groups.read();
-        groups
-            .iter()
-            .filter(|(_, info)| info.subscriptions.contains_key(topic))
-            .map(|(group, _)| group.clone())
-            .collect()
+        groups.iter().filter(|(_, info)| info.subscribes(topic)).map(|(group, _)| group.clone()).collect()
     }
 
     /// The property filters of connected groups, by topic and group.

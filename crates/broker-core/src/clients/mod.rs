@@ -2,6 +2,7 @@
 
 pub mod channel;
 pub mod consumers;
+mod filters;
 pub mod producers;
 
 use std::collections::HashMap;

@@ -8,6 +8,8 @@ pub type Attributes = BTreeMap<String, String>;
 
 /// The topic attribute that says which kind of messages it is for.
 pub const MESSAGE_TYPE: &str = "message.type";
+/// The attribute of a retry topic that lists the groups whose POP retries it holds, separated by commas. Only the broker sets it.
+pub(crate) const POP_GROUPS: &str = "pop.groups";
 /// The group attribute that sets the percentage of its pops that respect the priorities of a topic.
 pub(crate) const PRIORITY_FACTOR: &str = "priority.factor";
 /// The attribute of a group that consumes lite topics.

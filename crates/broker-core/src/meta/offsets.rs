@@ -9,6 +9,7 @@ use rocketmq_codec::body::DataVersion;
 use rocketmq_codec::json;
 use serde::{Deserialize, Serialize};
 
+use super::generation::{Generation, Standing};
 use super::journal::{Journal, Key};
 use crate::config::BrokerConfig;
 use crate::error::BrokerError;
@@ -19,7 +20,11 @@ use crate::persist::config_file::ConfigFile;
 /// Queue id to offset.
 pub type Offsets = BTreeMap<i32, i64>;
 /// Offsets by group and topic; nested so that a commit need not build a key.
-type ByGroup = HashMap<String, HashMap<String, Offsets>>;
+type ByGroup<V = i64> = HashMap<String, HashMap<String, BTreeMap<i32, V>>>;
+/// The same by `topic@group`.
+type ByKey<V = i64> = BTreeMap<String, BTreeMap<i32, V>>;
+/// A queue's offset, its pending reset and its generation.
+pub(crate) type Entry = (Option<i64>, Option<i64>, Option<Generation>);
 
 /// `config/consumerOffset.json`; keys are `topic@group`.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -34,6 +39,9 @@ struct ConsumerOffsetFile {
     /// cannot if a map in it has numbers as keys.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pending_resets: BTreeMap<String, Vec<(i32, i64)>>,
+    /// In pairs for the same reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    generations: BTreeMap<String, Vec<(i32, Generation)>>,
     /// See [`OffsetTables::position`]. Apache's broker drops this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     change_log_position: Option<i64>,
@@ -48,6 +56,9 @@ pub struct OffsetTables {
     pub committed: BTreeMap<String, Offsets>,
     /// Resets that no pull has received yet.
     pub resets: BTreeMap<String, Offsets>,
+    /// Of the queues that a member has taken.
+    #[serde(default)]
+    pub generations: ByKey<Generation>,
 }
 
 #[derive(Debug, Default)]
@@ -55,6 +66,7 @@ struct State {
     groups: ByGroup,
     /// Resets that no pull has received yet.
     resets: ByGroup,
+    generations: ByGroup<Generation>,
     data_version: DataVersion,
     commits: u64,
     position: Option<i64>,
@@ -88,9 +100,8 @@ impl ConsumerOffsetManager {
             table.groups = by_group(stored.offset_table);
             table.data_version = stored.data_version;
             (table.position, table.saved_position) = (stored.change_log_position, stored.change_log_position);
-            table.resets = by_group(
-                stored.pending_resets.into_iter().map(|(key, pairs)| (key, Offsets::from_iter(pairs))).collect(),
-            );
+            table.resets = by_group(convert(stored.pending_resets));
+            table.generations = by_group(convert(stored.generations));
         }
         Ok(Self {
             has_resets: AtomicBool::new(!table.resets.is_empty()),
@@ -110,13 +121,63 @@ impl ConsumerOffsetManager {
 
     /// Stores an offset, a lower one too (`#commitOffset`). Returns false, and stores nothing, while a reset is pending.
     pub fn commit(&self, group: &str, topic: &str, queue_id: i32, offset: i64) -> bool {
+        self.commit_in(None, group, topic, queue_id, offset) == Some(true)
+    }
+
+    /// As [`commit`](Self::commit), by the holder of a generation. `None` if another member has taken the queue.
+    pub(crate) fn commit_in(
+        &self,
+        generation: Option<i64>,
+        group: &str,
+        topic: &str,
+        queue_id: i32,
+        offset: i64,
+    ) -> Option<bool> {
         let mut table = self.table.lock();
-        let resets = table.resets.get(group).and_then(|topics| topics.get(topic));
-        let is_reset = resets.is_some_and(|resets| resets.contains_key(&queue_id));
-        if !is_reset {
+        let standing =
+            generation.map_or(Standing::Current, |number| self.judge(&mut table, number, group, topic, queue_id));
+        let is_stored = standing == Standing::Current && get(&table.resets, group, topic, queue_id).is_none();
+        if is_stored {
             self.set(&mut table, group, topic, queue_id, offset);
         }
-        !is_reset
+        (standing != Standing::Replaced).then_some(is_stored)
+    }
+
+    /// Begins a generation for a queue's new owner.
+    pub(crate) fn take_queue(&self, group: &str, topic: &str, queue_id: i32) -> i64 {
+        let (mut table, now_ms) = (self.table.lock(), self.file.now_ms());
+        let number = get(&table.generations, group, topic, queue_id).map_or(now_ms, |known| known.next(now_ms));
+        self.set_generation(&mut table, group, topic, queue_id, Generation::of_owner(number));
+        number
+    }
+
+    /// What a request's generation says about its sender.
+    pub(crate) fn standing(&self, generation: Option<i64>, group: &str, topic: &str, queue_id: i32) -> Standing {
+        generation
+            .map_or(Standing::Current, |number| self.judge(&mut self.table.lock(), number, group, topic, queue_id))
+    }
+
+    /// A generation that a crash or a failover has lost comes back with its owner's next request.
+    fn judge(&self, table: &mut State, number: i64, group: &str, topic: &str, queue_id: i32) -> Standing {
+        let known = get(&table.generations, group, topic, queue_id).and_then(|known| known.standing_of(number));
+        known.unwrap_or_else(|| {
+            self.set_generation(table, group, topic, queue_id, Generation::of_owner(number));
+            Standing::Current
+        })
+    }
+
+    /// Fences the commits that a queue's owner sends before it has followed a reset.
+    fn raise(&self, table: &mut State, group: &str, topic: &str, queue_id: i32) {
+        if let Some(known) = get(&table.generations, group, topic, queue_id) {
+            let raised = Generation { current: known.next(self.file.now_ms()), ..known };
+            self.set_generation(table, group, topic, queue_id, raised);
+        }
+    }
+
+    fn set_generation(&self, table: &mut State, group: &str, topic: &str, queue_id: i32, generation: Generation) {
+        put(&mut table.generations, group, topic, queue_id, Some(generation));
+        self.note(group, topic, queue_id);
+        self.dirty.store(true, Ordering::Release);
     }
 
     fn set(&self, table: &mut State, group: &str, topic: &str, queue_id: i32, offset: i64) {
@@ -139,9 +200,15 @@ impl ConsumerOffsetManager {
         self.journal.note(|| Key::Offset { group: group.to_owned(), topic: topic.to_owned(), queue_id });
     }
 
-    fn note_removed(&self, group: &str, topic: &str, offsets: &Offsets) {
-        offsets.keys().for_each(|queue_id| self.note(group, topic, *queue_id));
-        self.dirty.store(true, Ordering::Release);
+    fn remove<V>(&self, groups: &mut ByGroup<V>, group: &str, topic: &str) {
+        let Some(topics) = groups.get_mut(group) else { return };
+        for queue_id in topics.remove(topic).unwrap_or_default().into_keys() {
+            self.note(group, topic, queue_id);
+            self.dirty.store(true, Ordering::Release);
+        }
+        if topics.is_empty() {
+            groups.remove(group);
+        }
     }
 
     /// Resets a group's offset. Its next pull of the queue receives the reset, and until then its commits are ignored
@@ -153,6 +220,7 @@ impl ConsumerOffsetManager {
         topics.entry(topic.to_owned()).or_default().insert(queue_id, offset);
         self.has_resets.store(true, Ordering::Release);
         self.set(&mut table, group, topic, queue_id, offset);
+        self.raise(&mut table, group, topic, queue_id);
         self.note(group, topic, queue_id);
     }
 
@@ -163,6 +231,7 @@ impl ConsumerOffsetManager {
         table.announced.insert((group.to_owned(), topic.to_owned(), queue_id));
         let resets = table.resets.entry(group.to_owned()).or_default().entry(topic.to_owned()).or_default();
         resets.entry(queue_id).and_modify(|pending| *pending = offset.min(*pending)).or_insert(offset);
+        self.raise(&mut table, group, topic, queue_id);
         self.has_resets.store(true, Ordering::Release);
         self.dirty.store(true, Ordering::Release);
         self.note(group, topic, queue_id);
@@ -229,37 +298,61 @@ impl ConsumerOffsetManager {
         table.groups.iter().filter(|(_, topics)| topics.contains_key(topic)).map(|(group, _)| group.clone()).collect()
     }
 
-    /// Forgets what the group committed (`#cleanOffset`).
-    pub fn clean_group(&self, group: &str) {
-        let State { groups, resets, .. } = &mut *self.table.lock();
-        for (topic, offsets) in [groups, resets].into_iter().filter_map(|table| table.remove(group)).flatten() {
-            self.note_removed(group, &topic, &offsets);
-        }
+    /// The topics on which a group has a pending reset or a generation.
+    pub(crate) fn fenced_topics(&self, group: &str) -> BTreeSet<String> {
+        let table = self.table.lock();
+        let with_resets = table.resets.get(group).into_iter().flat_map(HashMap::keys);
+        with_resets.chain(table.generations.get(group).into_iter().flat_map(HashMap::keys)).cloned().collect()
     }
 
-    /// Forgets what all groups committed on the topic (`#cleanOffsetByTopic`).
-    pub fn clean_topic(&self, topic: &str) {
-        let State { groups, resets, .. } = &mut *self.table.lock();
-        for table in [groups, resets] {
-            table.retain(|group, topics| {
-                topics.remove(topic).inspect(|offsets| self.note_removed(group, topic, offsets));
-                !topics.is_empty()
-            });
-        }
+    /// Forgets all of a group (`#cleanOffset`).
+    pub(crate) fn clean_group(&self, group: &str) {
+        self.topics_of(group)
+            .into_iter()
+            .chain(self.fenced_topics(group))
+            .for_each(|topic| self.clean_pair(group, &topic));
     }
 
-    /// A queue's offset and its pending reset.
-    pub(crate) fn entry(&self, group: &str, topic: &str, queue_id: i32) -> (Option<i64>, Option<i64>) {
-        let (table, get) =
-            (self.table.lock(), |groups: &ByGroup| groups.get(group)?.get(topic)?.get(&queue_id).copied());
-        (get(&table.groups), get(&table.resets))
+    /// Forgets all of a topic (`#cleanOffsetByTopic`), but the generations of the groups that are `reading` it.
+    pub(crate) fn clean_topic(&self, topic: &str, reading: &[String]) {
+        let mut table = self.table.lock();
+        let groups = table.groups.keys().chain(table.resets.keys()).chain(table.generations.keys());
+        for group in groups.cloned().collect::<BTreeSet<_>>() {
+            self.remove(&mut table.groups, &group, topic);
+            self.remove(&mut table.resets, &group, topic);
+            if !reading.contains(&group) {
+                self.remove(&mut table.generations, &group, topic);
+            }
+        }
+        table.announced.retain(|(_, announced, _)| announced != topic);
+        self.has_resets.store(!table.resets.is_empty(), Ordering::Release);
+    }
+
+    /// Forgets all of a group on a topic.
+    pub(crate) fn clean_pair(&self, group: &str, topic: &str) {
+        let mut table = self.table.lock();
+        self.remove(&mut table.groups, group, topic);
+        self.remove(&mut table.resets, group, topic);
+        self.remove(&mut table.generations, group, topic);
+        table.announced.retain(|announced| (&*announced.0, &*announced.1) != (group, topic));
+        self.has_resets.store(!table.resets.is_empty(), Ordering::Release);
+    }
+
+    pub(crate) fn entry(&self, group: &str, topic: &str, queue_id: i32) -> Entry {
+        let State { groups, resets, generations, .. } = &*self.table.lock();
+        (
+            get(groups, group, topic, queue_id),
+            get(resets, group, topic, queue_id),
+            get(generations, group, topic, queue_id),
+        )
     }
 
     /// Applies a record of the change log.
-    pub(crate) fn adopt(&self, group: &str, topic: &str, queue_id: i32, offset: Option<i64>, reset: Option<i64>) {
+    pub(crate) fn adopt(&self, group: &str, topic: &str, queue_id: i32, (offset, reset, generation): Entry) {
         let mut table = self.table.lock();
         put(&mut table.groups, group, topic, queue_id, offset);
         put(&mut table.resets, group, topic, queue_id, reset);
+        put(&mut table.generations, group, topic, queue_id, generation);
         table.announced.remove(&(group.to_owned(), topic.to_owned(), queue_id));
         self.has_resets.store(!table.resets.is_empty(), Ordering::Release);
         self.dirty.store(true, Ordering::Release);
@@ -268,11 +361,13 @@ impl ConsumerOffsetManager {
     /// Adopts the master's offsets, lower ones too.
     pub(crate) fn replace(&self, master: OffsetTables) {
         let (groups, resets) = (by_group(master.committed), by_group(master.resets));
-        let mut table = self.table.lock();
+        let (generations, mut table) = (by_group(master.generations), self.table.lock());
         let position = master.position.or(table.position);
-        if (&table.groups, &table.resets, table.position) != (&groups, &resets, position) {
+        if (&table.groups, &table.resets, &table.generations, table.position)
+            != (&groups, &resets, &generations, position)
+        {
             self.has_resets.store(!resets.is_empty(), Ordering::Release);
-            (table.groups, table.resets, table.position) = (groups, resets, position);
+            (table.groups, table.resets, table.generations, table.position) = (groups, resets, generations, position);
             table.announced.clear();
             self.dirty.store(true, Ordering::Release);
         }
@@ -281,7 +376,12 @@ impl ConsumerOffsetManager {
     /// Under one lock, or it could have both a reset and the offsets of the pulls that followed it.
     pub(crate) fn tables(&self) -> OffsetTables {
         let table = self.table.lock();
-        OffsetTables { position: table.position, committed: by_key(&table.groups), resets: by_key(&table.resets) }
+        OffsetTables {
+            position: table.position,
+            committed: by_key(&table.groups),
+            resets: by_key(&table.resets),
+            generations: by_key(&table.generations),
+        }
     }
 
     /// See [`OffsetTables::position`].
@@ -308,8 +408,17 @@ impl ConsumerOffsetManager {
     }
 }
 
-/// Sets or removes an offset, and returns the one before.
-fn put(groups: &mut ByGroup, group: &str, topic: &str, queue_id: i32, offset: Option<i64>) -> Option<i64> {
+fn get<V: Copy>(groups: &ByGroup<V>, group: &str, topic: &str, queue_id: i32) -> Option<V> {
+    groups.get(group)?.get(topic)?.get(&queue_id).copied()
+}
+
+/// Between maps by queue id and lists of pairs.
+fn convert<A: IntoIterator, B: FromIterator<A::Item>>(table: BTreeMap<String, A>) -> BTreeMap<String, B> {
+    table.into_iter().map(|(key, values)| (key, values.into_iter().collect())).collect()
+}
+
+/// Sets or removes a queue's value, and returns the one before.
+fn put<V>(groups: &mut ByGroup<V>, group: &str, topic: &str, queue_id: i32, offset: Option<V>) -> Option<V> {
     if let Some(offset) = offset {
         return groups
             .entry(group.to_owned())
@@ -330,7 +439,7 @@ fn put(groups: &mut ByGroup, group: &str, topic: &str, queue_id: i32, offset: Op
     before
 }
 
-fn by_key(groups: &ByGroup) -> BTreeMap<String, Offsets> {
+fn by_key<V: Clone>(groups: &ByGroup<V>) -> ByKey<V> {
     let mut offset_table = BTreeMap::new();
     for (group, topics) in groups {
         offset_table.extend(topics.iter().map(|(topic, offsets)| (format!("{topic}@{group}"), offsets.clone())));
@@ -338,7 +447,7 @@ fn by_key(groups: &ByGroup) -> BTreeMap<String, Offsets> {
     offset_table
 }
 
-fn by_group(offset_table: BTreeMap<String, Offsets>) -> ByGroup {
+fn by_group<V>(offset_table: ByKey<V>) -> ByGroup<V> {
     let mut groups: HashMap<_, HashMap<_, _>> = HashMap::new();
     for (key, offsets) in offset_table {
         // Neither name can contain the separator, so a key without it is invalid.
@@ -355,9 +464,8 @@ impl Table for ConsumerOffsetManager {
         if !self.dirty.swap(false, Ordering::AcqRel) {
             return true;
         }
-        let OffsetTables { position, committed: offset_table, resets } = self.tables();
+        let OffsetTables { position, committed: offset_table, resets, generations } = self.tables();
         let data_version = self.table.lock().data_version.clone();
-        let pending_resets = resets.into_iter().map(|(key, offsets)| (key, Vec::from_iter(offsets))).collect();
         let mut group_topic_map: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for (topic, group) in offset_table.keys().filter_map(|key| key.split_once('@')) {
             group_topic_map.entry(group.to_owned()).or_default().insert(topic.to_owned());
@@ -366,7 +474,8 @@ impl Table for ConsumerOffsetManager {
             data_version,
             group_topic_map,
             offset_table,
-            pending_resets,
+            pending_resets: convert(resets),
+            generations: convert(generations),
             change_log_position: position,
         };
         let is_saved = self.file.persist(&json::to_vec_pretty(&content)).is_ok();

@@ -37,6 +37,9 @@ pub(crate) struct OrderInfo {
     visible_at: BTreeMap<i64, i64>,
     #[serde(rename = "popTime")]
     pub(crate) pop_time: i64,
+    /// The offsets whose next delivery does not count as an attempt.
+    #[serde(skip)]
+    handed_back: Vec<i64>,
 }
 
 impl OrderInfos {
@@ -52,10 +55,11 @@ impl OrderInfos {
     /// Replaces a queue's batch. A message that was in the previous one counts as redelivered, unless the attempt is the same.
     pub(crate) fn replace(&mut self, group: &str, topic: &str, queue_id: i32, mut batch: OrderInfo) -> &OrderInfo {
         let current = self.table.entry(format!("{topic}@{group}")).or_default().entry(queue_id).or_default();
-        let increment = i32::from(!current.is_attempt(batch.attempt_id.as_deref()));
+        let is_new_attempt = !current.is_attempt(batch.attempt_id.as_deref());
+        let increment = |offset| i32::from(is_new_attempt && !current.handed_back.contains(&offset));
         let repeated = batch.all_offsets().filter(|offset| current.all_offsets().any(|other| other == *offset));
         batch.redeliveries =
-            repeated.map(|offset| (offset, current.redeliveries(offset).saturating_add(increment))).collect();
+            repeated.map(|offset| (offset, current.redeliveries(offset).saturating_add(increment(offset)))).collect();
         *current = batch;
         current
     }
@@ -136,10 +140,12 @@ impl OrderInfo {
         self.pending().next().or_else(|| Some(self.all_offsets().last()?.saturating_add(1)))
     }
 
-    /// Makes a pending message visible `invisible_time` from now.
-    pub(crate) fn change_invisible_time(&mut self, offset: i64, invisible_time: i64, now_ms: i64) {
+    /// Makes a pending message visible `invisible_time` from now. With `suspend` its redelivery is not counted.
+    pub(crate) fn change_invisible_time(&mut self, offset: i64, invisible_time: i64, suspend: bool, now_ms: i64) {
         self.follow_clock(now_ms);
         if self.pending().any(|other| other == offset) {
+            self.handed_back.retain(|other| *other != offset);
+            self.handed_back.extend(suspend.then_some(offset));
             self.visible_at.insert(offset, now_ms.saturating_add(invisible_time));
             self.last_changed = now_ms;
         }

@@ -81,6 +81,21 @@ impl RequestModes {
         }
     }
 
+    /// Removes the modes of a deleted group or topic. A slave does the same when it applies that deletion.
+    pub(crate) fn forget(&self, is_deleted: impl Fn(&RequestMode) -> bool) {
+        let mut modes = self.modes.lock();
+        let mut removed = 0;
+        modes.message_request_mode_map.retain(|_, groups| {
+            removed += groups.len();
+            groups.retain(|_, mode| !is_deleted(mode));
+            removed -= groups.len();
+            !groups.is_empty()
+        });
+        if removed > 0 {
+            self.file.changed("", false);
+        }
+    }
+
     pub(crate) fn set(&self, mode: RequestMode) {
         let mut modes = self.modes.lock();
         let groups = modes.message_request_mode_map.entry(mode.topic.clone()).or_default();

@@ -124,6 +124,14 @@ impl TopicConfigManager {
         Some(Arc::clone(found))
     }
 
+    /// As [`select`](Self::select), with Apache's refusal for a topic that does not exist.
+    pub(crate) fn find(&self, topic: &str) -> Result<Arc<Topic>, Refusal> {
+        self.select(topic).ok_or_else(|| {
+            let remark = format!("topic[{topic}] not exist, apply first please! {}", names::SUGGEST_TODO);
+            Refusal::new(response_code::TOPIC_NOT_EXIST, remark)
+        })
+    }
+
     /// The topic's configuration and whether its deletion is unfinished, after any change that is being made.
     pub(crate) fn entry(&self, topic: &str) -> (Option<TopicConfig>, bool) {
         let _unchanged = self.changes.lock();
@@ -311,6 +319,17 @@ impl TopicConfigManager {
             self.put(config);
         }
         Ok(changes)
+    }
+
+    /// Changes a topic on the broker's own account, if it exists.
+    pub(crate) fn edit(&self, topic: &str, change: impl FnOnce(&mut TopicConfig)) {
+        let _changing = self.changes.lock();
+        let Some(current) = self.select(topic) else { return };
+        let mut config = current.config.clone();
+        change(&mut config);
+        if config != current.config {
+            self.put(config);
+        }
     }
 
     /// Whether [`TopicConfigManager::update`] would accept the attributes; the error is Apache's remark.

@@ -4,10 +4,11 @@ use std::net::IpAddr;
 
 use rocketmq_auth::{Actions, Denied, Resource, User};
 use rocketmq_codec::Refusal;
-use rocketmq_codec::header::UnregisterClientRequestHeader;
 
-use super::heartbeat::unregister;
+use crate::clients::channel::ClientChannel;
 use crate::context::Core;
+use crate::group::retries;
+pub use crate::group::retries::Visit;
 use crate::names;
 use crate::pipeline::delivery::{read_record, store_error};
 use crate::pipeline::routing::destination;
@@ -37,9 +38,25 @@ pub fn authorize(user: &User, resource: Resource<'_>, actions: Actions, address:
     user.authorize(resource, actions, address)
 }
 
-/// The topic whose permissions cover the record at a commit log offset. A waiting message belongs to its destination, but not
+/// Visits the resources whose permissions cover a topic. POP retries have those of their group and of the topic that it popped.
+pub fn visit_topic(core: &Core, topic: &str, visit: Visit<'_>) -> Result<(), Refusal> {
+    retries::visit_topic(&core.meta, topic, visit)
+}
+
+/// Refuses records of a retry topic unless the client has the permissions of the group and the original topic of each.
+pub fn authorize_retries(
+    core: &Core,
+    channel: &dyn ClientChannel,
+    topic: &str,
+    records: &[u8],
+    actions: Actions,
+) -> Result<(), Refusal> {
+    retries::visit_records(&core.meta, topic, records, &mut |resource| channel.authorize(resource, actions))
+}
+
+/// Visits the resources whose permissions cover the record at a commit log offset. A waiting message belongs to its destination, but not
 /// for Sub, which must not reach it before it is due or committed.
-pub fn topic_of_record(core: &Core, offset: i64, actions: Actions) -> Result<String, Refusal> {
+pub fn visit_record(core: &Core, offset: i64, actions: Actions, visit: Visit<'_>) -> Result<(), Refusal> {
     let not_found = || Refusal::system_error(format_args!("can not find message by the offset, {offset}"));
     let mut buffer = Vec::new();
     let record = read_record(&core.store, offset, &mut buffer)?.ok_or_else(not_found)?;
@@ -49,7 +66,8 @@ pub fn topic_of_record(core: &Core, offset: i64, actions: Actions) -> Result<Str
         return Err(not_found());
     }
     let is_waiting = INTERNAL_TOPICS.contains(&&*record.topic) && actions != Actions::SUB;
-    Ok(destination(&record.properties).filter(|_| is_waiting).map_or(&*record.topic, |(topic, _)| topic).to_owned())
+    let topic = destination(&record.properties).filter(|_| is_waiting).map_or(&*record.topic, |(topic, _)| topic);
+    retries::visit_message(&core.meta, topic, record.properties.as_bytes(), visit)
 }
 
 /// After users or policies changed: refuses the held pulls that lost their right, and removes such members from their groups,
@@ -58,12 +76,7 @@ pub fn enforce_revocations(core: &Core) {
     core.waiters.wake_if(|interest| interest.authorize().is_err());
     for (group, view) in core.clients.consumers.views() {
         for member in view.channels.iter().filter(|member| !member.connection.may_stay_in(&group)) {
-            let leaving = UnregisterClientRequestHeader {
-                client_id: member.client_id.as_str().into(),
-                producer_group: None,
-                consumer_group: Some(group.as_str().into()),
-            };
-            unregister(core, &*member.connection, &leaving);
+            core.groups.leave(&group, &*member.connection);
         }
     }
 }

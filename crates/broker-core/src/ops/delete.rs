@@ -1,10 +1,9 @@
-//! Deleting topics and queues (`broker/processor/AdminBrokerProcessor.java`).
+//! Deleting topics, groups and queues (`broker/processor/AdminBrokerProcessor.java`).
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use rocketmq_codec::Refusal;
-use rocketmq_codec::message::RetryKind;
 
 use super::background::{in_background, save_offsets};
 use super::topics::{invalid, refuse_system_topic};
@@ -25,31 +24,35 @@ pub fn topic(core: &Arc<Core>, topic: &str, then: Written) -> Result<(), Refusal
     }
     refuse_system_topic(core, topic)?;
     core.writer.check_confirmable()?;
-    let mut topics = vec![topic.to_owned()];
-    if core.meta.config().clear_retry_topic_when_delete_topic {
-        let groups = core.meta.offsets.groups_of(topic);
-        let retry_topics = groups.iter().flat_map(|group| {
-            [RetryKind::V1, RetryKind::V2].map(|kind| names::pop_topic(topic, group, kind).into_owned())
-        });
-        topics.extend(retry_topics.filter(|topic| core.meta.topics.contains(topic)));
+    delete_topics(core, core.groups.release_topic(topic)?, then);
+    Ok(())
+}
+
+/// Deletes a group, and with `clean_offsets` its offsets, messages in flight and POP retries. Calls `then` when that is on disk and
+/// confirmed.
+pub fn group(core: &Arc<Core>, group: &str, clean_offsets: bool, then: Written) -> Result<(), Refusal> {
+    core.writer.check_confirmable()?;
+    let retry_topics = core.groups.forget_group(group, clean_offsets);
+    let (meta, then) = (Arc::clone(&core.meta), core.writer.confirming(then));
+    let then: Written = Box::new(move |deleted| match deleted {
+        Ok(()) => meta.groups.when_written(then),
+        failed => then(failed),
+    });
+    if retry_topics.is_empty() {
+        then(Ok(()));
+    } else {
+        delete_topics(core, retry_topics, then);
     }
+    Ok(())
+}
+
+fn delete_topics(core: &Arc<Core>, topics: Vec<String>, then: Written) {
     for topic in &topics {
         core.meta.static_topics.delete(topic);
         core.meta.topics.begin_deletion(topic, core.writer.has_controller());
-        core.meta.offsets.clean_topic(topic);
-        // A member that misses the deletion would take its offsets into a new topic of this name.
-        for group in core.clients.consumers.groups_subscribing(topic) {
-            for queue in core.store.queues_of(topic) {
-                core.meta.offsets.redirect(&group, topic, queue.queue_id(), 0);
-            }
-        }
+        core.groups.forget_topic(topic);
     }
-    core.checkpoints.discard(|source| topics.iter().any(|topic| *topic == source.topic));
-    core.meta.order_infos.lock().forget(|_, deleted| deleted == topic);
-    // Notify waiting consumers that their queues are gone, so that they start over in a new topic of the same name.
-    core.waiters.wake_if(|interest| topics.contains(&interest.subscription.data.topic));
     delete_when_written(core, topics, core.writer.confirmation(), then);
-    Ok(())
 }
 
 /// A round of a master under a controller: finishes the deletions that a failover or missing replicas have interrupted. Returns the
@@ -57,7 +60,7 @@ pub fn topic(core: &Arc<Core>, topic: &str, then: Written) -> Result<(), Refusal
 pub(crate) fn resume(core: &Arc<Core>) -> Duration {
     let topics = if core.writer.check_confirmable().is_ok() { core.meta.topics.resume_deletions() } else { Vec::new() };
     if !topics.is_empty() {
-        topics.iter().for_each(|topic| core.meta.offsets.clean_topic(topic));
+        topics.iter().for_each(|topic| core.groups.forget_topic(topic));
         let log = |deleted: Result<(), String>| {
             deleted.unwrap_or_else(|cause| tracing::warn!(cause, "the deletion of a topic is not finished yet"))
         };

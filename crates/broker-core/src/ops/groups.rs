@@ -28,20 +28,6 @@ pub fn update(core: &Core, configs: Vec<SubscriptionGroupConfig>, then: Written)
     Ok(())
 }
 
-/// Deletes a group, and its offsets and popped messages if `clean_offsets`.
-pub fn delete(core: &Core, group: &str, clean_offsets: bool, then: Written) -> Result<(), Refusal> {
-    core.writer.check_confirmable()?;
-    core.meta.groups.delete(group);
-    core.meta.topics.all().iter().filter_map(|topic| topic.known_stats()).for_each(|stats| stats.forget_group(group));
-    if clean_offsets {
-        core.meta.offsets.clean_group(group);
-        core.checkpoints.discard(|source| source.group == group);
-        core.meta.order_infos.lock().forget(|deleted, _| deleted == group);
-    }
-    core.meta.groups.when_written(core.writer.confirming(then));
-    Ok(())
-}
-
 /// Forbids a group to read a topic, or allows it again.
 pub fn forbid_reading(core: &Core, group: &str, topic: &str, forbid: bool, then: Written) -> Result<(), Refusal> {
     core.writer.check_confirmable()?;
@@ -69,4 +55,12 @@ pub fn set_request_mode(core: &Core, asked: RequestMode, then: Written) -> Resul
     core.meta.journal.note(|| key);
     core.meta.request_modes.when_written(core.writer.confirming(then));
     Ok(())
+}
+
+/// The topics that count toward a group's lag, retries included. With `only`, that one if it does.
+pub fn topics_with_lag(core: &Core, group: &str, only: Option<&str>) -> Vec<String> {
+    match only {
+        Some(topic) => Vec::from_iter(core.groups.counts_as_lag(group, topic).then(|| topic.to_owned())),
+        None => core.groups.topics_with_lag(group),
+    }
 }

@@ -1,16 +1,14 @@
-//! Clients that join and leave (`broker/processor/ClientManageProcessor.java`, `broker/client/DefaultConsumerIdsChangeListener.java`).
+//! Clients that join and leave (`broker/processor/ClientManageProcessor.java`).
 
-use rocketmq_codec::body::{ConsumerData, HeartbeatData, SubscriptionData};
+use rocketmq_codec::body::{HeartbeatData, SubscriptionData};
 use rocketmq_codec::header::UnregisterClientRequestHeader;
 use rocketmq_codec::{Refusal, response_code};
 
 use super::pull_check::refuse_unless_filtered_by;
-use crate::clients::channel::{ClientChannel, ClientChannelInfo, Notification};
-use crate::clients::consumers::Change;
+use crate::clients::channel::{ClientChannel, ClientChannelInfo};
 use crate::context::Core;
-use crate::meta::topic::topic_sys_flag;
+use crate::limits;
 use crate::subscription::Subscription;
-use crate::{limits, names};
 
 /// Registers the producers and consumers of a heartbeat. Returns whether the client has to send its subscriptions with the next one.
 pub fn register(core: &Core, client: &ClientChannelInfo, heartbeat: &HeartbeatData) -> Result<bool, Refusal> {
@@ -27,7 +25,7 @@ pub fn register(core: &Core, client: &ClientChannelInfo, heartbeat: &HeartbeatDa
         sub_changed |= known.is_some_and(|known| known != fingerprint);
         let without_sub = fingerprint != 0 && heartbeat.without_sub;
         let began_ms = core.clock.now_ms();
-        register_consumer(core, consumer, client, without_sub)?;
+        core.groups.join(consumer, client, without_sub)?;
         core.stats.broker.consumer_registrations.add(1, core.stats.since(began_ms), 0);
     }
     for producer in &heartbeat.producer_data_set {
@@ -39,37 +37,13 @@ pub fn register(core: &Core, client: &ClientChannelInfo, heartbeat: &HeartbeatDa
     Ok(fingerprint == 0 || sub_changed)
 }
 
-fn register_consumer(
-    core: &Core,
-    consumer: &ConsumerData,
-    client: &ClientChannelInfo,
-    without_sub: bool,
-) -> Result<(), Refusal> {
-    let Some(group) = core.meta.groups.find(&consumer.group_name) else { return Ok(()) };
-    let is_order = consumer.subscription_data_set.iter().any(|sub| core.meta.topics.is_order_topic(&sub.topic));
-    let flags = if consumer.unit_mode { topic_sys_flag::UNIT_SUB } else { 0 };
-    let retry_topic = names::retry_topic(&consumer.group_name);
-    if !core.meta.groups.is_copy() {
-        core.meta.topics.ensure(&retry_topic, group.retry_queue_nums, is_order, flags)?;
-    }
-    let change = core.clients.consumers.register(consumer, client, without_sub);
-    if let Some(change) = change.filter(|_| group.notify_consumer_ids_changed_enable) {
-        notify_consumer_ids_changed(core, &change);
-    }
-    Ok(())
-}
-
 /// Removes a producer or consumer that is shutting down.
 pub fn unregister(core: &Core, connection: &dyn ClientChannel, leaving: &UnregisterClientRequestHeader<'_>) {
     if let Some(group) = &leaving.producer_group {
         core.clients.producers.unregister(group, connection);
     }
     if let Some(group) = &leaving.consumer_group {
-        let notify = core.meta.groups.get(group).is_none_or(|group| group.notify_consumer_ids_changed_enable);
-        let change = core.clients.consumers.unregister(group, connection);
-        if let Some(change) = change.filter(|_| notify) {
-            notify_consumer_ids_changed(core, &change);
-        }
+        core.groups.leave(group, connection);
     }
 }
 
@@ -78,19 +52,7 @@ pub fn forget_clients(core: &Core, connection: &dyn ClientChannel) {
     core.waiters.wake_if(|interest| interest.channel.id() == connection.id());
     core.meta.journal.disconnected(connection.id());
     core.clients.producers.disconnected(connection);
-    for change in core.clients.consumers.disconnected(connection) {
-        notify_consumer_ids_changed(core, &change);
-    }
-}
-
-/// Tells the members of a group to rebalance.
-fn notify_consumer_ids_changed(core: &Core, change: &Change) {
-    if !core.meta.config().notify_consumer_ids_changed_enable {
-        return;
-    }
-    for member in &change.members {
-        member.notify(&Notification::MembersChanged(&change.group));
-    }
+    core.groups.disconnected(connection);
 }
 
 /// Refuses a subscription that no pull could use.

@@ -1,14 +1,16 @@
 //! Committed offsets (`broker/processor/ConsumerManageProcessor.java`).
 
 use std::cmp::Ordering;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use rocketmq_codec::header::{QueryConsumerOffsetRequestHeader, UpdateConsumerOffsetRequestHeader};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::QueueEntry;
 
 use crate::context::Core;
+use crate::group::QueueOf;
 use crate::meta::journal::Key;
+use crate::meta::topic::Topic;
 use crate::persist::Written;
 use crate::pipeline::delivery::store_error;
 
@@ -46,7 +48,10 @@ pub(super) fn starts_in_memory(core: &Core, topic: &str, queue_id: i32) -> Resul
     Ok(core.store.entries(topic, queue_id, 0, 1).map_err(store_error)?.iter().any(is_in_memory))
 }
 
-/// Stores an offset. Returns false, and stores nothing, while a reset of the queue is pending, or if the offset is from a deleted topic.
+/// Stores an offset. Returns false, and stores nothing, if the sender has missed a reset, or if the offset is from a deleted topic.
+///
+/// # Errors
+/// `ILLEGAL_OPERATION` if the commit has a generation, and another member has taken the queue since.
 pub fn commit(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>) -> Result<bool, Refusal> {
     if core.meta.groups.get(&commit.consumer_group).is_none() && !core.meta.groups.is_copy() {
         let remark = format!("Group {} not exist!", commit.consumer_group);
@@ -62,17 +67,17 @@ pub fn commit(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>) -> Re
     };
     let queue_id = commit.queue_id.ok_or_else(|| needed("QueueId"))?;
     let offset = commit.commit_offset.ok_or_else(|| needed("Offset"))?;
-    Ok(commit_unless_stale(core, &commit.consumer_group, &commit.topic, queue_id, offset))
+    let (group, topic) = (&*commit.consumer_group, &*commit.topic);
+    // Only a queue that a member can take gets a generation.
+    let is_readable = |found: &Arc<Topic>| (0..found.config().read_queue_nums).contains(&queue_id);
+    let generation = commit.generation.filter(|_| core.meta.topics.select(topic).as_ref().is_some_and(is_readable));
+    core.groups.commit(QueueOf { group, topic, queue_id, generation }, offset)
 }
 
-/// A member that was disconnected while its topic was recreated still commits its old offset. If it then leaves, the group would skip the
-/// first messages of the new topic. Other offsets beyond the end of a queue are stored, as on Apache's broker.
-pub(super) fn commit_unless_stale(core: &Core, group: &str, topic: &str, queue_id: i32, offset: i64) -> bool {
-    let is_stale = core.store.max_offset(topic, queue_id).is_ok_and(|max| offset > max)
-        && core.meta.is_master()
-        && core.meta.static_topics.mapping(topic).is_none()
-        && core.store.was_ever_deleted(topic);
-    !is_stale && core.meta.offsets.commit(group, topic, queue_id, offset)
+/// Makes the caller the owner of a queue if it asks for that, and returns its generation. Call it before [`query`], so that no
+/// commit of the former owner follows the offset that this one reads.
+pub fn take_queue(core: &Core, asked: &QueryConsumerOffsetRequestHeader<'_>) -> Option<i64> {
+    (asked.take == Some(true)).then(|| core.groups.take_queue(&asked.consumer_group, &asked.topic, asked.queue_id))?
 }
 
 /// Whether a commit is a change that no failover may undo: it moves its group back, as a seek does, or the group has no member that

@@ -4,21 +4,24 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use rocketmq_auth::Actions;
 use rocketmq_codec::message::{ORDERLY_REVIVE_QUEUE, ReceiptHandle, RetryKind, decode_record};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::{GetResult, GetStatus};
 
+use super::access::authorize_retries;
 use super::offsets::starts_in_memory;
-use super::pop_check::{PopFilter, PopTopic, check_pop};
+use super::pop_check::{CheckedPop, PopTopic, check_pop};
 pub use super::pop_check::{PopRequest, lite_topics_unsupported};
 use super::pull_check::refuse_unless_filtered_by;
 use crate::context::Core;
 use crate::event::BrokerEvent;
+use crate::group::checkpoints::{SourceName, Taken};
+use crate::group::{ReadFilter, attempts};
 use crate::meta::order_info::OrderInfo;
 use crate::names;
 use crate::pipeline::delivery::store_error;
 use crate::pipeline::writer::Ticket;
-use crate::services::pop::{SourceName, Taken};
 use crate::subscription::Subscription;
 
 /// Messages of one pop; a checkpoint has a bit for each.
@@ -50,8 +53,10 @@ pub struct Popped {
 pub struct PoppedMessage {
     /// Where its record is in the buffer. The record is as it was stored: that of a redelivered message names the retry topic.
     pub record: Range<usize>,
-    /// How often it was delivered before.
+    /// How often it was delivered to this group before.
     pub reconsume_times: i32,
+    /// Whether the group's `retryMaxTimes` allows this delivery. Remoting clients may have a limit of their own.
+    pub has_attempt: bool,
     /// Which topic it was read from.
     pub retry: RetryKind,
     /// Its queue.
@@ -100,9 +105,9 @@ pub fn subscription(
 
 /// Reads what a pop would get, and changes nothing.
 pub fn peek(core: &Core, request: &PopRequest, records: &mut Vec<u8>) -> Result<Popped, Refusal> {
-    let topics = check_pop(core, request)?;
-    let mut reading = Reading::new(core, request, false, records);
-    topics.iter().try_for_each(|topic| reading.read_topic(topic))?;
+    let checked = check_pop(core, request)?;
+    let mut reading = Reading::new(core, request, &checked, false, records);
+    checked.topics.iter().try_for_each(|topic| reading.read_topic(topic))?;
     Ok(reading.popped)
 }
 
@@ -113,11 +118,11 @@ pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>)
         return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
     }
     check_invisible_time(request.invisible_time)?;
-    let topics = check_pop(core, request)?;
+    let checked = check_pop(core, request)?;
     core.writer.acks.check_capacity()?;
-    let _exclusive = core.pop_locks.lock(&request.group, request.topic());
-    let mut reading = Reading::new(core, request, true, records);
-    topics.iter().try_for_each(|topic| reading.read_topic(topic))?;
+    let _exclusive = core.groups.pop_locks.lock(&request.group, request.topic());
+    let mut reading = Reading::new(core, request, &checked, true, records);
+    checked.topics.iter().try_for_each(|topic| reading.read_topic(topic))?;
     let Reading { mut popped, batches, .. } = reading;
     if batches.is_empty() {
         return Ok((popped, Ticket::default()));
@@ -139,8 +144,15 @@ pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>)
     } else {
         // A pop that cannot be confirmed would hide its messages, and use up an attempt.
         core.writer.check_confirmable()?;
-        let receipt = core.checkpoints.add(&taken, request.invisible_time)?;
+        let receipt = core.groups.checkpoints.add(
+            &taken,
+            request.invisible_time,
+            request.is_renewed.then_some(&request.channel),
+        )?;
         (popped.pop_time, popped.revive_queue_id, ticket) = (receipt.pop_time, receipt.revive_queue_id, receipt.ticket);
+    }
+    for message in &mut popped.messages {
+        message.has_attempt = attempts::allows(message.reconsume_times, checked.max_retries);
     }
     for Batch { topic, queue_id, result, .. } in &batches {
         core.stats.got(topic.topic.stats(), &request.group, *queue_id, result, popped.pop_time);
@@ -158,11 +170,11 @@ pub(super) fn check_invisible_time(invisible_time: i64) -> Result<(), Refusal> {
 
 /// Records the batches of an orderly pop, and counts their redeliveries.
 fn close_queues(core: &Core, request: &PopRequest, taken: &[Taken<'_>], popped: &mut Popped) {
-    let (group, topic, now_ms) = (&*request.group, request.topic(), core.clock.now_ms());
+    let (group, now_ms) = (&*request.group, core.clock.now_ms());
     let mut infos = core.meta.order_infos.lock();
     // Only the pop time distinguishes the handles of two deliveries.
-    while taken.iter().any(|taken| {
-        infos.batch(group, topic, taken.source.queue_id).is_some_and(|previous| previous.pop_time == popped.pop_time)
+    while taken.iter().any(|Taken { source, .. }| {
+        infos.batch(group, &source.topic, source.queue_id).is_some_and(|previous| previous.pop_time == popped.pop_time)
     }) {
         popped.pop_time += 1;
     }
@@ -170,20 +182,18 @@ fn close_queues(core: &Core, request: &PopRequest, taken: &[Taken<'_>], popped: 
     for Taken { source, offsets, .. } in taken {
         let batch =
             OrderInfo::new(offsets, request.attempt_id.as_deref(), popped.pop_time, request.invisible_time, now_ms);
-        let batch = infos.replace(group, topic, source.queue_id, batch);
+        let batch = infos.replace(group, &source.topic, source.queue_id, batch);
         for message in messages.by_ref().take(offsets.len()) {
-            message.reconsume_times = message.reconsume_times.max(batch.redeliveries(message.queue_offset));
+            message.reconsume_times = message.reconsume_times.saturating_add(batch.redeliveries(message.queue_offset));
         }
-        core.meta.offsets.commit(group, topic, source.queue_id, offsets[0]);
+        core.meta.offsets.commit(group, &source.topic, source.queue_id, offsets[0]);
     }
 }
 
 /// For how many more milliseconds a queue is closed to an orderly pop.
-pub(super) fn blocked_for(core: &Core, request: &PopRequest, queue_id: i32) -> Option<i64> {
+pub(super) fn blocked_for(core: &Core, request: &PopRequest, topic: &str, queue_id: i32) -> Option<i64> {
     let mut infos = request.orderly.then(|| core.meta.order_infos.lock())?;
-    infos
-        .batch(&request.group, request.topic(), queue_id)?
-        .blocks_for(request.attempt_id.as_deref(), core.clock.now_ms())
+    infos.batch(&request.group, topic, queue_id)?.blocks_for(request.attempt_id.as_deref(), core.clock.now_ms())
 }
 
 /// What one queue gave.
@@ -199,6 +209,7 @@ struct Batch<'a> {
 struct Reading<'a> {
     core: &'a Core,
     request: &'a PopRequest,
+    checked: &'a CheckedPop,
     /// False for a peek.
     moves_offsets: bool,
     records: &'a mut Vec<u8>,
@@ -208,7 +219,13 @@ struct Reading<'a> {
 }
 
 impl<'a> Reading<'a> {
-    fn new(core: &'a Core, request: &'a PopRequest, moves_offsets: bool, records: &'a mut Vec<u8>) -> Self {
+    fn new(
+        core: &'a Core,
+        request: &'a PopRequest,
+        checked: &'a CheckedPop,
+        moves_offsets: bool,
+        records: &'a mut Vec<u8>,
+    ) -> Self {
         records.clear();
         let popped = Popped {
             pop_time: core.clock.now_ms(),
@@ -216,7 +233,7 @@ impl<'a> Reading<'a> {
             revive_queue_id: if request.orderly { ORDERLY_REVIVE_QUEUE } else { 0 },
             ..Popped::default()
         };
-        Self { core, request, moves_offsets, records, popped, batches: Vec::new(), empty_reads: 0 }
+        Self { core, request, checked, moves_offsets, records, popped, batches: Vec::new(), empty_reads: 0 }
     }
 
     fn read_topic(&mut self, topic: &'a PopTopic) -> Result<(), Refusal> {
@@ -227,7 +244,8 @@ impl<'a> Reading<'a> {
             let committed = committed.get(&queue_id).copied().filter(|offset| *offset >= 0);
             let mut offset = self.start_offset(topic, queue_id, committed, min..max)?;
             let has_room = self.popped.messages.len() < self.request.max_messages.min(MAX_MESSAGES);
-            if offset < max && has_room && blocked_for(self.core, self.request, queue_id).is_none() {
+            if offset < max && has_room && blocked_for(self.core, self.request, topic.topic.name(), queue_id).is_none()
+            {
                 offset = self.read_queue(topic, queue_id, offset)?;
             }
             self.popped.rest += (max - offset).max(0);
@@ -273,11 +291,12 @@ impl<'a> Reading<'a> {
     /// Reads one batch, and returns the offset after it.
     fn read_queue(&mut self, topic: &'a PopTopic, queue_id: i32, mut offset: i64) -> Result<i64, Refusal> {
         let Core { store, meta, waiters, .. } = self.core;
-        let (name, filter) = (topic.topic.name(), PopFilter::of(self.request, topic));
+        let (name, PopRequest { channel, group, subscription, .. }) = (topic.topic.name(), self.request);
+        let read_filter = ReadFilter::of(group, &topic.topic, subscription, self.checked.current_filter.as_ref());
         let (first, mut at) = (self.popped.messages.len(), self.records.len());
         let (count, bytes) = (self.request.max_messages.min(MAX_MESSAGES) - first, MAX_BYTES.saturating_sub(at));
-        let filter = filter.as_ref().map(|filter| filter as _);
-        let result = loop {
+        let filter = read_filter.as_ref().map(|filter| filter as _);
+        let mut result = loop {
             let result = store
                 .get_before(waiters.confirmed(), name, queue_id, offset, count, bytes, filter, self.records)
                 .map_err(store_error)?;
@@ -306,12 +325,25 @@ impl<'a> Reading<'a> {
             self.records.truncate(at);
             return Ok(offset);
         }
+        if topic.retry == RetryKind::None {
+            authorize_retries(self.core, &**channel, name, &self.records[at..], Actions::SUB)?;
+        }
         while at < self.records.len() {
             let (record, size) = decode_record(&self.records[at..], false).map_err(Refusal::system_error)?;
             let messages = &mut self.popped.messages;
+            if read_filter.as_ref().is_some_and(|filter| filter.is_for_current_only(&self.records[at..at + size])) {
+                (result.next_begin_offset, result.count) = (record.queue_offset, messages.len() - first);
+                result.bytes -= self.records.len() - at;
+                self.records.truncate(at);
+                if messages.len() == first {
+                    return Ok(offset);
+                }
+                break;
+            }
             messages.push(PoppedMessage {
                 record: at..at + size,
-                reconsume_times: record.reconsume_times,
+                reconsume_times: attempts::retries_used(name, record.reconsume_times),
+                has_attempt: true,
                 retry: topic.retry,
                 queue_id,
                 start_offset: messages.get(first).map_or(record.queue_offset, |first| first.queue_offset),

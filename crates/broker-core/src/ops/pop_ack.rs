@@ -3,20 +3,25 @@
 //! `topic` is always the topic that was popped; a handle says whether its message came from a retry topic. Respond when the returned ticket
 //! allows it.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use rocketmq_codec::header::ConsumerSendMsgBackRequestHeader;
 use rocketmq_codec::message::{ReceiptHandle, RetryKind};
 use rocketmq_codec::{Refusal, response_code};
 
 use super::pop::check_invisible_time;
-use super::pop_check::find_topic;
 use super::send_back::send_back;
 use super::send_check::no_such_group;
+use crate::clients::channel::ClientChannel;
 use crate::context::Core;
+use crate::group::checkpoints::{Redelivery, SourceName};
+use crate::group::{Returned, retries};
 use crate::names;
 use crate::pipeline::delivery::{read_record, store_error};
 use crate::pipeline::failure;
 use crate::pipeline::writer::Ticket;
-use crate::services::pop::{Redelivery, SourceName, is_retry_for};
+use crate::services::runner::Attempt;
 
 /// Acknowledges messages in one write. A handle that is acknowledged already, replaced or expired has no effect.
 ///
@@ -34,7 +39,7 @@ pub fn ack_existing(
     topic: &str,
     handles: &[ReceiptHandle<'_>],
 ) -> Result<(Ticket, Option<Refusal>), Refusal> {
-    core.checkpoints.check_loaded()?;
+    core.groups.checkpoints.check_loaded()?;
     core.writer.acks.check_capacity()?;
     let (mut acks, mut outcome) = (Vec::with_capacity(handles.len()), Ok(()));
     for same_queue in handles.chunk_by(|a, b| (a.retry, a.queue_id) == (b.retry, b.queue_id)) {
@@ -50,12 +55,12 @@ pub fn ack_existing(
             }
         }
     }
-    let ticket = if acks.is_empty() { Ticket::default() } else { core.checkpoints.ack(&acks)? };
+    let ticket = if acks.is_empty() { Ticket::default() } else { core.groups.checkpoints.ack(&acks)? };
     Ok((ticket, outcome.err()))
 }
 
 /// Makes a message visible `invisible_time` milliseconds from now, and returns its new handle. With `suspend` the redelivery does not count
-/// as an attempt, except in an orderly queue.
+/// as an attempt.
 pub fn change_invisible_time<'a>(
     core: &Core,
     group: &str,
@@ -64,7 +69,57 @@ pub fn change_invisible_time<'a>(
     invisible_time: i64,
     suspend: bool,
 ) -> Result<(ReceiptHandle<'a>, Ticket), Refusal> {
-    change(core, group, topic, handle, invisible_time, Redelivery { is_suspended: suspend, failure: None })
+    change(core, group, topic, handle, invisible_time, Redelivery { is_suspended: suspend, ..Redelivery::default() })
+}
+
+/// As [`change_invisible_time`], for a client that still works on the message and will renew it again.
+pub fn renew<'a>(
+    core: &Core,
+    group: &str,
+    topic: &str,
+    handle: &ReceiptHandle<'a>,
+    invisible_time: i64,
+    channel: &Arc<dyn ClientChannel>,
+) -> Result<(ReceiptHandle<'a>, Ticket), Refusal> {
+    change(
+        core,
+        group,
+        topic,
+        handle,
+        invisible_time,
+        Redelivery { renewed_by: Some(channel), ..Redelivery::default() },
+    )
+}
+
+/// Returns messages that no application has received to their group, at once and without using an attempt. It takes no lock of
+/// the core, so a callback may call it.
+pub fn hand_back(core: &Core, group: &str, topic: &str, handles: Vec<ReceiptHandle<'static>>) {
+    core.groups.returns.add(Returned { group: group.into(), topic: topic.into(), handles });
+}
+
+/// A round of the service behind [`hand_back`]. A message that it fails on waits out its invisible time.
+pub(crate) fn release_returned(core: &Core) -> Attempt<Duration> {
+    let mut outcome = Ok(());
+    for Returned { group, topic, handles } in core.groups.returns.take() {
+        for handle in handles.iter().filter(|handle| is_in_flight(core, &group, &topic, handle)) {
+            outcome = outcome.and(change_invisible_time(core, &group, &topic, handle, 0, true).map(drop));
+        }
+    }
+    Ok(outcome.map(|()| Duration::MAX)?)
+}
+
+/// Whether an ack comes too late: the message is redelivered, or was acknowledged before.
+pub fn has_expired(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle<'_>) -> bool {
+    handle.visible_at() <= core.clock.now_ms() && !is_in_flight(core, group, topic, handle)
+}
+
+fn is_in_flight(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle<'_>) -> bool {
+    let source = SourceName::new(group, &names::pop_topic(topic, group, handle.retry), handle.queue_id);
+    if !handle.is_orderly() {
+        return core.groups.checkpoints.is_open(&source, handle);
+    }
+    let mut infos = core.meta.order_infos.lock();
+    infos.batch(group, &source.topic, source.queue_id).is_some_and(|batch| batch.pop_time == handle.pop_time)
 }
 
 /// As [`change_invisible_time`], for a message that has failed. Its redelivery carries the reason, except in an orderly queue.
@@ -77,7 +132,7 @@ pub fn retry_after<'a>(
     reason: &str,
 ) -> Result<(ReceiptHandle<'a>, Ticket), Refusal> {
     let failure = failure::is_valid(reason).then_some(reason);
-    change(core, group, topic, handle, invisible_time, Redelivery { is_suspended: false, failure })
+    change(core, group, topic, handle, invisible_time, Redelivery { failure, ..Redelivery::default() })
 }
 
 fn change<'a>(
@@ -94,20 +149,20 @@ fn change<'a>(
     check_offset(&source, handle, min..max)?;
     core.meta.groups.find(group).ok_or_else(|| no_such_group(group))?;
     if handle.is_orderly() {
-        core.checkpoints.check_loaded()?;
+        core.groups.checkpoints.check_loaded()?;
         let now_ms = core.clock.now_ms();
         let mut infos = core.meta.order_infos.lock();
         if let Some(batch) =
             infos.batch(group, &source.topic, source.queue_id).filter(|batch| batch.pop_time == handle.pop_time)
         {
-            batch.change_invisible_time(handle.queue_offset, invisible_time, now_ms);
+            batch.change_invisible_time(handle.queue_offset, invisible_time, redelivery.is_suspended, now_ms);
         }
         drop(infos);
         core.waiters.serve_queue(group, &source.topic, source.queue_id);
         let invisible_time = now_ms.saturating_add(invisible_time).saturating_sub(handle.pop_time).max(0);
         return Ok((ReceiptHandle { invisible_time, ..*handle }, Ticket::default()));
     }
-    let receipt = core.checkpoints.renew(source, handle, invisible_time, redelivery)?;
+    let receipt = core.groups.checkpoints.renew(source, handle, invisible_time, redelivery)?;
     let (pop_time, revive_queue_id) = (receipt.pop_time, receipt.revive_queue_id);
     let renewed =
         ReceiptHandle { start_offset: handle.queue_offset, pop_time, invisible_time, revive_queue_id, ..*handle };
@@ -124,8 +179,9 @@ pub fn dead_letter(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle
         .first()
         .filter(|entry| entry.queue_offset == handle.queue_offset)
         .map_or(-1, |entry| entry.physical_offset);
-    let is_own =
-        |properties: &str| handle.retry == RetryKind::None || is_retry_for(properties.as_bytes(), &source.topic, group);
+    let is_own = |properties: &str| {
+        handle.retry == RetryKind::None || retries::is_for(properties.as_bytes(), &source.topic, group)
+    };
     if !read_record(&core.store, position, &mut Vec::new())?.is_some_and(|record| is_own(&record.properties)) {
         let remark = format!("group {group} has no message at offset {} of {}", handle.queue_offset, source.topic);
         return Err(Refusal::new(response_code::NO_MESSAGE, remark));
@@ -151,7 +207,7 @@ fn locate(
     topic: &str,
     handle: &ReceiptHandle<'_>,
 ) -> Result<(SourceName, (i64, i64)), Refusal> {
-    let (topic, queue_id) = (find_topic(core, &names::pop_topic(topic, group, handle.retry))?, handle.queue_id);
+    let (topic, queue_id) = (core.meta.topics.find(&names::pop_topic(topic, group, handle.retry))?, handle.queue_id);
     // A queue that was removed from the topic may still have messages in flight.
     let queue = core.store.find_queue(topic.name(), queue_id).map_err(store_error)?;
     let count = topic.config().read_queue_nums;
@@ -177,7 +233,7 @@ fn check_offset(source: &SourceName, handle: &ReceiptHandle<'_>, valid: std::ops
 fn ack_orderly(core: &Core, source: &SourceName, handle: &ReceiptHandle<'_>) -> Result<(), Refusal> {
     let (group, topic, queue_id, offset) = (&*source.group, &*source.topic, source.queue_id, handle.queue_offset);
     {
-        let _exclusive = core.pop_locks.lock(group, topic);
+        let _exclusive = core.groups.pop_locks.lock(group, topic);
         let Some(committed) = core.meta.offsets.query(group, topic, queue_id).filter(|committed| *committed <= offset)
         else {
             return Ok(());

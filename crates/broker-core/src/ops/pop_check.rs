@@ -4,18 +4,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use rocketmq_codec::body::perm;
-use rocketmq_codec::message::{RecordParts, RetryKind};
+use rocketmq_codec::message::RetryKind;
 use rocketmq_codec::{Refusal, response_code};
-use rocketmq_store::MessageFilter;
 use smol_str::SmolStr;
 
+use crate::clients::channel::ClientChannel;
 use crate::context::Core;
+use crate::group::{Reader, retries};
+use crate::limits;
 use crate::meta::attributes;
 use crate::meta::topic::Topic;
-use crate::services::pop::is_retry_for;
-use crate::subscription::{Filter, Subscription};
-use crate::{limits, names};
+use crate::subscription::Subscription;
 
 /// Counts pops. Its hash stands in for a random number, and makes a simulation repeatable.
 static POPS: AtomicU64 = AtomicU64::new(0);
@@ -23,6 +22,8 @@ static POPS: AtomicU64 = AtomicU64::new(0);
 /// A pop.
 #[derive(Debug)]
 pub struct PopRequest {
+    /// The client.
+    pub channel: Arc<dyn ClientChannel>,
     /// The consumer group.
     pub group: SmolStr,
     /// The topic and its filter, from the function `subscription` of the `pop` module.
@@ -41,6 +42,10 @@ pub struct PopRequest {
     pub orderly: bool,
     /// An orderly pop with the id of the previous one gets the same batch again, as after a lost response.
     pub attempt_id: Option<SmolStr>,
+    /// The client renews the invisible time of its messages by itself.
+    pub is_renewed: bool,
+    /// The uptime at which the client stops waiting for the response, if it says so.
+    pub gives_up_at: Option<Duration>,
 }
 
 impl PopRequest {
@@ -56,35 +61,23 @@ pub(super) struct PopTopic {
     pub(super) queue_ids: Vec<i32>,
 }
 
-/// Checks a pop, and returns its topics in the order in which it reads them.
-pub(super) fn check_pop(core: &Core, request: &PopRequest) -> Result<Vec<PopTopic>, Refusal> {
+/// A pop that has passed its checks.
+pub(super) struct CheckedPop {
+    /// In the order in which it reads them.
+    pub(super) topics: Vec<PopTopic>,
+    /// The group's current filter, if the pop has another.
+    pub(super) current_filter: Option<Arc<Subscription>>,
+    pub(super) max_retries: i32,
+}
+
+pub(super) fn check_pop(core: &Core, request: &PopRequest) -> Result<CheckedPop, Refusal> {
     let (config, group, name) = (core.meta.config(), &*request.group, request.topic());
-    let forbidden =
-        |what: String| Refusal::new(response_code::NO_PERMISSION, format!("{what} does not permit popping"));
-    if config.broker_permission & perm::READ == 0 {
-        return Err(forbidden(format!("brokerPermission of broker {}", config.broker_name)));
-    }
-    let topic = find_topic(core, name)?;
-    if topic.config().perm & perm::READ == 0 {
-        return Err(forbidden(format!("the permission of topic {name}")));
-    }
-    let count = topic.config().read_queue_nums;
-    if let Some(queue_id) = request.queue_id.filter(|queue_id| !(0..count).contains(queue_id)) {
-        let remark = format!("queueId[{queue_id}] is illegal, topic:[{name}] topicConfig.readQueueNums:[{count}]");
-        return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
-    }
-    let group_config = core.meta.groups.find(group).ok_or_else(|| {
-        let remark = format!("subscription group [{group}] does not exist, {}", names::SUGGEST_TODO);
-        Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, remark)
-    })?;
-    if !group_config.consume_enable || core.meta.groups.is_read_forbidden(group, name) {
-        return Err(forbidden(format!("the configuration of group {group} for topic {name}")));
-    }
+    let Reader { group: group_config, topic } = core.groups.check_read(group, name, request.queue_id)?;
     let message_type = topic.config().attributes.get(attributes::MESSAGE_TYPE).map(String::as_str);
     if message_type == Some("LITE") || group_config.attributes.contains_key(attributes::LITE_BIND_TOPIC) {
         return Err(lite_topics_unsupported());
     }
-    core.checkpoints.check_loaded()?;
+    core.groups.checkpoints.check_loaded()?;
 
     let random = mix(POPS.fetch_add(1, Ordering::Relaxed));
     let percent = (random % 100) as u8;
@@ -101,28 +94,15 @@ pub(super) fn check_pop(core: &Core, request: &PopRequest) -> Result<Vec<PopTopi
         Ok::<_, Refusal>(PopTopic { topic, retry, queue_ids })
     };
     let mut topics = vec![with_queues(topic, RetryKind::None, request.queue_id)?];
-    if !request.orderly {
-        // Both are read whatever `enableRetryTopicV2` says, so that changing it strands nothing.
-        for retry in [RetryKind::V1, RetryKind::V2] {
-            if let Some(topic) = core.meta.topics.select(&names::pop_topic(name, group, retry)) {
-                topics.push(with_queues(topic, retry, None)?);
-            }
-        }
-        let retries_first = if by_priority {
-            config.pop_from_retry_probability_for_priority
-        } else {
-            config.pop_from_retry_probability
-        };
-        topics.rotate_left(usize::from(percent < retries_first));
+    for (topic, retry) in retries::pop_topics(&core.meta, group, name) {
+        topics.push(with_queues(topic, retry, None)?);
     }
-    Ok(topics)
-}
-
-pub(super) fn find_topic(core: &Core, name: &str) -> Result<Arc<Topic>, Refusal> {
-    core.meta.topics.select(name).ok_or_else(|| {
-        let remark = format!("topic[{name}] not exist, apply first please! {}", names::SUGGEST_TODO);
-        Refusal::new(response_code::TOPIC_NOT_EXIST, remark)
-    })
+    let retries_first =
+        if by_priority { config.pop_from_retry_probability_for_priority } else { config.pop_from_retry_probability };
+    // An orderly group has retries only from before it became one, and they are older than its next messages.
+    topics.rotate_left(usize::from(request.orderly || percent < retries_first));
+    let current_filter = core.clients.consumers.popping(group, &request.subscription);
+    Ok(CheckedPop { topics, current_filter, max_retries: group_config.retry_max_times })
 }
 
 /// The refusal of every request for lite topics.
@@ -137,32 +117,4 @@ fn mix(counter: u64) -> u64 {
     let value = (value ^ value >> 30).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     let value = (value ^ value >> 27).wrapping_mul(0x94D0_49BB_1331_11EB);
     value ^ value >> 31
-}
-
-/// The subscription's filter; on a retry topic it also skips the messages of other groups.
-pub(super) struct PopFilter<'a> {
-    subscribed: Option<&'a Filter>,
-    /// The retry topic and the group.
-    retry: Option<(&'a str, &'a str)>,
-}
-
-impl<'a> PopFilter<'a> {
-    /// `None` if every message passes.
-    pub(super) fn of(request: &'a PopRequest, topic: &'a PopTopic) -> Option<Self> {
-        let subscribed = request.subscription.filter();
-        let retry = (topic.retry != RetryKind::None).then(|| (topic.topic.name(), &*request.group));
-        (subscribed.is_some() || retry.is_some()).then_some(Self { subscribed, retry })
-    }
-}
-
-impl MessageFilter for PopFilter<'_> {
-    fn matches(&self, tags_code: i64) -> bool {
-        self.subscribed.is_none_or(|filter| filter.matches(tags_code))
-    }
-
-    fn matches_record(&self, record: &[u8]) -> bool {
-        let is_own =
-            |(topic, group)| RecordParts::of(record).is_ok_and(|parts| is_retry_for(parts.properties, topic, group));
-        self.retry.is_none_or(is_own) && self.subscribed.is_none_or(|filter| filter.matches_record(record))
-    }
 }

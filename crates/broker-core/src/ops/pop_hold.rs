@@ -1,6 +1,7 @@
 //! Long polling for POP: a pop or a notification that finds nothing waits in line (`PopLongPollingService.java`,
 //! `NotificationProcessor.java`, `PollingInfoProcessor.java`).
 
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -9,8 +10,8 @@ use rocketmq_codec::{Refusal, response_code};
 
 use super::backlog::{is_group_behind, read_in_background};
 use super::pop::{PopRequest, Popped, blocked_for, peek, pop_once};
+use super::pop_ack::hand_back;
 use super::pop_check::check_pop;
-use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 use crate::pipeline::delivery::store_error;
 use crate::pipeline::waiters::{Interest, LineKey, Recheck, Waiter};
@@ -26,19 +27,18 @@ pub type OnNotified = Box<dyn FnOnce(Result<bool, Refusal>) + Send>;
 /// that `later` creates gets the result then. Such a pop is dropped if its channel closes first.
 pub fn pop_or_hold(
     core: &Arc<Core>,
-    channel: &Arc<dyn ClientChannel>,
     request: PopRequest,
     records: &mut Vec<u8>,
     later: impl FnOnce() -> OnPopped,
 ) -> Result<Option<Popped>, Refusal> {
     if !is_group_behind(core, &request.group, request.topic()) {
-        return pop_here(core, channel, request, records, later);
+        return pop_here(core, request, records, later);
     }
-    read_in_background(core, channel, || {
-        let (channel, mut respond) = (Arc::clone(channel), later());
+    read_in_background(core, &Arc::clone(&request.channel), || {
+        let mut respond = later();
         move |core, records| {
             let later = || std::mem::replace(&mut respond, Box::new(|_, _| {}));
-            if let Some(result) = pop_here(core, &channel, request, records, later).transpose() {
+            if let Some(result) = pop_here(core, request, records, later).transpose() {
                 respond(result, records);
             }
         }
@@ -49,18 +49,17 @@ pub fn pop_or_hold(
 /// As [`pop_or_hold`], with the read on this thread. It calls `later` only if it returns `None`.
 fn pop_here(
     core: &Arc<Core>,
-    channel: &Arc<dyn ClientChannel>,
     request: PopRequest,
     records: &mut Vec<u8>,
     later: impl FnOnce() -> OnPopped,
 ) -> Result<Option<Popped>, Refusal> {
     let (popped, ticket) = pop_once(core, &request, records)?;
     if popped.messages.is_empty() && !request.wait.is_zero() {
-        hold(core, channel, request, true, || Respond::Pop(later()))?;
+        hold(core, request, true, || Respond::Pop(later()))?;
     } else if ticket.is_ready() {
         return Ok(Some(popped));
     } else {
-        deliver(core, popped, ticket, records, later());
+        deliver(core, &Arc::new(request), popped, ticket, records, later());
     }
     Ok(None)
 }
@@ -68,7 +67,6 @@ fn pop_here(
 /// Whether a pop would find a message. Returns `None` if the request is held until one would.
 pub fn notify_or_hold(
     core: &Arc<Core>,
-    channel: &Arc<dyn ClientChannel>,
     request: PopRequest,
     later: impl FnOnce() -> OnNotified,
 ) -> Result<Option<bool>, Refusal> {
@@ -77,8 +75,13 @@ pub fn notify_or_hold(
     if has_messages || request.wait.is_zero() {
         return Ok(Some(has_messages));
     }
-    hold(core, channel, request, false, || Respond::Notification(later()))?;
+    hold(core, request, false, || Respond::Notification(later()))?;
     Ok(None)
+}
+
+/// Responds without messages to the pops of the same group and topic that are held for the client of this one.
+pub fn end_held_pops(core: &Core, request: &PopRequest) {
+    core.groups.end_held_pops(&request.group, &*request.channel, |topic| topic == request.topic());
 }
 
 /// How many pops of a group are held for a queue, or for all queues of a topic.
@@ -102,12 +105,12 @@ fn line_of(request: &PopRequest, takes_messages: bool) -> LineKey {
         queue_id: *queue_id,
         is_orderly: *orderly,
         takes_messages,
+        filter: BuildHasherDefault::<DefaultHasher>::default().hash_one(&request.subscription.data.sub_string),
     }
 }
 
 fn hold(
     core: &Arc<Core>,
-    channel: &Arc<dyn ClientChannel>,
     request: PopRequest,
     takes_messages: bool,
     respond: impl FnOnce() -> Respond,
@@ -120,7 +123,7 @@ fn hold(
         return Err(Refusal::new(response_code::POLLING_FULL, remark));
     }
     let interest = Interest {
-        channel: Arc::clone(channel),
+        channel: Arc::clone(&request.channel),
         group: request.group.clone(),
         subscription: Arc::clone(&request.subscription),
         offset: 0,
@@ -133,15 +136,29 @@ fn hold(
 
 /// Responds once the checkpoints are durable. If they never are, the messages are delivered anyway: the group's offset
 /// is not durable either then, so the worst outcome is a duplicate. Not under a controller, where the next master would not know
-/// their handles.
-fn deliver(core: &Core, popped: Popped, ticket: Ticket, records: &[u8], respond: OnPopped) {
+/// their handles. Messages that the client would not get go back to the group.
+fn deliver(
+    core: &Arc<Core>,
+    request: &Arc<PopRequest>,
+    popped: Popped,
+    ticket: Ticket,
+    records: &[u8],
+    respond: OnPopped,
+) {
     if ticket.is_ready() {
         return respond(Ok(popped), records);
     }
-    let (records, bytes, has_controller) = (records.to_vec(), records.len(), core.writer.has_controller());
-    let respond = move |durable| match durable {
-        Err(refusal) if has_controller => respond(Err(refusal), &[]),
-        _ => respond(Ok(popped), &records),
+    let (weak, request, records, bytes) = (Arc::downgrade(core), Arc::clone(request), records.to_vec(), records.len());
+    let respond = move |durable: Result<(), Refusal>| {
+        let Some(core) = weak.upgrade() else { return };
+        let refusal = durable.err().filter(|_| core.writer.has_controller());
+        let is_awaited = request.channel.is_open() && request.gives_up_at.is_none_or(|at| core.clock.uptime() < at);
+        if is_awaited && refusal.is_none() {
+            return respond(Ok(popped), &records);
+        }
+        let handles = popped.messages.iter().map(|message| popped.handle(message, ""));
+        hand_back(&core, &request.group, request.topic(), handles.collect());
+        respond(refusal.map_or_else(|| Ok(Popped::default()), Err), &[]);
     };
     core.writer.acknowledge(ticket, bytes, Box::new(respond));
 }
@@ -150,7 +167,8 @@ fn deliver(core: &Core, popped: Popped, ticket: Ticket, records: &[u8], respond:
 /// messages, and blocked queues.
 fn recheck(core: &Core, request: &PopRequest, takes_messages: bool) -> Result<Recheck, Refusal> {
     let (now, mut recheck, mut is_ready) = (core.clock.uptime(), Recheck::default(), false);
-    for source in check_pop(core, request)? {
+    let checked = check_pop(core, request)?;
+    for source in checked.topics {
         let (name, confirmed) = (source.topic.name(), core.waiters.confirmed());
         let committed = core.meta.offsets.on_topic(&request.group, name);
         for queue_id in source.queue_ids {
@@ -159,7 +177,7 @@ fn recheck(core: &Core, request: &PopRequest, takes_messages: bool) -> Result<Re
             if offset >= max {
                 continue;
             }
-            if let Some(left_ms) = blocked_for(core, request, queue_id) {
+            if let Some(left_ms) = blocked_for(core, request, name, queue_id) {
                 let opens = now.saturating_add(Duration::from_millis(left_ms.unsigned_abs()));
                 recheck.at = Some(recheck.at.map_or(opens, |at| at.min(opens)));
                 continue;
@@ -180,7 +198,9 @@ fn recheck(core: &Core, request: &PopRequest, takes_messages: bool) -> Result<Re
             is_ready |= confirmed == i64::MAX || !hidden(offset)?;
         }
     }
-    if is_ready && (takes_messages || has_messages(core, request, &mut Vec::new())?) {
+    // Nor can a pop move past a message that waits for the current filter.
+    let can_move = takes_messages && checked.current_filter.is_none();
+    if is_ready && (can_move || has_messages(core, request, &mut Vec::new())?) {
         recheck.at = Some(Duration::ZERO);
     }
     Ok(recheck)
@@ -230,6 +250,10 @@ impl Waiter for HeldPop {
         self.take_turn(records);
     }
 
+    fn end(self: Box<Self>) {
+        self.respond.without_messages(Ok(()));
+    }
+
     fn take_turn(self: Box<Self>, records: &mut Vec<u8>) -> bool {
         let Some(core) = self.core.upgrade().filter(|_| self.interest.channel.is_open()) else { return true };
         // Messages sent to a client that is not reading would just sit out their invisible time.
@@ -249,7 +273,7 @@ impl Waiter for HeldPop {
                 Respond::Pop(respond) => {
                     // After an orderly pop the next waiter has to learn when the queue opens again.
                     let has_more = popped.rest > 0 || self.request.orderly;
-                    deliver(&core, popped, ticket, records, respond);
+                    deliver(&core, &self.request, popped, ticket, records, respond);
                     return has_more;
                 }
                 Respond::Notification(respond) => respond(Ok(true)),

@@ -1,17 +1,20 @@
 //! Pulling (`broker/processor/PullMessageProcessor.java`, `DefaultPullMessageResultHandler.java`).
 
 use std::borrow::Cow;
-use std::net::SocketAddr;
+use std::sync::Arc;
 
+use rocketmq_auth::Actions;
 use rocketmq_codec::body::MASTER_ID;
 use rocketmq_codec::header::{PullMessageRequestHeader, PullMessageResponseHeader, pull_sys_flag};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::{GetResult, GetStatus};
 
-use super::offsets::commit_unless_stale;
+use super::access::authorize_retries;
 use super::pull_check::{Permitted, check_pull};
+use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 use crate::event::BrokerEvent;
+use crate::group::{Moved, QueueOf, ReadFilter};
 use crate::pipeline::delivery::store_error;
 
 /// A pull.
@@ -21,13 +24,18 @@ pub struct PullRequest<'a> {
     pub header: PullMessageRequestHeader<'a>,
     /// It comes from a lite pull consumer.
     pub is_lite: bool,
-    /// The consumer's address.
-    pub peer: SocketAddr,
+    /// The consumer.
+    pub channel: Arc<dyn ClientChannel>,
 }
 
 impl PullRequest<'_> {
     pub(super) fn has_flag(&self, flag: i32) -> bool {
         self.header.sys_flag & flag != 0
+    }
+
+    fn queue(&self) -> QueueOf<'_> {
+        let PullMessageRequestHeader { consumer_group: group, topic, queue_id, generation, .. } = &self.header;
+        QueueOf { group, topic, queue_id: *queue_id, generation: *generation }
     }
 
     pub(super) fn into_owned(self) -> PullRequest<'static> {
@@ -37,7 +45,7 @@ impl PullRequest<'_> {
         let header = self.header;
         PullRequest {
             is_lite: self.is_lite,
-            peer: self.peer,
+            channel: self.channel,
             header: PullMessageRequestHeader {
                 consumer_group: own(header.consumer_group),
                 topic: own(header.topic),
@@ -54,6 +62,7 @@ impl PullRequest<'_> {
                 max_msg_bytes: header.max_msg_bytes,
                 request_source: header.request_source,
                 proxy_froward_client_id: header.proxy_froward_client_id.map(own),
+                generation: header.generation,
             },
         }
     }
@@ -83,20 +92,19 @@ const CATCH_UP_FACTOR: usize = 16;
 /// A pull that has passed its checks.
 pub(super) struct Accepted {
     pub(super) permitted: Permitted,
-    /// The offset of a reset, which the pull gets instead of messages.
-    pub(super) reset: Option<i64>,
+    pub(super) reset: Option<Moved>,
 }
 
 /// Checks a new pull, and commits its offset. This happens in the order of the connection's requests, wherever the pull is read.
 pub(super) fn accept(core: &Core, pull: &PullRequest<'_>) -> Result<Accepted, Refusal> {
-    let (asked, offsets) = (&pull.header, &core.meta.offsets);
-    let permitted = check_pull(core, asked, pull.is_lite, pull.peer)?;
-    let reset = offsets.take_reset(&asked.consumer_group, &asked.topic, asked.queue_id, asked.queue_offset);
+    let asked = &pull.header;
+    let permitted = check_pull(core, asked, pull.is_lite)?;
+    let reset = core.groups.reset_for(pull.queue(), Some(asked.queue_offset))?;
     if reset.is_none()
         && pull.has_flag(pull_sys_flag::COMMIT_OFFSET)
         && let Some(commit) = asked.commit_offset
     {
-        commit_unless_stale(core, &asked.consumer_group, &asked.topic, asked.queue_id, commit);
+        core.groups.commit(pull.queue(), commit)?;
     }
     Ok(Accepted { permitted, reset })
 }
@@ -108,9 +116,8 @@ pub(super) fn read_again(
     max_bytes: usize,
     records: &mut Vec<u8>,
 ) -> Result<Pulled, Refusal> {
-    let asked = &pull.header;
-    let permitted = check_pull(core, asked, pull.is_lite, pull.peer)?;
-    let reset = core.meta.offsets.announce_reset(&asked.consumer_group, &asked.topic, asked.queue_id);
+    let permitted = check_pull(core, &pull.header, pull.is_lite)?;
+    let reset = core.groups.reset_for(pull.queue(), None)?;
     read_queue(core, pull, &Accepted { permitted, reset }, max_bytes, records)
 }
 
@@ -127,7 +134,8 @@ pub(super) fn read_queue(
     let factor = if pull.has_flag(pull_sys_flag::CATCH_UP) { CATCH_UP_FACTOR } else { 1 };
     let count_limit = core.store.limits().max_transfer_count().saturating_mul(factor);
     let max_count = usize::try_from(asked.max_msg_nums).unwrap_or_default().min(count_limit);
-    let filter = permitted.subscription.filter().map(|filter| filter as _);
+    let filter = ReadFilter::of(group, &permitted.topic, &permitted.subscription, None);
+    let filter = filter.as_ref().map(|filter| filter as _);
     let began_ms = core.clock.now_ms();
     records.clear();
     let mut result = core
@@ -136,9 +144,10 @@ pub(super) fn read_queue(
         .map_err(store_error)?;
     let (code, status) = if let Some(reset) = *reset {
         records.clear();
-        result.next_begin_offset = reset;
+        result.next_begin_offset = reset.offset;
         (response_code::PULL_OFFSET_MOVED, "OFFSET_RESET")
     } else {
+        authorize_retries(core, &*pull.channel, topic, records, Actions::SUB)?;
         // A pull of at most one byte is a consumer's probe for resets and consumes nothing.
         if asked.max_msg_bytes != Some(1) {
             core.stats.got(permitted.topic.stats(), group, queue_id, &result, began_ms);
@@ -175,6 +184,7 @@ pub(super) fn read_queue(
         topic_sys_flag: Some(permitted.topic.config().topic_sys_flag),
         group_sys_flag: Some(permitted.group_sys_flag),
         forbidden_type: None,
+        generation: reset.and_then(|reset| reset.generation),
     };
     Ok(Pulled { code, status, header, count: result.count, is_partial: false })
 }

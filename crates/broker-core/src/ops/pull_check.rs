@@ -1,26 +1,16 @@
 //! Whether a pull is allowed (`PullMessageProcessor#processRequest`).
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
-use rocketmq_codec::body::perm;
 use rocketmq_codec::header::{PullMessageRequestHeader, pull_sys_flag};
 use rocketmq_codec::{Refusal, response_code};
 
 use crate::clients::consumers::NoSubscription;
 use crate::context::Core;
+use crate::group::{Reader, forbidden_type, no_permission};
 use crate::meta::topic::Topic;
 use crate::names::SUGGEST_TODO;
 use crate::subscription::{Subscription, is_tag_type};
-
-/// Values of `forbiddenType` (`ForbiddenType.java`).
-mod forbidden_type {
-    pub(super) const BROKER: i32 = 1;
-    pub(super) const GROUP: i32 = 2;
-    pub(super) const TOPIC: i32 = 3;
-    pub(super) const BROADCASTING_DISABLE: i32 = 4;
-    pub(super) const SUBSCRIPTION: i32 = 5;
-}
 
 /// The context of a permitted pull.
 pub(super) struct Permitted {
@@ -29,18 +19,13 @@ pub(super) struct Permitted {
     pub(super) group_sys_flag: i32,
 }
 
-/// The checks before a pull, in Apache's order.
+/// The checks before a pull.
 pub(super) fn check_pull(
     core: &Core,
     asked: &PullMessageRequestHeader<'_>,
     is_lite: bool,
-    peer: SocketAddr,
 ) -> Result<Permitted, Refusal> {
     let (group, topic_name) = (&*asked.consumer_group, &*asked.topic);
-    if core.meta.config().broker_permission & perm::READ == 0 {
-        let remark = format!("the broker[{}] pulling message is forbidden", core.meta.advertised().host);
-        return Err(no_permission(remark, forbidden_type::BROKER));
-    }
     if !core.meta.is_master() && !core.meta.config().replication.slave_read_enable {
         return Err(Refusal::new(response_code::SYSTEM_BUSY, "this broker is a slave with slaveReadEnable=false"));
     }
@@ -48,31 +33,7 @@ pub(super) fn check_pull(
         let remark = format!("the broker[{}] for lite pull consumer is forbidden", core.meta.advertised().host);
         return Err(no_permission(remark, forbidden_type::BROKER));
     }
-    let group_config = core.meta.groups.find(group).ok_or_else(|| {
-        let remark = format!("subscription group [{group}] does not exist, {SUGGEST_TODO}");
-        Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, remark)
-    })?;
-    if !group_config.consume_enable {
-        let remark = format!("subscription group no permission, {group}");
-        return Err(no_permission(remark, forbidden_type::GROUP));
-    }
-    let topic = core.meta.topics.select(topic_name).ok_or_else(|| {
-        let remark = format!("topic[{topic_name}] not exist, apply first please! {SUGGEST_TODO}");
-        Refusal::new(response_code::TOPIC_NOT_EXIST, remark)
-    })?;
-    if topic.config().perm & perm::READ == 0 {
-        let remark = format!("the topic[{topic_name}] pulling message is forbidden");
-        return Err(no_permission(remark, forbidden_type::TOPIC));
-    }
-    if asked.queue_id < 0 || asked.queue_id >= topic.config().read_queue_nums {
-        let remark = format!(
-            "queueId[{}] is illegal, topic:[{topic_name}] topicConfig.readQueueNums:[{}] consumer:[{}]",
-            asked.queue_id,
-            topic.config().read_queue_nums,
-            peer
-        );
-        return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
-    }
+    let Reader { group: group_config, topic } = core.groups.check_read(group, topic_name, Some(asked.queue_id))?;
     let subscription = if asked.sys_flag & pull_sys_flag::SUBSCRIPTION != 0 {
         let expression = asked.subscription.as_deref().unwrap_or_default();
         let parsed = Subscription::parse(topic_name, expression, asked.expression_type.as_deref());
@@ -115,10 +76,6 @@ fn check_subscription(
         let remark = format!("the consumer group[{group}] can not consume by broadcast way");
         return Err(no_permission(remark, forbidden_type::BROADCASTING_DISABLE));
     }
-    if core.meta.groups.is_read_forbidden(group, topic) {
-        let remark = format!("the consumer group[{group}] is forbidden for topic[{topic}]");
-        return Err(no_permission(remark, forbidden_type::SUBSCRIPTION));
-    }
     let subscription = found.map_err(|_none| {
         let remark = format!("the consumer's subscription not exist{SUGGEST_TODO}");
         Refusal::new(response_code::SUBSCRIPTION_NOT_EXIST, remark)
@@ -132,8 +89,4 @@ fn check_subscription(
         return Err(Refusal::new(response_code::FILTER_DATA_NOT_EXIST, remark));
     }
     Ok(subscription)
-}
-
-fn no_permission(remark: String, forbidden_type: i32) -> Refusal {
-    Refusal { forbidden_type: Some(forbidden_type), ..Refusal::new(response_code::NO_PERMISSION, remark) }
 }

@@ -10,7 +10,6 @@ use rocketmq_codec::{Refusal, response_code};
 use super::backlog::{is_old, overload, read_in_background};
 use super::pull::{OnPulled, PullRequest, Pulled, accept, read_again, read_queue};
 use super::pull_check::Permitted;
-use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 use crate::pipeline::delivery::store_error;
 use crate::pipeline::waiters::{Interest, NotWaiting, Waiter};
@@ -21,14 +20,13 @@ const STREAM_TIME: Duration = Duration::from_millis(500);
 /// Pulls at most about `max_bytes` into `records`. Returns `None` if the pull is held or read by another thread; the callback that `later` creates gets the result then.
 pub fn pull_or_hold(
     core: &Arc<Core>,
-    channel: &Arc<dyn ClientChannel>,
     request: PullRequest<'_>,
     max_bytes: usize,
     records: &mut Vec<u8>,
     later: impl FnOnce() -> OnPulled,
 ) -> Result<Option<Pulled>, Refusal> {
     let accepted = accept(core, &request)?;
-    let asked = &request.header;
+    let (asked, channel) = (&request.header, &Arc::clone(&request.channel));
     if accepted.reset.is_none() && is_old(core, &asked.topic, asked.queue_id, asked.queue_offset) {
         read_in_background(core, channel, || {
             let (request, mut respond) = (request.into_owned(), later());

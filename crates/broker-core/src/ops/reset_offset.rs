@@ -38,7 +38,7 @@ pub fn reset(
     core.writer.check_confirmable()?;
     let by_queue = offsets.iter().map(|(queue_id, offset)| (core.meta.queue_key(topic, *queue_id), *offset)).collect();
     if is_server_side && !is_broadcasting {
-        let no_pops = core.pop_locks.lock(group, topic);
+        let no_pops = core.groups.pop_locks.lock(group, topic);
         for (queue_id, offset) in offsets {
             core.meta.offsets.reset(group, topic, queue_id, offset);
             core.meta.order_infos.lock().remove(group, topic, queue_id);

@@ -15,6 +15,7 @@ use rocketmq_store::{PutMessage, PutOutcome, QueueHandle};
 use super::recall::RecallHandle;
 use super::send_check::{check_send, dead_letter_topic, queue_of_sent, refuse_unsupported};
 use crate::context::Core;
+use crate::group::retries;
 use crate::meta::topic::Topic;
 use crate::names;
 use crate::pipeline::batch::Batch;
@@ -192,6 +193,8 @@ impl SendBatch {
             queue_id = 0;
             parsed.delay_level = 0;
             properties::set(&mut self.properties, properties::name::DELAY, "-1");
+            parsed.uniq_key = None;
+        } else if is_retry && retries::mark_as_sent(&mut self.properties, topic) {
             parsed.uniq_key = None;
         }
         refuse_unsupported(&parsed)?;

@@ -8,8 +8,9 @@ use rocketmq_codec::message::properties;
 use rocketmq_codec::message::properties::name;
 use rocketmq_codec::{Refusal, response_code};
 
-use super::send_check::{DLQ_NUMS_PER_GROUP, no_such_group};
+use super::send_check::no_such_group;
 use crate::context::Core;
+use crate::group::{attempts, retries};
 use crate::meta::topic::topic_sys_flag;
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
@@ -40,11 +41,23 @@ pub fn send_back(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Re
     let Some(message) = read_record(&core.store, back.offset, &mut buffer)? else {
         return Err(Refusal::system_error(format_args!("look message by offset failed, {}", back.offset)));
     };
-    let origin = properties::get(&message.properties, name::RETRY_TOPIC)
-        .unwrap_or(names::pop_origin(&message.topic, &back.group).0);
+    let (dlq, read_from) = (names::dlq_topic(&back.group), names::pop_origin(&message.topic, &back.group).0);
+    // To another group a dead letter is a message of the dead letter topic.
+    let is_foreign_letter = read_from.starts_with(names::DLQ_GROUP_TOPIC_PREFIX) && read_from != dlq;
+    let origin =
+        properties::get(&message.properties, name::RETRY_TOPIC).filter(|_| !is_foreign_letter).unwrap_or(read_from);
+    // A replay sends a group's own letter back, and keeps its count.
+    let used = match is_foreign_letter || core.clients.consumers.subscribes(&back.group, &dlq) {
+        true => attempts::retries_used(&message.topic, message.reconsume_times),
+        false => message.reconsume_times,
+    };
+    let retry = used.saturating_add(1);
     let copy = |topic, queue_id, delay_level: i32| {
         let mut text = message.properties.to_string();
         properties::set(&mut text, name::RETRY_TOPIC, origin);
+        if delay_level > 0 {
+            retries::mark_as_sent(&mut text, &retry_topic);
+        }
         properties::set(&mut text, name::WAIT, "false");
         properties::set(&mut text, name::DELAY, &delay_level.to_string());
         if properties::get(&text, name::ORIGIN_MESSAGE_ID).is_none() {
@@ -56,19 +69,15 @@ pub fn send_back(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Re
         InnerMessage {
             is_counted: false,
             store_host: meta.advertised().store_host,
-            reconsume_times: message.reconsume_times.saturating_add(1),
+            reconsume_times: retry,
             ..InnerMessage::of(&message, topic, queue_id, text)
         }
     };
 
     // Apache's broker discards the message of a group without retry queues; here it becomes a dead letter.
     let queues = group.retry_queue_nums.min(retry_topic.config().read_queue_nums);
-    let has_attempts = message.reconsume_times < back.max_reconsume_times.unwrap_or(group.retry_max_times);
-    let level = if back.delay_level == 0 {
-        message.reconsume_times.saturating_add(FIRST_RETRY_LEVEL)
-    } else {
-        back.delay_level
-    };
+    let has_attempts = attempts::allows(retry, back.max_reconsume_times.unwrap_or(group.retry_max_times));
+    let level = if back.delay_level == 0 { used.saturating_add(FIRST_RETRY_LEVEL) } else { back.delay_level };
     let mut delivery = Delivery::new(&core.writer);
     let is_retried = has_attempts
         && queues > 0
@@ -77,9 +86,8 @@ pub fn send_back(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Re
             Err(NotAdded::Transient(refusal)) => return Err(refusal),
             added => added.is_ok(),
         };
-    let dlq = names::dlq_topic(&back.group);
     let topic =
-        if is_retried { Arc::clone(&retry_topic) } else { meta.topics.ensure(&dlq, DLQ_NUMS_PER_GROUP, false, 0)? };
+        if is_retried { Arc::clone(&retry_topic) } else { meta.topics.ensure(&dlq, names::DLQ_QUEUES, false, 0)? };
     if !is_retried && delivery.add(copy(&dlq, 0, 0)).is_err() {
         // Its properties may leave no room for more.
         delivery.add(InnerMessage { properties: message.properties.to_string(), ..copy(&dlq, 0, 0) })?;

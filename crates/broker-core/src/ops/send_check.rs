@@ -9,6 +9,7 @@ use rocketmq_codec::message::{MAX_PROPERTIES_BYTES, properties, sys_flag};
 use rocketmq_codec::{Refusal, response_code};
 
 use crate::context::Core;
+use crate::group::attempts;
 use crate::meta::topic::{Topic, topic_sys_flag};
 use crate::names;
 use crate::pipeline::parsed_properties::ParsedProperties;
@@ -16,8 +17,6 @@ use crate::pipeline::routing::{set_destination, waiting_queue};
 
 /// Room for the properties that transaction checks add to a half message.
 const CHECK_PROPERTIES_BYTES: usize = 80;
-/// Queues of a dead letter topic (`DLQ_NUMS_PER_GROUP`).
-pub(super) const DLQ_NUMS_PER_GROUP: i32 = 1;
 
 /// The topic to send to, created if that is allowed. `cached` has passed these checks since the topic table last changed.
 pub(super) fn check_send(
@@ -101,14 +100,16 @@ pub(super) fn dead_letter_topic(
     topic: &Topic,
     header: &SendMessageRequestHeaderV2<'_>,
 ) -> Result<Option<Arc<Topic>>, Refusal> {
-    let group = topic.name().strip_prefix(names::RETRY_GROUP_TOPIC_PREFIX).unwrap_or_default();
+    let group = names::pull_owner(topic.name()).unwrap_or_default();
     let config = core.meta.groups.find(group).ok_or_else(|| no_such_group(group))?;
     let max_reconsume_times = header.max_reconsume_times.unwrap_or(config.retry_max_times);
     // A group with locks consumes in order; its messages must not be redelivered after later ones.
-    if header.reconsume_times.unwrap_or_default() <= max_reconsume_times && core.meta.locks.is_lock_all_expired(group) {
+    if attempts::allows(header.reconsume_times.unwrap_or_default(), max_reconsume_times)
+        && core.meta.locks.is_lock_all_expired(group)
+    {
         return Ok(None);
     }
-    core.meta.topics.ensure(&names::dlq_topic(group), DLQ_NUMS_PER_GROUP, false, 0).map(Some)
+    core.meta.topics.ensure(&names::dlq_topic(group), names::DLQ_QUEUES, false, 0).map(Some)
 }
 
 /// SUBSCRIPTION_GROUP_NOT_EXIST with Apache's remark.

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::batch::{Batch, InnerMessage};
 use super::delivery::{CHUNK, first_offset_from, is_before, read_record, store_error};
 use crate::meta::Meta;
+use crate::meta::generation::Generation;
 use crate::meta::journal::Key;
 use crate::meta::request_modes::RequestMode;
 use crate::names::CHANGE_TOPIC;
@@ -50,6 +51,8 @@ pub(crate) enum Change {
         queue_id: i32,
         offset: Option<i64>,
         reset: Option<i64>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        generation: Option<Generation>,
     },
     Lock {
         group: String,
@@ -81,8 +84,8 @@ impl Change {
             }
             Key::Mode { group, topic } => Self::Mode(meta.request_modes.get(&meta.config(), &group, &topic)),
             Key::Offset { group, topic, queue_id } => {
-                let (offset, reset) = meta.offsets.entry(&group, &topic, queue_id);
-                Self::Offset { group, topic, queue_id, offset, reset }
+                let (offset, reset, generation) = meta.offsets.entry(&group, &topic, queue_id);
+                Self::Offset { group, topic, queue_id, offset, reset, generation }
             }
             Key::Lock { group, queue } => Self::Lock { holder: meta.locks.holder(&group, &queue), group, queue },
             Key::Deletion { topic, position } => Self::Deletion { topic, position },

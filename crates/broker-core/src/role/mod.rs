@@ -20,10 +20,11 @@ use rocketmq_env::{Clock, Fs, Parker, Worker};
 use crate::config::BrokerConfig;
 use crate::context::Core;
 use crate::error::BrokerError;
+use crate::group::checkpoints::Reviver;
+use crate::group::{retries, stranded};
 use crate::meta::WritePolicy;
 use crate::meta::routes::RouteUpdates;
-use crate::ops::delete;
-use crate::services::pop::Reviver;
+use crate::ops::{delete, pop_ack};
 use crate::services::runner::start_service;
 use crate::services::transaction_check::TransactionCheck;
 use crate::services::{delay_levels, housekeeping};
@@ -54,8 +55,10 @@ impl Runtime {
         let counters = housekeeping::sample_counters(clock.clone(), meta.clone(), stats.clone());
         let expiry = Parker::new(clock);
         core.waiters.set_alarm(expiry.unparker());
+        let checkpoints = Arc::clone(&core.groups.checkpoints);
+        let expire = housekeeping::expire(writer.clone(), clients.clone(), move |id| checkpoints.is_renewing(id));
         let housekeeping = vec![
-            start_service("expiry", expiry, stats, housekeeping::expire(writer.clone(), clients.clone()))?,
+            start_service("expiry", expiry, stats, expire)?,
             start_service("stats", Parker::new(clock), stats, counters)?,
             start_service("offsets", Parker::new(clock), stats, offsets)?,
             start_service("config", table_writer, stats, housekeeping::write_changes(writer.clone()))?,
@@ -78,9 +81,11 @@ impl Runtime {
     /// Makes a master writable or read-only. A read-only broker serves pulls, refuses writes, and keeps delayed messages, timers and
     /// transactions waiting. Blocks until the services have stopped and no write is in flight.
     pub fn set_writable(&self, writable: bool) -> Result<(), BrokerError> {
-        let Core { clock, stats, writer, clients, timers, checkpoints, waiters, .. } = &*self.core;
+        let Core { clock, stats, writer, clients, timers, groups, waiters, .. } = &*self.core;
+        let checkpoints = &groups.checkpoints;
         let mut writing = self.writing.lock();
         writing.clear();
+        groups.returns.set_service(None);
         let is_master = writer.replicas.is_leading();
         let writable = writable && is_master;
         // A replica's last records would not reach the others, and be truncated after the failover.
@@ -91,11 +96,21 @@ impl Runtime {
         writer.set_writable(writable);
         checkpoints.unload();
         if writable {
+            retries::record_missing_owners(&writer.meta);
             let parker = Parker::new(clock);
             // Before the first pop can arrive. After a failure the service retries, and reports it.
             let _ = checkpoints.load(&parker.unparker());
             let mut reviver = Reviver::new(checkpoints.clone(), parker.unparker());
             writing.push(start_service("revive", parker, stats, move |last| reviver.round(last))?);
+            let (parker, core) = (Parker::new(clock), Arc::downgrade(&self.core));
+            groups.returns.set_service(Some(parker.unparker()));
+            let round = move |_| core.upgrade().map_or(Ok(Duration::MAX), |core| pop_ack::release_returned(&core));
+            writing.push(start_service("returns", parker, stats, round)?);
+            let core = Arc::downgrade(&self.core);
+            let round = move |last: bool| {
+                core.upgrade().filter(|_| !last).map_or(Ok(Duration::MAX), |core| stranded::round(&core.groups))
+            };
+            writing.push(start_service("retries", Parker::new(clock), stats, round)?);
             writing.push(start_service("delays", Parker::new(clock), stats, delay_levels::service(writer.clone()))?);
             let mut check = TransactionCheck::new(writer.clone(), clients.clone());
             writing.push(start_service("transactions", Parker::new(clock), stats, move |last| check.round(last))?);

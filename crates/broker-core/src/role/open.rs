@@ -17,8 +17,9 @@ use crate::config::BrokerConfig;
 use crate::context::Core;
 use crate::error::BrokerError;
 use crate::event::BrokerEvent;
+use crate::group::Groups;
+use crate::group::checkpoints::Checkpoints;
 use crate::meta::live_config::LiveConfig;
-use crate::meta::pop_locks::PopLocks;
 use crate::meta::routes::RouteUpdates;
 use crate::meta::{Meta, WritePolicy};
 use crate::names;
@@ -30,7 +31,6 @@ use crate::pipeline::parsed_properties::BrokerProperties;
 use crate::pipeline::waiters::QueueWaiters;
 use crate::pipeline::writer::Writer;
 use crate::services::housekeeping::persist_tables;
-use crate::services::pop::Checkpoints;
 use crate::services::timer::Timers;
 use crate::services::{delay_levels, transaction_check};
 use crate::stats::BrokerStats;
@@ -117,8 +117,9 @@ fn assemble(
     replay::recover(&writer).map_err(|refusal| BrokerError::Replication(refusal.remark))?;
     let timers = config.timer_wheel_enable.then(|| Timers::load(Arc::clone(&writer), fs)).transpose()?;
     let timers = timers.map(|timers| Arc::new(Mutex::new(timers)));
-    let checkpoints = Arc::new(Checkpoints::new(Arc::clone(&writer)));
-    guard_waiting_messages(&writer, timers.as_ref(), &checkpoints);
+    let clients = Arc::default();
+    let groups = Groups::new(&writer, &clients);
+    guard_waiting_messages(&writer, timers.as_ref(), &groups.checkpoints);
     reconcile_offsets(&store, &meta, started_ms)?;
     left_over::report(&store, &**fs, &config);
     for policy in [WritePolicy::OnChange, WritePolicy::Periodic] {
@@ -135,14 +136,13 @@ fn assemble(
         clock,
         store,
         meta,
-        clients: Arc::default(),
+        clients,
         stats,
         writer,
         waiters,
         stopping: AtomicBool::new(false),
         timers,
-        checkpoints,
-        pop_locks: PopLocks::default(),
+        groups,
         backlog_readers: Arc::default(),
         latest_ends: LatestEnds::default(),
         broker_properties: ArcSwap::from_pointee(BrokerProperties::new(

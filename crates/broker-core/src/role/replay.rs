@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use rocketmq_codec::Refusal;
 
 use crate::event::BrokerEvent;
+use crate::group::checkpoints::replay_pops_before;
 use crate::pipeline::change_log::{Change, ChangeSet, read_from};
 use crate::pipeline::delivery::store_error;
 use crate::pipeline::writer::Writer;
-use crate::services::pop::replay_pops_before;
 
 /// Replays the records that are newer than the files. Apache's broker and earlier releases drop the position when they write the
 /// offsets, so without it the files are newer than all records.
@@ -77,12 +77,20 @@ fn apply(Writer { store, meta, .. }: &Writer, change: Change, users: &mut BTreeS
                 Some(mapping) => meta.static_topics.set(mapping),
                 None => meta.static_topics.delete(&name),
             }
+            if config.is_none() {
+                meta.request_modes.forget(|mode| mode.topic == name);
+            }
             meta.topics.adopt(&name, config, is_deleting);
         }
-        Change::Group { name, config, forbidden } => meta.groups.adopt(&name, config, forbidden),
+        Change::Group { name, config, forbidden } => {
+            if config.is_none() {
+                meta.request_modes.forget(|mode| mode.consumer_group == name);
+            }
+            meta.groups.adopt(&name, config, forbidden);
+        }
         Change::Mode(mode) => meta.request_modes.set(mode),
-        Change::Offset { group, topic, queue_id, offset, reset } => {
-            meta.offsets.adopt(&group, &topic, queue_id, offset, reset);
+        Change::Offset { group, topic, queue_id, offset, reset, generation } => {
+            meta.offsets.adopt(&group, &topic, queue_id, (offset, reset, generation));
             meta.order_infos.lock().remove(&group, &topic, queue_id);
         }
         Change::Lock { group, queue, holder } => meta.locks.adopt(group, queue, holder),

@@ -2,7 +2,6 @@
 
 pub(crate) mod delay_levels;
 pub(crate) mod housekeeping;
-pub(crate) mod pop;
 pub(crate) mod runner;
 pub(crate) mod timer;
 pub(crate) mod transaction_check;

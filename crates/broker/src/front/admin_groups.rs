@@ -35,7 +35,7 @@ pub(super) fn update_and_create_subscription_group_list(Call { core, connection,
 
 pub(super) fn delete_subscription_group(Call { core, connection, request, .. }: Call<'_>) -> Handled {
     let clean_offsets = request.ext.get("cleanOffset").is_some_and(|clean| clean.eq_ignore_ascii_case("true"));
-    ops::groups::delete(core, field(request, "groupName")?, clean_offsets, respond_when_written(connection, request))
+    ops::delete::group(core, field(request, "groupName")?, clean_offsets, respond_when_written(connection, request))
 }
 
 pub(super) fn get_all_subscription_group_config(Call { core, request, out, .. }: Call<'_>) -> Handled {

@@ -78,7 +78,7 @@ impl ClientChannel for RemotingChannel {
     }
 
     fn may_stay_in(&self, group: &str) -> bool {
-        self.identity.as_ref().is_none_or(|identity| identity.may_stay_in(group, self.peer().ip()))
+        self.identity.as_ref().is_none_or(|identity| identity.may_keep(Resource::group(group), self.peer().ip()))
     }
 
     fn notify(&self, notification: &Notification<'_>) {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::meta::topic::Topic;
 use rocketmq_broker_core::metrics::lag::popped_in_flight;
-use rocketmq_broker_core::names;
+use rocketmq_broker_core::ops::groups::topics_with_lag;
 use rocketmq_codec::body::MessageQueueKey;
 use rocketmq_codec::{Command, Refusal};
 use rocketmq_remoting::reply::{Handled, field, succeed_with_json};
@@ -71,18 +71,16 @@ pub(super) fn get_broker_consume_stats(Call { core, request, out, .. }: Call<'_>
     let mut queues = 0;
     for group in core.meta.groups.wrapper().subscription_group_table.into_keys() {
         let mut of_group = Vec::new();
-        for name in core.meta.offsets.topics_of(&group) {
+        for name in topics_with_lag(core, &group, None) {
             let Some(topic) = core.meta.topics.select(&name).filter(|topic| !is_order || topic.config().order) else {
                 continue;
             };
-            if !core.clients.consumers.subscribes_only_to_others(&group, names::pop_origin(&name, &group).0) {
-                let stats = consume_stats(core, &group, &topic, topic.config().read_queue_nums, &mut queues)?;
-                for queue in stats.offset_table.values() {
-                    list.total_diff += queue.broker_offset - queue.consumer_offset;
-                    list.total_inflight_diff += queue.pull_offset - queue.consumer_offset;
-                }
-                of_group.push(stats);
+            let stats = consume_stats(core, &group, &topic, topic.config().read_queue_nums, &mut queues)?;
+            for queue in stats.offset_table.values() {
+                list.total_diff += queue.broker_offset - queue.consumer_offset;
+                list.total_inflight_diff += queue.pull_offset - queue.consumer_offset;
             }
+            of_group.push(stats);
         }
         list.consume_stats_list.push(BTreeMap::from([(group, of_group)]));
     }
@@ -127,7 +125,5 @@ fn topics_for_consume_stats(core: &Core, request: &Command<'_>, group: &str) -> 
     if let Some(list) = given("topicList") {
         return list.split(';').filter(|topic| !topic.is_empty()).map(str::to_owned).collect();
     }
-    let mut topics = given("topic").map_or_else(|| core.meta.offsets.topics_of(group), |topic| vec![topic.to_owned()]);
-    topics.retain(|topic| !core.clients.consumers.subscribes_only_to_others(group, names::pop_origin(topic, group).0));
-    topics
+    topics_with_lag(core, group, given("topic"))
 }

@@ -13,8 +13,21 @@ use super::context::Call;
 use super::deferred::respond_when_written;
 
 pub(super) fn query_consumer_offset(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    let offset = ops::offsets::query(core, &header(request)?)?;
-    succeed_with_header(request, out, &OffsetResponseHeader { offset })
+    let asked = header(request)?;
+    let generation = ops::offsets::take_queue(core, &asked);
+    let found = ops::offsets::query(core, &asked);
+    let head = match &found {
+        Ok(_) => Head::response(response_code::SUCCESS, request.opaque),
+        // A new group has a generation before it has an offset.
+        Err(refusal) if generation.is_some() => {
+            Head { remark: Some(&refusal.remark), ..Head::response(refusal.code, request.opaque) }
+        }
+        Err(refusal) => return Err(refusal.clone()),
+    };
+    answer(request, out, head, |frame| {
+        found.iter().for_each(|offset| frame.header(&OffsetResponseHeader { offset: *offset }));
+        generation.into_iter().for_each(|generation| frame.ext_i64("generation", generation));
+    })
 }
 
 pub(super) fn update_consumer_offset(Call { core, connection, request, out, .. }: Call<'_>) -> Handled {

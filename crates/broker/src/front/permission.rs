@@ -6,7 +6,7 @@ use rocketmq_auth::{Actions, Resource};
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::meta::request_modes::RequestMode;
 use rocketmq_broker_core::names;
-use rocketmq_broker_core::ops::access::{is_internal, topic_of_record};
+use rocketmq_broker_core::ops::access::{Visit, is_internal, visit_record, visit_topic};
 use rocketmq_codec::body::{
     BatchAckMessageRequestBody, CheckClientRequestBody, HeartbeatData, LockBatchRequestBody,
     QueryAssignmentRequestBody, SubscriptionGroupConfig,
@@ -17,9 +17,6 @@ use rocketmq_remoting::reply::{Handled, field, json_body};
 
 use super::admin_groups::SubscriptionGroupList;
 use super::admin_topics::CreateTopicListRequestBody;
-
-/// Called for each resource of a request, until it refuses one.
-type Visit<'a> = &'a mut dyn FnMut(Resource<'_>) -> Handled;
 
 /// Where a request names a resource. A string is the name of a header field.
 pub(super) enum Target {
@@ -54,7 +51,7 @@ impl Target {
         let name = |key| request.ext.get(key).unwrap_or_default();
         match *self {
             Self::Cluster => visit(Resource::cluster(&core.meta.config().broker_cluster_name), actions),
-            Self::Topic(key) => visit(Resource::topic(name(key)), actions),
+            Self::Topic(key) => visit_topic(core, name(key), &mut |resource| visit(resource, actions)),
             Self::OptionalGroup(key) if name(key).is_empty() => Ok(()),
             Self::Group(key) | Self::OptionalGroup(key) => visit(Resource::group(name(key)), actions),
             Self::Destination(key) => {
@@ -62,16 +59,16 @@ impl Target {
                 visit(topic, if topic.is_group() { Actions::SUB } else { actions })
             }
             Self::Messages(key) => {
-                let topic = Resource::topic(name(key));
-                visit(topic, if is_internal(topic) { Actions::SUB } else { actions })
+                let actions = if is_internal(Resource::topic(name(key))) { Actions::SUB } else { actions };
+                visit_topic(core, name(key), &mut |resource| visit(resource, actions))
             }
             Self::RecordAt(key) => {
                 let offset = field(request, key)?.parse().map_err(Refusal::system_error)?;
-                visit(Resource::topic(&topic_of_record(core, offset, actions)?), actions)
+                visit_record(core, offset, actions, &mut |resource| visit(resource, actions))
             }
             Self::RecordOf(key) => {
                 let (_, offset) = decode_offset_id(field(request, key)?).map_err(Refusal::system_error)?;
-                visit(Resource::topic(&topic_of_record(core, offset, actions)?), actions)
+                visit_record(core, offset, actions, &mut |resource| visit(resource, actions))
             }
             Self::Each(find) => find(core, request, &mut |resource| visit(resource, actions)),
         }
@@ -137,10 +134,10 @@ pub(super) fn group_configs(_: &Core, request: &Command<'_>, visit: Visit<'_>) -
 }
 
 /// Without any, the response has the group's own progress, which Get on the group covers.
-pub(super) fn named_topics(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+pub(super) fn named_topics(core: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
     let listed = request.ext.get("topicList").unwrap_or_default().split(';');
     let mut topics = listed.chain(request.ext.get("topic")).filter(|topic| !topic.trim().is_empty());
-    topics.try_for_each(|topic| visit(Resource::topic(topic)))
+    topics.try_for_each(|topic| visit_topic(core, topic, visit))
 }
 
 /// Without a topic, the offsets of all topics of the source group are copied.

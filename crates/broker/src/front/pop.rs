@@ -4,9 +4,12 @@ use std::fmt::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rocketmq_broker_core::clients::channel::ClientChannel;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::pop::{self, PopRequest, Popped, PoppedMessage};
-use rocketmq_broker_core::ops::pop_hold::{OnNotified, OnPopped, held_pops, notify_or_hold, pop_or_hold};
+use rocketmq_broker_core::ops::pop_hold::{
+    OnNotified, OnPopped, end_held_pops, held_pops, notify_or_hold, pop_or_hold,
+};
 use rocketmq_broker_core::stats::measures::ResponseMode;
 use rocketmq_codec::header::{PopMessageRequestHeader, PopMessageResponseHeader};
 use rocketmq_codec::message::properties::{self, name};
@@ -22,10 +25,13 @@ use super::context::Call;
 const LATE_MS: i64 = 500;
 
 pub(super) fn pop_message(mut call: Call<'_>) -> Handled {
-    let channel = &call.channel();
+    let channel = call.channel();
     let Call { core, connection, session, request, out, .. } = call;
     let asked: PopMessageRequestHeader<'_> = header(request)?;
-    let pop = typed(core, &asked)?;
+    let pop = typed(core, channel, &asked)?;
+    if asked.ends_held == Some(true) {
+        end_held_pops(core, &pop);
+    }
     let response = Response::to(core, request, &asked.topic, response_code::POLLING_TIMEOUT);
     // Clients do not follow a virtual clock.
     let is_real_time = core.clock.instant_at(Duration::ZERO).is_some();
@@ -49,20 +55,22 @@ pub(super) fn pop_message(mut call: Call<'_>) -> Handled {
             connection.send_coalesced(&frame);
         })
     };
-    let result = pop_or_hold(core, channel, pop, &mut session.records, later).transpose();
+    let result = pop_or_hold(core, pop, &mut session.records, later).transpose();
     result.map_or(Ok(()), |result| response.write(result, &session.records, out))
 }
 
-pub(super) fn peek_message(Call { core, session, request, out, .. }: Call<'_>) -> Handled {
+pub(super) fn peek_message(mut call: Call<'_>) -> Handled {
+    let channel = call.channel();
+    let Call { core, session, request, out, .. } = call;
     let asked: PopMessageRequestHeader<'_> = header(request)?;
-    let peeked = pop::peek(core, &typed(core, &asked)?, &mut session.records)?;
+    let peeked = pop::peek(core, &typed(core, channel, &asked)?, &mut session.records)?;
     let response =
         Response { has_handles: false, ..Response::to(core, request, &asked.topic, response_code::PULL_NOT_FOUND) };
     response.write(Ok(peeked), &session.records, out)
 }
 
 pub(super) fn notification(mut call: Call<'_>) -> Handled {
-    let channel = &call.channel();
+    let channel = call.channel();
     let Call { core, connection, request, out, .. } = call;
     let fields = |has_messages, is_full| {
         move |frame: &mut FrameWriter<'_>| {
@@ -77,20 +85,27 @@ pub(super) fn notification(mut call: Call<'_>) -> Handled {
             Err(refusal) => asker.refuse(&refusal),
         })
     };
-    match notify_or_hold(core, channel, typed(core, &header(request)?)?, later) {
+    match notify_or_hold(core, typed(core, channel, &header(request)?)?, later) {
         Err(refusal) if refusal.code == response_code::POLLING_FULL => succeed(request, out, fields(false, true)),
         result => result?.map_or(Ok(()), |has_messages| succeed(request, out, fields(has_messages, false))),
     }
 }
 
-pub(super) fn polling_info(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    let count = held_pops(core, &typed(core, &header(request)?)?)?;
+pub(super) fn polling_info(mut call: Call<'_>) -> Handled {
+    let channel = call.channel();
+    let Call { core, request, out, .. } = call;
+    let count = held_pops(core, &typed(core, channel, &header(request)?)?)?;
     succeed(request, out, |frame| frame.ext_i64("pollingNum", count as i64))
 }
 
-fn typed(core: &Core, asked: &PopMessageRequestHeader<'_>) -> Result<PopRequest, Refusal> {
+fn typed(
+    core: &Core,
+    channel: Arc<dyn ClientChannel>,
+    asked: &PopMessageRequestHeader<'_>,
+) -> Result<PopRequest, Refusal> {
     let expression = asked.exp.as_deref().unwrap_or_default();
     Ok(PopRequest {
+        channel,
         group: (&*asked.consumer_group).into(),
         subscription: pop::subscription(core, &asked.topic, expression, asked.exp_type.as_deref())?,
         queue_id: Some(asked.queue_id).filter(|queue_id| *queue_id >= 0),
@@ -100,6 +115,10 @@ fn typed(core: &Core, asked: &PopMessageRequestHeader<'_>) -> Result<PopRequest,
         from_start: asked.init_mode == 0,
         orderly: asked.order,
         attempt_id: asked.attempt_id.as_deref().map(Into::into),
+        is_renewed: asked.renews == Some(true),
+        gives_up_at: asked
+            .timeout
+            .map(|ms| core.clock.uptime().saturating_add(Duration::from_millis(ms.unsigned_abs()))),
     })
 }
 

@@ -36,10 +36,11 @@ pub(super) fn batch_ack_message(call: Call<'_>) -> Handled {
         let remark = format!("a batch acknowledges at most {MAX_BATCH_MESSAGES} messages; split it");
         return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
     }
-    let mut ticket = Ticket::default();
+    let (mut ticket, mut expired, mut numbers) = (Ticket::default(), Vec::new(), 0..);
     for same_topic in acks.chunk_by(|a, b| (&a.consumer_group, &a.topic) == (&b.consumer_group, &b.topic)) {
         let mut handles = Vec::new();
-        for ack in same_topic {
+        for (ack, number) in same_topic.iter().zip(&mut numbers) {
+            let first = handles.len();
             let retry = ack.retry.parse().map_err(invalid_handle)?;
             handles.extend(ack.offsets().map(|queue_offset| ReceiptHandle {
                 start_offset: ack.start_offset,
@@ -52,20 +53,33 @@ pub(super) fn batch_ack_message(call: Call<'_>) -> Handled {
                 queue_offset,
                 physical_offset: None,
             }));
+            if handles
+                .get(first)
+                .is_some_and(|handle| pop_ack::has_expired(call.core, &ack.consumer_group, &ack.topic, handle))
+            {
+                expired.push(number.to_string());
+            }
         }
         // As Apache's broker does, it skips messages that no longer exist.
         ticket = ticket
             .and(pop_ack::ack_existing(call.core, &same_topic[0].consumer_group, &same_topic[0].topic, &handles)?.0);
     }
-    acknowledge(call, ticket, |_| {})
+    acknowledge(call, ticket, |frame| {
+        // An extension: the entries that came too late. Java's client would take an error for all of them.
+        if !expired.is_empty() {
+            frame.ext_str("expired", &expired.join(","));
+        }
+    })
 }
 
-pub(super) fn change_invisible_time(call: Call<'_>) -> Handled {
+pub(super) fn change_invisible_time(mut call: Call<'_>) -> Handled {
+    let channel = call.channel();
     let asked: AckMessageRequestHeader<'_> = header(call.request)?;
     let ((topic, handle), invisible_time) = (handle_of(&asked)?, needed(asked.invisible_time, "invisibleTime")?);
     let (core, group) = (call.core, &*asked.consumer_group);
     let (renewed, ticket) = match &asked.failure {
         Some(failure) => pop_ack::retry_after(core, group, topic, &handle, invisible_time, failure),
+        None if asked.renews == Some(true) => pop_ack::renew(core, group, topic, &handle, invisible_time, &channel),
         None => pop_ack::change_invisible_time(core, group, topic, &handle, invisible_time, asked.suspend),
     }?;
     let ReceiptHandle { pop_time, invisible_time, revive_queue_id, .. } = renewed;

@@ -18,14 +18,10 @@ const CROWDED_REPLY_BYTES: usize = 32 * 1024 * 1024;
 const CROWDED_TRANSFER_BYTES: usize = 65_536;
 
 pub(super) fn pull_message(mut call: Call<'_>) -> Handled {
-    let channel = &call.channel();
+    let channel = call.channel();
     let Call { core, connection, session, request, out, .. } = call;
     let Command { code, serialize_type, opaque, .. } = *request;
-    let pull = PullRequest {
-        header: header(request)?,
-        is_lite: code == request_code::LITE_PULL_MESSAGE,
-        peer: connection.peer(),
-    };
+    let pull = PullRequest { header: header(request)?, is_lite: code == request_code::LITE_PULL_MESSAGE, channel };
     let max_bytes = if out.len() > CROWDED_REPLY_BYTES { CROWDED_TRANSFER_BYTES } else { usize::MAX };
     let later = || -> OnPulled {
         let connection = Arc::clone(connection);
@@ -46,7 +42,7 @@ pub(super) fn pull_message(mut call: Call<'_>) -> Handled {
             connection.send_coalesced(&frame);
         })
     };
-    let pulled = pull_or_hold(core, channel, pull, max_bytes, &mut session.records, later)?;
+    let pulled = pull_or_hold(core, pull, max_bytes, &mut session.records, later)?;
     pulled.map_or(Ok(()), |pulled| write_pulled(&pulled, &session.records, serialize_type, opaque, out))
 }
 

@@ -1,6 +1,8 @@
 //! Messages by key and by offset: 12 and 33 (`broker/processor/QueryMessageProcessor.java`).
 
+use rocketmq_auth::Actions;
 use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::ops::access::authorize_retries;
 use rocketmq_codec::header::{QueryMessageRequestHeader, QueryMessageResponseHeader};
 use rocketmq_codec::{Head, Refusal, response_code};
 use rocketmq_remoting::reply::{Handled, answer, field, header, needed, succeed};
@@ -15,7 +17,9 @@ const TAG_TYPE: &str = "T";
 /// A response gets no more messages once it has this many bytes: Apache's clients accept frames of 16 MiB.
 const MAX_RESPONSE_BYTES: usize = 15 * 1024 * 1024;
 
-pub(super) fn query_message(Call { core, request, out, .. }: Call<'_>) -> Handled {
+pub(super) fn query_message(mut call: Call<'_>) -> Handled {
+    let channel = call.channel();
+    let Call { core, request, out, .. } = call;
     let asked: QueryMessageRequestHeader<'_> = header(request)?;
     let is_unique = request.ext.get(UNIQUE_KEY_QUERY).is_some_and(|flag| flag.eq_ignore_ascii_case("true"));
     let max_count = if is_unique {
@@ -33,6 +37,9 @@ pub(super) fn query_message(Call { core, request, out, .. }: Call<'_>) -> Handle
         .query(&asked.topic, key, max_count, asked.begin_timestamp, asked.end_timestamp)
         .map_err(Refusal::system_error)?;
     let records = newest_records(core, &found.physical_offsets)?;
+    for record in &records {
+        authorize_retries(core, &*channel, &asked.topic, record, Actions::SUB.or(Actions::GET))?;
+    }
     let header = QueryMessageResponseHeader {
         index_last_update_timestamp: found.index_last_update_timestamp,
         index_last_update_phy_offset: found.index_last_update_phy_offset,

@@ -7,30 +7,26 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::pop::{Popped, PoppedMessage};
-use rocketmq_broker_core::ops::pop_ack::{ack, change_invisible_time, dead_letter};
+use rocketmq_broker_core::ops::pop_ack::{ack, dead_letter, hand_back};
 use rocketmq_broker_core::pipeline::writer::Ticket;
 use rocketmq_broker_core::subscription::Subscription;
 use rocketmq_codec::Refusal;
 use rocketmq_codec::message::properties::{self, name};
 use rocketmq_codec::message::{MessageRecord, ReceiptHandle, decode_record};
 use smol_str::SmolStr;
-use tokio::runtime::Handle;
 
-use super::client::Client;
-use super::leases::RELEASE_MS;
+use super::channel::GrpcChannel;
 use super::outgoing::to_message;
 use super::proto::{Duration, Message};
 
 /// The receiving client and its subscription.
 pub(super) struct Receiver {
     pub(super) core: Arc<Core>,
-    pub(super) runtime: Handle,
     pub(super) group: SmolStr,
     pub(super) topic: SmolStr,
     pub(super) subscription: Arc<Subscription>,
-    pub(super) max_attempts: i32,
     /// The client, if it has asked for auto-renew.
-    pub(super) renewed_for: Option<Arc<Client>>,
+    pub(super) renewed_for: Option<Arc<GrpcChannel>>,
 }
 
 /// Converts its messages one by one, so that only one decompressed body is in memory. Dropping it releases the rest.
@@ -56,7 +52,7 @@ impl Batch {
 
     /// Removes the messages that the client must not get. Returns whether any is left.
     pub(super) fn discard_undeliverable(&mut self) -> bool {
-        let Receiver { core, group, topic, subscription, max_attempts, .. } = &*self.receiver;
+        let Receiver { core, group, topic, subscription, .. } = &*self.receiver;
         let (tags, before) = (&subscription.data.tags_set, self.messages.len());
         // The store compares only the hashes of tags.
         let has_other_tag = |record: MessageRecord<'_>| {
@@ -66,7 +62,7 @@ impl Batch {
             let handle = ReceiptHandle { broker_name: &self.broker_name, ..*handle };
             if !tags.is_empty() && record_of(&self.records, message).is_ok_and(has_other_tag) {
                 self.receiver.report("acknowledged", ack(core, group, topic, &[handle]));
-            } else if message.reconsume_times >= *max_attempts {
+            } else if !message.has_attempt {
                 self.receiver.report("moved to the dead letter topic", dead_letter(core, group, topic, &handle));
             } else {
                 return true;
@@ -99,8 +95,8 @@ impl Iterator for Batch {
                     system.receipt_handle = Some(handle.to_string());
                     system.delivery_attempt = Some(popped.reconsume_times.saturating_add(1));
                     system.invisible_duration = Some(Duration::from_ms(handle.invisible_time));
-                    if let Some(client) = renewed_for {
-                        client.leases.lock().add(group, topic, &handle);
+                    if let Some(channel) = renewed_for {
+                        channel.client.leases.lock().add(group, topic, &handle, &channel.caller);
                     }
                     return Some(message);
                 }
@@ -119,17 +115,8 @@ impl Drop for Batch {
         if self.messages.is_empty() {
             return;
         }
-        let (receiver, messages) = (Arc::clone(&self.receiver), std::mem::take(&mut self.messages));
-        let broker_name = self.broker_name.clone();
-        // In a task, because this may run in a callback of the core.
-        self.receiver.runtime.spawn(async move {
-            let Receiver { core, group, topic, .. } = &*receiver;
-            for (_, handle) in messages {
-                let handle = ReceiptHandle { broker_name: &broker_name, ..handle };
-                let released = change_invisible_time(core, group, topic, &handle, RELEASE_MS, true);
-                receiver.report("released", released.map(|(_, ticket)| ticket));
-            }
-        });
+        let Receiver { core, group, topic, .. } = &*self.receiver;
+        hand_back(core, group, topic, self.messages.drain(..).map(|(_, handle)| handle).collect());
     }
 }
 

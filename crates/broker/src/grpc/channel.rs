@@ -18,22 +18,35 @@ use crate::identity::Identity;
 #[derive(Debug)]
 pub(crate) struct GrpcChannel {
     pub(super) client: Arc<Client>,
-    peer: SocketAddr,
-    identity: Option<Identity>,
+    pub(super) caller: Caller,
     /// Closes the channel of a receive whose call has ended, so that it takes no messages.
     pub(super) is_cancelled: AtomicBool,
 }
 
+/// The address and credentials of a call.
+#[derive(Debug, Clone)]
+pub(super) struct Caller {
+    peer: SocketAddr,
+    identity: Option<Identity>,
+}
+
+impl Caller {
+    /// Whether its user still has Sub on a resource, even if the password has changed.
+    pub(super) fn may_keep(&self, resource: Resource<'_>) -> bool {
+        self.identity.as_ref().is_none_or(|identity| identity.may_keep(resource, self.peer.ip()))
+    }
+}
+
 impl GrpcChannel {
     pub(super) fn new(call: &Call, client: &Arc<Client>) -> Arc<Self> {
-        let (client, identity) = (Arc::clone(client), call.identity.clone());
-        Arc::new(Self { client, peer: call.connection.peer, identity, is_cancelled: AtomicBool::new(false) })
+        let caller = Caller { peer: call.connection.peer, identity: call.identity.clone() };
+        Arc::new(Self { client: Arc::clone(client), caller, is_cancelled: AtomicBool::new(false) })
     }
 
     /// For removing a client from the core, which needs only its id.
     pub(super) fn anonymous(client: &Arc<Client>) -> Self {
-        let peer = SocketAddr::from(([0; 4], 0));
-        Self { client: Arc::clone(client), peer, identity: None, is_cancelled: AtomicBool::new(true) }
+        let caller = Caller { peer: SocketAddr::from(([0; 4], 0)), identity: None };
+        Self { client: Arc::clone(client), caller, is_cancelled: AtomicBool::new(true) }
     }
 
     /// `None` for a channel of another front end.
@@ -48,7 +61,7 @@ impl ClientChannel for GrpcChannel {
     }
 
     fn peer(&self) -> SocketAddr {
-        self.peer
+        self.caller.peer
     }
 
     fn is_open(&self) -> bool {
@@ -64,11 +77,12 @@ impl ClientChannel for GrpcChannel {
     }
 
     fn authorize(&self, resource: Resource<'_>, actions: Actions) -> Result<(), Refusal> {
-        self.identity.as_ref().map_or(Ok(()), |identity| Ok(identity.authorize(resource, actions, self.peer.ip())?))
+        let Caller { peer, identity } = &self.caller;
+        identity.as_ref().map_or(Ok(()), |identity| Ok(identity.authorize(resource, actions, peer.ip())?))
     }
 
     fn may_stay_in(&self, group: &str) -> bool {
-        self.identity.as_ref().is_none_or(|identity| identity.may_stay_in(group, self.peer.ip()))
+        self.caller.may_keep(Resource::group(group))
     }
 
     /// POP consumers neither rebalance nor keep offsets, so only transaction checks concern gRPC clients.

@@ -4,18 +4,19 @@
 
 use std::collections::HashMap;
 
+use rocketmq_auth::Resource;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::pop_ack::change_invisible_time;
 use rocketmq_codec::message::ReceiptHandle;
 use smol_str::SmolStr;
+
+use super::channel::Caller;
 
 /// The invisible time of a receive and of each renewal, and so the longest delay after a crash of the broker.
 pub(super) const LEASE_MS: i64 = 60_000;
 const RENEW_AHEAD_MS: i64 = 20_000;
 /// A listener that takes longer is assumed to hang.
 const MAX_TOTAL_MS: i64 = 3 * 3_600_000;
-/// When the messages of a client that is gone become visible.
-pub(super) const RELEASE_MS: i64 = 1_000;
 /// Unacknowledged messages of one client.
 pub(super) const MAX_LEASES: usize = 65_536;
 
@@ -26,6 +27,7 @@ struct Lease {
     first_pop_time: i64,
     /// The current handle, without the broker's name.
     handle: ReceiptHandle<'static>,
+    caller: Caller,
 }
 
 /// By group and commit log offset.
@@ -37,9 +39,9 @@ impl Leases {
         self.0.len()
     }
 
-    pub(super) fn add(&mut self, group: &SmolStr, topic: &SmolStr, handle: &ReceiptHandle<'_>) {
+    pub(super) fn add(&mut self, group: &SmolStr, topic: &SmolStr, handle: &ReceiptHandle<'_>, caller: &Caller) {
         let handle = ReceiptHandle { broker_name: "", ..*handle };
-        let lease = Lease { topic: topic.clone(), first_pop_time: handle.pop_time, handle };
+        let lease = Lease { topic: topic.clone(), first_pop_time: handle.pop_time, handle, caller: caller.clone() };
         self.0.insert((group.clone(), handle.physical_offset), lease);
     }
 
@@ -56,31 +58,36 @@ impl Leases {
         }
     }
 
-    /// A renewal that fails is retried by the next call, until the lease has run out and the message is redelivered.
+    /// A renewal that fails is retried by the next call, until the lease has run out and the message is redelivered. So is
+    /// the message of a user who has lost the right to acknowledge it.
     pub(super) fn renew(&mut self, core: &Core) {
         let now_ms = core.clock.now_ms();
         self.0.retain(|(group, _), lease| {
             let left_ms = lease.handle.visible_at() - now_ms;
-            if (1..=RENEW_AHEAD_MS).contains(&left_ms) && now_ms - lease.first_pop_time < MAX_TOTAL_MS {
-                lease.change(core, group, LEASE_MS);
+            let may_keep = || {
+                [Resource::group(group), Resource::topic(&lease.topic)].iter().all(|each| lease.caller.may_keep(*each))
+            };
+            if (1..=RENEW_AHEAD_MS).contains(&left_ms) && now_ms - lease.first_pop_time < MAX_TOTAL_MS && may_keep() {
+                lease.change(core, group, LEASE_MS, false);
             }
             left_ms > 0
         });
     }
 
-    pub(super) fn release_all(&mut self, core: &Core) {
+    /// Makes all messages visible. An SDK that has shut down in order has settled those that its listener had, so theirs is no attempt.
+    pub(super) fn release_all(&mut self, core: &Core, has_shut_down: bool) {
         let now_ms = core.clock.now_ms();
         for ((group, _), mut lease) in self.0.drain().filter(|(_, lease)| lease.handle.visible_at() > now_ms) {
-            lease.change(core, &group, RELEASE_MS);
+            lease.change(core, &group, 0, has_shut_down);
         }
     }
 }
 
 impl Lease {
-    fn change(&mut self, core: &Core, group: &str, invisible_ms: i64) {
+    fn change(&mut self, core: &Core, group: &str, invisible_ms: i64, suspend: bool) {
         let config = core.meta.config();
         let handle = ReceiptHandle { broker_name: &config.broker_name, ..self.handle };
-        match change_invisible_time(core, group, &self.topic, &handle, invisible_ms, false) {
+        match change_invisible_time(core, group, &self.topic, &handle, invisible_ms, suspend) {
             Ok((changed, _)) => self.handle = ReceiptHandle { broker_name: "", ..changed },
             Err(cause) => tracing::debug!(group, topic = %self.topic, %cause, "an invisible time was not changed"),
         }

@@ -110,15 +110,15 @@ pub(super) async fn heartbeat(call: &Call, request: HeartbeatRequest) -> Outcome
 
 pub(super) async fn terminate(call: &Call, _: NotifyClientTerminationRequest) -> Outcome<StatusResponse> {
     if let Some(client) = call.grpc.clients.get(&call.client) {
-        remove(&call.grpc, &client);
+        remove(&call.grpc, &client, true);
     }
     Ok(StatusResponse::ok())
 }
 
-fn remove(grpc: &Grpc, client: &Arc<Client>) {
+fn remove(grpc: &Grpc, client: &Arc<Client>, has_shut_down: bool) {
     grpc.clients.remove(client);
     forget_clients(&grpc.core, &GrpcChannel::anonymous(client));
-    client.leases.lock().release_all(&grpc.core);
+    client.leases.lock().release_all(&grpc.core, has_shut_down);
 }
 
 /// Removes the clients that are gone, and renews the messages of the others. Runs until it is dropped.
@@ -136,7 +136,7 @@ pub(super) async fn supervise(grpc: Arc<Grpc>) {
                 (now.saturating_sub(state.last_seen) > expiry, std::mem::take(&mut state.is_expired))
             };
             if is_gone {
-                remove(&grpc, &client);
+                remove(&grpc, &client, false);
                 continue;
             }
             if is_expired {

@@ -6,14 +6,12 @@ use std::time::Duration;
 
 use futures_util::stream;
 use rocketmq_auth::Actions;
-use rocketmq_broker_core::clients::channel::ClientChannel;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::pop::{self, MAX_MESSAGES, PopRequest};
 use rocketmq_broker_core::ops::pop_hold::{OnPopped, pop_or_hold};
 use rocketmq_broker_core::subscription::Subscription;
 use rocketmq_codec::body::SubscriptionData;
 use rocketmq_env::sleep;
-use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use super::batch::{Batch, Receiver};
@@ -73,20 +71,19 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
     let client = join(call, group, &subscription)?;
     let has_room = !request.auto_renew || client.leases.lock().len() < MAX_LEASES;
     ensure!(has_room, TooManyRequests, "the client has {MAX_LEASES} unacknowledged messages, which is the limit");
+    let channel = CancelOnDrop(GrpcChannel::new(call, &client));
     let receiver = Arc::new(Receiver {
         core: Arc::clone(core),
-        runtime: Handle::current(),
         group: group.into(),
         topic: topic.into(),
         subscription,
-        max_attempts: config.retry_max_times.saturating_add(1),
-        renewed_for: request.auto_renew.then(|| Arc::clone(&client)),
+        renewed_for: request.auto_renew.then(|| Arc::clone(&channel.0)),
     });
-    let channel = CancelOnDrop(GrpcChannel::new(call, &client));
     let ends_at = call.grpc.real_time.uptime() + wait;
     loop {
         let wait = ends_at.saturating_sub(call.grpc.real_time.uptime());
         let pop = PopRequest {
+            channel: channel.0.clone(),
             group: receiver.group.clone(),
             subscription: Arc::clone(&receiver.subscription),
             queue_id: None,
@@ -96,8 +93,10 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
             from_start: false,
             orderly: config.consume_message_orderly,
             attempt_id: request.attempt_id.as_deref().filter(|id| !id.is_empty()).map(Into::into),
+            is_renewed: false,
+            gives_up_at: None,
         };
-        let popped = pop_batch(call, &channel.0, &receiver, pop).await.map_err(|status| {
+        let popped = pop_batch(call, &receiver, pop).await.map_err(|status| {
             // A permission that was revoked during the wait has a status of its own.
             let allowed = call.topic(queue.map_or(&None, |queue| &queue.topic), Actions::SUB);
             allowed.and_then(|_| call.group(&request.group)).err().unwrap_or(status)
@@ -157,14 +156,8 @@ impl Drop for CancelOnDrop {
 }
 
 /// `None` if nothing arrived in time.
-async fn pop_batch(
-    call: &Call,
-    channel: &Arc<GrpcChannel>,
-    receiver: &Arc<Receiver>,
-    request: PopRequest,
-) -> Outcome<Option<Batch>> {
-    let (channel, wait): (Arc<dyn ClientChannel>, _) = (channel.clone(), request.wait);
-    let (mut records, mut held) = (Vec::new(), None);
+async fn pop_batch(call: &Call, receiver: &Arc<Receiver>, request: PopRequest) -> Outcome<Option<Batch>> {
+    let (wait, mut records, mut held) = (request.wait, Vec::new(), None);
     let later = || -> OnPopped {
         let ((sender, result), receiver) = (oneshot::channel(), Arc::clone(receiver));
         held = Some(result);
@@ -173,7 +166,7 @@ async fn pop_batch(
             drop(sender.send(popped.map(|popped| Batch::new(receiver, popped, records.to_vec()))));
         })
     };
-    if let Some(popped) = pop_or_hold(&call.grpc.core, &channel, request, &mut records, later)? {
+    if let Some(popped) = pop_or_hold(&call.grpc.core, request, &mut records, later)? {
         return Ok(Batch::new(Arc::clone(receiver), popped, records));
     }
     let Some(held) = held else { return Ok(None) };

@@ -2,7 +2,7 @@
 
 use rocketmq_auth::Actions;
 use rocketmq_broker_core::names;
-use rocketmq_broker_core::ops::access::topic_of_record;
+use rocketmq_broker_core::ops::access::visit_record;
 use rocketmq_broker_core::ops::transaction;
 use rocketmq_codec::Refusal;
 use rocketmq_codec::header::EndTransactionRequestHeader;
@@ -38,10 +38,12 @@ pub(super) async fn end(call: &Call, request: EndTransactionRequest) -> Outcome<
     let (half, _) = decode_record(&buffer, false).map_err(|_no_record| invalid())?;
     if half.topic != names::TRANS_HALF_TOPIC
         || properties::get(&half.properties, name::UNIQ_KEY) != Some(&request.message_id)
-        || topic_of_record(core, offset, Actions::PUB)? != topic
+        || properties::get(&half.properties, name::REAL_TOPIC) != Some(topic)
     {
         return Err(invalid());
     }
+    // A body can imitate a record. The caller has Pub on the topic.
+    visit_record(core, offset, Actions::PUB, &mut |_| Ok(()))?;
     let header = EndTransactionRequestHeader {
         producer_group: topic.into(),
         tran_state_table_offset: half.queue_offset,

@@ -40,6 +40,8 @@ headers! {
         queue_id: i32 = "queueId",
         /// Whether a group without offset gets 0 for a queue that still has its first message in memory; absent means yes.
         set_zero_if_not_found: Option<bool> = "setZeroIfNotFound",
+        /// The member takes the queue, and the response has its `generation`. An extension that Apache's broker ignores.
+        take: Option<bool> = "take",
     }
 
     /// Request header of UPDATE_CONSUMER_OFFSET (15), `UpdateConsumerOffsetRequestHeader.java`.
@@ -52,6 +54,8 @@ headers! {
         queue_id: Option<i32> = "queueId",
         /// The next offset to consume.
         commit_offset: Option<i64> = "commitOffset",
+        /// The generation under which the member has read the queue. An extension that Apache's broker ignores.
+        generation: Option<i64> = "generation",
     }
 
     /// Request header of SEARCH_OFFSET_BY_TIMESTAMP (29), `SearchOffsetRequestHeader.java`.

@@ -32,6 +32,12 @@ headers! {
         order: bool = "order" or false,
         /// An orderly pop with the id of the previous one gets the same batch again.
         attempt_id: Option<Cow<'a, str>> = "attemptId",
+        /// The client renews the invisible time of its messages. This and the next two are extensions that Apache's broker ignores.
+        renews: Option<bool> = "renews",
+        /// How long the client waits for the response, in milliseconds.
+        timeout: Option<i64> = "timeout",
+        /// First ends the pops of this group and topic that are held for the connection.
+        ends_held: Option<bool> = "endsHeld",
     }
 
     /// Response header of 200050 and 200052, `PopMessageResponseHeader.java`.
@@ -53,7 +59,7 @@ headers! {
     }
 
     /// Request header of ACK_MESSAGE (200051), `AckMessageRequestHeader.java`. CHANGE_MESSAGE_INVISIBLETIME (200053) adds the last
-    /// two fields.
+    /// four fields.
     pub struct AckMessageRequestHeader<'a> {
         /// Consumer group.
         consumer_group: Cow<'a, str> = "consumerGroup",
@@ -73,6 +79,8 @@ headers! {
         suspend: bool = "suspend" or false,
         /// Why the consumer failed, to be stored with the redelivered message. An extension that Apache's broker ignores.
         failure: Option<Cow<'a, str>> = "failure",
+        /// The client will change the invisible time again before it ends. An extension too.
+        renews: Option<bool> = "renews",
     }
 
     /// Response header of 200053, `ChangeInvisibleTimeResponseHeader.java`: the fields of the new handle.

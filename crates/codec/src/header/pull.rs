@@ -55,6 +55,8 @@ headers! {
         request_source: Option<i32> = "requestSource",
         /// Client behind a proxy (the spelling is Apache's).
         proxy_froward_client_id: Option<Cow<'a, str>> = "proxyFrowardClientId",
+        /// The generation under which the member reads the queue. An extension that Apache's broker ignores.
+        generation: Option<i64> = "generation",
     }
 
     /// Response header of 11 and 361, `PullMessageResponseHeader.java`.
@@ -75,5 +77,7 @@ headers! {
         group_sys_flag: Option<i32> = "groupSysFlag",
         /// Why a pull is forbidden.
         forbidden_type: Option<i32> = "forbiddenType",
+        /// With a reset, for a pull that has a generation: the one that the member continues under.
+        generation: Option<i64> = "generation",
     }
 }

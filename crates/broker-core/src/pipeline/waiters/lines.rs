@@ -26,6 +26,8 @@ pub(crate) struct LineKey {
     pub(crate) is_orderly: bool,
     /// False for waiters that only want to be notified.
     pub(crate) takes_messages: bool,
+    /// A hash of the filter. A waiter that finds nothing ends the turns of its line, so it must not be ahead of one that would.
+    pub(crate) filter: u64,
 }
 
 /// When a line needs a turn although nothing more arrives.
@@ -105,9 +107,20 @@ impl QueueWaiters {
         self.lines.lock().alarm = Some(alarm);
     }
 
-    /// How many wait in a line.
+    /// How many wait in a line, with any filter.
     pub(crate) fn line_length(&self, key: &LineKey) -> usize {
-        self.lines.lock().find(key).map_or(0, |line| line.waiters.len())
+        let is_same = |line: &&Line| line.key == LineKey { filter: line.key.filter, ..key.clone() };
+        let lines = self.lines.lock();
+        let of_group = lines.by_topic.get(&key.topic).into_iter().flatten().filter(|line| line.key.group == key.group);
+        of_group.filter(is_same).map(|line| line.waiters.len()).sum()
+    }
+
+    /// Ends the selected waiters. The caller holds no lock.
+    pub(crate) fn end_in_line(&self, is_selected: impl Fn(&Interest) -> bool) {
+        let mut ended = Vec::new();
+        self.lines.lock().extract_if(is_selected, &mut ended);
+        self.count.fetch_sub(ended.len(), Ordering::SeqCst);
+        ended.into_iter().for_each(Waiter::end);
     }
 
     /// Whether the broker holds as many requests as it may.
@@ -174,6 +187,12 @@ impl QueueWaiters {
         let mut keys = Vec::new();
         self.lines.lock().waiting_for(topic, queue_id, &mut keys);
         keys.retain(|key| key.group == group);
+        self.serve(keys, &mut Vec::new());
+    }
+
+    /// Serves the lines of a group.
+    pub(crate) fn serve_group(&self, group: &str) {
+        let keys = self.lines.lock().keys(|line| line.key.group == group).collect();
         self.serve(keys, &mut Vec::new());
     }
 

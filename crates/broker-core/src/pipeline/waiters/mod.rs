@@ -53,6 +53,9 @@ pub(crate) trait Waiter: Send {
         self.wake(buffer);
         true
     }
+
+    /// Instead of [`wake`](Self::wake), for one in a line whose client wants nothing more.
+    fn end(self: Box<Self>) {}
 }
 
 /// Why a waiter was not added.

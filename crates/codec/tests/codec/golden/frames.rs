@@ -219,6 +219,7 @@ fn pull_headers_decode_and_encode_like_apaches() {
             max_msg_bytes: Some(262_144),
             request_source: None,
             proxy_froward_client_id: None,
+            generation: None,
         },
         Some("broker-a"),
         true
@@ -232,6 +233,7 @@ fn pull_headers_decode_and_encode_like_apaches() {
         topic_sys_flag: Some(0),
         group_sys_flag: None,
         forbidden_type: None,
+        generation: None,
     };
     check("pull_response", &found, None, true);
     let frame = bytes(FILE, "pull_response.json");
@@ -264,6 +266,7 @@ fn offset_headers_decode_and_encode_like_apaches() {
             topic: "TopicTest".into(),
             queue_id: 3,
             set_zero_if_not_found: Some(false),
+            take: None,
         },
         None,
         false

@@ -2,11 +2,10 @@
 //! keeps the revive topic short.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use rocketmq_codec::body::TopicConfig;
 use rocketmq_codec::message::RetryKind;
 use rocketmq_codec::message::properties::{self, name};
 use rocketmq_env::Unparker;
@@ -16,7 +15,7 @@ use super::carry::carry_forward;
 use super::in_flight::{Checkpoint, InFlight, SourceName};
 use super::replay::{Scope, has_timers, read_log};
 use super::{Checkpoints, State, uptime_ms};
-use crate::meta::topic::Topic;
+use crate::group::{attempts, retries};
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded, first_offset_from};
@@ -32,7 +31,6 @@ const MIN_PAUSE_MS: i64 = 5;
 const TIMER_MARGIN_MS: i64 = 2;
 /// How long retention waits for messages in flight before they are revived early.
 const RETENTION_GRACE_MS: i64 = 3_600_000;
-const TOPIC_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The state of the service.
 pub(crate) struct Reviver {
@@ -71,7 +69,11 @@ impl Reviver {
             *reviver_wakes_ms = 0;
             let is_read = read_log(writer, log, in_flight, Scope::Foreign)?;
             let replayed_ms = if is_read { replayed_ms } else { i64::MIN };
-            in_flight.due(|is_replayed| if is_replayed { replayed_ms } else { now_ms }, CHUNK / 8)
+            let mut due = in_flight.due(|is_replayed| if is_replayed { replayed_ms } else { now_ms }, CHUNK / 8);
+            for renewed in due.extract_if(.., |checkpoint| checkpoint.renewing().is_some()) {
+                in_flight.reschedule(&renewed, now_ms + INTERVAL_MS);
+            }
+            due
         };
         let revived = revive(&checkpoints, &due);
         let mut state = checkpoints.lock()?;
@@ -155,7 +157,7 @@ fn copy_messages(
         checkpoint.offsets(checkpoint.pending).for_each(|_| delivery.drop_message(origin, "the topic was deleted"));
         return Ok(());
     };
-    let retry_topic = ensure_retry_topic(writer, &original, group, retry)?;
+    let retry_topic = retries::claim(meta, &original, group, retry)?;
     let retry_queue_id = if meta.config().use_separate_retry_queue { *queue_id } else { 0 };
     for offset in checkpoint.offsets(checkpoint.pending) {
         let entries = store.entries(topic, *queue_id, offset, 1)?;
@@ -164,7 +166,7 @@ fn copy_messages(
             continue;
         };
         let Some(message) = delivery.read(topic, entry.physical_offset, buffer)? else { continue };
-        if retry != RetryKind::None && !is_retry_for(message.properties.as_bytes(), topic, group) {
+        if retry != RetryKind::None && !retries::is_for(message.properties.as_bytes(), topic, group) {
             continue;
         }
         if entry.physical_offset < store.wanted_log_start() {
@@ -180,7 +182,8 @@ fn copy_messages(
         }
         let copy = |text| InnerMessage {
             store_host: meta.advertised().store_host,
-            reconsume_times: message.reconsume_times.saturating_add((!checkpoint.is_suspended()).into()),
+            reconsume_times: attempts::retries_used(topic, message.reconsume_times)
+                .saturating_add((!checkpoint.is_suspended()).into()),
             ..InnerMessage::of(&message, retry_topic.name(), retry_queue_id, text)
         };
         match delivery.add(copy(text)) {
@@ -195,49 +198,6 @@ fn copy_messages(
         }
     }
     Ok(())
-}
-
-/// Whether a message in a retry topic belongs to a group. `%RETRY%a_b_c` is shared by group `a` on topic `b_c`, group `a_b` on topic `c`,
-/// and the pull consumers of group `a_b_c`, whose retries come through a delay level.
-pub(crate) fn is_retry_for(message_properties: &[u8], retry_topic: &str, group: &str) -> bool {
-    match properties::bytes_of_each(message_properties, [name::ORIGIN_GROUP, name::REAL_TOPIC]) {
-        [Some(origin), _] => origin == group.as_bytes(),
-        [None, destination] => destination != Some(retry_topic.as_bytes()),
-    }
-}
-
-/// The retry topic, once it is on disk: pops would not find the copies otherwise.
-fn ensure_retry_topic(writer: &Writer, original: &Topic, group: &str, retry: RetryKind) -> Attempt<Arc<Topic>> {
-    let (topics, config) = (&writer.meta.topics, writer.meta.config());
-    let kind = match retry {
-        RetryKind::None if config.enable_retry_topic_v2 => RetryKind::V2,
-        RetryKind::None => RetryKind::V1,
-        kind => kind,
-    };
-    let name = names::pop_topic(original.name(), group, kind);
-    let queues = if config.use_separate_retry_queue { original.config().write_queue_nums.max(1) } else { 1 };
-    let topic = topics.ensure(&name, queues, false, 0)?;
-    if topic.config().read_queue_nums < queues {
-        let wider = TopicConfig {
-            read_queue_nums: queues,
-            write_queue_nums: queues,
-            attributes: [].into(),
-            ..topic.config().clone()
-        };
-        topics.update(wider, |_| true)?;
-        writer.meta.routes.publish(None);
-    } else if topics.is_on_disk(&topic) {
-        return Ok(topic);
-    }
-    // The lag of the retry topic shows from now on.
-    for queue_id in (0..queues).filter(|queue_id| writer.meta.offsets.query(group, &name, *queue_id).is_none()) {
-        writer.meta.offsets.commit(group, &name, queue_id, 0);
-    }
-    let (sender, written) = mpsc::channel();
-    topics.when_written(Box::new(move |outcome| drop(sender.send(outcome))));
-    let outcome = written.recv_timeout(TOPIC_WRITE_TIMEOUT).unwrap_or_else(|timeout| Err(timeout.to_string()));
-    outcome.map_err(|cause| format!("the retry topic {name} is not on disk yet: {cause}"))?;
-    Ok(topic)
 }
 
 /// At most `limit` checkpoints with an unacknowledged message before a position of the commit log.

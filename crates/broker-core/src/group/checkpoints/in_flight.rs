@@ -3,13 +3,16 @@
 //! Checkpoints that were written one after the other share a block. The block knows their earliest due time and their place in the revive
 //! topic, so neither needs an index entry for each checkpoint.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::BuildHasher;
 use std::num::NonZeroI64;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::{Duration, Instant};
 
 use smol_str::SmolStr;
+
+use crate::clients::channel::ClientChannel;
 
 const BLOCK_CHECKPOINTS: usize = 128;
 /// The memory for the reasons of failures. Beyond it, messages are retried without their reason.
@@ -60,6 +63,21 @@ struct Details {
     is_suspended: bool,
     timer_copy: Option<NonZeroI64>,
     failure: Option<Box<str>>,
+    renewer: Option<Box<Renewer>>,
+}
+
+/// Under a virtual clock: the client that renews a checkpoint, and until when it may do so in real time.
+#[derive(Debug, Clone)]
+pub(super) struct Renewer {
+    channel: Arc<dyn ClientChannel>,
+    until: Instant,
+}
+
+impl Renewer {
+    pub(super) fn new(channel: &Arc<dyn ClientChannel>, invisible_time: i64) -> Option<Self> {
+        let until = Instant::now().checked_add(Duration::from_millis(invisible_time.unsigned_abs()))?;
+        Some(Self { channel: Arc::clone(channel), until })
+    }
 }
 
 impl Checkpoint {
@@ -111,6 +129,19 @@ impl Checkpoint {
             self.details.get_or_insert_default().failure = Some(failure.into());
         }
         self
+    }
+
+    pub(super) fn renewed_by(mut self, renewer: Option<Renewer>) -> Self {
+        if let Some(renewer) = renewer {
+            self.details.get_or_insert_default().renewer = Some(Box::new(renewer));
+        }
+        self
+    }
+
+    /// The connection of its [`Renewer`], while that is open and has time left.
+    pub(super) fn renewing(&self) -> Option<u64> {
+        let Renewer { channel, until } = &**self.details.as_ref()?.renewer.as_ref()?;
+        (channel.is_open() && Instant::now() < *until).then(|| channel.id())
     }
 
     pub(super) fn failure(&self) -> Option<&str> {
@@ -173,6 +204,8 @@ pub(super) struct InFlight {
     index: BTreeSet<(u32, u32)>,
     len: usize,
     failures_bytes: usize,
+    /// The keys of closed checkpoints whose copy is still in the timer wheel. It must not open them again.
+    awaited_copies: HashSet<(SourceName, i64, i64)>,
 }
 
 impl InFlight {
@@ -258,6 +291,9 @@ impl InFlight {
             return;
         }
         self.failures_bytes -= checkpoint.failure().map_or(0, str::len);
+        if checkpoint.timer_copy().is_some() {
+            self.awaited_copies.insert((name.clone(), start_offset, pop_time));
+        }
         let hash = checkpoints.remove(at).key_hash;
         self.len -= 1;
         if checkpoints.iter().all(|other| other.key_hash != hash) {
@@ -305,10 +341,11 @@ impl InFlight {
         due
     }
 
-    /// Notes that the copy of a checkpoint has left the timer wheel; false if the checkpoint is not open.
+    /// Notes that the copy of a checkpoint has left the timer wheel; false if the checkpoint is not known.
     pub(super) fn copy_arrived(&mut self, name: &SourceName, start_offset: i64, pop_time: i64) -> bool {
+        let was_awaited = self.awaited_copies.remove(&(name.clone(), start_offset, pop_time));
         let place = self.locate(name, start_offset, pop_time);
-        place.map(|(id, at)| self.blocks[id as usize].checkpoints[at].set_timer_copy(None)).is_some()
+        place.map(|(id, at)| self.blocks[id as usize].checkpoints[at].set_timer_copy(None)).is_some() || was_awaited
     }
 
     /// Changes when a checkpoint is due.
@@ -337,7 +374,8 @@ impl InFlight {
     /// Frees what no checkpoint uses.
     pub(super) fn shrink(&mut self) {
         if self.len == 0 {
-            *self = Self::default();
+            self.awaited_copies.shrink_to_fit();
+            *self = Self { awaited_copies: std::mem::take(&mut self.awaited_copies), ..Self::default() };
         }
         self.sources.retain(|_, source| Arc::strong_count(source) > 1);
     }

@@ -16,6 +16,7 @@ mod revive;
 mod revive_log;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use rocketmq_codec::message::ReceiptHandle;
@@ -23,22 +24,25 @@ use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::Unparker;
 use rocketmq_store::StoreError;
 
-use super::runner::Attempt;
+use crate::clients::channel::ClientChannel;
 use crate::limits;
 use crate::pipeline::writer::{Ticket, Writer};
+use crate::services::runner::Attempt;
 pub(crate) use in_flight::SourceName;
-use in_flight::{Checkpoint, InFlight};
+use in_flight::{Checkpoint, InFlight, Renewer};
 pub(crate) use replay::replay_pops_before;
-pub(crate) use revive::{Reviver, is_retry_for};
+pub(crate) use revive::Reviver;
 use revive_log::{Records, ReviveLog};
 
 /// How a message is revived after a change of its invisible time.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(crate) struct Redelivery<'a> {
     /// It does not count as an attempt.
     pub(crate) is_suspended: bool,
     /// Why its consumer failed.
     pub(crate) failure: Option<&'a str>,
+    /// The client that will renew it again.
+    pub(crate) renewed_by: Option<&'a Arc<dyn ClientChannel>>,
 }
 
 /// Messages that a pop took from one queue.
@@ -150,7 +154,12 @@ impl Checkpoints {
     }
 
     /// Stores a checkpoint for each queue, and only then moves the group's offsets.
-    pub(crate) fn add(&self, taken: &[Taken<'_>], invisible_time: i64) -> Result<Receipt, Refusal> {
+    pub(crate) fn add(
+        &self,
+        taken: &[Taken<'_>],
+        invisible_time: i64,
+        renewed_by: Option<&Arc<dyn ClientChannel>>,
+    ) -> Result<Receipt, Refusal> {
         let (writer, mut state) = (&*self.writer, self.lock()?);
         state.check_room()?;
         let starts = taken.iter().map(|taken| (&taken.source, taken.offsets[0]));
@@ -158,7 +167,8 @@ impl Checkpoints {
         let (lane, due_ms) = (state.log.lane_for(invisible_time), uptime_ms(writer).saturating_add(invisible_time));
         let (mut records, mut added) = (Records::new(writer), Vec::with_capacity(taken.len()));
         for Taken { source, offsets, next_offset } in taken {
-            let checkpoint = Checkpoint::new(state.in_flight.source(source), offsets, pop_time, due_ms);
+            let checkpoint = Checkpoint::new(state.in_flight.source(source), offsets, pop_time, due_ms)
+                .renewed_by(self.renewer(renewed_by, invisible_time));
             records.checkpoint(&state.log, lane, &checkpoint, invisible_time, Some(*next_offset))?;
             added.push(checkpoint);
         }
@@ -170,6 +180,30 @@ impl Checkpoints {
         }
         state.log.mark_offsets_moved(writer, lane, &stored);
         Ok(Receipt { pop_time, revive_queue_id: state.log.queue_id(lane), ticket: stored.ticket })
+    }
+
+    /// Clients renew by real time, which a virtual clock may overtake.
+    fn renewer(&self, channel: Option<&Arc<dyn ClientChannel>>, invisible_time: i64) -> Option<Renewer> {
+        channel.filter(|_| self.is_virtual()).and_then(|channel| Renewer::new(channel, invisible_time))
+    }
+
+    fn is_virtual(&self) -> bool {
+        self.writer.clock.instant_at(Duration::ZERO).is_none()
+    }
+
+    /// Whether a connection holds a message whose invisible time has not passed in real time, under a virtual clock.
+    pub(crate) fn is_renewing(&self, connection: u64) -> bool {
+        let is_held =
+            |state: MappedMutexGuard<'_, State>| state.in_flight.iter().any(|open| open.renewing() == Some(connection));
+        self.is_virtual() && self.lock().is_ok_and(is_held)
+    }
+
+    /// Whether the message of a handle is still in flight under it.
+    pub(crate) fn is_open(&self, source: &SourceName, handle: &ReceiptHandle<'_>) -> bool {
+        self.lock().is_ok_and(|state| {
+            let open = state.in_flight.find(source, handle.start_offset, handle.pop_time);
+            open.is_some_and(|(_, open)| open.pending_among(std::iter::once(handle.queue_offset)) != 0)
+        })
     }
 
     /// Ends messages. Consecutive handles of one checkpoint share a record; those of no open checkpoint are ignored.
@@ -197,6 +231,7 @@ impl Checkpoints {
         let (lane, due_ms) = (state.log.lane_for(invisible_time), uptime_ms(writer).saturating_add(invisible_time));
         let checkpoint = Checkpoint::new(state.in_flight.source(&source), &[handle.queue_offset], pop_time, due_ms)
             .suspended(redelivery.is_suspended)
+            .renewed_by(self.renewer(redelivery.renewed_by, invisible_time))
             .failed(redelivery.failure.filter(|_| state.in_flight.has_room_for_failures()));
         let mut records = Records::new(writer);
         // First, so that a crash between the two records duplicates the message instead of losing it.
