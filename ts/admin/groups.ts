@@ -1,6 +1,6 @@
 import { InvalidArgumentError, RouteError } from '../errors.js'
 import { compareMessageQueues, compareText } from '../message/message-queue.js'
-import { RequestCode } from '../remoting/request-code.js'
+import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { ResponseBody } from './response-body.js'
 import type { GroupMembers, GroupSubscription } from './group-members.js'
 import { readMembers, subscriptionOf } from './group-members.js'
@@ -11,7 +11,7 @@ import { readConsumedTopics, readLag, readTimeSpans } from './lag.js'
 import { readPages } from './pages.js'
 import { REPLAY_LOG_PREFIX } from './replay-log.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice } from './requests.js'
-import { isChosen, orIfUnsupported } from './requests.js'
+import { hasResponseCode, isChosen, orIfUnsupported } from './requests.js'
 import type { TopicAdmin } from './topics.js'
 import { deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
 
@@ -103,7 +103,7 @@ export class GroupAdmin {
   /**
    * Deletes a group. Unless `brokers` is given, its retry topic and dead letters are deleted too.
    *
-   * @param options `offsets` also deletes its committed offsets
+   * @param options `offsets` also deletes its committed offsets, and on this package's broker its POP retries
    * @throws RouteError if none of the brokers has the group
    */
   async delete(group: string, options: BrokerChoice & { readonly offsets?: boolean } = {}): Promise<void> {
@@ -127,6 +127,8 @@ export class GroupAdmin {
           ...(options.cluster && { cluster: options.cluster })
         })
       } catch (error) {
+        // Group `a_b` shares its retry topic with the POP retries of group `a` on topic `b`, which stay.
+        if (hasResponseCode(error, ResponseCode.ILLEGAL_OPERATION)) continue
         // The topic does not exist, or cannot because its name would be too long.
         if (!(error instanceof RouteError || error instanceof InvalidArgumentError)) throw error
       }

@@ -152,17 +152,35 @@ export class BrokerApi {
     options: WaitOptions,
     zeroIfNotFound = true
   ): Promise<Long | undefined> {
-    try {
-      const code = RequestCode.QUERY_CONSUMER_OFFSET
-      const fields = { consumerGroup, ...queueFields(mq), ...(zeroIfNotFound ? {} : { setZeroIfNotFound: false }) }
-      const response = await this.invoke(address, code, fields, options)
-      const offset = offsetOf(response, address, code)
-      const isAmbiguous = !zeroIfNotFound && offset.isZero() && response.version < VERSION_5
-      return isAmbiguous && (await this.#hasNoOffset(address, consumerGroup, mq, options)) ? undefined : offset
-    } catch (error) {
-      if (error instanceof BrokerError && error.responseCode === ResponseCode.QUERY_NOT_FOUND) return undefined
-      throw error
+    return (await this.readOffset(address, consumerGroup, mq, options, { zeroIfNotFound, takes: false })).offset
+  }
+
+  /**
+   * As {@link queryConsumerOffset}. With `takes` this package's broker makes the caller the owner of the queue, and returns the
+   * generation under which it may commit.
+   */
+  async readOffset(
+    address: string,
+    consumerGroup: string,
+    mq: MessageQueue,
+    options: WaitOptions,
+    { zeroIfNotFound, takes }: { readonly zeroIfNotFound: boolean; readonly takes: boolean }
+  ): Promise<{ offset: Long | undefined; generation: number | undefined }> {
+    const code = RequestCode.QUERY_CONSUMER_OFFSET
+    const extFields = {
+      consumerGroup,
+      ...queueFields(mq),
+      ...(!zeroIfNotFound && { setZeroIfNotFound: false }),
+      ...(takes && { take: true })
     }
+    const response = await this.#remoting.invoke(address, { code, extFields }, options)
+    const generation = Number(response.extFields['generation']) || undefined
+    if (response.code === ResponseCode.QUERY_NOT_FOUND) return { offset: undefined, generation }
+    if (response.code !== ResponseCode.SUCCESS) throw new BrokerError(response.code, response.remark, address, code)
+    const offset = offsetOf(response, address, code)
+    const isAmbiguous = !zeroIfNotFound && offset.isZero() && response.version < VERSION_5
+    const isMissing = isAmbiguous && (await this.#hasNoOffset(address, consumerGroup, mq, options))
+    return { offset: isMissing ? undefined : offset, generation }
   }
 
   /** GET_ALL_CONSUMER_OFFSET (43). False if the broker refuses the request: starting at 0 skips nothing. */
@@ -179,15 +197,17 @@ export class BrokerApi {
    * UPDATE_CONSUMER_OFFSET (15): the group has consumed everything below `commitOffset` in this queue.
    *
    * @returns false if the broker ignored it because a reset is pending, which only the remark shows
+   * @throws BrokerError with ILLEGAL_OPERATION if another member has taken the queue since `generation`
    */
   async updateConsumerOffset(
     address: string,
     consumerGroup: string,
     mq: MessageQueue,
     commitOffset: LongLike,
-    options: WaitOptions
+    options: WaitOptions,
+    generation?: number
   ): Promise<boolean> {
-    const fields = { consumerGroup, ...queueFields(mq), commitOffset }
+    const fields = { consumerGroup, ...queueFields(mq), commitOffset, ...(generation !== undefined && { generation }) }
     const { remark } = await this.invoke(address, RequestCode.UPDATE_CONSUMER_OFFSET, fields, options)
     return remark !== 'Offset has been previously reset'
   }

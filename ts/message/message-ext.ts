@@ -266,6 +266,11 @@ export class MessageExt {
     return copy
   }
 
+  /** @internal The part of `reconsumeTimes` that is not in the stored record. */
+  get redeliveries(): number {
+    return this.#redeliveries
+  }
+
   /** Records a failed attempt that this client retries locally, without the broker. */
   countRedelivery(failure?: MessageFailure): void {
     this.#redeliveries++

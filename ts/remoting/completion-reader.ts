@@ -149,7 +149,7 @@ export class CompletionReader {
     const remarkBytes = view.getUint32(at + 48, true)
     const unreadableBytes = view.getUint32(at + 52, true)
     const inlineBytes = view.getUint32(at + 56, true)
-    const remarkAt = at + 60 + inlineBytes
+    const remarkAt = at + 68 + inlineBytes
     const unreadableAt = remarkAt + (remarkBytes === NONE ? 0 : remarkBytes)
     return {
       code: view.getInt32(at, true),
@@ -158,8 +158,9 @@ export class CompletionReader {
       minOffset: this.#long(at + 16),
       maxOffset: this.#long(at + 24),
       offsetDelta: this.#long(at + 32),
+      generation: view.getUint32(at + 60, true) + view.getInt32(at + 64, true) * 2 ** 32,
       messageCount: view.getUint32(at + 40, true),
-      messages: inlineBytes === 0 ? this.#body(view.getUint32(at + 44, true)) : this.#copy(at + 60, inlineBytes),
+      messages: inlineBytes === 0 ? this.#body(view.getUint32(at + 44, true)) : this.#copy(at + 68, inlineBytes),
       unreadable: unreadableBytes === NONE ? undefined : this.#text(unreadableAt, unreadableBytes),
       remark: remarkBytes === NONE ? undefined : this.#text(remarkAt, remarkBytes)
     }

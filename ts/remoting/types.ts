@@ -134,6 +134,8 @@ export interface PulledBatch {
   readonly suggestWhichBrokerId: number
   /** Added to each message's queue offset; 0 except for static topics. */
   readonly offsetDelta: Long
+  /** With a reset from this package's broker: the generation that the queue is read under from now on; else 0. */
+  readonly generation?: number
   /** Messages in `messages`, after the tag filter. */
   readonly messageCount: number
   /**

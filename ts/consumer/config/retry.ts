@@ -2,6 +2,7 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { ConfigError, quoted, toError } from '../../errors.js'
 import { MAX_TIMER_MS } from '../../options.js'
 import type { MessageExt } from '../../message/message-ext.js'
+import { retriesUsed } from '../member/attempts.js'
 
 /** How often and when a message is redelivered after the listener failed. */
 export interface RetryOptions {
@@ -47,7 +48,7 @@ export function parseRetry(key: string, given: RetryOptions): RetryOptions {
 export function backoffOf({ backoff }: RetryOptions, message: MessageExt, report: ErrorReporter): number | undefined {
   if (typeof backoff !== 'function') return backoff
   try {
-    const ms = backoff(message.reconsumeTimes + 1, message)
+    const ms = backoff(retriesUsed(message) + 1, message)
     if (isWait(ms)) return ms
     throw new ConfigError(`the function of the option retry.backoff must return milliseconds, not ${quoted(ms)}`)
   } catch (error) {

@@ -5,6 +5,7 @@ import { toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { isReadable } from '../../message/sys-flag.js'
+import { hasAttempt } from '../member/attempts.js'
 import type { Arrivals } from '../queues/arrivals.js'
 import { consumeDirectly, queueOf } from './consume-directly.js'
 import { Lane } from './lane.js'
@@ -270,7 +271,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     this.#inFlight.began(processQueue)
     for (const message of messages) {
       const failure = this.#options.failureOf?.(message, error)
-      const isLast = error instanceof NonRetryableError || message.reconsumeTimes >= this.#options.maxReconsumeTimes
+      const isLast = error instanceof NonRetryableError || !hasAttempt(message, this.#options.maxReconsumeTimes, 'next')
       if (isLast && (await this.#tryDeadLetter(message, failure))) {
         dead.push(message)
       } else {

@@ -75,6 +75,7 @@ export class ChosenQueues {
     const member = this.#member
     if (!this.areAssigned || member === undefined) return
     const { subscriptions, assignment, retryTopic } = member
+    assignment.isExclusive = false
     const topics = new Set(this.#assigned.map(mq => mq.topic))
     for (const topic of new Set([...subscriptions.current.keys(), ...topics])) {
       if (!topics.has(topic) && topic !== retryTopic) member.unsubscribe(topic)

@@ -4,7 +4,7 @@ import { maxOffset, minOffset } from '../../client/queue-queries.js'
 import { ClientStateError, firstOf } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { GroupMember } from '../member/group-member.js'
-import { probeFields, resetOffsetOf } from '../queues/pull-request.js'
+import { probeFields } from '../queues/pull-request.js'
 
 /**
  * Seeks and commits (`impl/consumer/DefaultLitePullConsumerImpl.java`). Topic names include the namespace.
@@ -33,20 +33,12 @@ export async function seek(
 }
 
 /** An older reset may still wait at the broker. A probe collects it first, or the next pull would undo the move. */
-async function moveTo(
-  { instance, config, assignment }: GroupMember,
-  mq: MessageQueue,
-  offset: number
-): Promise<boolean> {
+async function moveTo(member: GroupMember, mq: MessageQueue, offset: number): Promise<boolean> {
+  const { instance, config, assignment, offsets } = member
   const address = await instance.masterAddress(mq)
-  const response = await pullOnce(
-    instance.remoting,
-    address,
-    probeFields(config, mq, offset - 1),
-    instance.waitOptions()
-  )
-  const resetTo = resetOffsetOf(response)
-  if (resetTo !== undefined) assignment.reset(mq, resetTo)
+  const generation = offsets.generations.get(mq.key)
+  const fields = probeFields(config, mq, offset - 1, generation)
+  member.followBroker(mq, generation, await pullOnce(instance.remoting, address, fields, instance.waitOptions()))
   return assignment.seek(mq, offset)
 }
 
@@ -94,7 +86,7 @@ export async function commit(
   const ignored = (await offsets.commit(keys)).filter(({ key }) => wanted?.get(key) !== undefined)
   if (ignored.length > 0) {
     throw new ClientStateError(
-      `the offset of ${firstOf(ignored)} was not committed: an administrator has reset it or recreated the topic, and the consumer continues from there`
+      `the offset of ${firstOf(ignored)} was not committed: an administrator has reset it or recreated the topic, and the consumer continues from there, or another member has taken the queue`
     )
   }
 }

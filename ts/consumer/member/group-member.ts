@@ -9,6 +9,8 @@ import { ClientStateError, TimeoutError, firstOf, toError } from '../../errors.j
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { MAX_TIMER_MS } from '../../options.js'
+import { ResponseCode } from '../../remoting/request-code.js'
+import type { PulledBatch } from '../../remoting/types.js'
 import type { TopicRouteData } from '../../route/topic-route-data.js'
 import type { Arrivals } from '../queues/arrivals.js'
 import { Assignment } from '../queues/assignment.js'
@@ -22,6 +24,7 @@ import { LocalFileOffsetStore, offsetDirectory } from '../offsets/local-file-sto
 import type { OffsetStore } from '../offsets/store.js'
 import { CustomOffsetStore } from '../offsets/custom-store.js'
 import type { MemberConfig } from '../config/options.js'
+import { resetOffsetOf } from '../queues/pull-request.js'
 import type { PullContext } from '../queues/pull-task.js'
 import { PullTask } from '../queues/pull-task.js'
 import type { QueueLock } from '../queues/queue-locks.js'
@@ -137,6 +140,7 @@ export class GroupMember {
       createReader: (mq, start) => new PullTask(this.#pullContext, mq, start)
     })
     offsets.verify = (mq, address) => this.assignment.verify(mq, address)
+    offsets.superseded = (mq, generation) => this.#superseded(mq, generation)
     this.#rebalance = new Rebalance(instance, config, this.subscriptions, this.assignment, report)
     this.arrivals = kind.createArrivals(this)
     this.popping = kind.createPopping?.(this)
@@ -326,7 +330,8 @@ export class GroupMember {
         this.clustering && this.consumeType === 'CONSUME_PASSIVELY' ? offsets.takeForPull(mq) : -1,
       skipTo: (mq, offset) => this.assignment.skipTo(mq, offset),
       subscriptionRefused: (mq, error) => void rebalance.subscriptionRefused(mq, error),
-      reset: (mq, offset) => this.#reset(mq, offset),
+      generation: mq => offsets.generations.get(mq.key),
+      followBroker: (mq, generation, response) => this.followBroker(mq, generation, response),
       rewind: (mq, offset) => this.assignment.rewind(mq, offset)
     }
   }
@@ -338,6 +343,28 @@ export class GroupMember {
     const consumerGroup = withoutNamespace(namespace, group)
     const left = new Set(this.#hooks.filter({ consumerGroup, msgList: [...messages], mq, unitMode }))
     return messages.filter(message => left.has(message))
+  }
+
+  /** Applies the response to a pull under this generation, if it is a reset or says that the queue was taken. False for any other. */
+  followBroker(mq: MessageQueue, generation: number | undefined, response: PulledBatch): boolean {
+    if (generation !== undefined && response.code === ResponseCode.ILLEGAL_OPERATION) {
+      this.#superseded(mq, generation)
+      return true
+    }
+    const { generations } = this.offsets
+    const offset = resetOffsetOf(response)
+    if (offset === undefined) return false
+    // Our broker repeats a reset until a pull has the new generation.
+    if (generation !== undefined && generation !== generations.get(mq.key)) return true
+    if (response.generation) generations.set(mq.key, response.generation)
+    this.#reset(mq, offset)
+    return true
+  }
+
+  #superseded(mq: MessageQueue, generation: number | undefined): void {
+    if (generation !== this.offsets.generations.get(mq.key)) return
+    this.assignment.superseded(mq)
+    this.instance.rebalanceImmediately()
   }
 
   #reset(mq: MessageQueue, offset: number): void {

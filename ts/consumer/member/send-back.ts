@@ -11,6 +11,7 @@ import { COMPRESSION_FLAGS } from '../../message/sys-flag.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { isLogical } from '../../route/logical-queues.js'
 import type { MemberConfig } from '../config/options.js'
+import { hasAttempt, retriesUsed } from './attempts.js'
 import type { RetryLimits } from './retry-limits.js'
 import { DEFAULT_MAX_RECONSUME_TIMES } from './retry-limits.js'
 
@@ -76,7 +77,7 @@ export async function sendMessageBack(
   signal?: AbortSignal
 ): Promise<void> {
   const { maxReconsumeTimes: limit } = context.config
-  const retry = { delayLevel: limit >= 0 && message.reconsumeTimes >= limit ? DEAD_LETTER : delayLevel, failure }
+  const retry = { delayLevel: limit >= 0 && !hasAttempt(message, limit, 'next') ? DEAD_LETTER : delayLevel, failure }
   // Brokers do not accept a send-back for a logical queue.
   if (isLogical(message.brokerName)) return sendCopy(context, message, retry)
   // Apache's broker ignores the failure in a send-back request, so only a copy takes it to the dead letter queue.
@@ -88,7 +89,7 @@ export async function sendMessageBack(
   } catch (error) {
     if (signal?.aborted === true) throw error
     if (cannotBeDelayed(error)) {
-      if (limit >= 0 || message.reconsumeTimes < DEFAULT_MAX_RECONSUME_TIMES) throw error
+      if (limit >= 0 || hasAttempt(message, DEFAULT_MAX_RECONSUME_TIMES, 'next')) throw error
       return sendReference(context, message, { ...retry, delayLevel: DEAD_LETTER }, signal)
     }
     context.report(
@@ -124,7 +125,7 @@ export async function sendCopyOrReference(context: SendBackContext, message: Mes
 }
 
 async function isLastAttempt({ retryLimits }: SendBackContext, message: MessageExt, retry: Retry): Promise<boolean> {
-  return retry.delayLevel < 0 || message.reconsumeTimes >= (await retryLimits.at(message.brokerName))
+  return retry.delayLevel < 0 || !hasAttempt(message, await retryLimits.at(message.brokerName), 'next')
 }
 
 /** Identifies the message by its commit log offset, so that its body is not sent. */
@@ -176,14 +177,10 @@ async function sendCopy(
     bornTimestampMs: message.bornTimestamp,
     properties: propertiesOfCopy(message, wireTopic(config, message), retry),
     body: message.body,
-    reconsumeTimes: message.reconsumeTimes + 1
+    reconsumeTimes: retriesUsed(message) + 1
   }
   // A limit that the message has already exceeded makes it a dead letter.
-  await instance.innerProducer.send(
-    retryTopic,
-    fields,
-    retry.delayLevel < 0 ? message.reconsumeTimes : ownLimit(config)
-  )
+  await instance.innerProducer.send(retryTopic, fields, retry.delayLevel < 0 ? retriesUsed(message) : ownLimit(config))
 }
 
 function propertiesOfCopy(message: MessageExt, topic: string, { delayLevel, delayMs, failure }: Retry): string {
@@ -193,7 +190,7 @@ function propertiesOfCopy(message: MessageExt, topic: string, { delayLevel, dela
   properties.set(MessageConst.RETRY_TOPIC, topic)
   if (!properties.has(MessageConst.UNIQ_KEY)) properties.set(MessageConst.UNIQ_KEY, createUniqueId(Date.now()))
   if (delayLevel >= 0 && delayMs === undefined) {
-    properties.set(MessageConst.DELAY, String(delayLevel || FIRST_DELAY_LEVEL + message.reconsumeTimes))
+    properties.set(MessageConst.DELAY, String(delayLevel || FIRST_DELAY_LEVEL + retriesUsed(message)))
   } else if (delayLevel >= 0 && delayMs! > 0) {
     properties.set(MessageConst.TIMER_DELAY_MS, String(delayMs))
   }

@@ -31,16 +31,18 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
     this.#zeroIfNotFound = zeroIfNotFound
   }
 
-  async read(mq: MessageQueue): Promise<number> {
+  async read(mq: MessageQueue, takes = false): Promise<number> {
     const { routes, brokerApi } = this.#instance
     const address =
       routes.findBroker(routes.brokerNameOf(mq), MASTER_ID)?.address ?? (await this.#instance.masterAddress(mq))
-    const found = await brokerApi.queryConsumerOffset(address, this.#group, mq, REQUEST, this.#zeroIfNotFound)
-    return found?.toNumber() ?? -1
+    const how = { zeroIfNotFound: this.#zeroIfNotFound, takes }
+    const { offset, generation } = await brokerApi.readOffset(address, this.#group, mq, REQUEST, how)
+    if (generation !== undefined) this.generations.set(mq.key, generation)
+    return offset?.toNumber() ?? -1
   }
 
-  override async readFromStore(mq: MessageQueue): Promise<number> {
-    const offset = await super.readFromStore(mq)
+  override async readFromStore(mq: MessageQueue, takes = false): Promise<number> {
+    const offset = await super.readFromStore(mq, takes)
     // Brokers return 0 for a new group without storing it.
     if (offset === 0) this.#unconfirmed.add(mq.key)
     return offset
@@ -104,14 +106,19 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
     if (!broker.slave && (await this.verify(mq, broker.address)) === false) return false
     const entry = this.#unwritten(mq)
     if (entry === undefined) return true
-    const { offset } = entry
+    const [{ offset }, generation] = [entry, this.generations.get(mq.key)]
     this.#unconfirmed.add(mq.key)
     try {
-      if (!(await brokerApi.updateConsumerOffset(broker.address, this.#group, mq, offset, REQUEST))) return false
+      if (!(await brokerApi.updateConsumerOffset(broker.address, this.#group, mq, offset, REQUEST, generation)))
+        return false
     } catch (error) {
+      const code = error instanceof BrokerError ? error.responseCode : undefined
+      if (code === ResponseCode.ILLEGAL_OPERATION && generation !== undefined) {
+        this.superseded(mq, generation)
+        return false
+      }
       // Nothing was consumed from the deleted topic, so it must not fail every commit of the other topics.
-      const isDeleted = error instanceof BrokerError && error.responseCode === ResponseCode.TOPIC_NOT_EXIST
-      if (offset > 0 || !isDeleted) throw error
+      if (offset > 0 || code !== ResponseCode.TOPIC_NOT_EXIST) throw error
     }
     // A slave's copy serves the next owner during the outage, but the master overwrites it when it returns.
     if (broker.slave) throw this.#instance.brokerNotExist(mq.brokerName)

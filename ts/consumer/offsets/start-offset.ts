@@ -36,10 +36,11 @@ export class StartOffset {
   /**
    * The group's stored offset, or else the one given by `consumeFromWhere`.
    *
+   * @param takes see `OffsetStore#read`
    * @throws the error of the broker or the connection
    */
-  async find(mq: MessageQueue): Promise<number> {
-    const stored = await this.#offsets.readFromStore(mq)
+  async find(mq: MessageQueue, takes = false): Promise<number> {
+    const stored = await this.#offsets.readFromStore(mq, takes)
     if (stored >= 0) return stored
     const { consumeFromWhere, consumeTimestamp } = this.#config
     // Every message of the retry topic is unfinished work of this group.

@@ -22,6 +22,10 @@ export interface OffsetEntry {
 export abstract class OffsetStore {
   /** Runs before an offset is sent to a master; see `QueueReader.verify`. */
   verify: (mq: MessageQueue, address: string) => Promise<boolean> | undefined = () => undefined
+  /** Called when a broker refuses the generation of a queue, because another member has taken it. */
+  superseded: (mq: MessageQueue, generation: number | undefined) => void = () => undefined
+  /** By queue key: the number with which this package's broker fences the commits of a queue's former owners. */
+  readonly generations = new Map<string, number>()
   protected readonly table = new Map<string, OffsetEntry>()
   protected readonly report: ErrorReporter
 
@@ -29,13 +33,13 @@ export abstract class OffsetStore {
     this.report = report
   }
 
-  /** Reads the stored offset of any queue; −1 if there is none. */
-  abstract read(mq: MessageQueue): Promise<number>
+  /** Reads the stored offset of any queue; −1 if there is none. `takes` also begins a generation, where the store has them. */
+  abstract read(mq: MessageQueue, takes?: boolean): Promise<number>
 
   /**
    * Stores the offsets of these queues, and rejects if that fails.
    *
-   * @returns the queues whose offset was not stored, because a reset is pending or the queue was replaced
+   * @returns the queues whose offset was not stored, because a reset is pending or the queue was replaced or taken
    */
   abstract commit(queueKeys: ReadonlySet<string>): Promise<MessageQueue[]>
 
@@ -87,9 +91,9 @@ export abstract class OffsetStore {
   }
 
   /** Like {@link read}, and keeps the result in memory. */
-  async readFromStore(mq: MessageQueue): Promise<number> {
+  async readFromStore(mq: MessageQueue, takes = false): Promise<number> {
     const known = this.readFromMemory(mq)
-    const stored = await this.read(mq)
+    const stored = await this.read(mq, takes)
     // An offset that was set meanwhile is newer than the response.
     if (stored >= 0 && this.readFromMemory(mq) === known) {
       this.update(mq, stored, false)

@@ -8,7 +8,7 @@ const MAX_CHECKPOINTS = 512
 
 interface Batch {
   readonly offsets: Map<Checkpoint, number[]>
-  readonly sent: Promise<void>
+  readonly sent: Promise<Checkpoint[]>
 }
 
 /** Sends the acknowledgements of one event loop iteration as one request to each broker. */
@@ -23,8 +23,8 @@ export class AckBatcher {
     this.#retryForMs = retryForMs
   }
 
-  /** Returns the promise of the whole batch. */
-  add(checkpoint: Checkpoint, offset: number): Promise<void> {
+  /** Returns the promise of the whole batch, with the checkpoints that its broker found expired. */
+  add(checkpoint: Checkpoint, offset: number): Promise<Checkpoint[]> {
     let batch = this.#open.get(checkpoint.brokerName)
     if (batch === undefined || batch.offsets.size === MAX_CHECKPOINTS) {
       const offsets = new Map<Checkpoint, number[]>()
@@ -37,7 +37,7 @@ export class AckBatcher {
     return batch.sent
   }
 
-  async #send(brokerName: string, offsets: Map<Checkpoint, number[]>): Promise<void> {
+  async #send(brokerName: string, offsets: Map<Checkpoint, number[]>): Promise<Checkpoint[]> {
     await new Promise(resolve => timers.setImmediate(resolve))
     this.#open.delete(brokerName)
     const deadlineMs = timers.now() + this.#retryForMs

@@ -3,6 +3,7 @@ import { failedMessage } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { isReadable } from '../../message/sys-flag.js'
+import { hasAttempt } from '../member/attempts.js'
 import type { GroupMember } from '../member/group-member.js'
 import type { ReadingOptions } from '../member/typed-arrivals.js'
 import { decompressionError, readValue } from '../member/typed-arrivals.js'
@@ -49,7 +50,7 @@ export class Intake {
   #isDeliverable(message: MessageExt, queue: PoppedMessages, retryLimit: number): boolean {
     const { report } = this.#member
     let error: Error | undefined
-    if (message.reconsumeTimes > retryLimit || !isReadable(message)) {
+    if (!hasAttempt(message, retryLimit, 'current') || !isReadable(message)) {
       error = isReadable(message) ? deliveryLimitError(message) : decompressionError()
       report(error, 'moving a message to the dead letters', failedMessage([message]))
       this.#deadLetter(message, error)

@@ -59,7 +59,7 @@ export class Leases {
   readonly #handedOut = new WeakMap<MessageExt, Lease>()
   readonly #inFlight = new Set<Promise<void>>()
   /** Acknowledgements share the promise of their batch, which needs only one handler. */
-  #lastAck: Promise<void> | undefined
+  #lastAck: Promise<unknown> | undefined
 
   constructor(requests: PopRequests, ackRetryMs: number, report: ErrorReporter) {
     this.#requests = requests
@@ -84,13 +84,17 @@ export class Leases {
     return this.#held.has(message)
   }
 
-  /** Acknowledges held messages in the background. */
+  /** Acknowledges held messages in the background, and reports those for which it is too late. */
   finish(messages: readonly MessageExt[]): void {
+    const nowMs = timers.now()
     for (const message of messages) {
       const lease = this.#held.get(message)
       if (lease === undefined) continue
       this.#held.delete(message)
       const sent = this.#ack(lease)
+      if (nowMs >= lease.expiresAtMs && lease.changing === undefined) {
+        this.#report(lateAckError(message), 'acknowledging a message', failedMessage([message]))
+      }
       if (sent === this.#lastAck) continue
       this.#lastAck = sent
       this.#track(sent, `acknowledging messages at ${lease.checkpoint.brokerName}; they will be redelivered`)
@@ -117,7 +121,7 @@ export class Leases {
       if (lease.expiresAtMs - nowMs > invisibleTimeMs / 2 || lease.changing !== undefined || lease.state !== 'open')
         continue
       if (nowMs >= lease.expiresAtMs) lease.state = 'expired'
-      this.#change(message, lease, { invisibleTimeMs }).catch((error: unknown) =>
+      this.#change(message, lease, { invisibleTimeMs, renews: true }).catch((error: unknown) =>
         this.#report(toError(error), 'renewing the invisible time of a message', failedMessage([message]))
       )
     }
@@ -140,7 +144,7 @@ export class Leases {
     if (lease.state === 'open') lease.state = timers.now() < lease.expiresAtMs ? 'acknowledged' : 'expired'
     const sent = this.#ack(lease)
     if (sent !== this.#lastAck) this.#track((this.#lastAck = sent))
-    await sent
+    if ((await sent).includes(lease.checkpoint)) lease.state = 'expired'
     return lease.state === 'acknowledged'
   }
 
@@ -191,7 +195,7 @@ export class Leases {
     throw new InvalidArgumentError('the message was not received by this consumer; pass the object itself, not a copy')
   }
 
-  #ack(lease: Lease): Promise<void> {
+  #ack(lease: Lease): Promise<Checkpoint[]> {
     if (lease.changing === undefined) return this.#acks.add(lease.checkpoint, lease.offset)
     return lease.changing.then(() => this.#ack(lease))
   }
@@ -225,6 +229,13 @@ export class Leases {
     this.#inFlight.add(settled)
     return settled
   }
+}
+
+function lateAckError(message: MessageExt): Error {
+  return new ClientStateError(
+    `${message.toString()} was finished after its invisible time had expired, so it may run again; ` +
+      'increase invisibleTimeMs, or move work that blocks the event loop to a worker thread'
+  )
 }
 
 function checkOpen(message: MessageExt, { state, expiresAtMs }: Lease): void {

@@ -18,6 +18,7 @@ export function popKind(setup: ListenerSetup): ConsumerKind {
   let service: ConsumeConcurrentlyService
   let receiver: PopReceiver
   const sink: PopSink = {
+    renews: true,
     demand: () => ({
       count: Math.min(service.capacity, maxHeld - receiver.leases.heldCount),
       invisibleTimeMs: config.invisibleTimeMs,

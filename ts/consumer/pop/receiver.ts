@@ -29,7 +29,7 @@ const MAX_REQUESTS_PER_SOURCE = 4
 const TICK_MS = 200
 /** A long poll may return when no worker is free. Its messages go back to the group if they wait this long. */
 const MAX_WAIT_MS = 1_000
-/** At shutdown a long poll gets this long to return. It cannot be cancelled, and its response may be in flight. */
+/** At shutdown a long poll gets this long to return. Apache's broker does not end it, and its response may be in flight. */
 const LONG_POLL_GRACE_MS = 100
 
 /** What the application can take right now. */
@@ -42,6 +42,8 @@ export interface Demand {
 
 /** Where popped messages go. It calls {@link PopReceiver.wake} when its demand grows. */
 export interface PopSink {
+  /** Whether its messages stay held, and are renewed, while the application has them. */
+  readonly renews: boolean
   demand(): Demand
   take(messages: readonly MessageExt[], queue: HeldMessages): void
   /** Removes and returns the messages that arrived before this time and that the application has not got. */
@@ -148,8 +150,14 @@ export class PopReceiver implements Popping {
     await Promise.all(this.#immediate)
   }
 
+  /** Ends the long polls, so that they take nothing that another member could process. */
+  cancel(): void {
+    for (const source of this.#sources.all) if (source.isHeld) this.#request(source, 0, 0, this.#sink.demand())
+  }
+
   stop(): void {
     this.#state = 'stopping'
+    this.cancel()
     this.#sources.stop()
     for (const source of this.#sources.all) this.#endPause(source)
     this.leases.release(this.#sink.withdraw(Infinity))
@@ -160,9 +168,10 @@ export class PopReceiver implements Popping {
   }
 
   async close(): Promise<void> {
+    await Promise.all(this.#immediate)
     let timer: NodeJS.Timeout | undefined
     const grace = new Promise(resolve => (timer = timers.setTimeout(resolve, LONG_POLL_GRACE_MS)))
-    await Promise.all([...this.#immediate, Promise.race([Promise.all(this.#longPolls), grace])])
+    await Promise.race([Promise.all(this.#longPolls), grace])
     timers.clearTimeout(timer)
     await this.#intake.flush()
     timers.clearInterval(this.#ticks)
@@ -176,6 +185,7 @@ export class PopReceiver implements Popping {
   }
 
   #tick(): void {
+    if (this.#member.suspended) this.cancel()
     this.leases.release(this.#sink.withdraw(timers.now() - MAX_WAIT_MS))
     this.leases.renew()
   }
@@ -222,10 +232,21 @@ export class PopReceiver implements Popping {
     const reserved = source.hasBacklog ? maxMessages : 0
     const inFlight = pollMs === 0 ? this.#immediate : this.#longPolls
     const startMs = timers.now()
+    const endsHeld = source.isHeld
+    source.isHeld = pollMs > 0
     source.inFlight++
     this.#reserved += reserved
     const request: Promise<void> = this.#requests
-      .pop({ brokerName, subscription, maxMessages, invisibleTimeMs, pollMs, fromFirstOffset })
+      .pop({
+        brokerName,
+        subscription,
+        maxMessages,
+        invisibleTimeMs,
+        pollMs,
+        fromFirstOffset,
+        endsHeld,
+        renews: this.#sink.renews
+      })
       .then(response => {
         const isEmpty = response.records.length === 0
         source.error = undefined
@@ -240,6 +261,7 @@ export class PopReceiver implements Popping {
       })
       .catch((error: unknown) => this.#failed(source, toError(error)))
       .finally(() => {
+        if (pollMs > 0) source.isHeld = false
         source.inFlight--
         this.#reserved -= reserved
         inFlight.delete(request)
@@ -264,7 +286,7 @@ export class PopReceiver implements Popping {
     stats.pulls++
     stats.pullMs += nowMs - startMs
     stats.sample(nowMs)
-    // The count of a dead letter belongs to the group that failed to process it.
+    // When Apache's broker revives a dead letter, it keeps the count of the group that failed.
     const isLimited = hasRetries && !subscription.topic.startsWith(DEAD_LETTER_PREFIX)
     const retryLimit = isLimited && this.#state === 'running' ? await this.retries.limits.at(brokerName) : Infinity
     for (const [checkpoint, messages] of grouped) {

@@ -36,6 +36,7 @@ interface Waiter extends ReceiveRequest {
 /** Matches the `receive()` calls of a simple consumer with popped messages, first come, first served. */
 export class Receives implements Arrivals, PopSink {
   readonly receiver: PopReceiver
+  readonly renews = false
   readonly concurrency = 1
   readonly maxSpan = Infinity
   readonly #member: GroupMember
@@ -67,7 +68,10 @@ export class Receives implements Arrivals, PopSink {
         isExpired: false,
         resolve,
         reject,
-        handleAbort: () => this.#remove(waiter).reject(new AbortedError('receiving messages', signal!))
+        handleAbort: () => {
+          this.#remove(waiter).reject(new AbortedError('receiving messages', signal!))
+          if (this.#waiters.size === 0) this.receiver.cancel()
+        }
       }
       this.#waiters.add(waiter)
       this.#serve()

@@ -34,6 +34,8 @@ export interface Change {
   readonly invisibleTimeMs: number
   /** Whether the next delivery does not count as an attempt. */
   readonly suspend?: boolean
+  /** See {@link PopRequest.renews}. */
+  readonly renews?: boolean
   /** Stored with the redelivered message. An extension that Apache's broker ignores. */
   readonly failure?: MessageFailure | undefined
 }
@@ -48,6 +50,10 @@ export interface PopRequest {
   readonly pollMs: number
   /** Where a group without offsets starts. */
   readonly fromFirstOffset: boolean
+  /** This member renews the invisible time, so a virtual clock must not end it. Apache's broker ignores this and `endsHeld`. */
+  readonly renews: boolean
+  /** First ends this member's long polls for the topic. */
+  readonly endsHeld: boolean
 }
 
 export interface PopResponse {
@@ -85,6 +91,7 @@ export class PopRequests {
     const { brokerName, subscription, pollMs } = request
     const address = this.#addressOf(brokerName)
     const code = RequestCode.POP_MESSAGE
+    const timeoutMs = pollMs === 0 ? this.#instance.config.mqClientApiTimeout : pollMs + LONG_POLL_MARGIN_MS
     const extFields = {
       consumerGroup: this.#group,
       topic: subscription.topic,
@@ -98,9 +105,12 @@ export class PopRequests {
       expType: subscription.expressionType,
       exp: subscription.subString,
       order: isReadInOrder(subscription.topic),
-      bname: brokerName
+      bname: brokerName,
+      // Our broker hands back what it could only deliver later.
+      timeout: timeoutMs,
+      ...(request.renews && { renews: true }),
+      ...(request.endsHeld && { endsHeld: true })
     }
-    const timeoutMs = pollMs === 0 ? this.#instance.config.mqClientApiTimeout : pollMs + LONG_POLL_MARGIN_MS
     const response = await this.#instance.remoting.invoke(address, { code, extFields }, { timeoutMs })
     const hasMore = Number(response.extFields['restNum']) > 0
     switch (response.code) {
@@ -124,8 +134,12 @@ export class PopRequests {
     }
   }
 
-  /** BATCH_ACK_MESSAGE (200151), or one ACK_MESSAGE (200051) for each message if the broker lacks it. */
-  async ack(brokerName: string, offsets: ReadonlyMap<Checkpoint, readonly number[]>): Promise<void> {
+  /**
+   * BATCH_ACK_MESSAGE (200151), or one ACK_MESSAGE (200051) for each message if the broker lacks it.
+   *
+   * @returns the checkpoints that had expired, which only our broker reports
+   */
+  async ack(brokerName: string, offsets: ReadonlyMap<Checkpoint, readonly number[]>): Promise<Checkpoint[]> {
     const { brokerApi } = this.#instance
     const address = this.#addressOf(brokerName)
     const limits = this.#instance.waitOptions()
@@ -133,8 +147,9 @@ export class PopRequests {
       const acks = [...offsets].map(([checkpoint, acked]) => this.#batchAck(checkpoint, acked))
       const body = Buffer.from(JSON.stringify({ brokerName, acks }))
       try {
-        await brokerApi.invoke(address, RequestCode.BATCH_ACK_MESSAGE, { bname: brokerName }, limits, body)
-        return
+        const code = RequestCode.BATCH_ACK_MESSAGE
+        const { expired } = (await brokerApi.invoke(address, code, { bname: brokerName }, limits, body)).extFields
+        return expired === undefined ? [] : [...offsets.keys()].filter((_, at) => `,${expired},`.includes(`,${at},`))
       } catch (error) {
         if (!(error instanceof BrokerError) || error.responseCode !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
           throw error
@@ -145,14 +160,16 @@ export class PopRequests {
       acked.map(offset => brokerApi.invoke(address, RequestCode.ACK_MESSAGE, this.#handle(checkpoint, offset), limits))
     )
     await Promise.all(requests)
+    return []
   }
 
   /** CHANGE_MESSAGE_INVISIBLETIME (200053). Returns the checkpoint that replaces the given one for this message. */
   async changeInvisibleTime(old: Checkpoint, offset: number, change: Change): Promise<Checkpoint> {
-    const { invisibleTimeMs: invisibleTime, suspend = false, failure } = change
+    const { invisibleTimeMs: invisibleTime, suspend = false, renews } = change
     const { brokerName } = old
     const code = RequestCode.CHANGE_MESSAGE_INVISIBLETIME
-    const fields = { ...this.#handle(old, offset), invisibleTime, suspend, failure: failure && encodeFailure(failure) }
+    const failure = change.failure && encodeFailure(change.failure)
+    const fields = { ...this.#handle(old, offset), invisibleTime, suspend, failure, ...(renews && { renews }) }
     const limits = this.#instance.waitOptions()
     const response = await this.#instance.brokerApi.invoke(this.#addressOf(brokerName), code, fields, limits)
     return { ...old, startOffset: offset, ...timesOf(response, brokerName) }

@@ -3,6 +3,7 @@ import type { MessageExt } from '../../message/message-ext.js'
 import { failureOf } from '../config/record-failure.js'
 import type { RetryOptions } from '../config/retry.js'
 import { backoffOf } from '../config/retry.js'
+import { hasAttempt, retriesUsed } from '../member/attempts.js'
 import type { GroupMember } from '../member/group-member.js'
 import { DEFAULT_MAX_RECONSUME_TIMES, RetryLimits } from '../member/retry-limits.js'
 import { DEAD_LETTER, FIRST_DELAY_LEVEL, sendCopyOrReference } from '../member/send-back.js'
@@ -43,11 +44,11 @@ export class PopRetries {
     const member = this.#member
     const leases = this.#leases
     const failure = failureOf(member, message, error)
-    if (delayLevel < 0 || message.reconsumeTimes >= (await this.limits.at(message.brokerName))) {
+    if (delayLevel < 0 || !hasAttempt(message, await this.limits.at(message.brokerName), 'next')) {
       return leases.replace(message, sendCopyOrReference(member, message, { delayLevel: DEAD_LETTER, failure }))
     }
     if (delayLevel === 0) delayMs ??= backoffOf(this.#options, message, member.report)
-    delayMs ??= defaultDelayMs(delayLevel || FIRST_DELAY_LEVEL + message.reconsumeTimes)
+    delayMs ??= defaultDelayMs(delayLevel || FIRST_DELAY_LEVEL + retriesUsed(message))
     delayMs = Math.min(Math.ceil(delayMs), MAX_INVISIBLE_TIME_MS)
     // In an ordered read, an invisible message would block its queue for the whole delay.
     if (isReadInOrder(leases.checkpointOf(message)?.topic ?? '')) {

@@ -14,6 +14,8 @@ export class Source {
   /** Whether the last response reported more messages. */
   hasBacklog = false
   inFlight = 0
+  /** Whether the broker may hold a request that this member has not cancelled. */
+  isHeld = false
   /** Set while it waits before its next request. */
   pause: NodeJS.Timeout | undefined
   error: Error | undefined
@@ -48,10 +50,7 @@ export class Sources {
     this.#wereMissing.add(topic)
   }
 
-  /**
-   * A changed subscription gets a new source. A long poll with the old filter cannot be cancelled, and would make the group
-   * skip the messages that are wanted now.
-   */
+  /** A changed subscription gets a new source, because Apache's broker holds the long poll with the old filter to its end. */
   update(): void {
     const { instance, subscriptions, config } = this.#member
     this.#search.begin()

@@ -1,5 +1,5 @@
 import type { ErrorReporter } from '../../diagnostics.js'
-import { toError } from '../../errors.js'
+import { ConfigError, toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { compareMessageQueues } from '../../message/message-queue.js'
 import type { HandOver } from './hand-over.js'
@@ -42,6 +42,8 @@ export interface AssignmentContext {
 
 /** The queues of this member, with a reader each (`impl/consumer/RebalanceImpl.java#updateProcessQueueTableInRebalance`). */
 export class Assignment {
+  /** False if the application assigns the queues, which several consumers may then read. */
+  isExclusive = true
   readonly #context: AssignmentContext
   readonly #readers = new Map<string, QueueReader>()
   /** Queues waiting for their start offset. Removing an entry cancels its assignment. */
@@ -52,6 +54,8 @@ export class Assignment {
   readonly #moves = new Set<Promise<void>>()
   /** The keys of each topic's assigned queues. Every reader and pending queue is among them. */
   readonly #shares = new Map<string, ReadonlySet<string>>()
+  /** How often each queue was taken from this member since the group's members last changed. */
+  readonly #superseded = new Map<string, number>()
   #closed = false
 
   constructor(context: AssignmentContext) {
@@ -175,6 +179,26 @@ export class Assignment {
     void this.#acquire(mq, true, { reader, expectedOffsets })
   }
 
+  /**
+   * Another member has taken a queue. If the next rebalance leaves it with this one, it is taken back once. After that both keep
+   * it, because taking turns would let neither commit.
+   */
+  superseded(mq: MessageQueue): void {
+    if (!this.#readers.has(mq.key)) return
+    const count = (this.#superseded.get(mq.key) ?? 0) + 1
+    this.#superseded.set(mq.key, count)
+    this.lost(mq)
+    if (count === 1) return
+    const text =
+      'another member reads this queue too; give all members the same allocation strategy and distinct client ids'
+    this.#context.report(new ConfigError(text), `reading ${mq.toString()}`)
+  }
+
+  /** Queues may change hands now. */
+  membersChanged(): void {
+    this.#superseded.clear()
+  }
+
   /** Stores the offsets and stops all readers. */
   async close(): Promise<void> {
     this.#closed = true
@@ -216,18 +240,21 @@ export class Assignment {
 
   #release(mq: MessageQueue): Promise<void> {
     this.#context.offsets.remove(mq)
+    this.#context.offsets.generations.delete(mq.key)
     return this.#context.handOver.release(mq)
   }
 
   async #acquire(mq: MessageQueue, others: boolean, interrupted?: Interrupted): Promise<void> {
-    const { handOver, report } = this.#context
+    const { handOver, offsets, report } = this.#context
+    const claim = { others, isExclusive: this.isExclusive && (this.#superseded.get(mq.key) ?? 0) < 2 }
     const pending: PendingQueue = { mq }
     this.#pending.set(mq.key, pending)
     const isWanted = (): boolean => this.#pending.get(mq.key) === pending && !this.#closed
     await this.#leaving.get(mq.key)?.left
+    if (isWanted()) offsets.generations.delete(mq.key)
     while (isWanted()) {
       try {
-        const offset = await handOver.take(mq, others, isWanted)
+        const offset = await handOver.take(mq, claim, isWanted)
         await interrupted?.reader.processQueue.drain(REGAIN_DRAIN_MS)
         const lostLock = handOver.lockOf !== undefined && handOver.lockOf(mq)?.holds !== true
         if (!isWanted() || lostLock) continue

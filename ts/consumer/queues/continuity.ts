@@ -4,6 +4,14 @@ import { BrokerError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { PulledBatch } from '../../remoting/types.js'
+import { timers } from '../../timers.js'
+
+/** After this long without a pull the queue may have been replaced unnoticed. */
+const GAP_MS = 100
+/** How often a queue that is full or paused is probed. A large message stretches the interval, to limit the traffic. */
+const PROBE_MS = 1_000
+const LONGEST_PROBE_MS = 10_000
+const PROBE_BYTES_PER_MS = 64
 
 /** The statuses of a pull at or beyond the end of a queue (`store/GetMessageStatus.java`). */
 const PAST_THE_END = new Set<string | undefined>([
@@ -15,7 +23,8 @@ const PAST_THE_END = new Set<string | undefined>([
 
 /**
  * Detects that the offsets of a queue now belong to other messages: its topic was recreated, or the broker lost the end of
- * its log. The protocol has no queue epoch, so after a gap the reader fetches the last message it read again (a probe).
+ * its log. The reader fetches the last message it read again (a probe): on Apache's brokers after every gap between pulls, and
+ * under a generation only after a failure, because no broker knows what a power cut has taken from it.
  */
 export class Continuity {
   /** Whether the master has denied that the topic exists since the last check. */
@@ -23,6 +32,46 @@ export class Continuity {
   /** Whether a connection was lost since the last check. The broker tells only connected members of a deletion. */
   wasDisconnected = false
   #last: { readonly offset: number; readonly storeTimestamp: number; readonly msgId: string } | undefined
+  #needsCheck: boolean
+  #lastResponseMs = timers.now()
+  #intervalMs = PROBE_MS
+  readonly #hasGeneration: () => boolean
+
+  constructor(hasGeneration: () => boolean) {
+    this.#hasGeneration = hasGeneration
+    this.#needsCheck = !hasGeneration()
+  }
+
+  /** Whether the master must pass a probe before the next pull. @param blocked the queue is full or paused */
+  needsProbe(blocked: boolean): boolean {
+    if (!this.#hasGeneration() && (blocked || this.#idleMs >= GAP_MS)) this.#needsCheck = true
+    return this.#needsCheck || this.wasDisconnected
+  }
+
+  /** The same before a commit. Apache's broker reports a deletion only to pulls, and a blocked queue has none in flight. */
+  get mayBeReplaced(): boolean {
+    return this.wasDisconnected || (this.#needsCheck && this.#idleMs >= GAP_MS)
+  }
+
+  /** Whether a blocked queue should ask for a reset now. */
+  get isProbeDue(): boolean {
+    return this.#idleMs >= this.#intervalMs
+  }
+
+  /** A request has failed, or its response does not fit. */
+  doubt(): void {
+    this.#needsCheck = true
+  }
+
+  /** @param endsDoubt the master has responded to the read loop */
+  responded(endsDoubt: boolean): void {
+    this.#lastResponseMs = timers.now()
+    if (endsDoubt) this.#needsCheck = false
+  }
+
+  get #idleMs(): number {
+    return timers.now() - this.#lastResponseMs
+  }
 
   /** Remembers the newest message that was read. */
   record({ queueOffsetNumber: offset, storeTimestamp, msgId }: MessageExt): void {
@@ -36,7 +85,14 @@ export class Continuity {
   }
 
   /** Whether the master's response to a probe fits what was read. */
-  check(nextOffset: number, { remark }: PulledBatch, found: MessageExt | undefined): boolean {
+  check(nextOffset: number, { remark, messages }: PulledBatch, found: MessageExt | undefined): boolean {
+    if (!this.#fits(nextOffset, remark, found)) return false
+    this.wasDisconnected = false
+    this.#intervalMs = Math.min(PROBE_MS + messages.length / PROBE_BYTES_PER_MS, LONGEST_PROBE_MS)
+    return true
+  }
+
+  #fits(nextOffset: number, remark: string | undefined, found: MessageExt | undefined): boolean {
     const offset = this.probeOffset(nextOffset)
     if (offset < 0) return true
     if (PAST_THE_END.has(remark)) return false

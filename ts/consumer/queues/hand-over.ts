@@ -10,6 +10,14 @@ const HAND_OVER_MS = 500
 const FIRST_PAUSE_MS = 50
 const LONGEST_PAUSE_MS = 500
 
+/** How a member comes to a queue. */
+export interface Claim {
+  /** Whether other members may still own it. */
+  readonly others: boolean
+  /** Whether it becomes the only reader, so that the broker refuses the commits of the others. */
+  readonly isExclusive: boolean
+}
+
 /** Transfers a queue from one member of a group to the next. */
 export interface HandOver {
   /** How long listener calls may continue on a revoked queue; messages finished later are redelivered. */
@@ -17,10 +25,9 @@ export interface HandOver {
   /**
    * Waits until no other member owns the queue, or it is no longer wanted.
    *
-   * @param others whether other members may still own it
    * @returns the start offset
    */
-  take(mq: MessageQueue, others: boolean, isWanted: () => boolean): Promise<number>
+  take(mq: MessageQueue, claim: Claim, isWanted: () => boolean): Promise<number>
   /** The lock on a queue; absent where queues are consumed without locks. */
   lockOf?(mq: MessageQueue): QueueLock | undefined
   /** Releases the queue; its offset must already be stored. */
@@ -42,12 +49,12 @@ export class TimedHandOver implements HandOver {
     this.#offsets = offsets
   }
 
-  async take(mq: MessageQueue, others: boolean, isWanted: () => boolean): Promise<number> {
+  async take(mq: MessageQueue, { others, isExclusive }: Claim, isWanted: () => boolean): Promise<number> {
     // Looked up before the wait, even if another member commits later: the end of the queue means its end now.
-    const offset = await this.#startOffset.find(mq)
+    const offset = await this.#startOffset.find(mq, isExclusive && !others)
     if (!others) return offset
     await pause(HAND_OVER_MS)
-    const stored = isWanted() ? await this.#offsets.readFromStore(mq) : -1
+    const stored = isWanted() ? await this.#offsets.readFromStore(mq, isExclusive) : -1
     return stored >= 0 ? stored : offset
   }
 
@@ -72,9 +79,9 @@ export class LockedHandOver implements HandOver {
     this.drainTimeoutMs = drainTimeoutMs
   }
 
-  async take(mq: MessageQueue, _others: boolean, isWanted: () => boolean): Promise<number> {
+  async take(mq: MessageQueue, { isExclusive }: Claim, isWanted: () => boolean): Promise<number> {
     for (let pauseMs = FIRST_PAUSE_MS; isWanted(); pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
-      if (await this.#locks.lock(mq)) return this.#startOffset.find(mq)
+      if (await this.#locks.lock(mq)) return this.#startOffset.find(mq, isExclusive)
       await pause(pauseMs)
     }
     return -1

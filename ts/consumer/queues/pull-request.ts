@@ -21,6 +21,7 @@ interface Pull {
   readonly longPoll: boolean
   /** How many messages to ask for. */
   readonly count: number
+  readonly generation: number | undefined
 }
 
 /** The header of a pull (`remoting/protocol/header/PullMessageRequestHeader.java`). */
@@ -28,7 +29,7 @@ export function pullFields(
   config: MemberConfig,
   mq: MessageQueue,
   subscription: SubscriptionData,
-  { offset, commitOffset, longPoll, count }: Pull
+  { offset, commitOffset, longPoll, count, generation }: Pull
 ): Record<string, ExtField> {
   const post = config.postSubscriptionWhenPull
   return {
@@ -49,7 +50,8 @@ export function pullFields(
     subVersion: subscription.subVersion,
     maxMsgBytes: config.pullBatchSizeInBytes,
     expressionType: subscription.expressionType,
-    bname: mq.brokerName
+    bname: mq.brokerName,
+    generation
   }
 }
 
@@ -59,12 +61,17 @@ function mayStream({ pullInterval, rpcHook }: MemberConfig): boolean {
 }
 
 /** The header of a probe: an unfiltered pull of one message that commits nothing and returns at once. */
-export function probeFields(config: MemberConfig, mq: MessageQueue, offset: number): Record<string, ExtField> {
+export function probeFields(
+  config: MemberConfig,
+  mq: MessageQueue,
+  offset: number,
+  generation: number | undefined
+): Record<string, ExtField> {
   return pullFields(
     { ...config, pullBatchSizeInBytes: 1, postSubscriptionWhenPull: true },
     mq,
     buildSubscriptionData(mq.topic, SUB_ALL, 0),
-    { offset: Math.max(0, offset), commitOffset: -1, longPoll: false, count: 1 }
+    { offset: Math.max(0, offset), commitOffset: -1, longPoll: false, count: 1, generation }
   )
 }
 

@@ -19,7 +19,7 @@ import { timers } from '../../timers.js'
 import type { FoundBroker } from '../../client/route-table.js'
 import { Continuity } from './continuity.js'
 import { MessagesExpiredError } from './expired-error.js'
-import { probeFields, pullFields, resetOffsetOf } from './pull-request.js'
+import { probeFields, pullFields } from './pull-request.js'
 import type { QueueReader, ReaderStart } from './reader.js'
 
 /** The default timeout of a pull. */
@@ -30,13 +30,6 @@ const FLOW_CONTROL_MS = 50
 const SUSPENDED_MS = 200
 /** The delay after a flow control response from the broker. */
 const BROKER_FLOW_CONTROL_MS = 20
-
-/** After this long without a pull the queue may have been replaced unnoticed. */
-const GAP_MS = 100
-/** How often a queue that is full or paused is probed. A large message stretches the interval, to limit the traffic. */
-const PROBE_MS = 1_000
-const LONGEST_PROBE_MS = 10_000
-const PROBE_BYTES_PER_MS = 64
 
 /** What the pull loops of a consumer share. */
 export interface PullContext {
@@ -65,8 +58,10 @@ export interface PullContext {
   skipTo(mq: MessageQueue, offset: number): void
   /** The broker does not know the subscription. */
   subscriptionRefused(mq: MessageQueue, error: Error): void
-  /** An administrator has reset the group's offset. */
-  reset(mq: MessageQueue, offset: number): void
+  /** The generation under which a queue is read, if its broker has them. */
+  generation(mq: MessageQueue): number | undefined
+  /** See `GroupMember#followBroker`. */
+  followBroker(mq: MessageQueue, generation: number | undefined, response: PulledBatch): boolean
   /** The queue's contents have changed from `offset` on. */
   rewind(mq: MessageQueue, offset: number): void
 }
@@ -84,10 +79,6 @@ export class PullTask implements QueueReader {
   readonly #mq: MessageQueue
   #nextOffset: number
   #isNewGroup: boolean
-  /** Whether the master must pass a continuity check before the next pull. */
-  #needsCheck = true
-  #lastResponseMs = timers.now()
-  #probeIntervalMs = PROBE_MS
   /** The broker, master or slave, that the last response suggested. */
   #brokerId: number = MASTER_ID
   #timer: NodeJS.Timeout | undefined
@@ -99,7 +90,8 @@ export class PullTask implements QueueReader {
     this.#mq = mq
     this.#nextOffset = start.offset
     this.#isNewGroup = start.isNewGroup === true
-    this.continuity = start.continuity ?? new Continuity()
+    this.continuity = start.continuity ?? new Continuity(() => context.generation(mq) !== undefined)
+    start.continuity?.doubt()
     const userQueue = queueWithoutNamespace(context.config.namespace, mq)
     this.processQueue = new ProcessQueue(mq, context.stats(mq.topic), userQueue)
   }
@@ -132,16 +124,14 @@ export class PullTask implements QueueReader {
     const nowMs = timers.now()
     this.processQueue.lastPullTimestamp = nowMs
     this.processQueue.stats.sample(nowMs)
-    const idleMs = nowMs - this.#lastResponseMs
     const blocked = this.#isBlocked()
-    if (blocked || idleMs >= GAP_MS) this.#needsCheck = true
-    if (blocked && idleMs < this.#probeIntervalMs) {
+    const wantsProbe = (this.continuity.needsProbe(blocked) && this.#nextOffset > 0) || blocked
+    if (blocked && !this.continuity.isProbeDue) {
       this.#pullLater(this.#context.isSuspended() ? SUSPENDED_MS : FLOW_CONTROL_MS)
       return
     }
     const { routes } = this.#context.instance
     const subscription = this.#context.subscription(this.#mq.topic)
-    const wantsProbe = blocked || (this.#needsCheck && this.#nextOffset > 0)
     const broker = routes.findBroker(routes.brokerNameOf(this.#mq), wantsProbe ? MASTER_ID : this.#brokerId)
     if (subscription === undefined) this.#pullLater(this.#context.config.pullTimeDelayMillsWhenException)
     else if (broker === undefined || (blocked && broker.slave)) this.#masterMissing()
@@ -152,39 +142,32 @@ export class PullTask implements QueueReader {
     const { instance, config } = this.#context
     const { continuity } = this
     const offset = this.#nextOffset
-    if (!this.#mayBeReplaced() || offset === 0) return true
-    const fields = probeFields(config, this.#mq, continuity.probeOffset(offset))
+    if (!continuity.mayBeReplaced || offset === 0) return true
+    const generation = this.#context.generation(this.#mq)
+    const fields = probeFields(config, this.#mq, continuity.probeOffset(offset), generation)
     const batch = await pullOnce(instance.remoting, address, fields, instance.waitOptions())
-    const resetTo = resetOffsetOf(batch)
-    if (resetTo !== undefined) {
-      this.#context.reset(this.#mq, resetTo)
-      return false
-    }
+    if (this.#context.followBroker(this.#mq, generation, batch)) return false
     // A refusal proves nothing, and the read loop may have passed its own check meanwhile.
-    if (!PULL_RESULTS.has(batch.code) || !this.#mayBeReplaced()) return true
+    if (!PULL_RESULTS.has(batch.code) || !continuity.mayBeReplaced) return true
     if (!continuity.check(offset, batch, this.#view(batch)[0])) return false
-    continuity.wasDisconnected = false
-    this.#lastResponseMs = timers.now()
+    continuity.responded(false)
     return true
-  }
-
-  /** A broker reports the deletion of a topic only to pulls, and a queue that is full or paused has none in flight. */
-  #mayBeReplaced(): boolean {
-    return this.continuity.wasDisconnected || (this.#needsCheck && timers.now() - this.#lastResponseMs >= GAP_MS)
   }
 
   #request({ address, slave }: FoundBroker, subscription: SubscriptionData, isProbe: boolean): void {
     const { instance, config } = this.#context
     const mq = this.#mq
     const round = this.#round
+    const generation = this.#context.generation(mq)
     const fields = isProbe
-      ? probeFields(config, mq, this.continuity.probeOffset(this.#nextOffset))
+      ? probeFields(config, mq, this.continuity.probeOffset(this.#nextOffset), generation)
       : pullFields(config, mq, subscription, {
           offset: this.#nextOffset,
           commitOffset: slave ? -1 : this.#context.committedOffset(mq),
           // The health check needs an immediate response at the start and after a failure.
           longPoll: this.error === undefined && (slave || this.maxOffset !== undefined),
-          count: this.#batchSize()
+          count: this.#batchSize(),
+          generation
         })
     const tags = isProbe || subscription.tagsSet.length === 0 ? undefined : subscription.tagsSet
     const timeoutMs = config.consumerTimeoutMillisWhenSuspend ?? CONSUMER_TIMEOUT_WHEN_SUSPEND_MS
@@ -193,10 +176,11 @@ export class PullTask implements QueueReader {
       {
         onPart: batch => void (this.#isCurrent(round) && this.#streamed(batch)),
         onPulled: batch => {
-          // A broker delivers a reset once, maybe to an abandoned pull or during the shutdown.
-          const resetTo = resetOffsetOf(batch)
-          if (resetTo !== undefined) this.#context.reset(mq, resetTo)
-          else if (this.#isCurrent(round)) this.#responded(batch, slave, isProbe)
+          // Apache's broker delivers a reset once, maybe to an abandoned pull or during the shutdown.
+          const isFollowed = this.#context.followBroker(mq, generation, batch)
+          if (!this.#isCurrent(round)) return
+          if (isFollowed) this.read()
+          else this.#responded(batch, slave, isProbe)
         },
         onFailed: error => void (this.#isCurrent(round) && this.#failed(error))
       }
@@ -253,11 +237,8 @@ export class PullTask implements QueueReader {
       this.#failed(new BrokerError(batch.code, batch.remark, this.#mq.brokerName, RequestCode.PULL_MESSAGE))
       return
     }
-    this.#lastResponseMs = timers.now()
-    if (!slave) {
-      this.#needsCheck = false
-      this.maxOffset = batch.maxOffset.toNumber()
-    }
+    this.continuity.responded(!slave)
+    if (!slave) this.maxOffset = batch.maxOffset.toNumber()
     if (isProbe) this.#probed(batch)
     else this.#pulled(batch)
   }
@@ -271,12 +252,12 @@ export class PullTask implements QueueReader {
       this.read()
       return
     }
-    this.#lastResponseMs = timers.now()
+    this.continuity.responded(false)
     this.#isNewGroup = false
     this.maxOffset = batch.maxOffset.toNumber()
     this.#nextOffset = batch.nextBeginOffset.toNumber()
     const messages = this.#accept(batch)
-    this.processQueue.lastPullTimestamp = this.#lastResponseMs
+    this.processQueue.lastPullTimestamp = timers.now()
     this.#context.arrivals.take(messages, this.processQueue)
   }
 
@@ -293,9 +274,7 @@ export class PullTask implements QueueReader {
       void this.#rewind(batch, found)
       return
     }
-    this.continuity.wasDisconnected = false
     if (this.#isBlocked()) this.error = undefined
-    this.#probeIntervalMs = Math.min(PROBE_MS + batch.messages.length / PROBE_BYTES_PER_MS, LONGEST_PROBE_MS)
     this.read()
   }
 
@@ -339,7 +318,7 @@ export class PullTask implements QueueReader {
   /** The queue is not the one that was read. Java continues at its end, and misses the messages that arrived meanwhile. */
   async #rewind(batch: PulledBatch, found?: MessageExt): Promise<void> {
     const round = this.#round
-    this.#needsCheck = true
+    this.continuity.doubt()
     try {
       const unread = await this.continuity.firstUnread(this.#context.instance, this.#mq, batch, found)
       if (!this.#isCurrent(round)) return
@@ -371,7 +350,7 @@ export class PullTask implements QueueReader {
     const messages = this.#context.pick(pulled, this.processQueue.userQueue) ?? pulled
     const { stats, lastPullTimestamp } = this.processQueue
     stats.pulls++
-    stats.pullMs += this.#lastResponseMs - lastPullTimestamp
+    stats.pullMs += timers.now() - lastPullTimestamp
     stats.pulledMessages += messages.length
     if (batch.unreadable !== undefined) {
       const error = new ProtocolError(
@@ -411,7 +390,7 @@ export class PullTask implements QueueReader {
       return
     }
     this.error = error
-    this.#needsCheck = true
+    this.continuity.doubt()
     this.#brokerId = MASTER_ID
     if (this.#mq.topic !== retryTopic) {
       const isUnknown = code === ResponseCode.SUBSCRIPTION_NOT_EXIST || code === ResponseCode.SUBSCRIPTION_NOT_LATEST

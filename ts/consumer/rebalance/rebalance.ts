@@ -36,6 +36,7 @@ export class Rebalance {
   readonly #search: TopicSearch
   readonly #duplicateIds: DuplicateIdDetector
   readonly #subscriptionWatch: SubscriptionWatch
+  #lastMembers = ''
 
   constructor(
     instance: ClientInstance,
@@ -109,6 +110,7 @@ export class Rebalance {
   /** The connection to a broker has closed. */
   disconnected(address: string): void {
     this.#returning.disconnected(address)
+    this.#assignment.membersChanged()
   }
 
   /** Stops the background checks. */
@@ -153,6 +155,8 @@ export class Rebalance {
     const members = await brokerApi.getConsumerIdList(address, consumerGroup, this.#instance.waitOptions())
     this.#duplicateIds.check(consumerGroup, members)
     members.sort(compareText)
+    if (members.join() !== this.#lastMembers) this.#assignment.membersChanged()
+    this.#lastMembers = members.join()
     this.#subscriptionWatch.check(address, members)
     return this.#returning.complete(address, members).toSorted(compareText)
   }
