@@ -44,7 +44,7 @@ export interface ProducerInner {
 export interface ConsumerInner {
   /** Its heartbeat data. */
   consumerData(): ConsumerData
-  /** The topics it subscribes to. */
+  /** The topics whose routes it needs: those it subscribes to, and those whose queues it has yet to release. */
   subscribedTopics(): Iterable<string>
   /** A topic's route was discovered or changed. */
   updateTopicRoute(topic: string, route: TopicRouteData): void
@@ -158,7 +158,7 @@ export class ClientInstance {
     this.masters = new MasterWatch({
       remoting: this.remoting,
       nameServers,
-      isUsed: brokerName => this.routes.findBroker(brokerName, MASTER_ID) !== undefined,
+      isUsed: brokerName => this.routes.isUsed(brokerName),
       elected: brokerName => this.#followMaster(brokerName),
       outdated: () => void this.#topicRoutes.refreshAll()
     })
@@ -213,14 +213,16 @@ export class ClientInstance {
    */
   async unregisterProducer(group: string, signal?: AbortSignal): Promise<void> {
     this.#producers.delete(group)
-    await this.#leave({ producerGroup: group }, signal)
+    await this.#leave({ producerGroup: group }, this.routes.addresses(false), signal)
   }
 
   /** Removes a consumer, and unregisters it from the brokers. Shuts down after the last member. */
   async unregisterConsumer(group: string): Promise<void> {
+    // Read first: a rebalance that ends meanwhile forgets this consumer's routes.
+    const addresses = this.routes.addresses(false)
     this.#consumers.delete(group)
     if (this.#consumers.size === 0) await this.#rebalanceService.stop()
-    await this.#leave({ consumerGroup: group })
+    await this.#leave({ consumerGroup: group }, addresses)
   }
 
   /** Adds an admin client. */
@@ -231,7 +233,7 @@ export class ClientInstance {
   /** Removes an admin client, and shuts down with the last member. */
   async unregisterAdmin(status: ClientStatus): Promise<void> {
     this.#admins.delete(status)
-    await this.shutdownIfUnused()
+    await this.#memberLeft()
   }
 
   /** Undoes a registration that no broker has seen. */
@@ -259,18 +261,26 @@ export class ClientInstance {
   }
 
   /**
-   * The master of the broker that has this queue; fetches the route if it is unknown.
+   * The master of the broker that has this queue; fetches the route unless the broker is in use.
    *
    * @throws RouteError when there is none
    */
   async masterAddress(mq: MessageQueue): Promise<string> {
     const known = this.routes.masterAddress(this.routes.brokerNameOf(mq))
     if (known !== undefined) return known
-    await this.updateTopicRoute(mq.topic)
-    const brokerName = this.routes.brokerNameOf(mq)
-    const found = this.routes.masterAddress(brokerName)
-    if (found === undefined) throw this.brokerNotExist(brokerName)
-    return found
+    await this.#topicRoutes.locate(mq.topic)
+    return this.requireMaster(this.routes.brokerNameOf(mq))
+  }
+
+  /**
+   * The last known address of a broker's master, without a lookup.
+   *
+   * @throws RouteError when there is none
+   */
+  requireMaster(brokerName: string): string {
+    const found = this.routes.findBroker(brokerName, MASTER_ID)
+    if (found === undefined || found.slave) throw this.brokerNotExist(brokerName)
+    return found.address
   }
 
   /** The address for sends to a broker: its VIP channel, if enabled (`common/MixAll.java#brokerVIPChannel`). */
@@ -304,20 +314,32 @@ export class ClientInstance {
   }
 
   /** Unregisters a group from the brokers, and with the last one also the inner producer's group. */
-  async #leave(group: ClientGroup, signal?: AbortSignal): Promise<void> {
+  async #leave(group: ClientGroup, addresses: readonly string[], signal?: AbortSignal): Promise<void> {
     const last = this.#unused && this.#state === ServiceState.RUNNING
     const groups = last ? [group, { producerGroup: CLIENT_INNER_PRODUCER_GROUP }] : [group]
-    await Promise.all(groups.map(each => this.#unregister(each, signal)))
-    // Another client may have joined meanwhile.
-    await this.shutdownIfUnused()
-  }
-
-  async #unregister(group: ClientGroup, signal: AbortSignal | undefined): Promise<void> {
-    const requests = this.routes
-      .addresses(false)
-      .map(address => this.brokerApi.unregisterClient(address, this.clientId, group, this.waitOptions(signal)))
+    const requests = groups.flatMap(each =>
+      addresses.map(address => this.brokerApi.unregisterClient(address, this.clientId, each, this.waitOptions(signal)))
+    )
     // An unreachable broker notices when the connection closes.
     await Promise.allSettled(requests)
+    // Another client may have joined meanwhile.
+    await this.#memberLeft()
+  }
+
+  #memberLeft(): Promise<void> {
+    this.innerProducer.forgetTopics()
+    this.#forgetUnusedRoutes()
+    return this.shutdownIfUnused()
+  }
+
+  /**
+   * A group's retry topic is in use like any other. So a consumer stays with a broker that has its retries until the name
+   * servers drop that broker, even if it subscribes to nothing else there.
+   */
+  #forgetUnusedRoutes(): void {
+    if (this.#unused || this.#state !== ServiceState.RUNNING) return
+    this.#topicRoutes.forgetUnused()
+    this.#heartbeats.leaveUnused()
   }
 
   /** Shuts the instance down if it has no members. */
@@ -382,6 +404,7 @@ export class ClientInstance {
     this.#tasks.every(FIRST_ROUTES_MS, pollNameServerInterval, () => void this.#topicRoutes.refreshAll())
     this.#tasks.every(FIRST_HEARTBEAT_MS, heartbeatBrokerInterval, () => {
       this.routes.cleanOfflineBrokers()
+      this.#forgetUnusedRoutes()
       void this.#heartbeats.toAll()
     })
     this.#tasks.every(FIRST_OFFSETS_MS, persistConsumerOffsetInterval, () => this.#persistAllConsumerOffsets())
@@ -493,6 +516,7 @@ export class ClientInstance {
 
   async #doRebalance(): Promise<boolean> {
     const results = await Promise.all([...this.#consumers.values()].map(consumer => consumer.doRebalance()))
+    this.#forgetUnusedRoutes()
     return results.every(balanced => balanced)
   }
 }

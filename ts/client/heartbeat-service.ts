@@ -98,6 +98,15 @@ export class HeartbeatService {
     if ((await this.#to(address)) && this.#context.isRunning()) this.#context.reconnected()
   }
 
+  /**
+   * Unregisters from the brokers that are no longer in use. They would list the consumers until their heartbeats expire,
+   * and other members would leave queues to them.
+   */
+  leaveUnused(): void {
+    const used = new Set(this.#context.routes.addresses(false))
+    for (const address of this.#connected) if (!used.has(address)) void this.#leave(address)
+  }
+
   /** A connection has closed, so its broker has unregistered this client. */
   closed(address: string, reason: string): void {
     this.#known.delete(address)
@@ -153,6 +162,22 @@ export class HeartbeatService {
       if (isRunning()) report(toError(error), `heartbeat to ${address}`)
       return false
     }
+  }
+
+  async #leave(address: string): Promise<void> {
+    const { clientId, brokerApi, consumers, producerGroups, waitOptions, isRunning } = this.#context
+    this.#connected.delete(address)
+    this.#known.delete(address)
+    const groups = [
+      ...consumers().map(({ groupName }) => ({ consumerGroup: groupName })),
+      ...producerGroups().map(producerGroup => ({ producerGroup }))
+    ]
+    // An unreachable broker notices when the connection closes.
+    await Promise.allSettled(groups.map(group => brokerApi.unregisterClient(address, clientId, group, waitOptions())))
+    if (!isRunning() || !this.#wanted().includes(address)) return
+    // It is in use again, and may have handled the new heartbeat before these requests.
+    this.#known.delete(address)
+    await this.promoted(address)
   }
 
   #reconnectLater(address: string, tries: number): void {

@@ -53,6 +53,11 @@ export class InnerProducer implements ProducerInner {
     return this.#topics.keys()
   }
 
+  /** A member has left, and may have been the only one to need a topic. The next send looks its topic up again. */
+  forgetTopics(): void {
+    this.#topics.clear()
+  }
+
   isPublishTopicNeedUpdate(): boolean {
     return false
   }

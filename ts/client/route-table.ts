@@ -9,12 +9,19 @@ export interface FoundBroker {
   readonly slave: boolean
 }
 
-/** The routes a client knows and the addresses of the brokers in them. */
+/**
+ * The routes that a client uses, and the addresses of the brokers in them. Only these brokers get heartbeats.
+ *
+ * The last addresses of other brokers are kept apart: an application may commit, acknowledge or send back a message at
+ * any time after it has unsubscribed from its topic.
+ */
 export class RouteTable {
   readonly #routes = new Map<string, TopicRouteData>()
   readonly #brokerAddrs = new Map<string, ReadonlyMap<number, string>>()
+  readonly #unusedBrokerAddrs = new Map<string, ReadonlyMap<number, string>>()
+  readonly #unusedLogicalQueues = new Map<string, TopicRouteData['logicalQueues']>()
 
-  /** The route of a topic, if it was ever found. */
+  /** The route of a topic, if it was found and is in use. */
   get(topic: string): TopicRouteData | undefined {
     return this.#routes.get(topic)
   }
@@ -26,10 +33,41 @@ export class RouteTable {
 
   /** Remembers a route; returns whether it differs from the one known before. */
   put(topic: string, route: TopicRouteData): boolean {
-    if (!topicRouteChanged(this.#routes.get(topic), route)) return false
-    for (const broker of route.brokerDatas) this.#brokerAddrs.set(broker.brokerName, broker.brokerAddrs)
-    this.#routes.set(topic, route)
-    return true
+    const changed = topicRouteChanged(this.#routes.get(topic), route)
+    for (const { brokerName, brokerAddrs } of route.brokerDatas) {
+      // The addresses may have come from another route, and have gone with it.
+      if (changed || !this.isUsed(brokerName)) this.#brokerAddrs.set(brokerName, brokerAddrs)
+      this.#unusedBrokerAddrs.delete(brokerName)
+    }
+    if (changed) this.#routes.set(topic, route)
+    this.#unusedLogicalQueues.delete(topic)
+    return changed
+  }
+
+  /** Keeps only the addresses from a route that nobody uses. */
+  putUnused(topic: string, { brokerDatas, logicalQueues }: TopicRouteData): void {
+    for (const { brokerName, brokerAddrs } of brokerDatas) {
+      if (!this.isUsed(brokerName)) this.#unusedBrokerAddrs.set(brokerName, brokerAddrs)
+    }
+    if (logicalQueues?.length) this.#unusedLogicalQueues.set(topic, logicalQueues)
+  }
+
+  /** Forgets the routes of all other topics, and stops using the brokers that only they list. */
+  keepOnly(topics: ReadonlySet<string>): void {
+    const unused = [...this.#routes].filter(([topic]) => !topics.has(topic))
+    if (unused.length === 0) return
+    for (const [topic] of unused) this.#routes.delete(topic)
+    const brokers = [...this.#routes.values()].flatMap(route => route.brokerDatas)
+    const used = new Set(brokers.map(({ brokerName }) => brokerName))
+    for (const [topic, route] of unused) {
+      for (const { brokerName } of route.brokerDatas) if (!used.has(brokerName)) this.#brokerAddrs.delete(brokerName)
+      this.putUnused(topic, route)
+    }
+  }
+
+  /** Whether a broker is in a route that is in use. */
+  isUsed(brokerName: string): boolean {
+    return this.#brokerAddrs.has(brokerName)
   }
 
   /**
@@ -38,20 +76,20 @@ export class RouteTable {
    */
   brokerNameOf(mq: MessageQueue): string {
     if (!isLogical(mq.brokerName)) return mq.brokerName
-    return realBroker(this.#routes.get(mq.topic)?.logicalQueues, mq)
+    return realBroker(this.#routes.get(mq.topic)?.logicalQueues ?? this.#unusedLogicalQueues.get(mq.topic), mq)
   }
 
-  /** Address of a broker's master, for everything that writes. */
+  /** The address of the master of a broker that is in use. */
   masterAddress(brokerName: string): string | undefined {
     return this.#brokerAddrs.get(brokerName)?.get(MASTER_ID)
   }
 
   /**
-   * A broker address for reading: the one with `brokerId`, or the next id if that slave is absent, or else any
+   * The last known address of a broker, used or not: the one with `brokerId`, or the next id if that slave is absent, or else any
    * (`impl/factory/MQClientInstance.java#findBrokerAddressInSubscribe`).
    */
   findBroker(brokerName: string, brokerId: number): FoundBroker | undefined {
-    const addresses = this.#brokerAddrs.get(brokerName)
+    const addresses = this.#brokerAddrs.get(brokerName) ?? this.#unusedBrokerAddrs.get(brokerName)
     if (addresses === undefined) return undefined
     const wanted = [brokerId, ...(brokerId === MASTER_ID ? [] : [brokerId + 1]), ...addresses.keys()]
     for (const id of wanted) {
@@ -68,7 +106,7 @@ export class RouteTable {
     return broker?.brokerAddrs.get(MASTER_ID) ?? broker?.brokerAddrs.values().next().value
   }
 
-  /** All addresses; only those of masters when `mastersOnly`. */
+  /** The addresses of all brokers in use; only those of masters when `mastersOnly`. */
   addresses(mastersOnly: boolean): string[] {
     const found: string[] = []
     for (const addresses of this.#brokerAddrs.values()) {

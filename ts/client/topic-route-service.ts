@@ -27,6 +27,7 @@ export interface TopicRouteContext {
 export class TopicRouteService {
   readonly #context: TopicRouteContext
   readonly #lookups = new Map<string, Promise<TopicRouteData | undefined>>()
+  readonly #oneOffLookups = new Map<string, Promise<TopicRouteData | undefined>>()
 
   constructor(context: TopicRouteContext) {
     this.#context = context
@@ -35,12 +36,27 @@ export class TopicRouteService {
   /** See `ClientInstance.updateTopicRoute`. */
   update(topic: string, template?: TopicTemplate): Promise<TopicRouteData | undefined> {
     const key = template === undefined ? topic : `${topic} ${template.createTopicKey}`
-    let lookup = this.#lookups.get(key)
-    if (lookup === undefined) {
-      lookup = this.#lookUp(topic, template).finally(() => this.#lookups.delete(key))
-      this.#lookups.set(key, lookup)
-    }
-    return lookup
+    return shared(this.#lookups, key, () => this.#lookUp(topic, template))
+  }
+
+  /**
+   * Fetches the broker addresses of a topic. Unless a member uses the topic, its route is not kept: a heartbeat would make
+   * the consumers members on those brokers.
+   */
+  locate(topic: string): Promise<unknown> {
+    const { nameServerApi, routes, producers, waitOptions } = this.#context
+    const isAwaited = [...producers()].some(producer => producer.isPublishTopicNeedUpdate(topic))
+    if (isAwaited || routes.get(topic) !== undefined || this.#wanted().has(topic)) return this.update(topic)
+    return shared(this.#oneOffLookups, topic, async () => {
+      const route = await nameServerApi.getTopicRoute(topic, waitOptions())
+      if (route !== undefined) routes.putUnused(topic, route)
+      return route
+    })
+  }
+
+  /** Forgets the routes that no member uses any more. */
+  forgetUnused(): void {
+    this.#context.routes.keepOnly(this.#wanted())
   }
 
   /** Refreshes the topics of all members, except those with a lookup in flight. Never rejects. */
@@ -90,4 +106,14 @@ export class TopicRouteService {
     if (changed) this.#context.changed(topic, route)
     return route
   }
+}
+
+/** Concurrent calls with one key share one request. */
+function shared<T>(inFlight: Map<string, Promise<T>>, key: string, request: () => Promise<T>): Promise<T> {
+  let result = inFlight.get(key)
+  if (result === undefined) {
+    result = request().finally(() => inFlight.delete(key))
+    inFlight.set(key, result)
+  }
+  return result
 }

@@ -88,6 +88,13 @@ export class PublishTable implements ProducerInner {
     return isLogical(brokerName) ? this.#instance.routes.brokerNameOf(this.wireQueue(mq)) : brokerName
   }
 
+  /** The master of a queue that the application chose. The producer uses its topic from now on. */
+  masterAddress(mq: MessageQueue): Promise<string> {
+    const wireQueue = this.wireQueue(mq)
+    if (!this.#infos.has(wireQueue.topic)) this.#infos.set(wireQueue.topic, undefined)
+    return this.#instance.masterAddress(wireQueue)
+  }
+
   /** The cached publish info of a topic, if it has a writable queue. */
   get(topic: string): TopicPublishInfo | undefined {
     if (topic === this.#lastTopic) return this.#lastInfo

@@ -7,6 +7,7 @@ import type { ClientEvent } from '../../../ts/diagnostics.js'
 import type { ClientInstance, ConsumerInner, ProducerInner } from '../../../ts/client/client-instance.js'
 import { ConnectionError } from '../../../ts/errors.js'
 import { buildSubscriptionData } from '../../../ts/consumer/subscription/subscription.js'
+import { MessageQueue } from '../../../ts/message/message-queue.js'
 import { readOptions } from '../../../ts/options.js'
 import { FakeRemoting, registryOf, routeBody, settle } from '../helpers/fake-remoting.js'
 import { golden } from '../helpers/repository.js'
@@ -378,5 +379,103 @@ describe('the client instance', () => {
     assert.equal(instance.routes.masterAddress('b'), undefined)
     assert.equal(instance.routes.masterAddress('a'), 'a:10911')
     await instance.unregisterProducer('PG')
+  })
+})
+
+/** A consumer of Orders on broker a and of Legacy on broker b. It uses the topics that are in `topics`. */
+async function onTwoBrokers(t: TestContext) {
+  mockTimers(t)
+  const remoting = new FakeRemoting()
+  remoting.route({ Orders: { a: 1 }, Legacy: { b: 1 }, Other: { c: 1 } })
+  const instance = instanceOf(remoting, { onError: () => undefined })
+  const topics = new Set(['Orders', 'Legacy'])
+  instance.registerConsumer('CG', { ...consumer(), subscribedTopics: () => topics })
+  t.after(() => instance.unregisterConsumer('CG'))
+  await instance.start()
+  const pass = async (ms: number): Promise<void> => {
+    t.mock.timers.tick(ms)
+    await settle()
+  }
+  await pass(10)
+  await pass(1_000)
+  remoting.requests.length = 0
+  const unsubscribe = (topic: string): Promise<void> => {
+    topics.delete(topic)
+    instance.rebalanceImmediately()
+    return pass(5)
+  }
+  /** The heartbeats to a broker and the groups that were unregistered there, in order. */
+  const sentTo = (broker: string): unknown[] =>
+    remoting.requests
+      .filter(({ address }) => address === `${broker}:10911`)
+      .map(({ code, extFields: { consumerGroup, producerGroup } }) =>
+        code === RequestCode.HEART_BEAT ? 'heartbeat' : (consumerGroup ?? producerGroup)
+      )
+  return { remoting, instance, topics, pass, unsubscribe, sentTo }
+}
+
+describe('a route that loses its last user', () => {
+  it('is forgotten: the client unregisters from its broker, and sends no heartbeats or reconnects', async t => {
+    const { remoting, instance, pass, unsubscribe, sentTo } = await onTwoBrokers(t)
+    await unsubscribe('Legacy')
+    assert.equal(instance.routes.get('Legacy'), undefined)
+    remoting.closeHandler('b:10911', 'reset')
+    await pass(30_000)
+    assert.deepEqual(sentTo('b'), ['CG', 'CLIENT_INNER_PRODUCER'])
+    assert.deepEqual(sentTo('a'), ['heartbeat'])
+  })
+
+  it("leaves its broker's address for commits and acknowledgements", async t => {
+    const { instance, unsubscribe } = await onTwoBrokers(t)
+    await unsubscribe('Legacy')
+    await instance.sendHeartbeatToAllBrokers()
+    instance.routes.cleanOfflineBrokers()
+    assert.deepEqual(instance.routes.addresses(false), ['a:10911'])
+    assert.equal(instance.requireMaster('b'), 'b:10911')
+    assert.throws(() => instance.requireMaster('c'), /broker c has no master/)
+  })
+
+  it('is kept for another member, until that one leaves', async t => {
+    const { instance, unsubscribe, sentTo } = await onTwoBrokers(t)
+    instance.registerProducer('PG', producer(['Legacy']))
+    await unsubscribe('Legacy')
+    assert.deepEqual(sentTo('b'), [])
+    await instance.unregisterProducer('PG')
+    assert.deepEqual(instance.routes.addresses(false), ['a:10911'])
+    assert.deepEqual(sentTo('b'), ['PG', 'CG', 'CLIENT_INNER_PRODUCER'])
+  })
+
+  it('is not kept by the copies that a departed member sent', async t => {
+    const { instance } = await onTwoBrokers(t)
+    instance.registerConsumer('other', consumer())
+    const fields = { sysFlag: 0, flag: 0, bornTimestampMs: 0, properties: '', body: Buffer.alloc(1), reconsumeTimes: 0 }
+    await instance.innerProducer.send('Other', fields, 0)
+    assert.equal(instance.routes.isUsed('c'), true)
+    await instance.unregisterConsumer('other')
+    assert.equal(instance.routes.isUsed('c'), false)
+  })
+
+  it('ends with a heartbeat if it is used again while the client unregisters', async t => {
+    const { remoting, instance, topics, unsubscribe, sentTo } = await onTwoBrokers(t)
+    const respond: (() => void)[] = []
+    remoting.answers.set(RequestCode.UNREGISTER_CLIENT, () => new Promise(resolve => respond.push(() => resolve({}))))
+    await unsubscribe('Legacy')
+    remoting.answers.delete(RequestCode.UNREGISTER_CLIENT)
+    topics.add('Legacy')
+    await instance.updateTopicRoute('Legacy')
+    await settle()
+    remoting.requests.length = 0
+    for (const each of respond) each()
+    await settle()
+    assert.deepEqual(sentTo('b'), ['heartbeat'])
+  })
+
+  it('is never kept for a one-off lookup', async t => {
+    const { remoting, instance, sentTo } = await onTwoBrokers(t)
+    const found = await Promise.all([0, 1].map(id => instance.masterAddress(new MessageQueue('Other', 'c', id))))
+    assert.deepEqual(found, ['c:10911', 'c:10911'])
+    assert.equal(remoting.requestsOf(RequestCode.GET_ROUTEINFO_BY_TOPIC).length, 1)
+    await instance.sendHeartbeatToAllBrokers()
+    assert.deepEqual(sentTo('c'), [])
   })
 })

@@ -386,7 +386,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     const address = instance.routes.masterAddress(table.brokerNameOf(mq))
     if (address === undefined) {
       this.#limitWait()
-      instance.masterAddress(table.wireQueue(mq)).then(
+      table.masterAddress(mq).then(
         found => this.#send(mq, found, timers.now()),
         (error: unknown) => this.#lookupFailed(asRocketMQError(error))
       )
