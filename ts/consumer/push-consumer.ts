@@ -148,7 +148,8 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
    * consumer.subscribe('Refunds', '*', async message => refund(message.json()))
    * ```
    *
-   * All handlers and the listener must be of one kind: concurrent, ordered by queue, or ordered by key.
+   * All handlers and the listener must be of one kind: concurrent, ordered by queue, or ordered by key. A topic has one
+   * handler: a call that replaces it with another, or with none, reports a `ConfigError`.
    *
    * @throws InvalidArgumentError if the topic, the expression or the handler is invalid
    * @throws ConfigError if the consumer is running and the handler is of another kind
@@ -184,9 +185,17 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     options?: OrderlyOptions<never>
   ): void {
     const subscription = subscriptionTo(this.#config, topic, expression)
-    this.#listeners.setHandler(withoutNamespace(this.#config.namespace, subscription.topic), handler, options)
+    const name = withoutNamespace(this.#config.namespace, subscription.topic)
+    // After `unsubscribe()` a handler only stays for late retries.
+    const isDisplaced =
+      this.#listeners.setHandler(name, handler, options) && this.#subscriptions.has(subscription.topic)
     this.#subscriptions.set(subscription.topic, subscription)
     this.#member?.subscribe(subscription)
+    if (!isDisplaced) return
+    const text =
+      `topic ${name} already has a handler in group ${this.#config.consumerGroup}; this call replaces it and its expression: ` +
+      "subscribe once with 'A || B' and branch on message.tags, or call unsubscribe() first to replace it on purpose"
+    this.#lifecycle.status.report(new ConfigError(text), `subscribing to ${name}`)
   }
 
   /** Ends the subscription to a topic. */

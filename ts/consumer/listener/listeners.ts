@@ -26,9 +26,11 @@ export interface OrderlyOptions<Message extends MessageExt = MessageExt> {
 export type Ordering = 'none' | 'queue' | 'key'
 
 interface Registered {
+  /** As the application passed it. */
+  readonly given: AnyListener
   readonly listener: BatchListener
   readonly ordering: Ordering
-  readonly keyOf: KeyOf | undefined
+  readonly keyOf?: KeyOf
   readonly takesBatches: boolean
 }
 
@@ -50,12 +52,15 @@ export class Listeners {
     return replaced
   }
 
-  /** @param handler undefined leaves the topic to the listener */
-  setHandler(topic: string, handler: AnyListener | undefined, options: OrderlyOptions<never> | undefined): void {
+  /**
+   * @param handler undefined leaves the topic to the listener
+   * @returns whether it replaced another handler
+   */
+  setHandler(topic: string, handler: AnyListener | undefined, options: OrderlyOptions<never> | undefined): boolean {
+    const previous = this.#handlers.get(topic)?.given
     if (handler === undefined) {
       if (this.#started !== undefined && this.#fallback === undefined) throw noHandler(topic)
-      this.#handlers.delete(topic)
-      return
+      return this.#handlers.delete(topic)
     }
     const registered = register(handler, options, false)
     if (this.#started !== undefined) {
@@ -65,6 +70,7 @@ export class Listeners {
       }
     }
     this.#handlers.set(topic, registered)
+    return previous !== undefined && previous !== handler
   }
 
   /**
@@ -103,11 +109,12 @@ function register(given: AnyListener, options: OrderlyOptions<never> | undefined
   const listener: BatchListener = takesBatches
     ? (given as BatchListener)
     : (messages, context) => given(messages[0] as never, context as never)
-  if (options === undefined) return { listener, takesBatches, ordering: 'none', keyOf: undefined }
+  const common = { given, listener, takesBatches }
+  if (options === undefined) return { ...common, ordering: 'none' }
   const by = options?.orderly
-  if (by === true) return { listener, takesBatches, ordering: 'queue', keyOf: undefined }
-  if (by === 'orderingKey') return { listener, takesBatches, ordering: 'key', keyOf: message => message.orderingKey }
-  if (typeof by === 'function') return { listener, takesBatches, ordering: 'key', keyOf: by as KeyOf }
+  if (by === true) return { ...common, ordering: 'queue' }
+  if (by === 'orderingKey') return { ...common, ordering: 'key', keyOf: message => message.orderingKey }
+  if (typeof by === 'function') return { ...common, ordering: 'key', keyOf: by as KeyOf }
   throw new InvalidArgumentError(
     `orderly must be true, 'orderingKey' or a function that returns the key, not ${quoted(by)}`
   )

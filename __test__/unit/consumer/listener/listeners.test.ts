@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Listeners } from '../../../../ts/consumer/listener/listeners.js'
 import type { MessageExt, PushConsumerOptions } from '../../../../ts/index.js'
-import { PushConsumer } from '../../../../ts/index.js'
+import { ConfigError, PushConsumer } from '../../../../ts/index.js'
 import { timers } from '../../../../ts/timers.js'
 import { ScriptedQueue } from '../../helpers/scripted-queue.js'
 
@@ -29,6 +29,38 @@ describe('handlers of subscriptions', () => {
     assert.throws(() => listeners.dispatch([of('B')], {}), /topic B has no handler/)
     assert.throws(() => listeners.setHandler('B', undefined, undefined), /topic B has no handler/)
     assert.throws(() => listeners.setHandler('B', nothing, { orderly: true }), /must all be concurrent/)
+  })
+})
+
+describe('a second subscribe() to a topic', () => {
+  function subscribed(): { consumer: PushConsumer; reports: Error[] } {
+    const reports: Error[] = []
+    const consumer = create({ namespace: 'ns', onError: error => reports.push(error) })
+    consumer.subscribe('Jobs', 'email', nothing)
+    return { consumer, reports }
+  }
+
+  it('reports that it displaces a handler, with the topic and the remedy', () => {
+    const { consumer, reports } = subscribed()
+    consumer.subscribe('Jobs', 'image', () => undefined)
+    consumer.subscribe('Jobs', 'video')
+    assert.equal(reports.length, 2)
+    assert.ok(reports[0] instanceof ConfigError)
+    assert.match(reports[0].message, /^topic Jobs already has a handler .*branch on message\.tags/)
+  })
+
+  it('reports nothing for the same handler, or after unsubscribe()', () => {
+    const { consumer, reports } = subscribed()
+    consumer.subscribe('Jobs', 'email || image', nothing)
+    consumer.unsubscribe('Jobs')
+    consumer.subscribe('Jobs', 'image', () => undefined)
+    assert.deepEqual(reports, [])
+  })
+
+  it('gives the messages to the new handler', () => {
+    const listeners = new Listeners(1)
+    for (const name of ['first', 'second']) listeners.setHandler('Jobs', () => name, undefined)
+    assert.equal(listeners.dispatch([of('Jobs')], {}), 'second')
   })
 })
 
