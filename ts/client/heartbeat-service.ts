@@ -1,6 +1,7 @@
 import type { ClientEvent, ErrorReporter } from '../diagnostics.js'
 import { toError } from '../errors.js'
 import { javaStringHash } from '../message/java-hash.js'
+import { Backoff } from './backoff.js'
 import type { BrokerApi } from './broker-api.js'
 import type { ConsumerData } from './heartbeat.js'
 import { encodeHeartbeat } from './heartbeat.js'
@@ -55,7 +56,7 @@ export class HeartbeatService {
   readonly #reconnectTimers = new Set<NodeJS.Timeout>()
   /** The data that each broker with heartbeat V2 already has, by address. */
   readonly #known = new Map<string, string>()
-  #firstPauseMs = FIRST_RECONNECT_MS
+  readonly #firstPause = new Backoff(FIRST_RECONNECT_MS, RECONNECT_INTERVAL_MS)
   #lastLossMs = -Infinity
   #round: Promise<boolean> = Promise.resolve(false)
   #waitingRound: Promise<boolean> | undefined
@@ -112,8 +113,8 @@ export class HeartbeatService {
     this.#known.delete(address)
     if (this.#connected.delete(address)) this.#context.emit({ type: 'disconnect', peer: 'broker', address, reason })
     if (!this.#context.isRunning() || this.#lost.has(address) || !this.#wanted().includes(address)) return
-    const wasQuiet = timers.now() - this.#lastLossMs > 2 * RECONNECT_INTERVAL_MS
-    this.#firstPauseMs = wasQuiet ? FIRST_RECONNECT_MS : Math.min(2 * this.#firstPauseMs, RECONNECT_INTERVAL_MS)
+    if (timers.now() - this.#lastLossMs > 2 * RECONNECT_INTERVAL_MS) this.#firstPause.reset()
+    else this.#firstPause.grow()
     this.#lastLossMs = timers.now()
     this.#reconnectLater(address, 0)
   }
@@ -188,7 +189,7 @@ export class HeartbeatService {
           this.#reconnectTimers.delete(timer)
           void this.#reconnect(address, tries)
         },
-        tries === 0 ? this.#firstPauseMs : RECONNECT_INTERVAL_MS
+        tries === 0 ? this.#firstPause.ms : RECONNECT_INTERVAL_MS
       )
       .unref()
     this.#reconnectTimers.add(timer)

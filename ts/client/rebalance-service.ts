@@ -1,4 +1,5 @@
 import { timers } from '../timers.js'
+import { Backoff } from './backoff.js'
 
 /** The rebalance interval when nothing changes. */
 const LONGEST_WAIT_MS = 20_000
@@ -25,12 +26,13 @@ export class RebalanceService {
   #wokenWhileRunning = false
   #stopped = true
   #lastMs = 0
-  #restMs = SHORTEST_REST_MS
-  #waitMs = LONGEST_WAIT_MS
+  readonly #rest = new Backoff(SHORTEST_REST_MS, LONGEST_REST_MS)
+  readonly #interval = new Backoff(SHORTEST_WAIT_MS, LONGEST_WAIT_MS)
 
   /** @param round runs one round, returns whether the assignment is complete, and never rejects */
   constructor(round: () => Promise<boolean>) {
     this.#round = round
+    this.#interval.saturate()
   }
 
   /** Starts the timer, which keeps the process alive. */
@@ -44,7 +46,7 @@ export class RebalanceService {
   /** Triggers a round, immediately or shortly after the last one. */
   wakeup(): void {
     if (this.#stopped) return
-    this.#waitMs = SHORTEST_WAIT_MS
+    this.#interval.reset()
     if (this.#running !== undefined) {
       this.#wokenWhileRunning = true
       return
@@ -60,7 +62,7 @@ export class RebalanceService {
   }
 
   #waitForRest(): void {
-    this.#wait(Math.max(0, this.#lastMs + this.#restMs - timers.now()))
+    this.#wait(Math.max(0, this.#lastMs + this.#rest.ms - timers.now()))
   }
 
   #wait(ms: number): void {
@@ -72,8 +74,8 @@ export class RebalanceService {
 
   async #run(): Promise<void> {
     this.#wokenWhileRunning = false
-    const isQuiet = timers.now() - this.#lastMs > 2 * this.#restMs
-    this.#restMs = isQuiet ? SHORTEST_REST_MS : Math.min(2 * this.#restMs, LONGEST_REST_MS)
+    if (timers.now() - this.#lastMs > 2 * this.#rest.ms) this.#rest.reset()
+    else this.#rest.grow()
     const balanced = await this.#round()
     this.#lastMs = timers.now()
     this.#running = undefined
@@ -82,7 +84,7 @@ export class RebalanceService {
       this.#waitForRest()
       return
     }
-    this.#wait(balanced ? this.#waitMs : SHORTEST_WAIT_MS)
-    this.#waitMs = Math.min(2 * this.#waitMs, LONGEST_WAIT_MS)
+    this.#wait(balanced ? this.#interval.ms : SHORTEST_WAIT_MS)
+    this.#interval.grow()
   }
 }

@@ -1,10 +1,7 @@
+import { Backoff } from '../../client/backoff.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import { timers } from '../../timers.js'
-
-/** The bounds of the exponential back-off between lookups of missing topics. */
-const FIRST_PAUSE_MS = 50
-const LONGEST_PAUSE_MS = 1_000
 
 /**
  * Polls for topics that do not exist yet, and for the group's retry topic, which the first heartbeat creates. Java
@@ -17,7 +14,7 @@ export class TopicSearch {
   readonly #report: ErrorReporter
   #timer: NodeJS.Timeout | undefined
   #stopped = false
-  #pauseMs = FIRST_PAUSE_MS
+  readonly #pause = new Backoff(50, 1_000)
 
   /**
    * @param missing the topics that have no route
@@ -32,7 +29,7 @@ export class TopicSearch {
   /** Polls until no topic is missing. Does nothing if none is, or if it is already polling. */
   begin(): void {
     if (this.#stopped || this.#timer !== undefined || this.#missing().length === 0) return
-    this.#pauseMs = FIRST_PAUSE_MS
+    this.#pause.reset()
     this.#wait()
   }
 
@@ -43,15 +40,15 @@ export class TopicSearch {
   }
 
   #wait(): void {
-    this.#timer = timers.setTimeout(() => void this.#searchAll(), this.#pauseMs).unref()
+    this.#timer = timers.setTimeout(() => void this.#searchAll(), this.#pause.ms).unref()
   }
 
   async #searchAll(): Promise<void> {
-    this.#pauseMs = Math.min(this.#pauseMs * 2, LONGEST_PAUSE_MS)
+    this.#pause.grow()
     await Promise.all(
       this.#missing().map(topic =>
         this.#look(topic).catch((error: unknown) => {
-          this.#pauseMs = LONGEST_PAUSE_MS
+          this.#pause.saturate()
           this.#report(toError(error), `looking for topic ${topic}`)
         })
       )
