@@ -11,7 +11,7 @@ import type { Arrivals, HeldMessages } from '../queues/arrivals.js'
 import type { ConsumeServiceOptions } from './concurrent-service.js'
 import { ConsumeConcurrentlyService } from './concurrent-service.js'
 import { queueOf } from './consume-directly.js'
-import { DelayLevels } from './delay-levels.js'
+import { delayLevels, levelFor } from './delay-levels.js'
 import type { Listeners, Ordering } from './listeners.js'
 import type { ListenerStatuses, ObservedConsumer } from './observed.js'
 import { observed } from './observed.js'
@@ -92,11 +92,11 @@ function sendingBack(
   member: GroupMember,
   config: PushConsumerConfig
 ): (message: MessageExt, delayLevel: number, error: Error) => Promise<void> {
-  const levels = new DelayLevels(member.instance, member.report)
+  const levelsOf = delayLevels(member.instance, member.report)
   return async (message, delayLevel, error) => {
     const ms = delayLevel === 0 ? backoffOf(config.retry, message, member.report) : undefined
     const brokerName = member.instance.routes.brokerNameOf(queueWithNamespace(config.namespace, queueOf(message)))
-    const level = ms === undefined ? delayLevel : await levels.levelFor(brokerName, ms)
+    const level = ms === undefined ? delayLevel : levelFor(await levelsOf(brokerName), ms)
     await member.sendMessageBack(message, level, { error })
   }
 }
