@@ -4,7 +4,6 @@ import { failedMessage } from '../../diagnostics.js'
 import { NotSupportedError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { isReadable } from '../../message/sys-flag.js'
 import type { Arrivals, HeldMessages } from '../queues/arrivals.js'
 import { consumeDirectly, queueOf } from './consume-directly.js'
 import { ConsumeTimeoutError } from './timeout-error.js'
@@ -18,7 +17,6 @@ import { timers } from '../../timers.js'
 import type { Frame } from '../queues/call-stack.js'
 import { CallTimeouts } from './call-timeouts.js'
 import type { RateLimit } from '../config/rate-limit.js'
-import { decompressionError } from '../member/typed-arrivals.js'
 import { NonRetryableError } from './non-retryable-error.js'
 import { RateLimiter } from './rate-limiter.js'
 
@@ -123,17 +121,10 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
     return waiting.filter(isStale).flatMap(({ messages, position }) => messages.slice(position))
   }
 
-  /** Enqueues messages of one queue, in order. Unreadable ones fail without a listener call. */
+  /** Enqueues messages of one queue, in order. */
   take(messages: readonly MessageExt[], processQueue: HeldMessages): void {
     if (this.#stopped || processQueue.dropped || messages.length === 0) return
-    const readable = messages.every(isReadable) ? messages : messages.filter(isReadable)
-    if (readable.length < messages.length) {
-      const unreadable = messages.filter(message => !isReadable(message))
-      // A retry would not help, so they are dead-lettered unchanged.
-      this.#fail(unreadable, processQueue, DEAD_LETTER, decompressionError())
-    }
-    if (readable.length === 0) return
-    this.#waiting.push({ messages: readable, processQueue, position: 0 })
+    this.#waiting.push({ messages, processQueue, position: 0 })
     this.#work()
   }
 

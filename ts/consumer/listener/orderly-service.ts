@@ -4,7 +4,6 @@ import { failedMessage } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { isReadable } from '../../message/sys-flag.js'
 import type { Arrivals } from '../queues/arrivals.js'
 import { consumeDirectly, queueOf } from './consume-directly.js'
 import { Lane } from './lane.js'
@@ -21,7 +20,6 @@ import { CallTimeouts } from './call-timeouts.js'
 import { ConsumeTimeoutError } from './timeout-error.js'
 import type { MessageFailure } from '../../message/failure.js'
 import type { RateLimit } from '../config/rate-limit.js'
-import { decompressionError } from '../member/typed-arrivals.js'
 import type { KeyOf } from './listeners.js'
 import { NonRetryableError } from './non-retryable-error.js'
 import { RateLimiter } from './rate-limiter.js'
@@ -113,10 +111,6 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   take(messages: readonly MessageExt[], queue: ProcessQueue): void {
     if (this.#stopped || queue.dropped) return
     for (const message of messages) {
-      if (!isReadable(message)) {
-        void this.#discard(message, queue)
-        continue
-      }
       const lane = this.#laneOf(queue, this.#idOf(message, queue))
       lane.add(message)
       if (!lane.busy) this.#schedule(lane)
@@ -288,17 +282,6 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     }
   }
 
-  /** Dead-letters an unreadable message unchanged, since a retry would not help. */
-  async #discard(message: MessageExt, queue: ProcessQueue): Promise<void> {
-    if (queue.dropped) return
-    queue.stats.failed++
-    this.#inFlight.began(queue)
-    const failure = this.#options.failureOf?.(message, decompressionError())
-    if (await this.#tryDeadLetter(message, failure)) this.#remove(queue, [message])
-    else this.#after(LONGEST_PAUSE_MS, () => void this.#discard(message, queue))
-    this.#inFlight.ended(queue)
-  }
-
   async #tryDeadLetter(message: MessageExt, failure: MessageFailure | undefined): Promise<boolean> {
     try {
       await this.#options.sendToDeadLetters(message, failure)
@@ -325,18 +308,12 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   }
 
   #scheduleAfter(pauseMs: number, lane: Lane): void {
-    this.#after(pauseMs, () => {
-      this.#schedule(lane)
-      this.#work()
-    })
-  }
-
-  #after(ms: number, work: () => void): void {
     if (this.#stopped) return
     const timer = timers.setTimeout(() => {
       this.#pauses.delete(timer)
-      work()
-    }, ms)
+      this.#schedule(lane)
+      this.#work()
+    }, pauseMs)
     this.#pauses.add(timer)
   }
 

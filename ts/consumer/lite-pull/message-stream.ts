@@ -3,7 +3,6 @@ import type { ConsumeMessageDirectlyResult } from '../../client/consumer-info.js
 import type { ErrorReporter } from '../../diagnostics.js'
 import { AbortedError, ClientStateError, NotSupportedError, firstOf } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
-import { isReadable } from '../../message/sys-flag.js'
 import type { Arrivals } from '../queues/arrivals.js'
 import type { DeliveryHooks } from './delivery-hooks.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
@@ -87,19 +86,11 @@ export class MessageStream implements Arrivals {
   }
 
   take(messages: readonly MessageExt[], queue: ProcessQueue): void {
-    if (this.#stopped || queue.dropped) return
-    const readable = messages.every(isReadable) ? messages : messages.filter(isReadable)
-    // Already reported. Java drops them too, along with the rest of the response.
-    if (readable.length < messages.length)
-      this.#remove(
-        queue,
-        messages.filter(message => !isReadable(message))
-      )
-    if (readable.length === 0) return
+    if (this.#stopped || queue.dropped || messages.length === 0) return
     // Retries are paused by topic, so each batch has one.
-    const batches = queue.messageQueue.topic === this.#options.retryTopic ? splitByTopic(readable) : [readable]
+    const batches = queue.messageQueue.topic === this.#options.retryTopic ? splitByTopic(messages) : [messages]
     for (const batch of batches) this.#waiting.push({ messages: batch, queue, position: 0 })
-    this.#messageCount += readable.length
+    this.#messageCount += messages.length
     this.notify()
   }
 
@@ -279,17 +270,13 @@ export class MessageStream implements Arrivals {
     const queue = taken.get(message)
     if (queue === undefined) return false
     taken.delete(message)
-    this.#remove(queue, [message])
+    const offset = queue.remove([message])
+    if (offset >= 0) this.#options.consumed?.(queue, offset)
     this.#options.deliveryHooks.acknowledged(message)
     queue.stats.consumed++
     if (taken !== this.#returned) queue.ended()
     if (this.#stopped) this.notify()
     return true
-  }
-
-  #remove(queue: ProcessQueue, messages: readonly MessageExt[]): void {
-    const offset = queue.remove(messages)
-    if (offset >= 0) this.#options.consumed?.(queue, offset)
   }
 
   #reportLeft(messages: readonly MessageExt[]): void {

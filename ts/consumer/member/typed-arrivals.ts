@@ -4,6 +4,7 @@ import { failedMessage } from '../../diagnostics.js'
 import { ConfigError, ProtocolError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { isReadable } from '../../message/sys-flag.js'
+import { deadLetterTopicOf } from '../../message/topics.js'
 import type { Arrivals } from '../queues/arrivals.js'
 import { valueOf } from '../config/deserializer.js'
 import type { GroupMember } from './group-member.js'
@@ -20,9 +21,9 @@ const RETRY_MS = 5_000
 /** The deserialization options. */
 export type ReadingOptions = Pick<PushConsumerConfig, 'deserializer' | 'whenUnreadable'>
 
-/** Puts the consumer's deserializer, if it has one, in front of the destination of its messages. */
+/** Keeps unreadable messages from their destination, and gives the others their `value`. */
 export function withValues(next: Arrivals, member: GroupMember, options: ReadingOptions): Arrivals {
-  return options.deserializer === undefined ? next : new TypedArrivals(next, member, options)
+  return new TypedArrivals(next, member, options)
 }
 
 /** Sets the `value` of a message. Returns the error if the message must be kept from the application. */
@@ -53,7 +54,7 @@ export function decompressionError(): Error {
   return new ProtocolError('the message body cannot be decompressed')
 }
 
-/** Deserializes messages before passing them on, and withholds those that are unreadable. */
+/** Deserializes pulled messages before passing them on. It settles those that cannot be decompressed or deserialized. */
 class TypedArrivals implements Arrivals {
   readonly #next: Arrivals
   readonly #member: GroupMember
@@ -80,15 +81,22 @@ class TypedArrivals implements Arrivals {
   }
 
   take(messages: readonly MessageExt[], queue: ProcessQueue): void {
+    if (this.#options.deserializer === undefined && messages.every(isReadable)) return this.#next.take(messages, queue)
     const unreadable = new Map<MessageExt, Error>()
     for (const message of messages) {
-      const error = isReadable(message) ? readValue(message, this.#options, this.#member.report) : undefined
+      // The reader has reported the bodies that it could not decompress.
+      const error = isReadable(message) ? readValue(message, this.#options, this.#member.report) : decompressionError()
       if (error !== undefined) unreadable.set(message, error)
     }
     this.#next.take(unreadable.size === 0 ? messages : messages.filter(each => !unreadable.has(each)), queue)
     queue.stats.failed += unreadable.size
-    if (this.#options.whenUnreadable === 'skip' || !this.#member.clustering) this.#done([...unreadable.keys()], queue)
-    else for (const [message, error] of unreadable) void this.#deadLetter(message, queue, error)
+    const { clustering, config } = this.#member
+    // A group that reads its own dead letters would copy an unreadable one forever.
+    const dropsAll = !clustering || queue.messageQueue.topic === deadLetterTopicOf(config.consumerGroup)
+    for (const [message, error] of unreadable) {
+      if (dropsAll || (this.#options.whenUnreadable === 'skip' && isReadable(message))) this.#done(message, queue)
+      else void this.#deadLetter(message, queue, error)
+    }
   }
 
   async stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
@@ -115,7 +123,7 @@ class TypedArrivals implements Arrivals {
     this.#inFlight.began(queue)
     try {
       await this.#member.sendMessageBack(message, DEAD_LETTER, { error: cause })
-      this.#done([message], queue)
+      this.#done(message, queue)
     } catch (error) {
       this.#member.report(toError(error), `sending ${message.toString()} to the dead letters`)
       timers.setTimeout(() => void this.#deadLetter(message, queue, cause), RETRY_MS).unref()
@@ -123,8 +131,8 @@ class TypedArrivals implements Arrivals {
     this.#inFlight.ended(queue)
   }
 
-  #done(messages: readonly MessageExt[], queue: ProcessQueue): void {
-    const offset = messages.length === 0 ? -1 : queue.remove(messages)
+  #done(message: MessageExt, queue: ProcessQueue): void {
+    const offset = queue.remove([message])
     if (offset >= 0) this.#member.assignment.skipTo(queue.messageQueue, offset)
   }
 }
