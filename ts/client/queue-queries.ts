@@ -41,14 +41,23 @@ export async function minOffset(
   return instance.brokerApi.minOffset(await instance.masterAddress(queue), queue, instance.waitOptions(signal))
 }
 
-/** The queues of a topic that may be read, sorted, as the name server has them. @throws RouteError when there are none */
+/** The queues of a topic that may be read, sorted, as the name server has them; possibly none. */
+export async function readableQueues(
+  instance: ClientInstance,
+  topic: string,
+  signal?: AbortSignal
+): Promise<MessageQueue[]> {
+  const route = await instance.nameServerApi.getTopicRoute(topic, instance.waitOptions(signal))
+  return route === undefined ? [] : subscribeQueues(topic, route).sort(compareMessageQueues)
+}
+
+/** Like {@link readableQueues}. @throws RouteError when there are none */
 export async function fetchSubscribeQueues(
   instance: ClientInstance,
   topic: string,
   signal: AbortSignal | undefined
 ): Promise<MessageQueue[]> {
-  const route = await instance.nameServerApi.getTopicRoute(topic, instance.waitOptions(signal))
-  const queues = route === undefined ? [] : subscribeQueues(topic, route).sort(compareMessageQueues)
+  const queues = await readableQueues(instance, topic, signal)
   if (queues.length > 0) return queues
   throw new RouteError(`topic ${topic} has no readable queues, or the name servers do not know it yet`, {
     clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION

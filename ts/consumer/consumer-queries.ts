@@ -13,6 +13,8 @@ import { findMessage, findMessagesByKey } from '../client/stored-messages.js'
 import { checkTopic } from '../client/validators.js'
 import type { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
+import type { PushConsumerConfig } from './config/options.js'
+import { GroupConsumer } from './member/group-consumer.js'
 import type { GroupMember } from './member/group-member.js'
 import { messageWithoutNamespace } from './queues/pull-task.js'
 
@@ -28,7 +30,7 @@ export interface QueryMessageOptions {
 }
 
 /** Queries about queues and stored messages (`client/MQAdmin.java`). */
-export abstract class ConsumerQueries {
+export abstract class ConsumerQueries extends GroupConsumer<PushConsumerConfig> {
   /** @throws ClientStateError if the consumer is not running */
   protected abstract running(): GroupMember
 

@@ -1,31 +1,20 @@
-import { checkedSignal } from '../abort-listeners.js'
-import { ClientLifecycle } from '../client/client-lifecycle.js'
 import type { ClientRegistry } from '../client/client-registry.js'
 import { clientRegistry } from '../client/client-registry.js'
-import type { SubscriptionData } from '../client/heartbeat.js'
-import { MessageModel } from '../client/heartbeat.js'
-import { queueWithoutNamespace, withoutNamespace, wrapNamespace } from '../client/namespace.js'
+import { queueWithoutNamespace, withoutNamespace } from '../client/namespace.js'
 import type { Promised } from '../client/promised.js'
-import { ServiceState } from '../client/service-state.js'
-import { checkGroup } from '../client/validators.js'
-import type { ClientEvent } from '../diagnostics.js'
 import { ConfigError } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { ConsumerQueries } from './consumer-queries.js'
 import type { Received } from './config/deserializer.js'
-import type { SendBackOptions } from './member/group-member.js'
-import { GroupMember } from './member/group-member.js'
-import type { ConsumerHealth } from './member/health.js'
-import { healthOf } from './member/health.js'
+import type { ConsumerKind, GroupMember, SendBackOptions } from './member/group-member.js'
+import { Membership } from './member/membership.js'
 import type { ConsumeMessageHook, FilterMessageHook } from './member/hooks.js'
-import { ConsumerHooks } from './member/hooks.js'
 import { pullKind } from './listener/kinds.js'
 import type { AnyListener, OrderlyOptions } from './listener/listeners.js'
 import { Listeners } from './listener/listeners.js'
 import { popKind } from './pop/push-kind.js'
 import type { MessageSelector } from './subscription/message-selector.js'
-import { traceConsumed } from './member/message-trace.js'
 import type { PushConsumerConfig, PushConsumerOptions } from './config/options.js'
 import { readPushConsumerOptions } from './config/options.js'
 import type { ConsumeOrderlyContext, MessageListenerOrderly, OrderlyListenerResult } from './listener/orderly-types.js'
@@ -54,13 +43,8 @@ type Expression = string | null | MessageSelector
  */
 export class PushConsumer<Value = unknown> extends ConsumerQueries {
   readonly #config: PushConsumerConfig
-  readonly #registry: ClientRegistry
-  readonly #subscriptions = new Map<string, SubscriptionData>()
-  readonly #lifecycle: ClientLifecycle
-  readonly #hooks = new ConsumerHooks((error, doing) => this.#lifecycle.status.report(error, doing))
+  readonly #membership: Membership
   readonly #listeners: Listeners
-  /** Exists from the start on. */
-  #member: GroupMember | undefined
 
   /**
    * Validates the options. Does not connect.
@@ -69,64 +53,19 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
    * @throws ConfigError if an option is unknown or invalid
    */
   constructor(options: PushConsumerOptions<Value>, registry: ClientRegistry = clientRegistry) {
-    super()
-    this.#config = readPushConsumerOptions(options)
-    this.#registry = registry
-    this.#listeners = new Listeners(this.#config.consumeMessageBatchMaxSize)
-    this.#lifecycle = new ClientLifecycle('push consumer', this.#config, {
-      open: signal => this.#open(signal),
-      prepare: () => this.#member!.join(this.#subscriptions.values()),
-      close: signal => this.#member!.leave(signal)
-    })
-  }
-
-  /** The lifecycle state, such as `RUNNING`. */
-  get state(): ServiceState {
-    return this.#lifecycle.state
-  }
-
-  /** The validated options, with defaults applied. */
-  get options(): PushConsumerConfig {
-    return this.#config
-  }
-
-  /** `ip@instanceName` once started. */
-  get clientId(): string | undefined {
-    return this.#member?.instance.clientId
-  }
-
-  /**
-   * Iterates over this client's events: connections, route and name server changes, and background errors.
-   *
-   * It can be called before `start()`, and more than once. The iterator ends when the signal fires or the consumer
-   * shuts down. A slow reader loses the oldest events, and gets a `missed` event with their count.
-   *
-   * ```ts
-   * for await (const event of consumer.status()) if (event.type === 'disconnect') console.log(event.address, event.reason)
-   * ```
-   */
-  status(options: { signal?: AbortSignal } = {}): AsyncIterableIterator<ClientEvent> {
-    return this.#lifecycle.status.stream(options.signal)
-  }
-
-  /**
-   * Reports which brokers respond, which queues this consumer reads, their lag, and what blocks them. It can be called
-   * in any state. A broker that does not respond within `mqClientApiTimeout` counts as unreachable.
-   *
-   * ```ts
-   * http.createServer(async (_request, response) => response.writeHead((await consumer.health()).healthy ? 200 : 503).end())
-   * ```
-   *
-   * @throws AbortedError if the signal fires
-   */
-  async health(options: { signal?: AbortSignal } = {}): Promise<ConsumerHealth> {
-    return healthOf(this.#member, this.state, checkedSignal(options.signal))
+    const config = readPushConsumerOptions(options)
+    const steps = { config: () => config, kind: () => this.#kind() }
+    const membership = new Membership('push consumer', config, registry, steps)
+    super(membership)
+    this.#config = config
+    this.#membership = membership
+    this.#listeners = new Listeners(config.consumeMessageBatchMaxSize)
   }
 
   /** The queues currently assigned to this member, sorted. Empty in POP mode, which assigns none. */
   get assignedMessageQueues(): MessageQueue[] {
     const { namespace } = this.#config
-    return (this.#member?.assignment.queues ?? []).map(mq => queueWithoutNamespace(namespace, mq))
+    return (this.#membership.member?.assignment.queues ?? []).map(mq => queueWithoutNamespace(namespace, mq))
   }
 
   /**
@@ -187,22 +126,19 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     const subscription = subscriptionTo(this.#config, topic, expression)
     const name = withoutNamespace(this.#config.namespace, subscription.topic)
     // After `unsubscribe()` a handler only stays for late retries.
-    const isDisplaced =
-      this.#listeners.setHandler(name, handler, options) && this.#subscriptions.has(subscription.topic)
-    this.#subscriptions.set(subscription.topic, subscription)
-    this.#member?.subscribe(subscription)
-    if (!isDisplaced) return
+    const wasSubscribed = this.#membership.subscriptions.has(subscription.topic)
+    const isReplaced = this.#listeners.setHandler(name, handler, options)
+    this.#membership.subscribe(subscription)
+    if (!wasSubscribed || !isReplaced) return
     const text =
       `topic ${name} already has a handler in group ${this.#config.consumerGroup}; this call replaces it and its expression: ` +
       "subscribe once with 'A || B' and branch on message.tags, or call unsubscribe() first to replace it on purpose"
-    this.#lifecycle.status.report(new ConfigError(text), `subscribing to ${name}`)
+    this.#membership.lifecycle.status.report(new ConfigError(text), `subscribing to ${name}`)
   }
 
   /** Ends the subscription to a topic. */
   unsubscribe(topic: string): void {
-    const wireTopic = wrapNamespace(this.#config.namespace, topic)
-    this.#subscriptions.delete(wireTopic)
-    this.#member?.unsubscribe(wireTopic)
+    this.#membership.unsubscribe(topic)
   }
 
   /**
@@ -284,12 +220,12 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
 
   /** Adds a hook that is called before and after the listener; see {@link ConsumeMessageHook}. */
   registerConsumeMessageHook(hook: ConsumeMessageHook): void {
-    this.#hooks.addConsumeMessageHook(hook)
+    this.#membership.hooks.addConsumeMessageHook(hook)
   }
 
   /** Adds a hook that can drop messages; see {@link FilterMessageHook}. */
   registerFilterMessageHook(hook: FilterMessageHook): void {
-    this.#hooks.addFilterMessageHook(hook)
+    this.#membership.hooks.addFilterMessageHook(hook)
   }
 
   /** The topic that holds this group's dead letters. To read them, subscribe another group to it. */
@@ -299,7 +235,7 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
 
   /** Whether {@link suspend} has paused this consumer. */
   get suspended(): boolean {
-    return this.#member?.suspended === true
+    return this.#membership.member?.suspended === true
   }
 
   /**
@@ -319,41 +255,6 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   }
 
   /**
-   * Connects, joins the group and starts consuming. A consumer can be started only once. A topic that does not exist
-   * yet is read when it appears.
-   *
-   * @throws ClientStateError if it was started before, or its client instance already has a consumer of this group
-   * @throws ConfigError if a listener or name server is missing, the group name is invalid, or POP mode has an orderly
-   *   listener
-   * @throws RouteError if no name server responds
-   * @throws BrokerError if a broker rejects a `MessageSelector`; NotSupportedError if it lacks POP in POP mode;
-   *   AbortedError. The consumer is then shut down
-   */
-  start(options: { signal?: AbortSignal } = {}): Promise<void> {
-    return this.#lifecycle.start(options.signal)
-  }
-
-  /**
-   * Stops fetching, waits for running listener calls for up to `awaitTerminationMillisWhenShutdown`, commits the
-   * offsets (waiting up to 5 s for the brokers), and leaves the group. In POP mode it hands unfinished messages back
-   * instead. It waits for a `start()` in progress, and is idempotent.
-   *
-   * A listener may await it. It then resolves once the other calls have finished and are committed, and the shutdown
-   * completes when that listener returns.
-   *
-   * @param options the signal ends the wait for the listener
-   */
-  shutdown(options: { signal?: AbortSignal } = {}): Promise<void> {
-    const shutdown = this.#lifecycle.shutdown(options.signal)
-    return this.#member?.awaitShutdown(shutdown) ?? shutdown
-  }
-
-  /** The same as {@link shutdown}, for `await using`. */
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.shutdown()
-  }
-
-  /**
    * Asks the broker to redeliver a message to the group (`CONSUMER_SEND_MSG_BACK`).
    *
    * @param delayLevel the delay level; 0 for the default back-off, −1 for the dead letter queue
@@ -361,39 +262,30 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
    * @throws RouteError, ConnectionError, TimeoutError, ClientStateError
    */
   async sendMessageBack(message: MessageExt, delayLevel = 0, options: SendBackOptions = {}): Promise<void> {
-    if (this.#member === undefined) throw this.#lifecycle.notRunning()
-    await this.#member.sendMessageBack(message, delayLevel, options)
+    await this.#membership.started().sendMessageBack(message, delayLevel, options)
   }
 
   /** @throws ClientStateError if the consumer does not run */
   protected running(): GroupMember {
-    if (this.state !== ServiceState.RUNNING) throw this.#lifecycle.notRunning()
-    return this.#member!
+    return this.#membership.running()
   }
 
   #setListener(listener: AnyListener, options: OrderlyOptions<never> | undefined, takesBatches: boolean): void {
-    this.#lifecycle.checkFresh()
+    this.#membership.lifecycle.checkFresh()
     if (this.#listeners.setListener(listener, options, takesBatches)) {
       const error = new ConfigError(
         `the consumer of group ${this.#config.consumerGroup} already has a listener; the new one replaces it and gets the ` +
           'messages of all topics: pass a handler to subscribe() for each topic, or branch on message.topic in one listener'
       )
-      this.#lifecycle.status.report(error, 'setting the message listener')
+      this.#membership.lifecycle.status.report(error, 'setting the message listener')
     }
   }
 
-  async #open(signal: AbortSignal | undefined): Promise<void> {
-    const { consumerGroup, messageModel, consumeMode, namespace } = this.#config
-    checkGroup('consumerGroup', consumerGroup, 'DEFAULT_CONSUMER')
+  #kind(): ConsumerKind {
+    const { consumeMode, namespace } = this.#config
     const listeners = this.#listeners
-    const topics = [...this.#subscriptions.keys()].map(topic => withoutNamespace(namespace, topic))
-    const setup = { ...listeners.start(topics), listeners, config: this.#config, hooks: this.#hooks }
-    const kind = consumeMode === 'POP' ? popKind(setup) : pullKind(setup)
-    const instance = this.#registry.getOrCreate(this.#config, messageModel === MessageModel.CLUSTERING)
-    const member = await GroupMember.create(instance, this.#config, this.#lifecycle.status, kind)
-    const registered = instance.registerConsumer(consumerGroup, member.inner())
-    await this.#lifecycle.enter(instance, { consumerGroup }, registered, signal)
-    this.#member = member
-    await traceConsumed(this.#hooks, this.#config, member)
+    const topics = [...this.#membership.subscriptions.keys()].map(topic => withoutNamespace(namespace, topic))
+    const setup = { ...listeners.start(topics), listeners, config: this.#config, hooks: this.#membership.hooks }
+    return consumeMode === 'POP' ? popKind(setup) : pullKind(setup)
   }
 }

@@ -231,6 +231,11 @@ export function readPushConsumerOptions(given: PushConsumerOptions): PushConsume
   return resolveGroupOptions({ ...config, catchUpBatchSize: mayGrow ? CATCH_UP_BATCH_SIZE : undefined })
 }
 
+/** The member's options for another kind of consumer: those that it lacks have the defaults of a push consumer. */
+export function withPushDefaults(config: Partial<MemberConfig>): MemberConfig {
+  return { ...readOptions('PushConsumer', PUSH_CONSUMER_OPTIONS), ...config }
+}
+
 /** With POP the broker tracks the group's progress. */
 function checkPopMode({ messageModel, consumeFromWhere, offsetStore }: PushConsumerConfig): void {
   const conflict =

@@ -1,7 +1,8 @@
 import type { SubscriptionData } from '../../client/heartbeat.js'
 import { ClientStateError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import type { GroupMember } from '../member/group-member.js'
+import { wrapNamespace } from '../../client/namespace.js'
+import type { Membership } from '../member/membership.js'
 import { SUB_ALL, buildSubscriptionData } from '../subscription/subscription.js'
 
 /** How queues are chosen (`DefaultLitePullConsumerImpl.java#SubscriptionType`). */
@@ -12,11 +13,13 @@ type Mode = 'subscribe' | 'assign'
  * Topic names include the namespace.
  */
 export class ChosenQueues {
-  readonly #subscriptions = new Map<string, SubscriptionData>()
+  readonly #membership: Membership
   #mode: Mode | undefined
   #assigned: readonly MessageQueue[] = []
-  /** Set at the start. */
-  #member: GroupMember | undefined
+
+  constructor(membership: Membership) {
+    this.#membership = membership
+  }
 
   /** Whether the application assigns the queues, without rebalancing. */
   get areAssigned(): boolean {
@@ -25,21 +28,20 @@ export class ChosenQueues {
 
   /** The known queues, sorted, excluding retry queues. */
   get all(): readonly MessageQueue[] {
-    const member = this.#member
+    const { member } = this.#membership
     return member?.assignment.allQueues.filter(mq => mq.topic !== member.retryTopic) ?? this.#assigned
   }
 
   /** @throws ClientStateError when queues are assigned */
   subscribe(subscription: SubscriptionData): void {
     this.#decide('subscribe')
-    this.#subscriptions.set(subscription.topic, subscription)
-    this.#member?.subscribe(subscription)
+    this.#membership.subscribe(subscription)
   }
 
   /** Sets the filter for a topic whose queues are assigned. @throws ClientStateError when there are subscriptions */
   filter(subscription: SubscriptionData): void {
     this.#decide('assign')
-    this.#subscriptions.set(subscription.topic, subscription)
+    this.#membership.subscriptions.set(subscription.topic, subscription)
   }
 
   /** Replaces the assigned queues. @throws ClientStateError when there are subscriptions */
@@ -49,37 +51,32 @@ export class ChosenQueues {
     this.#readAssigned()
   }
 
-  /** Stops reading all queues of a topic. */
-  forget(topic: string): void {
-    this.#subscriptions.delete(topic)
+  /** Stops reading all queues of a topic, which is given without the namespace. */
+  forget(name: string): void {
+    const { config, member } = this.#membership
+    const topic = wrapNamespace(config.namespace, name)
     this.#assigned = this.#assigned.filter(mq => mq.topic !== topic)
-    this.#member?.unsubscribe(topic)
-    if (this.areAssigned) this.#member?.assignment.assign(topic, [], false)
-  }
-
-  /** Joins the group. @throws as {@link GroupMember.join} */
-  async begin(member: GroupMember): Promise<void> {
-    this.#member = member
-    await member.join(this.#subscriptions.values())
+    this.#membership.unsubscribe(name)
+    if (this.areAssigned) member?.assignment.assign(topic, [], false)
   }
 
   /** Applies this member's current assignment; returns whether it is fully balanced. */
   async rebalance(): Promise<boolean> {
-    if (!this.areAssigned) return this.#member?.rebalance() ?? true
+    if (!this.areAssigned) return this.#membership.member?.rebalance() ?? true
     this.#readAssigned()
     return true
   }
 
   /** Starts readers for assigned queues that have none: all at first, later those that were dropped. */
   #readAssigned(): void {
-    const member = this.#member
+    const { member, subscriptions: filters } = this.#membership
     if (!this.areAssigned || member === undefined) return
     const { subscriptions, assignment, retryTopic } = member
     const topics = new Set(this.#assigned.map(mq => mq.topic))
     for (const topic of new Set([...subscriptions.current.keys(), ...topics])) {
       if (!topics.has(topic) && topic !== retryTopic) member.unsubscribe(topic)
       else if (!subscriptions.current.has(topic)) {
-        member.subscribe(this.#subscriptions.get(topic) ?? buildSubscriptionData(topic, SUB_ALL, Date.now()))
+        member.subscribe(filters.get(topic) ?? buildSubscriptionData(topic, SUB_ALL, Date.now()))
       }
       const queues = this.#assigned.filter(mq => mq.topic === topic)
       assignment.assign(topic, queues, false)

@@ -2,33 +2,26 @@ import { Readable } from 'node:stream'
 import type Long from 'long'
 import { checkedSignal } from '../../abort-listeners.js'
 import { abortable } from '../../client/abortable.js'
-import { ClientLifecycle } from '../../client/client-lifecycle.js'
 import type { ClientRegistry } from '../../client/client-registry.js'
 import { clientRegistry } from '../../client/client-registry.js'
-import { MessageModel } from '../../client/heartbeat.js'
 import { queueWithNamespace, queueWithoutNamespace, withoutNamespace, wrapNamespace } from '../../client/namespace.js'
-import { checkQueue, searchOffset } from '../../client/queue-queries.js'
-import { ServiceState } from '../../client/service-state.js'
-import { checkGroup, checkTopic } from '../../client/validators.js'
-import type { ClientEvent } from '../../diagnostics.js'
-import { ClientErrorCode, InvalidArgumentError, NotSupportedError, RouteError, quoted } from '../../errors.js'
+import { checkQueue, fetchSubscribeQueues, readableQueues, searchOffset } from '../../client/queue-queries.js'
+import { checkTopic } from '../../client/validators.js'
+import { InvalidArgumentError, NotSupportedError, quoted } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { compareMessageQueues } from '../../message/message-queue.js'
 import type { LongLike } from '../../message/record.js'
 import { toLong } from '../../message/record.js'
 import { isDate, isMap } from '../../realm.js'
-import { subscribeQueues } from '../../route/topic-route-data.js'
 import { MAX_TIMER_MS } from '../../options.js'
-import type { SendBackOptions } from '../member/group-member.js'
-import { GroupMember } from '../member/group-member.js'
+import { withPushDefaults } from '../config/options.js'
+import { GroupConsumer } from '../member/group-consumer.js'
+import type { GroupMember, SendBackOptions } from '../member/group-member.js'
+import { Membership } from '../member/membership.js'
 import { DeliveryHooks } from './delivery-hooks.js'
-import type { ConsumerHealth } from '../member/health.js'
-import { healthOf } from '../member/health.js'
-import { ConsumerHooks } from '../member/hooks.js'
 import { commit, committed, seek } from './offsets.js'
 import type { LitePullConsumerConfig, LitePullConsumerOptions } from './options.js'
-import { memberConfigOf, readLitePullConsumerOptions } from './options.js'
+import { readLitePullConsumerOptions } from './options.js'
 import { ChosenQueues } from './chosen-queues.js'
 import type { TopicMessageQueueChangeListener } from './topic-watch.js'
 import { TopicWatch } from './topic-watch.js'
@@ -36,7 +29,6 @@ import type { MessageSelector } from '../subscription/message-selector.js'
 import type { MessagesOptions } from './message-loop.js'
 import { MessageLoop } from './message-loop.js'
 import { MessageStream } from './message-stream.js'
-import { traceConsumed } from '../member/message-trace.js'
 import { SUB_ALL, subscriptionTo } from '../subscription/subscription.js'
 import { withValues } from '../member/typed-arrivals.js'
 import type { Received } from '../config/deserializer.js'
@@ -59,16 +51,13 @@ import { PausedQueues } from './paused-queues.js'
  *
  * @typeParam Value the result of the `deserializer` option
  */
-export class LitePullConsumer<Value = unknown> {
+export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullConsumerConfig> {
   readonly #config: LitePullConsumerConfig
-  readonly #registry: ClientRegistry
-  readonly #lifecycle: ClientLifecycle
-  readonly #queues = new ChosenQueues()
+  readonly #membership: Membership
+  readonly #queues: ChosenQueues
   readonly #paused = new PausedQueues()
-  readonly #hooks = new ConsumerHooks((error, doing) => this.#lifecycle.status.report(error, doing))
   readonly #watch: TopicWatch
-  /** Both are set at the start. */
-  #member: GroupMember | undefined
+  /** Set at the start. */
   #stream: MessageStream | undefined
   #commits: NodeJS.Timeout | undefined
 
@@ -79,43 +68,28 @@ export class LitePullConsumer<Value = unknown> {
    * @throws ConfigError if an option is unknown or invalid
    */
   constructor(options: LitePullConsumerOptions<Value>, registry: ClientRegistry = clientRegistry) {
-    this.#config = readLitePullConsumerOptions(options)
-    this.#registry = registry
-    this.#lifecycle = new ClientLifecycle('pull consumer', this.#config, {
-      open: signal => this.#open(signal),
-      prepare: () => this.#join(),
-      close: signal => this.#close(signal)
+    const config = readLitePullConsumerOptions(options)
+    const membership = new Membership('pull consumer', config, registry, {
+      // Each pull request carries the subscription, because heartbeats do not cover assigned queues.
+      config: () => withPushDefaults({ ...config, postSubscriptionWhenPull: true }),
+      kind: () => ({
+        consumeType: 'CONSUME_ACTIVELY',
+        orderly: false,
+        explicitCommit: !config.autoCommit,
+        createArrivals: member => withValues((this.#stream = this.#createStream(member)), member, config)
+      }),
+      join: member => this.#join(member),
+      rebalance: () => this.#queues.rebalance(),
+      close: () => {
+        timers.clearInterval(this.#commits)
+        this.#watch.end()
+      }
     })
-    this.#watch = new TopicWatch(topic => this.#queuesOf(this.#member!, topic), this.#lifecycle.status.report)
-  }
-
-  /** The lifecycle state, such as `RUNNING`. */
-  get state(): ServiceState {
-    return this.#lifecycle.state
-  }
-
-  /** The validated options, with defaults applied. */
-  get options(): LitePullConsumerConfig {
-    return this.#config
-  }
-
-  /** `ip@instanceName` once started. */
-  get clientId(): string | undefined {
-    return this.#member?.instance.clientId
-  }
-
-  /** Iterates over this client's events; see `PushConsumer#status()`. */
-  status(options: { signal?: AbortSignal } = {}): AsyncIterableIterator<ClientEvent> {
-    return this.#lifecycle.status.stream(options.signal)
-  }
-
-  /**
-   * Checks the brokers and the lag; see `PushConsumer#health()`.
-   *
-   * @throws AbortedError if the signal fires
-   */
-  async health(options: { signal?: AbortSignal } = {}): Promise<ConsumerHealth> {
-    return healthOf(this.#member, this.state, checkedSignal(options.signal))
+    super(membership)
+    this.#config = config
+    this.#membership = membership
+    this.#queues = new ChosenQueues(membership)
+    this.#watch = new TopicWatch(topic => this.#queuesOf(topic), membership.lifecycle.status.report)
   }
 
   /**
@@ -132,7 +106,7 @@ export class LitePullConsumer<Value = unknown> {
 
   /** Ends the subscription to a topic. */
   unsubscribe(topic: string): void {
-    this.#queues.forget(wrapNamespace(this.#config.namespace, topic))
+    this.#queues.forget(topic)
   }
 
   /**
@@ -155,7 +129,7 @@ export class LitePullConsumer<Value = unknown> {
    * @throws ClientStateError after `start()` or {@link subscribe}
    */
   setSubExpressionForAssign(topic: string, expression: string | null | MessageSelector): void {
-    this.#lifecycle.checkFresh()
+    this.#membership.lifecycle.checkFresh()
     this.#queues.filter(subscriptionTo(this.#config, topic, expression))
   }
 
@@ -168,8 +142,8 @@ export class LitePullConsumer<Value = unknown> {
    * @throws RouteError if no name server responds
    * @throws BrokerError if a broker rejects a `MessageSelector`; AbortedError. The consumer is then shut down
    */
-  async start(options: { signal?: AbortSignal } = {}): Promise<void> {
-    await this.#lifecycle.start(options.signal)
+  override async start(options: { signal?: AbortSignal } = {}): Promise<void> {
+    await super.start(options)
     // The consumer is already running, so a messageQueueListener can seek and pause.
     try {
       await abortable('starting the pull consumer', this.#queues.rebalance(), options.signal)
@@ -177,27 +151,6 @@ export class LitePullConsumer<Value = unknown> {
       await this.shutdown()
       throw error
     }
-  }
-
-  /**
-   * Stops fetching, waits for loops to finish their messages for up to `awaitTerminationMillisWhenShutdown`, commits
-   * the offsets and leaves the group. Loops end, and a pending `poll()` returns an empty array.
-   *
-   * Unacknowledged messages are reported to `onError` and redelivered to the group. Call `commit()` after the last
-   * `poll()` to avoid that.
-   *
-   * The body of a `messages()` loop may await it; the shutdown then completes when the loop continues.
-   *
-   * @param options the signal ends the wait for loops
-   */
-  shutdown(options: { signal?: AbortSignal } = {}): Promise<void> {
-    const shutdown = this.#lifecycle.shutdown(options.signal)
-    return this.#member?.awaitShutdown(shutdown) ?? shutdown
-  }
-
-  /** The same as {@link shutdown}, for `await using`. */
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.shutdown()
   }
 
   /**
@@ -212,7 +165,7 @@ export class LitePullConsumer<Value = unknown> {
     timeoutMs = this.#config.pollTimeoutMillis,
     options: { signal?: AbortSignal } = {}
   ): Promise<Received<Value>[]> {
-    const { stream } = this.#running()
+    const stream = this.#runningStream()
     if (!(timeoutMs >= 0))
       throw new InvalidArgumentError(`the timeout must be 0 or more milliseconds, not ${quoted(timeoutMs)}`)
     const waitMs = Math.min(timeoutMs, MAX_TIMER_MS)
@@ -236,7 +189,7 @@ export class LitePullConsumer<Value = unknown> {
    * @throws ConfigError if another option is unknown or invalid
    */
   messages(options: MessagesOptions = {}): AsyncIterableIterator<Received<Value>> {
-    return new MessageLoop(this.#running().stream, options) as AsyncIterableIterator<Received<Value>>
+    return new MessageLoop(this.#runningStream(), options) as AsyncIterableIterator<Received<Value>>
   }
 
   /**
@@ -268,7 +221,7 @@ export class LitePullConsumer<Value = unknown> {
    * @throws ClientStateError if the consumer was never started
    */
   ack(message: MessageExt): boolean {
-    if (this.#stream === undefined) throw this.#lifecycle.notRunning()
+    if (this.#stream === undefined) throw this.#membership.lifecycle.notRunning()
     return this.#stream.acknowledge(message)
   }
 
@@ -282,13 +235,13 @@ export class LitePullConsumer<Value = unknown> {
    * @throws RouteError, ConnectionError, TimeoutError, ClientStateError
    */
   async sendMessageBack(message: MessageExt, delayLevel = 0, options: SendBackOptions = {}): Promise<void> {
-    if (this.#member === undefined) throw this.#lifecycle.notRunning()
-    if (this.#queues.areAssigned || !this.#member.clustering) {
+    const member = this.#membership.started()
+    if (this.#queues.areAssigned || !member.clustering) {
       throw new NotSupportedError(
         'sendMessageBack() needs subscribe() with CLUSTERING; otherwise nobody reads the retry topic'
       )
     }
-    await this.#member.sendMessageBack(message, delayLevel, options)
+    await member.sendMessageBack(message, delayLevel, options)
     this.ack(message)
   }
 
@@ -306,7 +259,7 @@ export class LitePullConsumer<Value = unknown> {
    * @throws InvalidArgumentError if the list contains something other than a queue
    */
   pause(queues: Iterable<MessageQueue>): void {
-    const { allQueues } = this.#running().member.assignment
+    const { allQueues } = this.#membership.running().assignment
     const keys = new Set(this.#keysOf(queues))
     for (const mq of allQueues) {
       if (keys.has(mq.key)) this.#paused.pause(mq, withoutNamespace(this.#config.namespace, mq.topic))
@@ -315,9 +268,9 @@ export class LitePullConsumer<Value = unknown> {
 
   /** Resumes these queues. @throws as {@link pause} */
   resume(queues: Iterable<MessageQueue>): void {
-    const { member, stream } = this.#running()
-    this.#paused.resume(this.#allOnWire(queues), member.assignment.allQueues)
-    stream.notify()
+    const { allQueues } = this.#membership.running().assignment
+    this.#paused.resume(this.#allOnWire(queues), allQueues)
+    this.#stream!.notify()
   }
 
   /**
@@ -330,7 +283,7 @@ export class LitePullConsumer<Value = unknown> {
    */
   async seek(mq: MessageQueue, to: LongLike | Date): Promise<void> {
     const offset = isDate(to) ? await this.offsetForTimestamp(mq, to) : toLong('the offset', to)
-    await seek(this.#running().member, this.#onWire(mq), (min, max) => {
+    await seek(this.#membership.running(), this.#onWire(mq), (min, max) => {
       if (offset.gte(min) && offset.lte(max)) return offset
       throw new InvalidArgumentError(`offset ${offset} is not in ${mq.toString()}, which goes from ${min} to ${max}`)
     })
@@ -338,17 +291,17 @@ export class LitePullConsumer<Value = unknown> {
 
   /** Seeks to the oldest message; see {@link seek}. */
   async seekToBegin(mq: MessageQueue): Promise<void> {
-    await seek(this.#running().member, this.#onWire(mq), min => min)
+    await seek(this.#membership.running(), this.#onWire(mq), min => min)
   }
 
   /** Seeks to the end of the queue; see {@link seek}. */
   async seekToEnd(mq: MessageQueue): Promise<void> {
-    await seek(this.#running().member, this.#onWire(mq), (_min, max) => max)
+    await seek(this.#membership.running(), this.#onWire(mq), (_min, max) => max)
   }
 
   /** Returns the first offset of a queue that was stored at or after a time. @throws as {@link committed} */
   async offsetForTimestamp(mq: MessageQueue, time: Date | number): Promise<Long> {
-    return searchOffset(this.#running().member.instance, this.#onWire(mq), time, undefined)
+    return searchOffset(this.#membership.running().instance, this.#onWire(mq), time, undefined)
   }
 
   /**
@@ -359,7 +312,7 @@ export class LitePullConsumer<Value = unknown> {
    * @throws RouteError, BrokerError, ConnectionError, TimeoutError
    */
   async committed(mq: MessageQueue): Promise<Long> {
-    return committed(this.#running().member, this.#onWire(mq))
+    return committed(this.#membership.running(), this.#onWire(mq))
   }
 
   /**
@@ -376,9 +329,7 @@ export class LitePullConsumer<Value = unknown> {
    * @throws InvalidArgumentError
    */
   async commit(what?: Iterable<MessageQueue> | ReadonlyMap<MessageQueue, LongLike>, persist = true): Promise<void> {
-    const member = this.#member
-    // A shutdown waits for loops, which may commit their last message meanwhile.
-    if (member === undefined || member.closed) throw this.#lifecycle.notRunning()
+    const member = this.#membership.notClosed()
     const wanted = isOffsets(what)
       ? [...what].map(([mq, offset]) => [this.#onWire(mq).key, toLong('the offset', offset).toNumber()] as const)
       : what && this.#keysOf(what).map(key => [key, undefined] as const)
@@ -390,11 +341,13 @@ export class LitePullConsumer<Value = unknown> {
   /** Fetches the readable queues of a topic from a name server. @throws RouteError if there are none */
   async fetchMessageQueues(topic: string): Promise<MessageQueue[]> {
     checkTopic(topic)
-    const queues = await this.#queuesOf(this.#running().member, topic)
-    if (queues.length > 0) return queues
-    throw new RouteError(`topic ${topic} has no readable queues, or the name servers do not know it yet`, {
-      clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION
-    })
+    const { namespace } = this.#config
+    const queues = await fetchSubscribeQueues(
+      this.#membership.running().instance,
+      wrapNamespace(namespace, topic),
+      undefined
+    )
+    return queues.map(mq => queueWithoutNamespace(namespace, mq))
   }
 
   /**
@@ -413,32 +366,6 @@ export class LitePullConsumer<Value = unknown> {
     await this.#watch.register(topic, listener)
   }
 
-  async #open(signal: AbortSignal | undefined): Promise<void> {
-    const { consumerGroup, messageModel, autoCommit, autoCommitIntervalMillis, persistConsumerOffsetInterval } =
-      this.#config
-    checkGroup('consumerGroup', consumerGroup, 'DEFAULT_CONSUMER')
-    const instance = this.#registry.getOrCreate(this.#config, messageModel === MessageModel.CLUSTERING)
-    const member = await GroupMember.create(instance, memberConfigOf(this.#config), this.#lifecycle.status, {
-      consumeType: 'CONSUME_ACTIVELY',
-      orderly: false,
-      explicitCommit: !autoCommit,
-      hooks: this.#hooks,
-      createArrivals: owner => withValues((this.#stream = this.#createStream(owner)), owner, this.#config)
-    })
-    const inner = member.inner()
-    const doRebalance = (): Promise<boolean> => this.#queues.rebalance()
-    const registered = instance.registerConsumer(consumerGroup, { ...inner, doRebalance })
-    await this.#lifecycle.enter(instance, { consumerGroup }, registered, signal)
-    // The client instance's first write is after ten seconds, and a crash before it would redeliver the uncommitted
-    // messages.
-    if (autoCommit) {
-      const everyMs = Math.min(autoCommitIntervalMillis, persistConsumerOffsetInterval)
-      this.#commits = timers.setInterval(() => inner.persistConsumerOffset(), everyMs).unref()
-    }
-    this.#member = member
-    await traceConsumed(this.#hooks, this.#config, member)
-  }
-
   #createStream({ offsets, retryTopic, report }: GroupMember): MessageStream {
     const { autoCommit, pullThresholdForAll, consumeMaxSpan, consumerGroup, namespace } = this.#config
     return new MessageStream({
@@ -447,32 +374,33 @@ export class LitePullConsumer<Value = unknown> {
       paused: this.#paused,
       retryTopic,
       consumed: autoCommit ? ({ messageQueue }, offset) => offsets.update(messageQueue, offset, true) : undefined,
-      deliveryHooks: new DeliveryHooks(this.#hooks, consumerGroup, namespace),
+      deliveryHooks: new DeliveryHooks(this.#membership.hooks, consumerGroup, namespace),
       report
     })
   }
 
-  async #join(): Promise<void> {
-    await this.#queues.begin(this.#member!)
+  async #join(member: GroupMember): Promise<void> {
+    const { autoCommit, autoCommitIntervalMillis, persistConsumerOffsetInterval } = this.#config
+    // The client instance's first write is after ten seconds, and a crash before it would redeliver the uncommitted
+    // messages.
+    if (autoCommit) {
+      const everyMs = Math.min(autoCommitIntervalMillis, persistConsumerOffsetInterval)
+      this.#commits = timers.setInterval(member.inner().persistConsumerOffset, everyMs).unref()
+    }
+    await member.join(this.#membership.subscriptions.values())
     await this.#watch.begin(this.#config.topicMetadataCheckIntervalMillis)
   }
 
-  async #close(signal: AbortSignal | undefined): Promise<void> {
-    timers.clearInterval(this.#commits)
-    this.#watch.end()
-    await this.#member!.leave(signal)
-  }
-
-  async #queuesOf({ instance }: GroupMember, topic: string): Promise<MessageQueue[]> {
-    const wireTopic = wrapNamespace(this.#config.namespace, topic)
-    const route = await instance.nameServerApi.getTopicRoute(wireTopic, instance.waitOptions())
-    return route === undefined ? [] : subscribeQueues(topic, route).sort(compareMessageQueues)
+  async #queuesOf(topic: string): Promise<MessageQueue[]> {
+    const { namespace } = this.#config
+    const queues = await readableQueues(this.#membership.started().instance, wrapNamespace(namespace, topic))
+    return queues.map(mq => queueWithoutNamespace(namespace, mq))
   }
 
   /** @throws ClientStateError if the consumer is not running */
-  #running(): { readonly member: GroupMember; readonly stream: MessageStream } {
-    if (this.state !== ServiceState.RUNNING) throw this.#lifecycle.notRunning()
-    return { member: this.#member!, stream: this.#stream! }
+  #runningStream(): MessageStream {
+    this.#membership.running()
+    return this.#stream!
   }
 
   #keysOf(queues: Iterable<MessageQueue>): string[] {

@@ -4,7 +4,6 @@ import { ConfigError } from '../../errors.js'
 import type { OptionsInput, OptionsOf } from '../../options.js'
 import { bool, int, readOptions, timeMs } from '../../options.js'
 import { TRACE_OPTIONS } from '../../trace/options.js'
-import type { MemberConfig } from '../config/options.js'
 import { PUSH_CONSUMER_OPTIONS } from '../config/options.js'
 import type { DeserializerOption } from '../config/deserializer.js'
 
@@ -128,13 +127,4 @@ export function readLitePullConsumerOptions(given: LitePullConsumerOptions): Lit
   const { namespace = impliedNamespace(config) } = config
   if (namespace === undefined || consumerGroup === '') return config
   return Object.freeze({ ...config, namespace, consumerGroup: wrapNamespace(namespace, consumerGroup) })
-}
-
-/** Each pull request carries the subscription, because heartbeats do not cover assigned queues. */
-export function memberConfigOf(config: LitePullConsumerConfig): MemberConfig {
-  return {
-    ...readOptions('PushConsumer', PUSH_CONSUMER_OPTIONS),
-    ...config,
-    postSubscriptionWhenPull: true
-  }
 }

@@ -9,6 +9,8 @@ import { CONSUME_RETURN_TYPES } from '../../trace/trace-context.js'
 import type { GroupMember } from './group-member.js'
 import type { ConsumeMessageContext, ConsumeMessageHook, ConsumerHooks } from './hooks.js'
 
+export type TraceConfig = TraceDispatcherOptions & { readonly enableTrace: boolean }
+
 /** Sends trace records through the client instance's producer; Java creates one per consumer. */
 class InnerTraceSender implements TraceSender {
   readonly #producer: InnerProducer
@@ -41,13 +43,13 @@ class InnerTraceSender implements TraceSender {
 }
 
 /** Enables message trace for a member if its options ask for it. Closing the hooks stops it. */
-export async function traceConsumed(
-  hooks: ConsumerHooks,
-  options: TraceDispatcherOptions & { readonly enableTrace: boolean },
-  { instance, report }: GroupMember
-): Promise<void> {
+export async function traceConsumed(hooks: ConsumerHooks, options: TraceConfig, member: GroupMember): Promise<void> {
   if (!options.enableTrace) return
-  const dispatcher = new AsyncTraceDispatcher(options, new InnerTraceSender(instance.innerProducer), report)
+  const dispatcher = new AsyncTraceDispatcher(
+    options,
+    new InnerTraceSender(member.instance.innerProducer),
+    member.report
+  )
   await hooks.addTrace(dispatcher, new ConsumeMessageTraceHook(dispatcher, options.accessChannel))
 }
 

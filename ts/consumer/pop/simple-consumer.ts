@@ -1,28 +1,21 @@
 import { checkedSignal } from '../../abort-listeners.js'
 import { abortable } from '../../client/abortable.js'
-import { ClientLifecycle } from '../../client/client-lifecycle.js'
 import type { ClientRegistry } from '../../client/client-registry.js'
 import { clientRegistry } from '../../client/client-registry.js'
-import type { SubscriptionData } from '../../client/heartbeat.js'
-import { withoutNamespace, wrapNamespace } from '../../client/namespace.js'
+import { withoutNamespace } from '../../client/namespace.js'
 import { ServiceState } from '../../client/service-state.js'
-import { checkGroup } from '../../client/validators.js'
-import type { ClientEvent } from '../../diagnostics.js'
 import { ClientStateError, InvalidArgumentError, quoted, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
 import { MAX_TIMER_MS, int, optionalInt, readOptions, timeMs } from '../../options.js'
 import { timers } from '../../timers.js'
 import type { Received } from '../config/deserializer.js'
-import { MAX_INVISIBLE_TIME_MS, PUSH_CONSUMER_OPTIONS } from '../config/options.js'
+import { MAX_INVISIBLE_TIME_MS, withPushDefaults } from '../config/options.js'
 import { NonRetryableError } from '../listener/non-retryable-error.js'
 import { DeliveryHooks } from '../lite-pull/delivery-hooks.js'
-import { GroupMember } from '../member/group-member.js'
-import type { ConsumerHealth } from '../member/health.js'
-import { healthOf } from '../member/health.js'
+import { GroupConsumer } from '../member/group-consumer.js'
+import { Membership } from '../member/membership.js'
 import type { ConsumeMessageHook, FilterMessageHook } from '../member/hooks.js'
-import { ConsumerHooks } from '../member/hooks.js'
-import { traceConsumed } from '../member/message-trace.js'
 import { DEAD_LETTER } from '../member/send-back.js'
 import { callersOf } from '../queues/call-stack.js'
 import type { MessageSelector } from '../subscription/message-selector.js'
@@ -76,15 +69,11 @@ const LOOP_RETRY_MS = 1_000
  *
  * @typeParam Value the result of the `deserializer` option
  */
-export class SimpleConsumer<Value = unknown> {
+export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsumerConfig> {
   readonly #config: SimpleConsumerConfig
-  readonly #registry: ClientRegistry
-  readonly #lifecycle: ClientLifecycle
-  readonly #subscriptions = new Map<string, SubscriptionData>()
-  readonly #hooks = new ConsumerHooks((error, doing) => this.#lifecycle.status.report(error, doing))
+  readonly #membership: Membership
   readonly #deliveries: DeliveryHooks
-  /** Both exist once the consumer has started. */
-  #member: GroupMember | undefined
+  /** Exists once the consumer has started. */
   #receives: Receives | undefined
 
   /**
@@ -94,48 +83,25 @@ export class SimpleConsumer<Value = unknown> {
    * @throws ConfigError if an option is unknown or invalid
    */
   constructor(options: SimpleConsumerOptions<Value>, registry: ClientRegistry = clientRegistry) {
-    this.#config = readSimpleConsumerOptions(options)
-    this.#registry = registry
-    this.#deliveries = new DeliveryHooks(this.#hooks, this.#config.consumerGroup, this.#config.namespace)
-    this.#lifecycle = new ClientLifecycle('simple consumer', this.#config, {
-      open: signal => this.#open(signal),
-      prepare: () => this.#member!.join(this.#subscriptions.values()),
-      close: signal => this.#member!.leave(signal)
+    const config = readSimpleConsumerOptions(options)
+    const membership = new Membership('simple consumer', config, registry, {
+      config: () => withPushDefaults({ ...config, consumeMode: 'POP' }),
+      kind: () => ({
+        consumeType: 'CONSUME_POP',
+        orderly: false,
+        createArrivals: member => (this.#receives = new Receives(member, config, this.#deliveries)),
+        createPopping: () => this.#receives!.receiver
+      })
     })
-  }
-
-  /** The lifecycle state, such as `RUNNING`. */
-  get state(): ServiceState {
-    return this.#lifecycle.state
-  }
-
-  /** The validated options, with defaults applied. */
-  get options(): SimpleConsumerConfig {
-    return this.#config
-  }
-
-  /** `ip@instanceName`, once started. */
-  get clientId(): string | undefined {
-    return this.#member?.instance.clientId
+    super(membership)
+    this.#config = config
+    this.#membership = membership
+    this.#deliveries = new DeliveryHooks(membership.hooks, config.consumerGroup, config.namespace)
   }
 
   /** The topic that holds this group's dead letters. */
   get deadLetterTopic(): string {
     return deadLetterTopicOf(withoutNamespace(this.#config.namespace, this.#config.consumerGroup))
-  }
-
-  /** Iterates over this client's events; see `PushConsumer#status()`. */
-  status(options: { signal?: AbortSignal } = {}): AsyncIterableIterator<ClientEvent> {
-    return this.#lifecycle.status.stream(options.signal)
-  }
-
-  /**
-   * Checks the brokers and the group's lag; see `PushConsumer#health()`.
-   *
-   * @throws AbortedError if the signal fires
-   */
-  async health(options: { signal?: AbortSignal } = {}): Promise<ConsumerHealth> {
-    return healthOf(this.#member, this.state, checkedSignal(options.signal))
   }
 
   /**
@@ -146,57 +112,22 @@ export class SimpleConsumer<Value = unknown> {
    * @throws InvalidArgumentError if the topic or the expression is invalid
    */
   subscribe(topic: string, expression: string | null | MessageSelector = SUB_ALL): void {
-    const subscription = subscriptionTo(this.#config, topic, expression)
-    this.#subscriptions.set(subscription.topic, subscription)
-    this.#member?.subscribe(subscription)
+    this.#membership.subscribe(subscriptionTo(this.#config, topic, expression))
   }
 
   /** Ends the subscription to a topic. Messages that were already received can still be acknowledged. */
   unsubscribe(topic: string): void {
-    const wireTopic = wrapNamespace(this.#config.namespace, topic)
-    this.#subscriptions.delete(wireTopic)
-    this.#member?.unsubscribe(wireTopic)
+    this.#membership.unsubscribe(topic)
   }
 
   /** Adds a hook that is called when a message is received, and when it is passed to `ack()` or `nack()`. */
   registerConsumeMessageHook(hook: ConsumeMessageHook): void {
-    this.#hooks.addConsumeMessageHook(hook)
+    this.#membership.hooks.addConsumeMessageHook(hook)
   }
 
   /** Adds a hook that can drop messages; see {@link FilterMessageHook}. */
   registerFilterMessageHook(hook: FilterMessageHook): void {
-    this.#hooks.addFilterMessageHook(hook)
-  }
-
-  /**
-   * Connects and joins the group. A consumer can be started only once. A topic that does not exist yet is read when it
-   * appears.
-   *
-   * @throws ClientStateError if it was started before, or its client instance already has a consumer of this group
-   * @throws ConfigError if there is no name server, or the group name is invalid
-   * @throws RouteError if no name server responds
-   * @throws NotSupportedError if a broker does not support POP; BrokerError if it rejects a filter; AbortedError. The
-   *   consumer is then shut down
-   */
-  start(options: { signal?: AbortSignal } = {}): Promise<void> {
-    return this.#lifecycle.start(options.signal)
-  }
-
-  /**
-   * Stops the consumer. Pending `receive()` calls return no messages, and loops end. It waits for loops to settle their
-   * current message, up to `awaitTerminationMillisWhenShutdown`, and for acknowledgements in flight. Other unacknowledged
-   * messages are redelivered when their invisible time expires. A loop body may await it.
-   *
-   * @param options the signal ends the wait for loops
-   */
-  shutdown(options: { signal?: AbortSignal } = {}): Promise<void> {
-    const shutdown = this.#lifecycle.shutdown(options.signal)
-    return this.#member?.awaitShutdown(shutdown) ?? shutdown
-  }
-
-  /** The same as {@link shutdown}, for `await using`. */
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.shutdown()
+    this.#membership.hooks.addFilterMessageHook(hook)
   }
 
   /**
@@ -314,36 +245,13 @@ export class SimpleConsumer<Value = unknown> {
   }
 
   #running(): Receives {
-    if (this.state !== ServiceState.RUNNING) throw this.#lifecycle.notRunning()
-    if (this.#subscriptions.size === 0) throw new ClientStateError('the consumer has no subscription; call subscribe()')
-    return this.#receives!
+    this.#membership.running()
+    if (this.#membership.subscriptions.size > 0) return this.#receives!
+    throw new ClientStateError('the consumer has no subscription; call subscribe()')
   }
 
-  /** Loops may still settle their messages while the shutdown waits for them. */
   #notClosed(): Receives {
-    if (this.#member === undefined || this.#member.closed) throw this.#lifecycle.notRunning()
+    this.#membership.notClosed()
     return this.#receives!
-  }
-
-  async #open(signal: AbortSignal | undefined): Promise<void> {
-    const { consumerGroup } = this.#config
-    checkGroup('consumerGroup', consumerGroup, 'DEFAULT_CONSUMER')
-    const instance = this.#registry.getOrCreate(this.#config, true)
-    const config = {
-      ...readOptions('PushConsumer', PUSH_CONSUMER_OPTIONS),
-      ...this.#config,
-      consumeMode: 'POP' as const
-    }
-    const member = await GroupMember.create(instance, config, this.#lifecycle.status, {
-      consumeType: 'CONSUME_POP',
-      orderly: false,
-      hooks: this.#hooks,
-      createArrivals: owner => (this.#receives = new Receives(owner, this.#config, this.#deliveries)),
-      createPopping: () => this.#receives!.receiver
-    })
-    const registered = instance.registerConsumer(consumerGroup, member.inner())
-    await this.#lifecycle.enter(instance, { consumerGroup }, registered, signal)
-    this.#member = member
-    await traceConsumed(this.#hooks, this.#config, member)
   }
 }

@@ -1,0 +1,100 @@
+import { checkedSignal } from '../../abort-listeners.js'
+import type { ServiceState } from '../../client/service-state.js'
+import type { ClientEvent } from '../../diagnostics.js'
+import type { ConsumerHealth } from './health.js'
+import { healthOf } from './health.js'
+import type { GroupConfig, Membership } from './membership.js'
+
+/** The lifecycle of `PushConsumer`, `LitePullConsumer` and `SimpleConsumer`. */
+export abstract class GroupConsumer<Config extends GroupConfig> {
+  /** Not protected: that would collide with the fields of applications' subclasses. */
+  readonly #membership: Membership<Config>
+
+  protected constructor(membership: Membership<Config>) {
+    this.#membership = membership
+  }
+
+  /** The lifecycle state, such as `RUNNING`. */
+  get state(): ServiceState {
+    return this.#membership.lifecycle.state
+  }
+
+  /** The validated options, with defaults applied. */
+  get options(): Config {
+    return this.#membership.config
+  }
+
+  /** `ip@instanceName` once started. */
+  get clientId(): string | undefined {
+    return this.#membership.member?.instance.clientId
+  }
+
+  /**
+   * Iterates over this client's events: connections, route and name server changes, and background errors.
+   *
+   * It can be called before `start()`, and more than once. The iterator ends when the signal fires or the consumer
+   * shuts down. A slow reader loses the oldest events, and gets a `missed` event with their count.
+   *
+   * ```ts
+   * for await (const event of consumer.status()) if (event.type === 'disconnect') console.log(event.address, event.reason)
+   * ```
+   */
+  status(options: { signal?: AbortSignal } = {}): AsyncIterableIterator<ClientEvent> {
+    return this.#membership.lifecycle.status.stream(options.signal)
+  }
+
+  /**
+   * Reports which brokers respond, which queues this consumer reads, their lag, and what blocks them. It can be called
+   * in any state. A broker that does not respond within `mqClientApiTimeout` counts as unreachable.
+   *
+   * ```ts
+   * http.createServer(async (_request, response) => response.writeHead((await consumer.health()).healthy ? 200 : 503).end())
+   * ```
+   *
+   * @throws AbortedError if the signal fires
+   */
+  async health(options: { signal?: AbortSignal } = {}): Promise<ConsumerHealth> {
+    return healthOf(this.#membership.member, this.state, checkedSignal(options.signal))
+  }
+
+  /**
+   * Connects and joins the group. A consumer can be started only once. A topic that does not exist yet is read when it
+   * appears.
+   *
+   * @throws ClientStateError if it was started before, or its client instance already has a consumer of this group
+   * @throws ConfigError if there is no name server or the group name is invalid; if a `PushConsumer` has no listener, or
+   *   an orderly one in POP mode
+   * @throws RouteError if no name server responds
+   * @throws BrokerError if a broker rejects a `MessageSelector`; NotSupportedError if it lacks POP and the consumer needs
+   *   it; AbortedError. The consumer is then shut down
+   */
+  start(options: { signal?: AbortSignal } = {}): Promise<void> {
+    return this.#membership.lifecycle.start(options.signal)
+  }
+
+  /**
+   * Stops fetching, waits for listener calls and loops for up to `awaitTerminationMillisWhenShutdown`, commits the offsets
+   * (waiting up to 5 s for the brokers), and leaves the group. Loops end, and a pending `poll()` or `receive()` returns no
+   * messages. It waits for a `start()` in progress, and is idempotent.
+   *
+   * - A `PushConsumer` in POP mode hands unfinished messages back.
+   * - A `LitePullConsumer` reports unacknowledged messages to `onError`, and they are redelivered to the group. Call
+   *   `commit()` after the last `poll()` to avoid that.
+   * - A `SimpleConsumer` waits for acknowledgements in flight. Unacknowledged messages are redelivered when their invisible
+   *   time expires.
+   *
+   * A listener or the body of a `messages()` loop may await it. It then resolves once the other calls have finished and
+   * are committed, and the shutdown completes when that listener returns or that loop continues.
+   *
+   * @param options the signal ends the wait for listeners and loops
+   */
+  shutdown(options: { signal?: AbortSignal } = {}): Promise<void> {
+    const shutdown = this.#membership.lifecycle.shutdown(options.signal)
+    return this.#membership.member?.awaitShutdown(shutdown) ?? shutdown
+  }
+
+  /** The same as {@link shutdown}, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.shutdown()
+  }
+}

@@ -1,0 +1,94 @@
+import { ClientLifecycle } from '../../client/client-lifecycle.js'
+import type { ClientRegistry } from '../../client/client-registry.js'
+import type { SubscriptionData } from '../../client/heartbeat.js'
+import { MessageModel } from '../../client/heartbeat.js'
+import { wrapNamespace } from '../../client/namespace.js'
+import { ServiceState } from '../../client/service-state.js'
+import { checkGroup } from '../../client/validators.js'
+import type { MemberConfig } from '../config/options.js'
+import type { ConsumerKind } from './group-member.js'
+import { GroupMember } from './group-member.js'
+import { ConsumerHooks } from './hooks.js'
+import type { TraceConfig } from './message-trace.js'
+import { traceConsumed } from './message-trace.js'
+
+/** The options that every kind of consumer has. */
+export type GroupConfig = TraceConfig & Pick<MemberConfig, 'consumerGroup' | 'namespace' | 'onError' | 'logger'>
+
+/** How a kind of consumer starts and stops. */
+export interface MembershipSteps {
+  config(): MemberConfig
+  /** @throws ConfigError if the consumer cannot start as it is set up */
+  kind(): ConsumerKind
+  /** These two replace the methods of the member. */
+  join?(member: GroupMember): Promise<void>
+  rebalance?(): Promise<boolean>
+  /** Called before the member leaves. */
+  close?(): void
+}
+
+/** What a consumer keeps from its construction to its shutdown. Its {@link GroupMember} exists from the start on. */
+export class Membership<Config extends GroupConfig = GroupConfig> {
+  readonly config: Config
+  readonly lifecycle: ClientLifecycle
+  readonly hooks: ConsumerHooks
+  /** By topic, including the namespace. */
+  readonly subscriptions = new Map<string, SubscriptionData>()
+  member: GroupMember | undefined
+
+  /** @param what the kind of consumer, for error texts */
+  constructor(what: string, config: Config, registry: ClientRegistry, steps: MembershipSteps) {
+    this.config = config
+    this.lifecycle = new ClientLifecycle(what, config, {
+      open: signal => this.#open(registry, steps, signal),
+      prepare: () => steps.join?.(this.member!) ?? this.member!.join(this.subscriptions.values()),
+      close: signal => {
+        steps.close?.()
+        return this.member!.leave(signal)
+      }
+    })
+    this.hooks = new ConsumerHooks(this.lifecycle.status.report)
+  }
+
+  subscribe(subscription: SubscriptionData): void {
+    this.subscriptions.set(subscription.topic, subscription)
+    this.member?.subscribe(subscription)
+  }
+
+  unsubscribe(topic: string): void {
+    const wireTopic = wrapNamespace(this.config.namespace, topic)
+    this.subscriptions.delete(wireTopic)
+    this.member?.unsubscribe(wireTopic)
+  }
+
+  /** @throws ClientStateError if the consumer was never started */
+  started(): GroupMember {
+    if (this.member === undefined) throw this.lifecycle.notRunning()
+    return this.member
+  }
+
+  /** @throws ClientStateError if the consumer is not running */
+  running(): GroupMember {
+    if (this.lifecycle.state !== ServiceState.RUNNING) throw this.lifecycle.notRunning()
+    return this.member!
+  }
+
+  /** Like {@link running}, but loops may still settle their messages while the shutdown waits for them. */
+  notClosed(): GroupMember {
+    if (this.started().closed) throw this.lifecycle.notRunning()
+    return this.member!
+  }
+
+  async #open(registry: ClientRegistry, steps: MembershipSteps, signal: AbortSignal | undefined): Promise<void> {
+    const config = steps.config()
+    const { consumerGroup, messageModel } = config
+    checkGroup('consumerGroup', consumerGroup, 'DEFAULT_CONSUMER')
+    const kind = { ...steps.kind(), hooks: this.hooks }
+    const instance = registry.getOrCreate(config, messageModel === MessageModel.CLUSTERING)
+    const member = await GroupMember.create(instance, config, this.lifecycle.status, kind)
+    const inner = { ...member.inner(), ...(steps.rebalance && { doRebalance: steps.rebalance }) }
+    await this.lifecycle.enter(instance, { consumerGroup }, instance.registerConsumer(consumerGroup, inner), signal)
+    this.member = member
+    await traceConsumed(this.hooks, this.config, member)
+  }
+}
