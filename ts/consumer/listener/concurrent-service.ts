@@ -1,24 +1,16 @@
 import type { ConsumeMessageDirectlyResult } from '../../client/consumer-info.js'
-import type { ErrorReporter } from '../../diagnostics.js'
-import { failedMessage } from '../../diagnostics.js'
 import { NotSupportedError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { Arrivals, HeldMessages } from '../queues/arrivals.js'
 import { consumeDirectly, queueOf } from './consume-directly.js'
 import { ConsumeTimeoutError } from './timeout-error.js'
-import type { ListenerCalls } from './worker.js'
+import type { ListenerServiceOptions } from './listener-service.js'
+import { ListenerService } from './listener-service.js'
 import { ListenerWorker } from './worker.js'
 import { DEAD_LETTER } from '../member/send-back.js'
-import type { MessageListenerConcurrently } from './types.js'
-import { ConsumeConcurrentlyContext, acknowledgedBy, isShutdownAbort, statusError } from './types.js'
-import { InFlight } from '../queues/in-flight.js'
-import { timers } from '../../timers.js'
-import type { Frame } from '../queues/call-stack.js'
-import { CallTimeouts } from './call-timeouts.js'
-import type { RateLimit } from '../config/rate-limit.js'
+import { ConsumeConcurrentlyContext, acknowledgedBy, statusError } from './types.js'
 import { NonRetryableError } from './non-retryable-error.js'
-import { RateLimiter } from './rate-limiter.js'
 
 /** The delay before a failed message is retried locally if it could not be sent back, as in Java. */
 const SUBMIT_LATER_MS = 5_000
@@ -40,72 +32,34 @@ interface Pulled {
 type Worker = ListenerWorker<Pulled, ConsumeConcurrentlyContext>
 
 /** What a consume service needs of its consumer. */
-export interface ConsumeServiceOptions {
-  readonly listener: MessageListenerConcurrently
-  /** The maximum number of concurrent listener calls. */
-  readonly concurrency: number
-  /** The maximum number of messages per call. */
-  readonly batchMaxSize: number
-  readonly rateLimit?: RateLimit | undefined
-  /** Called when {@link ConsumeConcurrentlyService.capacity} may have grown. */
-  readonly onCapacity?: () => void
-  /** How long a call may take, in milliseconds, before its messages count as failed. */
-  readonly timeoutMs: number
+export interface ConsumeServiceOptions extends ListenerServiceOptions<ConsumeConcurrentlyContext> {
   /** The delay level of messages whose call timed out. @default 3 */
   readonly timeoutDelayLevel?: number | undefined
-  /** See {@link Arrivals.maxSpan}. */
-  readonly maxSpan: number
   /** Asks the broker to deliver a message again later; undefined when failed messages are dropped (broadcasting). */
   readonly sendMessageBack: ((message: MessageExt, delayLevel: number, error: Error) => Promise<void>) | undefined
-  /** Commits the queue up to, but excluding, `offset`. */
-  readonly commit: (processQueue: HeldMessages, offset: number) => void
-  readonly report: ErrorReporter
 }
 
 /**
  * Passes pulled messages to concurrent listener calls, and processes their results
  * (`impl/consumer/ConsumeMessageConcurrentlyService.java`). A synchronous call allocates no promise.
  */
-export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulled, ConsumeConcurrentlyContext> {
+export class ConsumeConcurrentlyService
+  extends ListenerService<Pulled, ConsumeConcurrentlyContext>
+  implements Arrivals
+{
   readonly #options: ConsumeServiceOptions
-  readonly #workers: Worker[]
-  readonly #idle: Worker[]
   /** A FIFO queue; entries before `#first` are consumed. */
   #waiting: Pulled[] = []
   #first = 0
-  readonly #inFlight = new InFlight()
-  readonly frameName = this.#inFlight.frameName
-  readonly #timeouts: CallTimeouts<Worker>
-  readonly #limiter: RateLimiter | undefined
-  #stopped = false
-  readonly #later = new Set<NodeJS.Timeout>()
 
   constructor(options: ConsumeServiceOptions) {
+    super(options)
     this.#options = options
-    this.#workers = Array.from({ length: options.concurrency }, () => new ListenerWorker(this, options.listener))
-    this.#idle = [...this.#workers]
-    this.#limiter =
-      options.rateLimit &&
-      new RateLimiter(options.rateLimit, () => {
-        this.#work()
-        options.onCapacity?.()
-      })
-    this.#timeouts = new CallTimeouts(this.#workers, options.timeoutMs, (worker, heldMs) =>
-      this.#replace(worker, heldMs)
-    )
-  }
-
-  get concurrency(): number {
-    return this.#options.concurrency
-  }
-
-  get maxSpan(): number {
-    return this.#options.maxSpan
   }
 
   /** How many more messages could start right now. */
   get capacity(): number {
-    let free = Math.min(this.#idle.length * this.#options.batchMaxSize, this.#limiter?.available() ?? Infinity)
+    let free = Math.min(this.idle.length * this.#options.batchMaxSize, this.limiter?.available() ?? Infinity)
     for (const { messages, position } of this.#waiting.slice(this.#first)) free -= messages.length - position
     return free
   }
@@ -123,24 +77,15 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
 
   /** Enqueues messages of one queue, in order. */
   take(messages: readonly MessageExt[], processQueue: HeldMessages): void {
-    if (this.#stopped || processQueue.dropped || messages.length === 0) return
+    if (this.stopped || processQueue.dropped || messages.length === 0) return
     this.#waiting.push({ messages, processQueue, position: 0 })
-    this.#work()
+    this.work()
   }
 
-  async stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
-    this.#stopped = true
+  override stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
     this.#waiting = []
     this.#first = 0
-    for (const timer of this.#later) timers.clearTimeout(timer)
-    this.#later.clear()
-    this.#timeouts.stop()
-    this.#limiter?.stop()
-    return this.#inFlight.drain(deadlineMs, signal)
-  }
-
-  drainOthers(callers: readonly Frame[]): Promise<void> | undefined {
-    return this.#inFlight.drainOthers(callers)
+    return super.stop(deadlineMs, signal)
   }
 
   async consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult> {
@@ -161,26 +106,26 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
       }
       const { messages, position } = pulled
       let end = Math.min(position + this.#options.batchMaxSize, messages.length)
-      if (this.#limiter !== undefined) {
-        end = Math.min(end, position + this.#limiter.available())
+      if (this.limiter !== undefined) {
+        end = Math.min(end, position + this.limiter.available())
         if (end === position) break
-        this.#limiter.take(end - position)
+        this.limiter.take(end - position)
       }
       worker.messages = position === 0 && end === messages.length ? messages : messages.slice(position, end)
-      this.#timeouts.watch()
+      this.watchTimeouts()
       worker.source = pulled
       if (end === messages.length) this.#shift()
       else pulled.position = end
-      this.#inFlight.began(pulled.processQueue)
+      this.inFlight.began(pulled.processQueue)
       return true
     }
-    this.#idle.push(worker)
+    this.idle.push(worker)
     this.#options.onCapacity?.()
     return false
   }
 
   newContext(mq: MessageQueue): ConsumeConcurrentlyContext {
-    return new ConsumeConcurrentlyContext(mq, this.#inFlight.signal)
+    return new ConsumeConcurrentlyContext(mq, this.inFlight.signal)
   }
 
   /** Handles the result of a listener call (`ConsumeMessageConcurrentlyService.java#processConsumeResult`). */
@@ -195,19 +140,12 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
     this.#settle(worker, acknowledged, context.delayLevelWhenNextConsume, undefined)
   }
 
-  threw(worker: Worker, context: ConsumeConcurrentlyContext, thrown: unknown): void {
-    const error = toError(thrown)
-    if (!isShutdownAbort(context, error)) {
-      const doing = `the message listener (${context.messageQueue.toString()})`
-      this.#options.report(error, doing, failedMessage(worker.messages))
-    }
+  protected failed(worker: Worker, context: ConsumeConcurrentlyContext, error: Error): void {
     this.#settle(worker, 0, error instanceof NonRetryableError ? DEAD_LETTER : context.delayLevelWhenNextConsume, error)
   }
 
-  #work(): void {
-    while (this.#first < this.#waiting.length && this.#idle.length > 0 && this.#limiter?.available() !== 0) {
-      void this.#idle.pop()!.run()
-    }
+  protected hasWaiting(): boolean {
+    return this.#first < this.#waiting.length
   }
 
   /**
@@ -220,16 +158,16 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
     const processQueue = worker.source!.processQueue
     if (!processQueue.offsetReleased) {
       const all = acknowledged === messages.length
-      if (acknowledged > 0) this.#remove(processQueue, all ? messages : messages.slice(0, acknowledged))
+      if (acknowledged > 0) this.finish(processQueue, all ? messages : messages.slice(0, acknowledged))
       // After a timeout all were already counted as failed; some may still be held if the broker refused the send-back.
       if (!replaced) processQueue.stats.consumed += acknowledged
       // The shutdown may have caused the failure, so the messages stay unfinished and use up no attempt.
-      const isInterrupted = this.#stopped && delayLevel >= 0
+      const isInterrupted = this.stopped && delayLevel >= 0
       if (!replaced && !all && !isInterrupted) {
         this.#fail(messages.slice(acknowledged), processQueue, delayLevel, error ?? statusError('RECONSUME_LATER'))
       }
     }
-    if (!replaced) this.#inFlight.ended(processQueue)
+    if (!replaced) this.inFlight.ended(processQueue)
   }
 
   /**
@@ -237,25 +175,21 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
    * (`ConsumeMessageConcurrentlyService.java#cleanExpireMsg`). Java checks only the oldest messages of each queue, and
    * its thread stays blocked until the listener returns.
    */
-  #replace(worker: Worker, heldMs: number): void {
-    const { timeoutMs, timeoutDelayLevel = TIMED_OUT, listener, report } = this.#options
+  protected timedOut(worker: Worker, heldMs: number): void {
+    const { timeoutMs, timeoutDelayLevel = TIMED_OUT, listener } = this.#options
     const error = new ConsumeTimeoutError(worker.messages, heldMs, timeoutMs)
-    report(
-      error,
-      `the message listener (${worker.source!.processQueue.userQueue.toString()})`,
-      failedMessage(worker.messages)
-    )
+    this.reportCall(worker, error)
     this.#settle(worker, 0, timeoutDelayLevel, error)
     worker.replaced = true
     const replacement = new ListenerWorker(this, listener)
-    this.#workers[this.#workers.indexOf(worker)] = replacement
+    this.workers[this.workers.indexOf(worker)] = replacement
     void replacement.run()
   }
 
   #fail(messages: readonly MessageExt[], processQueue: HeldMessages, delayLevel: number, cause: Error): void {
     processQueue.stats.failed += messages.length
-    this.#inFlight.began(processQueue)
-    void this.#sendBack(messages, processQueue, delayLevel, cause).finally(() => this.#inFlight.ended(processQueue))
+    this.inFlight.began(processQueue)
+    void this.#sendBack(messages, processQueue, delayLevel, cause).finally(() => this.inFlight.ended(processQueue))
   }
 
   async #sendBack(
@@ -268,7 +202,7 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
     if (sendMessageBack === undefined) {
       const text = `broadcasting has no redelivery: ${messages.length} messages that failed are dropped`
       report(new NotSupportedError(text), 'consuming')
-      this.#remove(processQueue, messages)
+      this.finish(processQueue, messages)
       return
     }
     const kept: MessageExt[] = []
@@ -286,27 +220,12 @@ export class ConsumeConcurrentlyService implements Arrivals, ListenerCalls<Pulle
         }
       })
     )
-    if (gone.length > 0) this.#remove(processQueue, gone)
+    if (gone.length > 0) this.finish(processQueue, gone)
     this.#options.onCapacity?.()
-    if (kept.length > 0) this.#submitLater(kept, processQueue)
-  }
-
-  #submitLater(messages: MessageExt[], processQueue: HeldMessages): void {
-    if (this.#stopped) return
-    const timer = timers.setTimeout(() => {
-      this.#later.delete(timer)
-      // A call that timed out may have completed some of them since.
-      this.take(
-        messages.filter(message => processQueue.contains(message)),
-        processQueue
-      )
-    }, SUBMIT_LATER_MS)
-    this.#later.add(timer)
-  }
-
-  #remove(processQueue: HeldMessages, messages: readonly MessageExt[]): void {
-    const offset = processQueue.remove(messages)
-    if (offset >= 0) this.#options.commit(processQueue, offset)
+    if (kept.length === 0) return
+    // A call that timed out may have completed some of them by then.
+    const unfinished = (): MessageExt[] => kept.filter(message => processQueue.contains(message))
+    this.after(SUBMIT_LATER_MS, () => this.take(unfinished(), processQueue))
   }
 
   #shift(): void {

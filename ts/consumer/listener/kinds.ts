@@ -1,5 +1,6 @@
 import { queueWithNamespace } from '../../client/namespace.js'
 import type { MessageExt } from '../../message/message-ext.js'
+import type { MessageQueue } from '../../message/message-queue.js'
 import type { PushConsumerConfig } from '../config/options.js'
 import { failureOf } from '../config/record-failure.js'
 import { backoffOf } from '../config/retry.js'
@@ -7,17 +8,16 @@ import type { ConsumerKind, GroupMember } from '../member/group-member.js'
 import type { ConsumerHooks } from '../member/hooks.js'
 import { sendToDeadLetters } from '../member/send-back.js'
 import { withValues } from '../member/typed-arrivals.js'
-import type { Arrivals, HeldMessages } from '../queues/arrivals.js'
+import type { Arrivals } from '../queues/arrivals.js'
 import type { ConsumeServiceOptions } from './concurrent-service.js'
 import { ConsumeConcurrentlyService } from './concurrent-service.js'
 import { queueOf } from './consume-directly.js'
 import { delayLevels, levelFor } from './delay-levels.js'
+import type { ListenerServiceOptions } from './listener-service.js'
 import type { Listeners, Ordering } from './listeners.js'
-import type { ListenerStatuses, ObservedConsumer } from './observed.js'
+import type { ListenerStatuses } from './observed.js'
 import { observed } from './observed.js'
 import { ConsumeOrderlyService } from './orderly-service.js'
-import type { MessageListenerOrderly } from './orderly-types.js'
-import type { MessageListenerConcurrently } from './types.js'
 
 const CONCURRENT_STATUSES: ListenerStatuses = { success: 'CONSUME_SUCCESS', later: 'RECONSUME_LATER', others: [] }
 const ORDERLY_STATUSES: ListenerStatuses = {
@@ -43,47 +43,29 @@ export function pullKind(setup: ListenerSetup): ConsumerKind {
   return {
     consumeType: 'CONSUME_PASSIVELY',
     orderly,
-    hooks: setup.hooks,
     createArrivals: member => withValues(createService(member), member, setup.config)
   }
 }
 
 export function concurrentOptions(member: GroupMember, setup: ListenerSetup): ConsumeServiceOptions {
-  const { listeners, batchMaxSize, config } = setup
-  const listener = listeners.dispatch as MessageListenerConcurrently
+  const { config } = setup
   return {
-    listener: observed(listener, CONCURRENT_STATUSES, observedConsumer(member, setup)),
-    concurrency: config.consumeThreadMax,
-    batchMaxSize,
-    rateLimit: config.rateLimit,
-    timeoutMs: config.consumeTimeout * 60_000,
+    ...serviceOptions(member, setup, CONCURRENT_STATUSES),
     timeoutDelayLevel: config.retry.backoff === undefined ? undefined : 0,
-    maxSpan: config.consumeConcurrentlyMaxSpan,
-    sendMessageBack: member.clustering ? sendingBack(member, config) : undefined,
-    commit: committing(member),
-    report: member.report
+    sendMessageBack: member.clustering ? sendingBack(member, config) : undefined
   }
 }
 
 function orderlyService(member: GroupMember, setup: ListenerSetup): ConsumeOrderlyService {
-  const { listeners, ordering, batchMaxSize, config } = setup
-  const listener = listeners.dispatch as MessageListenerOrderly
+  const { listeners, ordering, config } = setup
   return new ConsumeOrderlyService({
-    listener: observed(listener, ORDERLY_STATUSES, observedConsumer(member, setup)),
+    ...serviceOptions(member, setup, ORDERLY_STATUSES),
     keyOf: ordering === 'key' ? listeners.keyOf : undefined,
-    // As in Java, a queue that is consumed in order needs no such limit: its unfinished messages have no gaps.
-    maxSpan: ordering === 'key' ? config.consumeConcurrentlyMaxSpan : Infinity,
-    concurrency: config.consumeThreadMax,
-    batchMaxSize,
-    rateLimit: config.rateLimit,
-    timeoutMs: config.consumeTimeout * 60_000,
     suspendMs: ([message]) => backoffOf(config.retry, message!, member.report) ?? config.suspendCurrentQueueTimeMillis,
     // As in `ConsumeMessageOrderlyService.java#getMaxReconsumeTimes`.
     maxReconsumeTimes: config.maxReconsumeTimes < 0 ? Infinity : config.maxReconsumeTimes,
     failureOf: (message, error) => failureOf(member, message, error),
-    sendToDeadLetters: (message, failure) => sendToDeadLetters(member, message, failure),
-    commit: committing(member),
-    report: member.report
+    sendToDeadLetters: (message, failure) => sendToDeadLetters(member, message, failure)
   })
 }
 
@@ -101,11 +83,22 @@ function sendingBack(
   }
 }
 
-function observedConsumer({ instance: { clientId } }: GroupMember, { config, hooks }: ListenerSetup): ObservedConsumer {
-  const { consumerGroup, namespace, consumeTimeout } = config
-  return { clientId, consumerGroup, namespace, timeoutMs: consumeTimeout * 60_000, hooks }
-}
-
-function committing({ offsets }: GroupMember): (queue: HeldMessages, offset: number) => void {
-  return ({ messageQueue }, offset) => offsets.update(messageQueue, offset, true)
+function serviceOptions(
+  { instance: { clientId }, offsets, report }: GroupMember,
+  { listeners, ordering, batchMaxSize, config, hooks }: ListenerSetup,
+  statuses: ListenerStatuses
+): ListenerServiceOptions<{ readonly messageQueue: MessageQueue }> {
+  const { consumerGroup, namespace } = config
+  const timeoutMs = config.consumeTimeout * 60_000
+  return {
+    listener: observed(listeners.dispatch, statuses, { clientId, consumerGroup, namespace, timeoutMs, hooks }),
+    concurrency: config.consumeThreadMax,
+    batchMaxSize,
+    rateLimit: config.rateLimit,
+    timeoutMs,
+    // As in Java, a queue that is consumed in order needs no such limit: its unfinished messages have no gaps.
+    maxSpan: ordering === 'queue' ? Infinity : config.consumeConcurrentlyMaxSpan,
+    commit: ({ messageQueue }, offset) => offsets.update(messageQueue, offset, true),
+    report
+  }
 }

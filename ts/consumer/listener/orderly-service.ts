@@ -1,5 +1,4 @@
 import type { ConsumeMessageDirectlyResult } from '../../client/consumer-info.js'
-import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
@@ -7,22 +6,16 @@ import type { MessageQueue } from '../../message/message-queue.js'
 import type { Arrivals } from '../queues/arrivals.js'
 import { consumeDirectly, queueOf } from './consume-directly.js'
 import { Lane } from './lane.js'
-import type { ListenerCalls } from './worker.js'
-import { ListenerWorker } from './worker.js'
-import type { MessageListenerOrderly } from './orderly-types.js'
+import type { ListenerServiceOptions } from './listener-service.js'
+import { ListenerService } from './listener-service.js'
+import type { ListenerWorker } from './worker.js'
 import { ConsumeOrderlyContext, ConsumeOrderlyStatus, orderlyStatusOf } from './orderly-types.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
-import { isShutdownAbort, statusError } from './types.js'
-import { InFlight } from '../queues/in-flight.js'
-import { timers } from '../../timers.js'
-import type { Frame } from '../queues/call-stack.js'
-import { CallTimeouts } from './call-timeouts.js'
+import { statusError } from './types.js'
 import { ConsumeTimeoutError } from './timeout-error.js'
 import type { MessageFailure } from '../../message/failure.js'
-import type { RateLimit } from '../config/rate-limit.js'
 import type { KeyOf } from './listeners.js'
 import { NonRetryableError } from './non-retryable-error.js'
-import { RateLimiter } from './rate-limiter.js'
 
 /** The bounds of the retry delay (`ConsumeMessageOrderlyService.java#submitConsumeRequestLater`). */
 const SHORTEST_PAUSE_MS = 10
@@ -39,22 +32,12 @@ const DIRECTLY = {
 type Worker = ListenerWorker<Lane, ConsumeOrderlyContext>
 
 /** What an orderly service needs of its consumer. */
-export interface OrderlyServiceOptions {
-  readonly listener: MessageListenerOrderly
+export interface OrderlyServiceOptions extends ListenerServiceOptions<ConsumeOrderlyContext> {
   /**
    * Messages with the same key are consumed in order; those without a key are unordered. Undefined if the whole queue
    * is consumed in order.
    */
   readonly keyOf: KeyOf | undefined
-  /** See {@link Arrivals.maxSpan}. */
-  readonly maxSpan: number
-  /** The maximum number of concurrent listener calls, each for a different queue or key. */
-  readonly concurrency: number
-  /** The maximum number of messages per call. */
-  readonly batchMaxSize: number
-  readonly rateLimit?: RateLimit | undefined
-  /** A call that takes longer than this many milliseconds is reported. It keeps its lane, or the order would break. */
-  readonly timeoutMs: number
   /** The delay before these failed messages are retried, in milliseconds. */
   suspendMs(messages: readonly MessageExt[]): number
   /** The maximum number of retries before a message is dead-lettered. */
@@ -62,9 +45,6 @@ export interface OrderlyServiceOptions {
   /** What to record with a message that failed. */
   readonly failureOf?: (message: MessageExt, error: Error) => MessageFailure | undefined
   readonly sendToDeadLetters: (message: MessageExt, failure: MessageFailure | undefined) => Promise<void>
-  /** Commits the queue up to, but excluding, `offset`. */
-  readonly commit: (processQueue: ProcessQueue, offset: number) => void
-  readonly report: ErrorReporter
 }
 
 /**
@@ -72,63 +52,31 @@ export interface OrderlyServiceOptions {
  * retried locally, and block later ones (`impl/consumer/ConsumeMessageOrderlyService.java`, which orders by queue
  * only). The offset of a queue never passes an unfinished message.
  */
-export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, ConsumeOrderlyContext> {
+export class ConsumeOrderlyService extends ListenerService<Lane, ConsumeOrderlyContext> implements Arrivals {
   readonly #options: OrderlyServiceOptions
-  readonly #idle: Worker[]
   /** The non-empty lanes, by {@link Lane.id}. */
   readonly #lanes = new Map<string, Lane>()
   /** Lanes that wait for a worker. */
   readonly #ready: Lane[] = []
-  readonly #inFlight = new InFlight()
-  readonly frameName = this.#inFlight.frameName
-  readonly #timeouts: CallTimeouts<Worker>
-  readonly #pauses = new Set<NodeJS.Timeout>()
-  readonly #limiter: RateLimiter | undefined
-  #stopped = false
 
   constructor(options: OrderlyServiceOptions) {
+    super(options)
     this.#options = options
-    this.#limiter = options.rateLimit && new RateLimiter(options.rateLimit, () => this.#work())
-    this.#idle = Array.from({ length: options.concurrency }, () => new ListenerWorker(this, options.listener))
-    this.#timeouts = new CallTimeouts([...this.#idle], options.timeoutMs, ({ messages, source }, heldMs) => {
-      const error = new ConsumeTimeoutError(messages, heldMs, options.timeoutMs, true)
-      options.report(
-        error,
-        `the message listener (${source!.processQueue.userQueue.toString()})`,
-        failedMessage(messages)
-      )
-    })
-  }
-
-  get concurrency(): number {
-    return this.#options.concurrency
-  }
-
-  get maxSpan(): number {
-    return this.#options.maxSpan
   }
 
   take(messages: readonly MessageExt[], queue: ProcessQueue): void {
-    if (this.#stopped || queue.dropped) return
+    if (this.stopped || queue.dropped) return
     for (const message of messages) {
       const lane = this.#laneOf(queue, this.#idOf(message, queue))
       lane.add(message)
       if (!lane.busy) this.#schedule(lane)
     }
-    this.#work()
+    this.work()
   }
 
-  stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
-    this.#stopped = true
+  override stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
     this.#ready.length = 0
-    this.#timeouts.stop()
-    this.#limiter?.stop()
-    for (const timer of this.#pauses) timers.clearTimeout(timer)
-    return this.#inFlight.drain(deadlineMs, signal)
-  }
-
-  drainOthers(callers: readonly Frame[]): Promise<void> | undefined {
-    return this.#inFlight.drainOthers(callers)
+    return super.stop(deadlineMs, signal)
   }
 
   async consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult> {
@@ -141,7 +89,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   }
 
   next(worker: Worker): boolean {
-    const permits = this.#limiter?.available() ?? this.#options.batchMaxSize
+    const permits = this.limiter?.available() ?? this.#options.batchMaxSize
     while (this.#ready.length > 0) {
       if (permits === 0) break
       const lane = this.#ready.shift()!
@@ -150,19 +98,19 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
         this.#end(lane)
         continue
       }
-      this.#timeouts.watch()
+      this.watchTimeouts()
       worker.source = lane
       worker.messages = lane.take(Math.min(permits, this.#options.batchMaxSize))
-      this.#limiter?.take(worker.messages.length)
-      this.#inFlight.began(processQueue)
+      this.limiter?.take(worker.messages.length)
+      this.inFlight.began(processQueue)
       return true
     }
-    this.#idle.push(worker)
+    this.idle.push(worker)
     return false
   }
 
   newContext(mq: MessageQueue): ConsumeOrderlyContext {
-    return new ConsumeOrderlyContext(mq, this.#inFlight.signal)
+    return new ConsumeOrderlyContext(mq, this.inFlight.signal)
   }
 
   returned(worker: Worker, context: ConsumeOrderlyContext, result: unknown): void {
@@ -176,13 +124,17 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     this.#settle(worker, context, status)
   }
 
-  threw(worker: Worker, context: ConsumeOrderlyContext, thrown: unknown): void {
-    const error = toError(thrown)
-    if (!isShutdownAbort(context, error)) {
-      const doing = `the message listener (${context.messageQueue.toString()})`
-      this.#options.report(error, doing, failedMessage(worker.messages))
-    }
+  protected failed(worker: Worker, context: ConsumeOrderlyContext, error: Error): void {
     this.#settle(worker, context, ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT, error)
+  }
+
+  /** The call is only reported. It keeps its lane, or the order would break. */
+  protected timedOut(worker: Worker, heldMs: number): void {
+    this.reportCall(worker, new ConsumeTimeoutError(worker.messages, heldMs, this.#options.timeoutMs, true))
+  }
+
+  protected hasWaiting(): boolean {
+    return this.#ready.length > 0
   }
 
   #idOf(message: MessageExt, { messageQueue, userQueue }: ProcessQueue): string | undefined {
@@ -229,7 +181,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     // If the offset was released, these messages are redelivered to the queue's next owner.
     if (lane.processQueue.offsetReleased) this.#end(lane)
     else this.#processConsumeResult(lane, worker.messages, context, status, error)
-    this.#inFlight.ended(lane.processQueue)
+    this.inFlight.ended(lane.processQueue)
   }
 
   /** `ConsumeMessageOrderlyService.java#processConsumeResult`: with `autoCommit` a COMMIT or ROLLBACK is a SUCCESS. */
@@ -244,7 +196,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     const { autoCommit } = context
     if (status === ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT) {
       // The shutdown may have caused the failure, so the messages stay unfinished and use up no attempt.
-      if (this.#stopped) return
+      if (this.stopped) return
       processQueue.stats.failed += messages.length
       void this.#retry(lane, messages, this.#pauseOf(context, messages), error ?? statusError(status))
     } else if (status === ConsumeOrderlyStatus.ROLLBACK && !autoCommit) {
@@ -252,7 +204,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
       this.#scheduleAfter(this.#pauseOf(context, messages), lane)
     } else {
       processQueue.stats.consumed += messages.length
-      if (autoCommit || status === ConsumeOrderlyStatus.COMMIT) this.#remove(processQueue, lane.commit())
+      if (autoCommit || status === ConsumeOrderlyStatus.COMMIT) this.finish(processQueue, lane.commit())
       this.#schedule(lane)
     }
   }
@@ -261,7 +213,7 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
   async #retry(lane: Lane, messages: readonly MessageExt[], pauseMs: number, error: Error): Promise<void> {
     const { processQueue } = lane
     const [again, dead]: [MessageExt[], MessageExt[]] = [[], []]
-    this.#inFlight.began(processQueue)
+    this.inFlight.began(processQueue)
     for (const message of messages) {
       const failure = this.#options.failureOf?.(message, error)
       const isLast = error instanceof NonRetryableError || message.reconsumeTimes >= this.#options.maxReconsumeTimes
@@ -273,12 +225,12 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
       }
     }
     lane.again(again, messages.length)
-    if (dead.length > 0) this.#remove(processQueue, dead)
-    this.#inFlight.ended(processQueue)
+    if (dead.length > 0) this.finish(processQueue, dead)
+    this.inFlight.ended(processQueue)
     if (again.length > 0) this.#scheduleAfter(pauseMs, lane)
     else {
       this.#schedule(lane)
-      this.#work()
+      this.work()
     }
   }
 
@@ -292,40 +244,25 @@ export class ConsumeOrderlyService implements Arrivals, ListenerCalls<Lane, Cons
     }
   }
 
-  #remove(queue: ProcessQueue, messages: readonly MessageExt[]): void {
-    const offset = queue.remove(messages)
-    if (offset >= 0) this.#options.commit(queue, offset)
-  }
-
   /** Queues the lane for a worker, if it has more messages. */
   #schedule(lane: Lane): void {
     if (lane.empty || lane.processQueue.dropped) {
       this.#end(lane)
       return
     }
-    lane.busy = lane.waits && !this.#stopped
+    lane.busy = lane.waits && !this.stopped
     if (lane.busy) this.#ready.push(lane)
   }
 
   #scheduleAfter(pauseMs: number, lane: Lane): void {
-    if (this.#stopped) return
-    const timer = timers.setTimeout(() => {
-      this.#pauses.delete(timer)
+    this.after(pauseMs, () => {
       this.#schedule(lane)
-      this.#work()
-    }, pauseMs)
-    this.#pauses.add(timer)
+      this.work()
+    })
   }
 
   #pauseOf({ suspendCurrentQueueTimeMillis: given }: ConsumeOrderlyContext, messages: readonly MessageExt[]): number {
     const ms = given === -1 ? this.#options.suspendMs(messages) : given
     return Math.min(Math.max(ms, SHORTEST_PAUSE_MS), LONGEST_PAUSE_MS)
-  }
-
-  /** Dispatches ready lanes to idle workers. */
-  #work(): void {
-    while (this.#ready.length > 0 && this.#idle.length > 0 && this.#limiter?.available() !== 0) {
-      void this.#idle.pop()!.run()
-    }
   }
 }

@@ -1,29 +1,16 @@
 import type { MessageExt } from '../../message/message-ext.js'
-import type { MessageQueue } from '../../message/message-queue.js'
 import type { ConsumeStats } from '../queues/consume-stats.js'
 import type { HeldMessages } from '../queues/arrivals.js'
 import { timers } from '../../timers.js'
+import type { ListenerService } from './listener-service.js'
 
 /** Where messages of a queue wait for the listener. */
 export interface Source {
   readonly processQueue: HeldMessages
 }
 
-/** Supplies a worker with messages, and receives the outcome of each call. */
-export interface ListenerCalls<From extends Source, Context> {
-  /** Sets a worker's next messages and their source. If there are none, marks it idle and returns false. */
-  next(worker: ListenerWorker<From, Context>): boolean
-  /** See `InFlight.frameName`. */
-  readonly frameName: string
-  newContext(mq: MessageQueue): Context
-  /** The listener returned, or its promise was fulfilled. */
-  returned(worker: ListenerWorker<From, Context>, context: Context, result: unknown): void
-  /** The listener threw, or its promise was rejected. */
-  threw(worker: ListenerWorker<From, Context>, context: Context, error: unknown): void
-}
-
 /** Runs one listener call at a time, until no messages are left. */
-export class ListenerWorker<From extends Source, Context> {
+export class ListenerWorker<From extends Source, Context extends { readonly signal: AbortSignal }> {
   messages: readonly MessageExt[] = []
   source: From | undefined
   /** When the awaited call started, in epoch milliseconds; 0 if there is none. */
@@ -32,7 +19,7 @@ export class ListenerWorker<From extends Source, Context> {
   timedOut = false
   /** Whether another worker replaced it after a timeout. It then takes no more messages. */
   replaced = false
-  readonly #calls: ListenerCalls<From, Context>
+  readonly #service: ListenerService<From, Context>
   readonly #listener: (messages: readonly MessageExt[], context: Context) => unknown
   /** Uncounted calls for one topic since `#startMs`. Consecutive synchronous calls share one clock reading. */
   #stats: ConsumeStats | undefined
@@ -40,24 +27,28 @@ export class ListenerWorker<From extends Source, Context> {
   #startMs = 0
 
   constructor(
-    calls: ListenerCalls<From, Context>,
+    service: ListenerService<From, Context>,
     listener: (messages: readonly MessageExt[], context: Context) => unknown
   ) {
-    this.#calls = calls
+    this.#service = service
     this.#listener = listener
-    Object.defineProperty(this.run, 'name', { value: calls.frameName })
+    Object.defineProperty(this.run, 'name', { value: service.frameName })
+  }
+
+  get canTimeOut(): boolean {
+    return this.waitsSinceMs > 0 && !this.timedOut
   }
 
   /** Runs synchronously until the listener returns a promise. */
   readonly run = async (): Promise<void> => {
-    while (!this.replaced && this.#calls.next(this)) {
+    while (!this.replaced && this.#service.next(this)) {
       const { userQueue, stats } = this.source!.processQueue
       if (stats !== this.#stats) {
         this.#recordCalls()
         this.#stats = stats
       }
       this.#count++
-      const context = this.#calls.newContext(userQueue)
+      const context = this.#service.newContext(userQueue)
       let result: unknown
       try {
         result = this.#listener(this.messages, context)
@@ -68,10 +59,10 @@ export class ListenerWorker<From extends Source, Context> {
         }
       } catch (error) {
         this.#recordCalls()
-        this.#calls.threw(this, context, error)
+        this.#service.threw(this, context, error)
         continue
       }
-      this.#calls.returned(this, context, result)
+      this.#service.returned(this, context, result)
     }
     if (this.#count > 0) this.#recordCalls()
     this.#stats = undefined

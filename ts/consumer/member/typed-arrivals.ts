@@ -56,6 +56,8 @@ export function decompressionError(): Error {
 
 /** Deserializes pulled messages before passing them on. It settles those that cannot be decompressed or deserialized. */
 class TypedArrivals implements Arrivals {
+  readonly concurrency: number
+  readonly maxSpan: number
   readonly #next: Arrivals
   readonly #member: GroupMember
   readonly #options: ReadingOptions
@@ -63,17 +65,11 @@ class TypedArrivals implements Arrivals {
   #stopped = false
 
   constructor(next: Arrivals, member: GroupMember, options: ReadingOptions) {
+    this.concurrency = next.concurrency
+    this.maxSpan = next.maxSpan
     this.#next = next
     this.#member = member
     this.#options = options
-  }
-
-  get concurrency(): number {
-    return this.#next.concurrency
-  }
-
-  get maxSpan(): number {
-    return this.#next.maxSpan
   }
 
   wants(queue: ProcessQueue): boolean {

@@ -1,0 +1,137 @@
+import type { ErrorReporter } from '../../diagnostics.js'
+import { failedMessage } from '../../diagnostics.js'
+import { toError } from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import type { MessageQueue } from '../../message/message-queue.js'
+import { timers } from '../../timers.js'
+import type { RateLimit } from '../config/rate-limit.js'
+import type { HeldMessages } from '../queues/arrivals.js'
+import type { Frame } from '../queues/call-stack.js'
+import { InFlight } from '../queues/in-flight.js'
+import { RateLimiter } from './rate-limiter.js'
+import { isShutdownAbort } from './types.js'
+import type { Source } from './worker.js'
+import { ListenerWorker } from './worker.js'
+
+/** What every listener service needs of its consumer. */
+export interface ListenerServiceOptions<Context> {
+  readonly listener: (messages: readonly MessageExt[], context: Context) => unknown
+  /** The maximum number of concurrent listener calls. */
+  readonly concurrency: number
+  /** The maximum number of messages per call. */
+  readonly batchMaxSize: number
+  readonly rateLimit?: RateLimit | undefined
+  /** Called when more messages may be able to start. */
+  readonly onCapacity?: () => void
+  /** How long a call may take, in milliseconds. */
+  readonly timeoutMs: number
+  /** See `Arrivals.maxSpan`. */
+  readonly maxSpan: number
+  /** Commits the queue up to, but excluding, `offset`. */
+  readonly commit: (processQueue: HeldMessages, offset: number) => void
+  readonly report: ErrorReporter
+}
+
+/** The workers of a listener, with their rate limit, timeouts and shutdown. A subclass decides which messages come next. */
+export abstract class ListenerService<From extends Source, Context extends { readonly signal: AbortSignal }> {
+  readonly concurrency: number
+  readonly maxSpan: number
+  protected readonly inFlight = new InFlight()
+  /** See `InFlight.frameName`. */
+  readonly frameName = this.inFlight.frameName
+  protected readonly workers: ListenerWorker<From, Context>[]
+  protected readonly idle: ListenerWorker<From, Context>[]
+  protected readonly limiter: RateLimiter | undefined
+  protected stopped = false
+  readonly #options: ListenerServiceOptions<Context>
+  readonly #delays = new Set<NodeJS.Timeout>()
+  /** One timer finds the timed-out calls of all workers. */
+  #timeoutCheck: NodeJS.Timeout | undefined
+
+  constructor(options: ListenerServiceOptions<Context>) {
+    this.#options = options
+    this.concurrency = options.concurrency
+    this.maxSpan = options.maxSpan
+    this.workers = Array.from({ length: options.concurrency }, () => new ListenerWorker(this, options.listener))
+    this.idle = [...this.workers]
+    const onPermit = (): void => {
+      this.work()
+      options.onCapacity?.()
+    }
+    this.limiter = options.rateLimit && new RateLimiter(options.rateLimit, onPermit)
+  }
+
+  /** Sets a worker's next messages and their source. If there are none, marks it idle and returns false. */
+  abstract next(worker: ListenerWorker<From, Context>): boolean
+  abstract newContext(mq: MessageQueue): Context
+  /** The listener returned, or its promise was fulfilled. */
+  abstract returned(worker: ListenerWorker<From, Context>, context: Context, result: unknown): void
+  protected abstract failed(worker: ListenerWorker<From, Context>, context: Context, error: Error): void
+  /** Called once for a call that exceeds `timeoutMs`. It may replace the worker in {@link workers}. */
+  protected abstract timedOut(worker: ListenerWorker<From, Context>, heldMs: number): void
+  /** Whether messages wait for a worker. */
+  protected abstract hasWaiting(): boolean
+
+  /** The listener threw, or its promise was rejected. */
+  threw(worker: ListenerWorker<From, Context>, context: Context, thrown: unknown): void {
+    const error = toError(thrown)
+    if (!isShutdownAbort(context, error)) this.reportCall(worker, error)
+    this.failed(worker, context, error)
+  }
+
+  stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
+    this.stopped = true
+    for (const timer of this.#delays) timers.clearTimeout(timer)
+    timers.clearTimeout(this.#timeoutCheck)
+    this.limiter?.stop()
+    return this.inFlight.drain(deadlineMs, signal)
+  }
+
+  drainOthers(callers: readonly Frame[]): Promise<void> | undefined {
+    return this.inFlight.drainOthers(callers)
+  }
+
+  /** Starts idle workers while messages wait. */
+  protected work(): void {
+    while (this.hasWaiting() && this.idle.length > 0 && this.limiter?.available() !== 0) void this.idle.pop()!.run()
+  }
+
+  /** A call is about to start. */
+  protected watchTimeouts(delayMs = this.#options.timeoutMs): void {
+    this.#timeoutCheck ??= timers.setTimeout(() => this.#checkTimeouts(), delayMs).unref()
+  }
+
+  protected reportCall({ source, messages }: ListenerWorker<From, Context>, error: Error): void {
+    const doing = `the message listener (${source!.processQueue.userQueue.toString()})`
+    this.#options.report(error, doing, failedMessage(messages))
+  }
+
+  /** Removes finished messages from their queue, and commits as far as that allows. */
+  protected finish(queue: HeldMessages, messages: readonly MessageExt[]): void {
+    const offset = queue.remove(messages)
+    if (offset >= 0) this.#options.commit(queue, offset)
+  }
+
+  /** Runs `task` after a delay, unless the service stops first. */
+  protected after(ms: number, task: () => void): void {
+    if (this.stopped) return
+    const timer = timers.setTimeout(() => {
+      this.#delays.delete(timer)
+      task()
+    }, ms)
+    this.#delays.add(timer)
+  }
+
+  #checkTimeouts(): void {
+    const { timeoutMs } = this.#options
+    const nowMs = timers.now()
+    for (const worker of this.workers.filter(each => each.canTimeOut)) {
+      if (nowMs - worker.waitsSinceMs < timeoutMs) continue
+      worker.timedOut = true
+      this.timedOut(worker, nowMs - worker.waitsSinceMs)
+    }
+    this.#timeoutCheck = undefined
+    const oldestMs = Math.min(...this.workers.filter(each => each.canTimeOut).map(worker => worker.waitsSinceMs))
+    if (oldestMs < Infinity) this.watchTimeouts(oldestMs + timeoutMs - nowMs)
+  }
+}
