@@ -32,14 +32,14 @@ describe('handlers of subscriptions', () => {
   })
 })
 
-describe('a second subscribe() to a topic', () => {
-  function subscribed(): { consumer: PushConsumer; reports: Error[] } {
-    const reports: Error[] = []
-    const consumer = create({ namespace: 'ns', onError: error => reports.push(error) })
-    consumer.subscribe('Jobs', 'email', nothing)
-    return { consumer, reports }
-  }
+function subscribed(): { consumer: PushConsumer; reports: Error[] } {
+  const reports: Error[] = []
+  const consumer = create({ namespace: 'ns', onError: error => reports.push(error) })
+  consumer.subscribe('Jobs', 'email', nothing)
+  return { consumer, reports }
+}
 
+describe('a second subscribe() to a topic', () => {
   it('reports that it displaces a handler, with the topic and the remedy', () => {
     const { consumer, reports } = subscribed()
     consumer.subscribe('Jobs', 'image', () => undefined)
