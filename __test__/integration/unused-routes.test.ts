@@ -4,8 +4,9 @@ import type { TestContext } from 'node:test'
 import { describe, it } from 'node:test'
 import type { ConsumerHealth } from '../../ts/index.js'
 import { Admin, MessageQueue, PushConsumer, SimpleConsumer, startServer } from '../../ts/index.js'
+import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
-import { startProducer } from './helpers/clients.js'
+import { gateway, startProducer } from './helpers/clients.js'
 
 const LEGACY = new MessageQueue('Legacy', 'old', 0)
 
@@ -65,6 +66,30 @@ describe('a consumer that unsubscribes from its only topic on a broker', () => {
     await untilHealthyWith(consumer, 1)
   })
 
+  it('commits and unlocks a queue whose listener call ends afterwards', async t => {
+    const { server, options, own } = await twoBrokers(t)
+    const producer = own(await startProducer(server))
+    await producer.send({ topic: 'Legacy', body: 'first' }, LEGACY)
+    const errors: Error[] = []
+    const first = own(new PushConsumer({ ...options, onError: error => errors.push(error) }))
+    const [began, end] = [gateway(), gateway()]
+    first.subscribe('Legacy', '*', () => (began.open(), end.passed), { orderly: true })
+    await first.start()
+    await began.passed
+    first.unsubscribe('Legacy')
+    await until('the queues are revoked', () => first.assignedMessageQueues.every(({ topic }) => topic !== 'Legacy'))
+    end.open()
+    await first.shutdown()
+    assert.deepEqual(errors, [])
+    const second = own(new PushConsumer(options))
+    const bodies: string[] = []
+    second.subscribe('Legacy', '*', ({ body }) => void bodies.push(body.toString()), { orderly: true })
+    await second.start()
+    await producer.send({ topic: 'Legacy', body: 'second' }, LEGACY)
+    await until('the next owner gets a message', () => bodies.length > 0, { timeoutMs: 30_000 })
+    assert.deepEqual(bodies, ['second'])
+  })
+
   it('can acknowledge a message that it received before', async t => {
     const { server, options, own } = await twoBrokers(t)
     const producer = own(await startProducer(server))
@@ -79,6 +104,23 @@ describe('a consumer that unsubscribes from its only topic on a broker', () => {
       (await consumer.health()).queues.every(({ messageQueue }) => messageQueue.topic !== 'Legacy')
     )
     assert.equal(await consumer.ack(message!), true)
+  })
+})
+
+describe('a broadcasting consumer, which has no retry topic', () => {
+  it('leaves a running broker when it unsubscribes from its only topic there', async t => {
+    using directory = new TemporaryDirectory()
+    const { options } = await twoBrokers(t)
+    await using consumer = new PushConsumer({
+      ...options,
+      messageModel: 'BROADCASTING',
+      localOffsetStoreDir: directory.path
+    })
+    for (const topic of ['Orders', 'Legacy']) consumer.subscribe(topic, '*', () => undefined)
+    await consumer.start()
+    await untilHealthyWith(consumer, 2)
+    consumer.unsubscribe('Legacy')
+    await untilHealthyWith(consumer, 1)
   })
 })
 

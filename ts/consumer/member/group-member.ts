@@ -170,7 +170,7 @@ export class GroupMember {
     const { current } = this.subscriptions
     return {
       consumerData: () => this.#consumerData(),
-      subscribedTopics: () => current.keys(),
+      subscribedTopics: () => [...current.keys(), ...this.assignment.committable.map(each => each.messageQueue.topic)],
       updateTopicRoute: (topic: string, route: TopicRouteData) => {
         this.#locks?.routesChanged()
         if (!current.has(topic) || !this.#rebalance.updateTopicRoute(topic, route)) return

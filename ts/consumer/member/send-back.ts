@@ -134,8 +134,7 @@ async function sendReference(
   { delayLevel, failure }: Retry,
   signal?: AbortSignal
 ): Promise<void> {
-  const address = instance.routes.masterAddress(message.brokerName)
-  if (address === undefined) throw instance.brokerNotExist(message.brokerName)
+  const address = instance.requireMaster(message.brokerName)
   const stored = config.namespace === undefined ? message : message.withTopic(wireTopic(config, message))
   const retry = { delayLevel, maxReconsumeTimes: ownLimit(config), failure: failure && encodeFailure(failure) }
   await instance.brokerApi.consumerSendMessageBack(address, config.consumerGroup, stored, retry, {

@@ -83,7 +83,7 @@ export class PopRequests {
   /** POP_MESSAGE (200050), from all queues of the topic on one broker. */
   async pop(request: PopRequest): Promise<PopResponse> {
     const { brokerName, subscription, pollMs } = request
-    const address = this.#addressOf(brokerName)
+    const address = this.#instance.requireMaster(brokerName)
     const code = RequestCode.POP_MESSAGE
     const extFields = {
       consumerGroup: this.#group,
@@ -127,7 +127,7 @@ export class PopRequests {
   /** BATCH_ACK_MESSAGE (200151), or one ACK_MESSAGE (200051) for each message if the broker lacks it. */
   async ack(brokerName: string, offsets: ReadonlyMap<Checkpoint, readonly number[]>): Promise<void> {
     const { brokerApi } = this.#instance
-    const address = this.#addressOf(brokerName)
+    const address = this.#instance.requireMaster(brokerName)
     const limits = this.#instance.waitOptions()
     if (!this.#withoutBatchAck.has(address)) {
       const acks = [...offsets].map(([checkpoint, acked]) => this.#batchAck(checkpoint, acked))
@@ -154,14 +154,13 @@ export class PopRequests {
     const code = RequestCode.CHANGE_MESSAGE_INVISIBLETIME
     const fields = { ...this.#handle(old, offset), invisibleTime, suspend, failure: failure && encodeFailure(failure) }
     const limits = this.#instance.waitOptions()
-    const response = await this.#instance.brokerApi.invoke(this.#addressOf(brokerName), code, fields, limits)
+    const response = await this.#instance.brokerApi.invoke(
+      this.#instance.requireMaster(brokerName),
+      code,
+      fields,
+      limits
+    )
     return { ...old, startOffset: offset, ...timesOf(response, brokerName) }
-  }
-
-  #addressOf(brokerName: string): string {
-    const address = this.#instance.routes.masterAddress(brokerName)
-    if (address === undefined) throw this.#instance.brokerNotExist(brokerName)
-    return address
   }
 
   /** The header fields that identify one delivery of a message. */

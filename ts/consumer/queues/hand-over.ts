@@ -1,3 +1,4 @@
+import { Backoff } from '../../client/backoff.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { OffsetStore } from '../offsets/store.js'
 import type { QueueLock, QueueLocks } from './queue-locks.js'
@@ -73,9 +74,9 @@ export class LockedHandOver implements HandOver {
   }
 
   async take(mq: MessageQueue, _others: boolean, isWanted: () => boolean): Promise<number> {
-    for (let pauseMs = FIRST_PAUSE_MS; isWanted(); pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
+    for (const backoff = new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS); isWanted(); backoff.grow()) {
       if (await this.#locks.lock(mq)) return this.#startOffset.find(mq)
-      await pause(pauseMs)
+      await pause(backoff.ms)
     }
     return -1
   }

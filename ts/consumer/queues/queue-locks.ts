@@ -196,9 +196,7 @@ export class QueueLocks {
     await Promise.all(
       [...byBroker].map(async ([brokerName, queues]) => {
         try {
-          const address = routes.masterAddress(brokerName)
-          if (address === undefined) throw this.#instance.brokerNotExist(brokerName)
-          await ask(address, queues)
+          await ask(this.#instance.requireMaster(brokerName), queues)
         } catch (error) {
           this.#report(
             toError(error),
