@@ -9,7 +9,7 @@ import { PopReceiver } from './receiver.js'
 
 /** A push consumer in POP mode. It requests only as many messages as it has idle workers. */
 export function popKind(setup: ListenerSetup): ConsumerKind {
-  const { config, hooks, ordering, batchMaxSize } = setup
+  const { config, ordering, batchMaxSize } = setup
   if (ordering !== 'none') {
     throw new ConfigError("an orderly listener needs consumeMode 'PULL'; POP mode does not preserve order")
   }
@@ -30,7 +30,6 @@ export function popKind(setup: ListenerSetup): ConsumerKind {
   return {
     consumeType: 'CONSUME_POP',
     orderly: false,
-    hooks,
     createArrivals(member) {
       service = new ConsumeConcurrentlyService({
         ...concurrentOptions(member, setup),

@@ -89,7 +89,7 @@ export class PopRequests {
   /** POP_MESSAGE (200050), from all queues of the topic on one broker. */
   async pop(request: PopRequest): Promise<PopResponse> {
     const { brokerName, subscription, pollMs } = request
-    const address = this.#addressOf(brokerName)
+    const address = this.#instance.requireMaster(brokerName)
     const code = RequestCode.POP_MESSAGE
     const timeoutMs = pollMs === 0 ? this.#instance.config.mqClientApiTimeout : pollMs + LONG_POLL_MARGIN_MS
     const extFields = {
@@ -141,7 +141,7 @@ export class PopRequests {
    */
   async ack(brokerName: string, offsets: ReadonlyMap<Checkpoint, readonly number[]>): Promise<Checkpoint[]> {
     const { brokerApi } = this.#instance
-    const address = this.#addressOf(brokerName)
+    const address = this.#instance.requireMaster(brokerName)
     const limits = this.#instance.waitOptions()
     if (!this.#withoutBatchAck.has(address)) {
       const acks = [...offsets].map(([checkpoint, acked]) => this.#batchAck(checkpoint, acked))
@@ -171,14 +171,13 @@ export class PopRequests {
     const failure = change.failure && encodeFailure(change.failure)
     const fields = { ...this.#handle(old, offset), invisibleTime, suspend, failure, ...(renews && { renews }) }
     const limits = this.#instance.waitOptions()
-    const response = await this.#instance.brokerApi.invoke(this.#addressOf(brokerName), code, fields, limits)
+    const response = await this.#instance.brokerApi.invoke(
+      this.#instance.requireMaster(brokerName),
+      code,
+      fields,
+      limits
+    )
     return { ...old, startOffset: offset, ...timesOf(response, brokerName) }
-  }
-
-  #addressOf(brokerName: string): string {
-    const address = this.#instance.routes.masterAddress(brokerName)
-    if (address === undefined) throw this.#instance.brokerNotExist(brokerName)
-    return address
   }
 
   /** The header fields that identify one delivery of a message. */

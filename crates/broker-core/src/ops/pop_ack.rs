@@ -171,6 +171,10 @@ fn change<'a>(
 
 /// Copies a message to the group's dead letter topic, and then acknowledges it.
 pub fn dead_letter(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle<'_>) -> Result<Ticket, Refusal> {
+    // It is there already, and the group would read each copy again.
+    if topic == names::dlq_topic(group) {
+        return ack(core, group, topic, &[*handle]);
+    }
     let (source, (min, max)) = locate(core, group, topic, handle)?;
     check_offset(&source, handle, min..max)?;
     // The commit log offset in a handle is untrusted client input, and could name a message of any topic.

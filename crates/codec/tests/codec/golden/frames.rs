@@ -253,7 +253,8 @@ fn offset_headers_decode_and_encode_like_apaches() {
             consumer_group: "CG".into(),
             topic: "TopicTest".into(),
             queue_id: Some(3),
-            commit_offset: Some(77)
+            commit_offset: Some(77),
+            generation: None,
         },
         Some("broker-a"),
         false
