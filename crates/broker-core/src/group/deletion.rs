@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use rocketmq_codec::message::RetryKind;
 use rocketmq_codec::{Refusal, response_code};
 
 use super::{Groups, retries};
@@ -20,12 +19,7 @@ impl Groups {
         self.clients.fingerprints.lock().remove(group);
         let topics = meta.topics.all();
         topics.iter().filter_map(|topic| topic.known_stats()).for_each(|stats| stats.forget_group(group));
-        let with_offsets = meta.offsets.topics_of(group);
-        let is_popped = |topic: &&Arc<Topic>| {
-            retries::pop_owners(topic).any(|owner| owner == group)
-                || names::pop_origin(topic.name(), group).1 != RetryKind::None
-                    && with_offsets.iter().any(|other| other == topic.name())
-        };
+        let is_popped = |topic: &&Arc<Topic>| retries::is_pop_owner(topic, group);
         let is_released = |topic: &&Arc<Topic>| clean_offsets || self.unfinished(group, topic) == 0;
         let released: Vec<_> = topics.iter().filter(is_popped).filter(is_released).collect();
         if clean_offsets {
@@ -99,12 +93,8 @@ impl Groups {
         if !retries::has_pull_owner(meta, name) && retries::pop_owners(topic).all(|owner| owner == group) {
             return Some(name.to_owned());
         }
-        if retries::pop_owners(topic).any(|owner| owner == group) {
-            self.skip_all(group, topic);
-            retries::set_pop_owner(meta, name, group, false);
-        } else {
-            meta.offsets.clean_pair(group, name);
-        }
+        self.skip_all(group, topic);
+        retries::set_pop_owner(meta, name, group, false);
         None
     }
 

@@ -6,7 +6,6 @@ use rocketmq_codec::message::{RecordParts, properties};
 use rocketmq_store::MessageFilter;
 
 use super::retries;
-use crate::meta::topic::Topic;
 use crate::names;
 use crate::subscription::Subscription;
 
@@ -23,18 +22,13 @@ impl<'a> ReadFilter<'a> {
     /// `None` if every message passes.
     pub(crate) fn of(
         group: &'a str,
-        topic: &'a Topic,
+        topic: &'a str,
         own: &'a Subscription,
         current: Option<&'a Arc<Subscription>>,
     ) -> Option<Self> {
-        let name = topic.name();
-        let may_be_shared = match names::pull_owner(name) {
-            Some(owner) if owner == group => retries::pop_owners(topic).next().is_some(),
-            // A pop reads its retry topics besides the one that it names. Tools, which name them, see everything.
-            Some(_) => name != own.data.topic,
-            None => false,
-        };
-        let (retries, current) = (may_be_shared.then_some((name, group)), current.map(|current| &**current));
+        // A pop reads its retry topics besides the one that it names. Tools, which name those of others, see everything.
+        let may_be_shared = names::pull_owner(topic).is_some_and(|owner| owner == group || topic != own.data.topic);
+        let (retries, current) = (may_be_shared.then_some((topic, group)), current.map(|current| &**current));
         (own.filter().is_some() || may_be_shared).then_some(Self { own, current, retries })
     }
 

@@ -33,11 +33,17 @@ pub(super) fn has_pull_owner(meta: &Meta, topic: &str) -> bool {
     names::pull_owner(topic).is_some_and(|group| meta.groups.get(group).is_some())
 }
 
-/// The POP retry topics of a group on a topic that exist. Both kinds count whatever `enableRetryTopicV2` says, so that changing it
-/// strands nothing.
+pub(super) fn is_pop_owner(topic: &Topic, group: &str) -> bool {
+    pop_owners(topic).any(|owner| owner == group)
+}
+
+/// The POP retry topics of a group on a topic. Both kinds count whatever `enableRetryTopicV2` says, so that changing it strands
+/// nothing. So does one that nobody else claims, in case the offsets that would show its owner were lost.
 pub(crate) fn pop_topics(meta: &Meta, group: &str, topic: &str) -> impl Iterator<Item = (Arc<Topic>, RetryKind)> {
     let select = |kind| Some((meta.topics.select(&names::pop_topic(topic, group, kind))?, kind));
-    [RetryKind::V1, RetryKind::V2].into_iter().filter_map(select)
+    [RetryKind::V1, RetryKind::V2].into_iter().filter_map(select).filter(|(found, _)| {
+        is_pop_owner(found, group) || pop_owners(found).next().is_none() && !has_pull_owner(meta, found.name())
+    })
 }
 
 /// Adds a group to the owners of a topic, or removes it.
@@ -54,9 +60,7 @@ pub(super) fn set_pop_owner(meta: &Meta, topic: &str, group: &str, is_owner: boo
 pub(crate) fn record_missing_owners(meta: &Meta) {
     for (group, topic) in meta.offsets.pairs() {
         let (origin, kind) = names::pop_origin(&topic, &group);
-        let is_missing = || meta.topics.select(&topic).is_some_and(|topic| pop_owners(&topic).next().is_none());
-        let has_popped = || meta.groups.get(&group).is_some() && meta.topics.contains(origin);
-        if kind != RetryKind::None && has_popped() && (is_missing() || !has_pull_owner(meta, &topic)) {
+        if kind != RetryKind::None && meta.groups.get(&group).is_some() && meta.topics.contains(origin) {
             set_pop_owner(meta, &topic, &group, true);
         }
     }
@@ -75,7 +79,7 @@ pub(super) fn claim(meta: &Meta, original: &Topic, group: &str, kind: RetryKind)
     let queues = if config.use_separate_retry_queue { original.config().write_queue_nums.max(1) } else { 1 };
     let topic = topics.select(&name).map_or_else(|| topics.ensure(&name, queues, false, 0), Ok)?;
     let is_wide_enough = topic.config().read_queue_nums >= queues;
-    if is_wide_enough && topics.is_on_disk(&topic) && pop_owners(&topic).any(|owner| owner == group) {
+    if is_wide_enough && topics.is_on_disk(&topic) && is_pop_owner(&topic, group) {
         return Ok(topic);
     }
     set_pop_owner(meta, &name, group, true);
@@ -96,9 +100,11 @@ pub(super) fn claim(meta: &Meta, original: &Topic, group: &str, kind: RetryKind)
 
 /// The group whose pop a message in a retry topic was revived from, and the topic of a message that a pull sent back.
 fn marks_of<'a>(message_properties: &'a [u8], topic: &str) -> (Option<&'a str>, Option<&'a str>) {
-    let [group, origin] = properties::bytes_of_each(message_properties, [name::ORIGIN_GROUP, name::RETRY_TOPIC])
-        .map(|value| str::from_utf8(value?).ok());
-    (group.filter(|group| names::pop_origin(topic, group).1 != RetryKind::None), origin)
+    let marks = [name::ORIGIN_GROUP, name::RETRY_TOPIC, name::REAL_TOPIC];
+    let [group, origin, delayed_for] =
+        properties::bytes_of_each(message_properties, marks).map(|value| str::from_utf8(value?).ok());
+    // Other brokers leave the group in a dead letter that a reader sends back, which comes through a delay level.
+    (group.filter(|group| names::pop_origin(topic, group).1 != RetryKind::None && delayed_for != Some(topic)), origin)
 }
 
 /// Whether a message in one of a group's retry topics is that group's.
@@ -177,6 +183,8 @@ mod tests {
         let readers = |text: &str| ["a", "a_b", "a_b_c"].map(|group| is_for(text.as_bytes(), "%RETRY%a_b_c", group));
         assert_eq!(readers("ORIGIN_GROUP\u{1}a\u{2}"), [true, false, false]);
         assert_eq!(readers("ORIGIN_GROUP\u{1}a_b\u{2}RETRY_TOPIC\u{1}T\u{2}"), [false, true, false]);
+        let delayed = "ORIGIN_GROUP\u{1}a\u{2}RETRY_TOPIC\u{1}T\u{2}REAL_TOPIC\u{1}%RETRY%a_b_c\u{2}";
+        assert_eq!(readers(delayed), [false, false, true]);
         assert_eq!(readers("RETRY_TOPIC\u{1}T\u{2}"), [false, false, true]);
         assert_eq!(readers("ORIGIN_GROUP\u{1}other\u{2}RETRY_TOPIC\u{1}T\u{2}"), [false, false, true]);
     }

@@ -67,8 +67,7 @@ fn move_retries(groups: &Groups, Reading { group, topics, declares_pop, has_popp
             // Java's push consumer declares the same type for both, and pops only if the broker says so.
             let pops =
                 *has_popped && meta.request_modes.get(&meta.config(), group, topic).mode == MessageRequestMode::Pop;
-            let is_own = retries::pop_owners(&popped).any(|owner| owner == group);
-            if is_own && !pops && !meta.groups.is_read_forbidden(group, topic) {
+            if !pops && !meta.groups.is_read_forbidden(group, topic) {
                 has_more |= move_from(groups, group, &popped, &to_pulls)?;
             }
         }

@@ -292,7 +292,7 @@ impl<'a> Reading<'a> {
     fn read_queue(&mut self, topic: &'a PopTopic, queue_id: i32, mut offset: i64) -> Result<i64, Refusal> {
         let Core { store, meta, waiters, .. } = self.core;
         let (name, PopRequest { channel, group, subscription, .. }) = (topic.topic.name(), self.request);
-        let read_filter = ReadFilter::of(group, &topic.topic, subscription, self.checked.current_filter.as_ref());
+        let read_filter = ReadFilter::of(group, name, subscription, self.checked.current_filter.as_ref());
         let (first, mut at) = (self.popped.messages.len(), self.records.len());
         let (count, bytes) = (self.request.max_messages.min(MAX_MESSAGES) - first, MAX_BYTES.saturating_sub(at));
         let filter = read_filter.as_ref().map(|filter| filter as _);

@@ -134,7 +134,7 @@ pub(super) fn read_queue(
     let factor = if pull.has_flag(pull_sys_flag::CATCH_UP) { CATCH_UP_FACTOR } else { 1 };
     let count_limit = core.store.limits().max_transfer_count().saturating_mul(factor);
     let max_count = usize::try_from(asked.max_msg_nums).unwrap_or_default().min(count_limit);
-    let filter = ReadFilter::of(group, &permitted.topic, &permitted.subscription, None);
+    let filter = ReadFilter::of(group, topic, &permitted.subscription, None);
     let filter = filter.as_ref().map(|filter| filter as _);
     let began_ms = core.clock.now_ms();
     records.clear();
