@@ -52,7 +52,7 @@ describe('a held pop', { concurrency: true }, () => {
     const receiving = consumer.receive({ waitMs: LONG_MS, signal: abort.signal })
     await setup.untilHeld('g', 'T', 1)
     abort.abort()
-    await assert.rejects(receiving, { name: 'AbortError' })
+    await assert.rejects(receiving, { name: 'AbortedError' })
     await until('it has ended', () => setup.untilHeld('g', 'T', 0), { timeoutMs: 10_000 })
   })
 
