@@ -1,17 +1,20 @@
 //! The parts of a broker that operations work with.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
+use rocketmq_codec::Refusal;
 use rocketmq_codec::message::message_id::UniqueIdGenerator;
 use rocketmq_env::Clock;
 use rocketmq_store::{EpochFile, MessageStore, RunFile};
 
 use crate::clients::Clients;
+use crate::config::BrokerConfig;
 use crate::group::Groups;
 use crate::meta::Meta;
+use crate::meta::advertised::Advertised;
 use crate::pipeline::backlog_readers::BacklogReaders;
 use crate::pipeline::half_message::LatestEnds;
 use crate::pipeline::parsed_properties::BrokerProperties;
@@ -20,7 +23,8 @@ use crate::pipeline::writer::Writer;
 use crate::services::timer::Timers;
 use crate::stats::BrokerStats;
 
-/// What a front end passes to the functions of [`ops`](crate::ops). It has no behaviour of its own.
+/// What a front end passes to the functions of [`ops`](crate::ops). A front end can read only the time, the settings,
+/// the address and the role from it.
 pub struct Core {
     /// The broker's time.
     pub clock: Arc<dyn Clock>,
@@ -50,4 +54,46 @@ pub struct Core {
     pub(crate) broker_properties: ArcSwap<BrokerProperties>,
     pub(crate) unique_ids: UniqueIdGenerator,
     pub(crate) started_ms: i64,
+}
+
+impl Core {
+    /// The broker's time.
+    #[inline]
+    pub fn clock(&self) -> &Arc<dyn Clock> {
+        &self.clock
+    }
+
+    /// The current settings.
+    #[inline]
+    pub fn config(&self) -> Guard<Arc<BrokerConfig>> {
+        self.meta.config()
+    }
+
+    /// The current `maxMessageSize`, as the store enforces it.
+    pub fn max_message_bytes(&self) -> usize {
+        self.store.limits().max_message_bytes()
+    }
+
+    /// How clients and records name this broker.
+    #[inline]
+    pub fn advertised(&self) -> &Advertised {
+        self.meta.advertised()
+    }
+
+    /// Whether this broker is the master of its replicas, or has none.
+    #[inline]
+    pub fn is_master(&self) -> bool {
+        self.meta.is_master()
+    }
+
+    /// The refusal of a request that needs the master.
+    pub fn not_master(&self) -> Refusal {
+        self.writer.replicas.not_master()
+    }
+
+    /// Whether the shutdown has begun.
+    #[inline]
+    pub fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::Acquire)
+    }
 }

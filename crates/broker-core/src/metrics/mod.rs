@@ -1,9 +1,15 @@
-//! Read-only views of the broker for monitoring.
+//! Read-only views of the broker for monitoring, administrators and the front ends.
 
+pub mod clients;
 pub mod cluster;
-pub mod lag;
+pub mod consume_stats;
+mod lag;
 pub mod lookup;
 pub mod prometheus;
+pub mod queue_entries;
+pub mod queues;
+pub mod replica;
 mod replication;
 pub mod runtime_info;
 mod sends;
+pub mod tables;

@@ -152,6 +152,11 @@ pub fn expired_queues(core: &Arc<Core>, then: Written) {
     in_background(core, delete, then);
 }
 
+/// Makes the next rounds of retention delete the expired commit log files, at any hour.
+pub fn expired_files(core: &Core) {
+    core.store.delete_expired_files();
+}
+
 fn delete_queues(core: &Core, topics: &[String]) -> Attempt {
     core.store.delete_topics(&topics.iter().map(String::as_str).collect::<Vec<_>>())?;
     for (topic, position) in core.store.deletions().into_iter().filter(|(topic, _)| topics.contains(topic)) {

@@ -1,6 +1,8 @@
 //! Administering consumer groups (`broker/processor/AdminBrokerProcessor.java`). Each operation calls `then` when its change is on disk
 //! and confirmed.
 
+use std::sync::Arc;
+
 use rocketmq_codec::body::SubscriptionGroupConfig;
 use rocketmq_codec::{Refusal, response_code};
 
@@ -57,10 +59,7 @@ pub fn set_request_mode(core: &Core, asked: RequestMode, then: Written) -> Resul
     Ok(())
 }
 
-/// The topics that count toward a group's lag, retries included. With `only`, that one if it does.
-pub fn topics_with_lag(core: &Core, group: &str, only: Option<&str>) -> Vec<String> {
-    match only {
-        Some(topic) => Vec::from_iter(core.groups.counts_as_lag(group, topic).then(|| topic.to_owned())),
-        None => core.groups.topics_with_lag(group),
-    }
+/// The settings of a group. A missing one is created if `autoCreateSubscriptionGroup` allows it.
+pub fn find_or_create(core: &Core, group: &str) -> Option<Arc<SubscriptionGroupConfig>> {
+    core.meta.groups.find(group)
 }

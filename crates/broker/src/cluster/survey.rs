@@ -27,7 +27,7 @@ struct Status {
 
 /// Nothing is cached, so that a node which was just stopped never counts.
 pub(crate) async fn survey(core: &Core, client: &Weak<Client>) -> ClusterView {
-    let config = Arc::clone(&core.meta.config());
+    let config = Arc::clone(&core.config());
     let Some(client) = client.upgrade().filter(|_| config.replication.controller_mode) else {
         return ClusterView::default();
     };

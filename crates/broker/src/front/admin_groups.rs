@@ -1,5 +1,6 @@
 //! Consumer groups for administrators: 200, 201, 207, 225, 352, 353, 401, 402 (`broker/processor/AdminBrokerProcessor.java`).
 
+use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::ops;
 use rocketmq_codec::body::SubscriptionGroupConfig;
 use rocketmq_codec::{Refusal, json, response_code};
@@ -42,13 +43,9 @@ pub(super) fn get_all_subscription_group_config(Call { core, request, out, .. }:
     let (body, total) = match request.ext.get("groupSeq") {
         Some(first) => {
             let version = request.ext.get("dataVersion").and_then(|text| json::from_slice(text.as_bytes()).ok());
-            core.meta.groups.page(first.parse().map_err(Refusal::system_error)?, version.as_ref())
+            tables::groups(core, Some((first.parse().map_err(Refusal::system_error)?, version.as_ref())))
         }
-        None => {
-            let all = core.meta.groups.wrapper();
-            let total = all.subscription_group_table.len();
-            (all, total)
-        }
+        None => tables::groups(core, None),
     };
     succeed(request, out, |frame| {
         frame.ext_i64("totalGroupNum", total as i64);
@@ -59,7 +56,7 @@ pub(super) fn get_all_subscription_group_config(Call { core, request, out, .. }:
 /// A missing group is created if that is allowed (`#getSubscriptionGroup`).
 pub(super) fn get_subscription_group_config(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let group = field(request, "group")?;
-    let Some(config) = core.meta.groups.find(group) else {
+    let Some(config) = ops::groups::find_or_create(core, group) else {
         let remark = format!("No group in this broker. group: {group}");
         return Err(Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, remark));
     };
@@ -70,7 +67,7 @@ pub(super) fn get_subscription_group_config(Call { core, request, out, .. }: Cal
 pub(super) fn update_and_get_group_forbidden(Call { core, connection, request, out, .. }: Call<'_>) -> Handled {
     let (group, topic) = (field(request, "group")?, field(request, "topic")?);
     let Some(readable) = request.ext.get("readable").map(|readable| readable.eq_ignore_ascii_case("true")) else {
-        let readable = !core.meta.groups.is_read_forbidden(group, topic);
+        let readable = !tables::is_read_forbidden(core, group, topic);
         return succeed_with_json(request, out, &GroupForbidden { group, readable, topic });
     };
     let then = respond_with_when_written(connection, request, json::to_vec(&GroupForbidden { group, readable, topic }));
@@ -82,5 +79,5 @@ pub(super) fn set_message_request_mode(Call { core, connection, request, .. }: C
 }
 
 pub(super) fn get_all_message_request_mode(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    succeed_with_json(request, out, &core.meta.request_modes.snapshot())
+    succeed_with_json(request, out, &tables::request_modes(core))
 }

@@ -1,12 +1,9 @@
 //! Topics for administrators: 17, 18, 21, 215, 305, 306, 316, 329, 351, 513 (`broker/processor/AdminBrokerProcessor.java`).
 
-use std::collections::BTreeMap;
-
 use rocketmq_broker_core::meta::attributes;
+use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::ops;
-use rocketmq_codec::body::{
-    TopicConfig, TopicConfigSerializeWrapper, TopicFilterType, TopicList, TopicQueueMappingDetail,
-};
+use rocketmq_codec::body::{TopicConfig, TopicFilterType, TopicList, TopicQueueMappingDetail};
 use rocketmq_codec::header::{CreateTopicRequestHeader, GetTopicConfigRequestHeader};
 use rocketmq_codec::{Command, Refusal, json, response_code};
 use rocketmq_remoting::reply::{Handled, header, json_body, succeed, succeed_empty, succeed_with_json};
@@ -73,34 +70,26 @@ pub(super) fn update_and_create_topic_list(Call { core, connection, request, .. 
 }
 
 pub(super) fn get_all_topic_config(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    let (topic_config_table, data_version) = core.meta.topics.snapshot();
-    let count = topic_config_table.len();
-    let body = TopicConfigSerializeWrapper {
-        data_version,
-        mapping_data_version: Some(Default::default()),
-        topic_config_table,
-        topic_queue_mapping_detail_map: Some(core.meta.static_topics.all()),
-        topic_queue_mapping_info_map: Some(BTreeMap::new()),
-    };
+    let body = tables::topics(core);
     succeed(request, out, |frame| {
-        frame.ext_i64("totalTopicNum", count as i64);
+        frame.ext_i64("totalTopicNum", body.topic_config_table.len() as i64);
         frame.begin_body().extend_from_slice(&json::to_vec(&body));
     })
 }
 
 pub(super) fn get_topic_config(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let asked: GetTopicConfigRequestHeader<'_> = header(request)?;
-    let Some(topic) = core.meta.topics.select(&asked.topic) else {
+    let Some(topic) = tables::topic(core, &asked.topic) else {
         let remark = format!("No topic in this broker. topic: {}", asked.topic);
         return Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark));
     };
     let wants_mapping = request.ext.get("lo") == Some("true");
-    let mapping_detail = wants_mapping.then(|| core.meta.static_topics.mapping(&asked.topic)).flatten();
+    let mapping_detail = wants_mapping.then(|| tables::queue_mapping(core, &asked.topic)).flatten();
     succeed_with_json(request, out, &TopicConfigAndQueueMapping { config: topic.config(), mapping_detail })
 }
 
 pub(super) fn get_system_topic_list(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    let topic_list = core.meta.topics.system_topics().map(str::to_owned).collect();
+    let topic_list = tables::system_topics(core);
     succeed_with_json(request, out, &TopicList { broker_addr: None, topic_list })
 }
 
@@ -120,6 +109,6 @@ pub(super) fn clean_expired_consume_queue(Call { core, connection, request, .. }
 
 /// Expired commit log files are deleted in the next rounds, at any hour. (`#deleteExpiredCommitLog`)
 pub(super) fn delete_expired_commit_log(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    core.store.delete_expired_files();
+    ops::delete::expired_files(core);
     succeed_empty(request, out)
 }

@@ -84,7 +84,7 @@ fn user_info(request: &Command<'_>) -> Result<UserInfo, Refusal> {
 /// the caller takes this broker for the master.
 fn apply(call: &Call<'_>, change: Change) -> Handled {
     let Call { front, core, connection, request, user, .. } = *call;
-    let is_master = core.meta.is_master();
+    let is_master = core.is_master();
     if is_master || request.ext.get("asMaster") == Some("true") {
         core.writer.check_confirmable()?;
     }

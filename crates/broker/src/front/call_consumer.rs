@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use rocketmq_broker_core::clients::channel::refuse_older_than;
 use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::metrics::clients::consumers;
 use rocketmq_codec::body::MessageQueueKey;
 use rocketmq_codec::header::GetConsumerStatusRequestHeader;
 use rocketmq_codec::message::message_id::decode_offset_id;
@@ -41,7 +42,7 @@ struct GetConsumerStatusBody {
 /// Queries the offsets on a topic from all members of a group, or from one.
 pub(super) fn get_consumer_status(Call { front, core, connection, request, .. }: Call<'_>) -> Handled {
     let asked: GetConsumerStatusRequestHeader<'_> = header(request)?;
-    let members = core.clients.consumers.members(&asked.group);
+    let members = consumers(core, &asked.group);
     if members.is_empty() {
         let remark = format!("No Any Consumer online in the consumer group: [{}]", asked.group);
         return Err(Refusal::new(response_code::SYSTEM_ERROR, remark));
@@ -90,7 +91,7 @@ pub(super) fn consume_message_directly(Call { front, core, connection, request, 
     if !core.store.record_at(offset, &mut record).map_err(Refusal::system_error)? {
         return Err(Refusal::system_error(format_args!("this broker has no message {msg_id}")));
     }
-    let mut more = vec![("brokerName", core.meta.config().broker_name.clone())];
+    let mut more = vec![("brokerName", core.config().broker_name.clone())];
     if let Some(topic) = request.ext.get("topic").and_then(|topic| core.meta.topics.select(topic)) {
         more.push(("topicSysFlag", topic.config().topic_sys_flag.to_string()));
     }
@@ -110,14 +111,14 @@ fn call_consumer(
     body: &[u8],
 ) -> Handled {
     let (group, client_id) = (field(request, "consumerGroup")?, field(request, "clientId")?);
-    let mut members = core.clients.consumers.members(group);
+    let mut members = consumers(core, group);
     members.retain(|member| member.client_id == client_id);
     let Some(consumer) = members.first() else {
         let remark = format!("The Consumer <{group}> <{client_id}> not online");
         return Err(Refusal::new(response_code::SYSTEM_ERROR, remark));
     };
     if let Some(client) = GrpcChannel::of(&*consumer.connection) {
-        let (asker, clock) = (Asker::of(connection, request), Arc::clone(&core.clock));
+        let (asker, clock) = (Asker::of(connection, request), Arc::clone(core.clock()));
         let response = if request.code == request_code::CONSUME_MESSAGE_DIRECTLY {
             client.consume_directly(clock, body)
         } else {

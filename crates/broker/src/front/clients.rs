@@ -2,6 +2,7 @@
 //! (`AdminBrokerProcessor.java`).
 
 use rocketmq_broker_core::clients::channel::ClientChannelInfo;
+use rocketmq_broker_core::metrics::clients::consumer_ids;
 use rocketmq_broker_core::ops;
 use rocketmq_codec::body::{
     CheckClientRequestBody, GetConsumerListByGroupResponseBody, HeartbeatData, LockBatchResponseBody,
@@ -24,7 +25,7 @@ pub(super) fn heart_beat(mut call: Call<'_>) -> Handled {
         client_id: heartbeat.client_id.clone(),
         language: request.language,
         version: request.version,
-        last_update_ms: core.clock.now_ms(),
+        last_update_ms: core.clock().now_ms(),
     };
     let sub_change = Some(ops::heartbeat::register(core, &client, &heartbeat)?);
     succeed_with_header(request, out, &HeartbeatResponseHeader { support_heartbeat_v2: Some(true), sub_change })
@@ -37,11 +38,7 @@ pub(super) fn unregister_client(Call { core, connection, request, out, .. }: Cal
 
 pub(super) fn get_consumer_list_by_group(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let asked: GetConsumerListByGroupRequestHeader<'_> = header(request)?;
-    let consumer_id_list = core.clients.consumers.client_ids(&asked.consumer_group);
-    if consumer_id_list.is_empty() {
-        let remark = format!("no consumer for this group, {}", asked.consumer_group);
-        return Err(Refusal::new(response_code::SYSTEM_ERROR, remark));
-    }
+    let consumer_id_list = consumer_ids(core, &asked.consumer_group)?;
     succeed_with_json(request, out, &GetConsumerListByGroupResponseBody { consumer_id_list })
 }
 

@@ -44,8 +44,8 @@ impl Front {
         audit: Arc<AuditLog>,
         name_server_client: Weak<Client>,
     ) -> Self {
-        let client_calls = Arc::new(ClientCalls::new(&core.clock));
-        let refused_oneways = RefusedOneways::new(core.meta.config().events.clone());
+        let client_calls = Arc::new(ClientCalls::new(core.clock()));
+        let refused_oneways = RefusedOneways::new(core.config().events.clone());
         Self {
             core,
             access: Arc::new(access),

@@ -1,7 +1,5 @@
 //! The one gate that every request passes: identity, permission, shutdown, role.
 
-use std::sync::atomic::Ordering;
-
 use rocketmq_auth::{AuditKind, Denied};
 use rocketmq_broker_core::ops::access::authorize;
 use rocketmq_broker_core::ops::pop::lite_topics_unsupported;
@@ -18,7 +16,8 @@ pub(super) fn admit(call: Call<'_>, row: Option<&Row>) -> Handled {
     let Call { front, core, connection, request, .. } = call;
     let config = front.access.config();
     // Controllers do not sign it, and nothing in it is trusted.
-    let is_hint = || request.code == request_code::NOTIFY_BROKER_ROLE_CHANGED && core.epochs.is_some();
+    let is_hint =
+        || request.code == request_code::NOTIFY_BROKER_ROLE_CHANGED && core.config().replication.controller_mode;
     if !config.authentication_enabled || is_hint() {
         return handle(call, row);
     }
@@ -65,11 +64,11 @@ fn handle(call: Call<'_>, row: Option<&Row>) -> Handled {
         request_code::POP_LITE_MESSAGE..=request_code::TRIGGER_LITE_DISPATCH => lite_topics_unsupported(),
         code => Refusal::not_supported(code),
     })?;
-    if matches!(row.class, Class::Send | Class::Data) && call.core.stopping.load(Ordering::Acquire) {
+    if matches!(row.class, Class::Send | Class::Data) && call.core.is_stopping() {
         return Err(Refusal::new(SERVICE_NOT_AVAILABLE, "the broker is shutting down"));
     }
-    if !call.core.meta.is_master() && row.needs_master(call.request.code) {
-        return Err(call.core.writer.replicas.not_master());
+    if !call.core.is_master() && row.needs_master(call.request.code) {
+        return Err(call.core.not_master());
     }
     (row.handler)(call)
 }

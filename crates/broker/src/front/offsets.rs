@@ -1,11 +1,12 @@
 //! Offsets: 14, 15 (`broker/processor/ConsumerManageProcessor.java`) and 29 to 32 (`AdminBrokerProcessor.java`).
 
+use rocketmq_broker_core::metrics::queues::{Position, earliest_time, offset_at};
 use rocketmq_broker_core::ops;
 use rocketmq_codec::header::{
     BoundaryType, GetEarliestMsgStoretimeRequestHeader, GetEarliestMsgStoretimeResponseHeader,
     GetMaxOffsetRequestHeader, GetMinOffsetRequestHeader, OffsetResponseHeader, SearchOffsetRequestHeader,
 };
-use rocketmq_codec::{Head, Refusal, response_code};
+use rocketmq_codec::{Head, response_code};
 use rocketmq_remoting::reply::{Handled, answer, header, succeed_with_header};
 use rocketmq_store::Boundary;
 
@@ -51,28 +52,25 @@ pub(super) fn search_offset_by_timestamp(Call { core, request, out, .. }: Call<'
         BoundaryType::Lower => Boundary::Lower,
         BoundaryType::Upper => Boundary::Upper,
     };
-    let offset = core
-        .store
-        .offset_by_time(&asked.topic, asked.queue_id, asked.timestamp, boundary)
-        .map_err(Refusal::system_error)?;
+    let offset = offset_at(core, &asked.topic, asked.queue_id, Position::Time(asked.timestamp, boundary))?;
     succeed_with_header(request, out, &OffsetResponseHeader { offset })
 }
 
 pub(super) fn get_max_offset(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let asked: GetMaxOffsetRequestHeader<'_> = header(request)?;
-    let offset = core.store.max_offset(&asked.topic, asked.queue_id).map_err(Refusal::system_error)?;
+    let offset = offset_at(core, &asked.topic, asked.queue_id, Position::End)?;
     succeed_with_header(request, out, &OffsetResponseHeader { offset })
 }
 
 pub(super) fn get_min_offset(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let asked: GetMinOffsetRequestHeader<'_> = header(request)?;
-    let offset = core.store.min_offset(&asked.topic, asked.queue_id).map_err(Refusal::system_error)?;
+    let offset = offset_at(core, &asked.topic, asked.queue_id, Position::Start)?;
     succeed_with_header(request, out, &OffsetResponseHeader { offset })
 }
 
 pub(super) fn get_earliest_msg_storetime(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let asked: GetEarliestMsgStoretimeRequestHeader<'_> = header(request)?;
-    let time = core.store.earliest_time(&asked.topic, asked.queue_id).map_err(Refusal::system_error)?;
+    let time = earliest_time(core, &asked.topic, asked.queue_id)?;
     let answer = GetEarliestMsgStoretimeResponseHeader { timestamp: time.unwrap_or(-1) };
     succeed_with_header(request, out, &answer)
 }

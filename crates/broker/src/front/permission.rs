@@ -5,6 +5,7 @@
 use rocketmq_auth::{Actions, Resource};
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::meta::request_modes::RequestMode;
+use rocketmq_broker_core::metrics::consume_stats::topics_of;
 use rocketmq_broker_core::names;
 use rocketmq_broker_core::ops::access::{Visit, is_internal, visit_record, visit_topic};
 use rocketmq_codec::body::{
@@ -50,7 +51,7 @@ impl Target {
         // An absent field is an empty name, which only `*` matches; the handler then reports it.
         let name = |key| request.ext.get(key).unwrap_or_default();
         match *self {
-            Self::Cluster => visit(Resource::cluster(&core.meta.config().broker_cluster_name), actions),
+            Self::Cluster => visit(Resource::cluster(&core.config().broker_cluster_name), actions),
             Self::Topic(key) => visit_topic(core, name(key), &mut |resource| visit(resource, actions)),
             Self::OptionalGroup(key) if name(key).is_empty() => Ok(()),
             Self::Group(key) | Self::OptionalGroup(key) => visit(Resource::group(name(key)), actions),
@@ -145,9 +146,5 @@ pub(super) fn cloned_offsets(core: &Core, request: &Command<'_>, visit: Visit<'_
     let source = field(request, "srcGroup")?;
     let topic = request.ext.get("topic").filter(|topic| !topic.trim().is_empty());
     visit(Resource::group(field(request, "destGroup")?))?;
-    group_and_topics(
-        source,
-        &topic.map_or_else(|| core.meta.offsets.topics_of(source), |topic| vec![topic.to_owned()]),
-        visit,
-    )
+    group_and_topics(source, &topic.map_or_else(|| topics_of(core, source), |topic| vec![topic.to_owned()]), visit)
 }

@@ -34,8 +34,8 @@ pub(super) fn pop_message(mut call: Call<'_>) -> Handled {
     }
     let response = Response::to(core, request, &asked.topic, response_code::POLLING_TIMEOUT);
     // Clients do not follow a virtual clock.
-    let is_real_time = core.clock.instant_at(Duration::ZERO).is_some();
-    let late_ms = core.clock.now_ms().saturating_sub(asked.born_time.saturating_add(asked.poll_time));
+    let is_real_time = core.clock().instant_at(Duration::ZERO).is_some();
+    let late_ms = core.clock().now_ms().saturating_sub(asked.born_time.saturating_add(asked.poll_time));
     if is_real_time && asked.born_time != 0 && late_ms > LATE_MS {
         let remark =
             format!("the pop arrived {late_ms} ms after its poll time ended; check the clocks of client and broker");
@@ -43,7 +43,8 @@ pub(super) fn pop_message(mut call: Call<'_>) -> Handled {
     }
     let later = || -> OnPopped {
         let (connection, response, code) = (Arc::clone(connection), response.clone(), request.code);
-        let measured = core.stats.measures.clone().map(|measures| (measures, core.clock.clone(), core.clock.uptime()));
+        let measured =
+            core.stats.measures.clone().map(|measures| (measures, core.clock().clone(), core.clock().uptime()));
         Box::new(move |result, records| {
             if let Some((measures, clock, since)) = measured {
                 measures.served(&[(code, response.code(&result), ResponseMode::Held)], clock.uptime() - since);
@@ -118,7 +119,7 @@ fn typed(
         is_renewed: asked.renews == Some(true),
         gives_up_at: asked
             .timeout
-            .map(|ms| core.clock.uptime().saturating_add(Duration::from_millis(ms.unsigned_abs()))),
+            .map(|ms| core.clock().uptime().saturating_add(Duration::from_millis(ms.unsigned_abs()))),
     })
 }
 
@@ -135,7 +136,7 @@ struct Response {
 
 impl Response {
     fn to(core: &Core, request: &Command<'_>, topic: &str, not_found: i32) -> Self {
-        let (topic, broker_name) = (topic.to_owned(), core.meta.config().broker_name.clone());
+        let (topic, broker_name) = (topic.to_owned(), core.config().broker_name.clone());
         Self {
             serialize_type: request.serialize_type,
             opaque: request.opaque,

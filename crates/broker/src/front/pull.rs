@@ -25,7 +25,8 @@ pub(super) fn pull_message(mut call: Call<'_>) -> Handled {
     let max_bytes = if out.len() > CROWDED_REPLY_BYTES { CROWDED_TRANSFER_BYTES } else { usize::MAX };
     let later = || -> OnPulled {
         let connection = Arc::clone(connection);
-        let measured = core.stats.measures.clone().map(|measures| (measures, core.clock.clone(), core.clock.uptime()));
+        let measured =
+            core.stats.measures.clone().map(|measures| (measures, core.clock().clone(), core.clock().uptime()));
         Box::new(move |result, records| {
             if let Some((measures, clock, since)) = &measured
                 && !result.as_ref().is_ok_and(|pulled| pulled.is_partial)

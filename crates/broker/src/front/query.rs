@@ -23,7 +23,7 @@ pub(super) fn query_message(mut call: Call<'_>) -> Handled {
     let asked: QueryMessageRequestHeader<'_> = header(request)?;
     let is_unique = request.ext.get(UNIQUE_KEY_QUERY).is_some_and(|flag| flag.eq_ignore_ascii_case("true"));
     let max_count = if is_unique {
-        core.meta.config().default_query_max_num
+        core.config().default_query_max_num
     } else {
         usize::try_from(needed(asked.max_num, "maxNum")?).unwrap_or_default()
     };

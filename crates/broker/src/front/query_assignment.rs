@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rocketmq_broker_core::meta::request_modes::RequestMode;
+use rocketmq_broker_core::metrics::queues::MAX_RESPONSE_QUEUES;
 use rocketmq_codec::body::{
     MessageModel, MessageQueue, MessageQueueAssignment, MessageRequestMode, QueryAssignmentRequestBody,
     QueryAssignmentResponseBody, TopicRouteData, perm,
@@ -14,7 +15,6 @@ use rocketmq_codec::{FrameWriter, Head, Refusal, json, request_code, response_co
 use rocketmq_remoting::Client;
 use rocketmq_remoting::reply::{Handled, json_body};
 
-use super::admin_stats::MAX_RESPONSE_QUEUES;
 use super::context::Call;
 
 /// The timeout per name server. A client waits 3 s (`RebalanceImpl#QUERY_ASSIGNMENT_TIMEOUT`), which leaves time for
@@ -29,9 +29,9 @@ pub(super) fn query_assignment(Call { front, core, connection, request, .. }: Ca
     }
     let mut client_ids = core.clients.consumers.client_ids(&asked.consumer_group);
     client_ids.sort_unstable();
-    let mode = core.meta.request_modes.get(&core.meta.config(), &asked.consumer_group, &asked.topic);
+    let mode = core.meta.request_modes.get(&core.config(), &asked.consumer_group, &asked.topic);
     let (client, config, connection) =
-        (front.name_server_client.upgrade(), Arc::clone(&core.meta.config()), Arc::clone(connection));
+        (front.name_server_client.upgrade(), Arc::clone(&core.config()), Arc::clone(connection));
     let (serialize_type, opaque, is_oneway) = (request.serialize_type, request.opaque, request.is_oneway());
     // Requests are served on an event loop, so a runtime is available.
     tokio::spawn(async move {

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use rocketmq_broker_core::metrics::clients::producer;
 use rocketmq_broker_core::ops::send::SendRequest;
 use rocketmq_codec::header::{ReplyMessageRequestHeader, SendMessageResponseHeader};
 use rocketmq_codec::message::message_id::offset_id;
@@ -33,7 +34,7 @@ pub(super) fn send_reply_message(Call { front, core, connection, session, reques
             Err(remark) => Some(remark),
         };
         let code = if refusal.is_none() { response_code::SUCCESS } else { response_code::SYSTEM_ERROR };
-        let msg_id = stored.map(|(at, _)| offset_id(&core.meta.advertised().store_host, at.physical_offset));
+        let msg_id = stored.map(|(at, _)| offset_id(&core.advertised().store_host, at.physical_offset));
         let frame = asker.frame(code, refusal.as_deref(), |frame| {
             frame.header(&SendMessageResponseHeader {
                 msg_id: msg_id.as_deref().unwrap_or("0").into(),
@@ -43,7 +44,7 @@ pub(super) fn send_reply_message(Call { front, core, connection, session, reques
                 batch_uniq_id: None,
                 recall_handle: None,
             });
-            write_broker_fields(&core.meta.config(), frame);
+            write_broker_fields(&core.config(), frame);
         });
         match stored {
             Some((_, ticket)) if refusal.is_none() && !asker.is_oneway() => {
@@ -63,12 +64,9 @@ fn push_reply(
     let source = header.properties.as_deref().unwrap_or_default();
     let client_id = properties::get(source, properties::name::REPLY_TO_CLIENT)
         .ok_or_else(|| format!("reply message properties[{}] is null", properties::name::REPLY_TO_CLIENT))?;
-    let client = core
-        .clients
-        .producers
-        .find(client_id)
+    let client = producer(core, client_id)
         .ok_or_else(|| format!("push reply message fail, channel of <{client_id}> not found."))?;
-    let now_ms = core.clock.now_ms();
+    let now_ms = core.clock().now_ms();
     let mut text = source.to_owned();
     properties::set(&mut text, properties::name::PUSH_REPLY_TIME, &now_ms.to_string());
     let pushed = ReplyMessageRequestHeader {
@@ -84,7 +82,7 @@ fn push_reply(
         reconsume_times: header.reconsume_times,
         unit_mode: header.unit_mode.unwrap_or_default(),
         born_host: HostAddr::from(*peer).to_string().into(),
-        store_host: core.meta.advertised().store_host.to_string().into(),
+        store_host: core.advertised().store_host.to_string().into(),
         store_timestamp: now_ms,
     };
     let call = client_calls.call(&*client, CALL_TIMEOUT, request_code::PUSH_REPLY_MESSAGE_TO_CLIENT, |frame| {

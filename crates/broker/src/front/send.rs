@@ -49,7 +49,7 @@ pub(super) fn store_batch(front: &Front, connection: &Arc<Connection>, session: 
         return;
     }
     let (core, batch) = (&*front.core, &mut session.batch);
-    let (stored, config) = (batch.store(core), core.meta.config());
+    let (stored, config) = (batch.store(core), core.config());
     let mut deferred: BTreeMap<Ticket, Vec<u8>> = BTreeMap::new();
     for send in session.pending_sends.drain(..) {
         match &stored {
@@ -57,7 +57,7 @@ pub(super) fn store_batch(front: &Front, connection: &Arc<Connection>, session: 
             Ok(ticket) => {
                 let ticket = send.added.ticket(*ticket);
                 let target = if ticket.is_ready() { &mut *out } else { deferred.entry(ticket).or_default() };
-                write_send_reply(&config, &core.meta.advertised().store_host, batch, &send, target);
+                write_send_reply(&config, &core.advertised().store_host, batch, &send, target);
             }
             Err(refusal) if send.is_oneway => front.refused_oneways.note(&batch.topic(&send.added), refusal),
             Err(refusal) => write_send_refusal(&config, refusal, send.serialize_type, send.opaque, out),
@@ -143,7 +143,7 @@ pub(super) fn resume_check_half_message(call: Call<'_>) -> Handled {
 /// Refusals name the region too: Java's producer traces no recall without it (`DefaultRecallMessageTraceHook.java`).
 pub(super) fn recall_message(call: Call<'_>) -> Handled {
     let Call { core, connection, request, .. } = call;
-    let region = |frame: &mut FrameWriter<'_>| frame.ext_str("MSG_REGION", &core.meta.config().region_id);
+    let region = |frame: &mut FrameWriter<'_>| frame.ext_str("MSG_REGION", &core.config().region_id);
     match header(request).and_then(|recall| recall_timer(core, &recall, connection.peer())) {
         Ok((msg_id, ticket)) => acknowledge(call, ticket, |frame| {
             frame.header(&RecallMessageResponseHeader { msg_id: msg_id.into() });

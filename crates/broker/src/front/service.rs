@@ -21,7 +21,7 @@ impl Service for Front {
 
     fn serve(&self, connection: &Arc<Connection>, session: &mut Session, burst: &mut Burst<'_>) {
         let core = &self.core;
-        let measured = core.stats.measures.as_ref().map(|measures| (measures, core.clock.uptime()));
+        let measured = core.stats.measures.as_ref().map(|measures| (measures, core.clock().uptime()));
         while let Some(request) = &burst.next_command() {
             if request.is_response() {
                 self.client_calls.answered(connection, request);
@@ -44,13 +44,7 @@ impl Service for Front {
                 if request.is_oneway() {
                     self.refused_oneways.note_request(request, refusal);
                 } else if is_send {
-                    write_send_refusal(
-                        &core.meta.config(),
-                        refusal,
-                        request.serialize_type,
-                        request.opaque,
-                        burst.reply,
-                    );
+                    write_send_refusal(&core.config(), refusal, request.serialize_type, request.opaque, burst.reply);
                 } else {
                     refusal.write(burst.reply, request.serialize_type, request.opaque);
                 }
@@ -61,7 +55,7 @@ impl Service for Front {
         }
         store_batch(self, connection, session, burst.reply);
         if let Some((measures, began)) = measured {
-            measures.served(&session.served, core.clock.uptime() - began);
+            measures.served(&session.served, core.clock().uptime() - began);
             session.served.clear();
         }
     }
@@ -71,7 +65,7 @@ impl Service for Front {
     }
 
     fn acceptance(&self, change: Acceptance) {
-        self.core.meta.config().events.emit(match change {
+        self.core.config().events.emit(match change {
             Acceptance::Refused { cause } => BrokerEvent::ConnectionsRefused { cause },
             Acceptance::Resumed => BrokerEvent::ConnectionsResumed,
         });
@@ -94,7 +88,6 @@ impl Service for Front {
         forget_clients(&self.core, &*RemotingChannel::of(connection));
         if kind == CloseKind::MalformedFrame && self.audit.admits(AuditKind::Refusal) {
             self.core
-                .meta
                 .config()
                 .events
                 .emit(BrokerEvent::ConnectionRefused { peer: peer.to_string(), cause: reason.to_owned() });

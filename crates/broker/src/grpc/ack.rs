@@ -40,7 +40,7 @@ impl InFlight<'_> {
     fn resolve<'h>(&self, text: &'h str) -> Outcome<(ReceiptHandle<'h>, ReceiptHandle<'h>)> {
         let first =
             ReceiptHandle::parse(text).map_err(|error| Status::new(Code::InvalidReceiptHandle, error.to_string()))?;
-        let own_name = &self.core.meta.config().broker_name;
+        let own_name = &self.core.config().broker_name;
         ensure!(
             first.broker_name == own_name,
             InvalidReceiptHandle,
@@ -48,7 +48,7 @@ impl InFlight<'_> {
         );
         let current = self.leases.current(&self.group, &first).unwrap_or(first);
         ensure!(
-            current.visible_at() > self.core.clock.now_ms(),
+            current.visible_at() > self.core.clock().now_ms(),
             InvalidReceiptHandle,
             "the receipt handle has expired, so the message is redelivered: use a longer invisible duration"
         );

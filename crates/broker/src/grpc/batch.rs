@@ -46,7 +46,7 @@ impl Batch {
             (message, handle)
         });
         let (messages, broker_name): (VecDeque<_>, _) =
-            (messages.collect(), receiver.core.meta.config().broker_name.as_str().into());
+            (messages.collect(), receiver.core.config().broker_name.as_str().into());
         (!messages.is_empty()).then(|| Self { receiver, broker_name, records: records.into(), messages })
     }
 

@@ -42,7 +42,7 @@ pub(super) fn check<'a>(core: &Core, message: &'a Message) -> Outcome<Checked<'a
     properties.add(name::UNIQ_KEY, id);
     // The broker uses this group to find producers for transaction checks.
     properties.add(name::PRODUCER_GROUP, name_of(&message.topic));
-    let now_ms = core.clock.now_ms();
+    let now_ms = core.clock().now_ms();
     let born_ms = system.born_timestamp.map_or(now_ms, |born| born.ms());
     properties.add(name::BORN_TIMESTAMP, born_ms);
     for (name, value) in [(BORN_HOST, &*system.born_host), (TRACE_CONTEXT, system.trace_context())] {
@@ -72,7 +72,7 @@ fn is_text(text: &str) -> bool {
 
 /// Remoting clients cannot read gzip, so such a body is stored uncompressed.
 fn plain_body<'a>(core: &Core, message: &'a Message, system: &SystemProperties) -> Outcome<Cow<'a, [u8]>> {
-    let limit = core.store.limits().max_message_bytes();
+    let limit = core.max_message_bytes();
     let too_large =
         || Status::new(Code::MessageBodyTooLarge, format!("the body is larger than maxMessageSize ({limit} bytes)"));
     let body = if system.body_encoding() == Encoding::Gzip && !message.body.is_empty() {
@@ -132,7 +132,7 @@ fn add_type(properties: &mut Properties, core: &Core, system: &SystemProperties,
         message_type = MessageType::Fifo;
     }
     if let Some(delivery) = system.delivery_timestamp {
-        let config = core.meta.config();
+        let config = core.config();
         let limit = config.max_delay_time_mills.min(config.timer_max_delay_sec.saturating_mul(1_000));
         ensure!(
             delivery.ms().saturating_sub(now_ms) <= limit,

@@ -61,7 +61,7 @@ impl Leases {
     /// A renewal that fails is retried by the next call, until the lease has run out and the message is redelivered. So is
     /// the message of a user who has lost the right to acknowledge it.
     pub(super) fn renew(&mut self, core: &Core) {
-        let now_ms = core.clock.now_ms();
+        let now_ms = core.clock().now_ms();
         self.0.retain(|(group, _), lease| {
             let left_ms = lease.handle.visible_at() - now_ms;
             let may_keep = || {
@@ -76,7 +76,7 @@ impl Leases {
 
     /// Makes all messages visible. An SDK that has shut down in order has settled those that its listener had, so theirs is no attempt.
     pub(super) fn release_all(&mut self, core: &Core, has_shut_down: bool) {
-        let now_ms = core.clock.now_ms();
+        let now_ms = core.clock().now_ms();
         for ((group, _), mut lease) in self.0.drain().filter(|(_, lease)| lease.handle.visible_at() > now_ms) {
             lease.change(core, &group, 0, has_shut_down);
         }
@@ -85,7 +85,7 @@ impl Leases {
 
 impl Lease {
     fn change(&mut self, core: &Core, group: &str, invisible_ms: i64, suspend: bool) {
-        let config = core.meta.config();
+        let config = core.config();
         let handle = ReceiptHandle { broker_name: &config.broker_name, ..self.handle };
         match change_invisible_time(core, group, &self.topic, &handle, invisible_ms, suspend) {
             Ok((changed, _)) => self.handle = ReceiptHandle { broker_name: "", ..changed },

@@ -51,7 +51,7 @@ pub(super) fn register_client(call: &Call, client: &Arc<Client>) -> Outcome<()> 
         // Its metadata says HTTP.
         language: if is_node { language_code::NODE_JS } else { call.language },
         version: VERSION,
-        last_update_ms: core.clock.now_ms(),
+        last_update_ms: core.clock().now_ms(),
     };
     register(core, &info, &heartbeat)?;
     if client.is_gone.load(Ordering::Acquire) {
@@ -126,7 +126,7 @@ pub(super) async fn supervise(grpc: Arc<Grpc>) {
     loop {
         tokio::select! {
             () = sleep(&grpc.real_time, SCAN_INTERVAL) => {}
-            () = sleep(&grpc.core.clock, SCAN_INTERVAL) => {}
+            () = sleep(grpc.core.clock(), SCAN_INTERVAL) => {}
         }
         let now = grpc.real_time.uptime();
         for client in grpc.clients.all() {

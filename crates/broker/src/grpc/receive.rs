@@ -182,7 +182,7 @@ async fn pop_batch(call: &Call, receiver: &Arc<Receiver>, request: PopRequest) -
 
 fn respond(core: &Core, status: Status, batch: Option<Batch>) -> Response {
     let messages = batch.into_iter().flatten().map(|message| Content::Message(Box::new(message)));
-    let end = Content::DeliveryTimestamp(Timestamp::from_ms(core.clock.now_ms()));
+    let end = Content::DeliveryTimestamp(Timestamp::from_ms(core.clock().now_ms()));
     let contents = [Content::Status(status)].into_iter().chain(messages).chain([end]);
     streaming(stream::iter(contents.map(|content| Ok(ReceiveMessageResponse { content: Some(content) }))))
 }

@@ -117,23 +117,23 @@ async fn find_brokers(call: &Call, topic: &str, own_endpoints: Option<Endpoints>
     let (core, routes) = (&call.grpc.core, &call.grpc.routes);
     let mut route = routes.lookup(topic).await;
     if route.is_none() && !core.meta.topics.contains(topic) && may_create(call, topic) {
-        if core.meta.is_master() && own_topic(core, topic, true).is_ok() {
+        if core.is_master() && own_topic(core, topic, true).is_ok() {
             published(core).await;
-        } else if !core.meta.is_master() && !Resource::topic(topic).is_group() {
+        } else if !core.is_master() && !Resource::topic(topic).is_group() {
             // A master creates it on first use.
             route = routes.lookup(names::AUTO_CREATE_TOPIC_KEY_TOPIC).await;
         }
     }
     let route = route.unwrap_or_default();
-    let (own_name, mut queues) = (core.meta.config().broker_name.clone(), route.queue_datas.clone());
+    let (own_name, mut queues) = (core.config().broker_name.clone(), route.queue_datas.clone());
     // The name servers may not know yet.
-    if core.meta.is_master()
+    if core.is_master()
         && queues.iter().all(|data| data.broker_name != own_name)
         && let Some(own) = core.meta.topics.select(topic)
     {
         queues.push(QueueData {
             broker_name: own_name.clone(),
-            perm: own.config().perm & core.meta.config().broker_permission,
+            perm: own.config().perm & core.config().broker_permission,
             read_queue_nums: own.config().read_queue_nums,
             write_queue_nums: own.config().write_queue_nums,
             topic_sys_flag: 0,
@@ -144,7 +144,7 @@ async fn find_brokers(call: &Call, topic: &str, own_endpoints: Option<Endpoints>
     }
     queues.sort_by(|left, right| left.broker_name.cmp(&right.broker_name));
     let locate = |data: QueueData| {
-        let is_own = data.broker_name == own_name && core.meta.is_master();
+        let is_own = data.broker_name == own_name && core.is_master();
         let endpoints = if is_own { own_endpoints.clone() } else { master_endpoints(&route, &data.broker_name) }?;
         let broker = Broker { name: data.broker_name.clone(), id: 0, endpoints: Some(endpoints) };
         Some((data, broker))
@@ -211,7 +211,7 @@ pub(super) async fn query_route(call: &Call, request: QueryRouteRequest) -> Outc
     let (grpc, access_point) = (&call.grpc, access_point(request.endpoints)?);
     // Clients ask their access point for routes. Of several addresses any may have led here, and in a replicated cluster one
     // host name usually stands for all nodes.
-    let is_replicated = grpc.core.meta.config().replication.controller_mode;
+    let is_replicated = grpc.core.config().replication.controller_mode;
     let leads_here = access_point.as_ref().is_some_and(|endpoints| {
         endpoints.addresses.len() == 1 && !(is_replicated && endpoints.scheme() == AddressScheme::DomainName)
     });
@@ -237,7 +237,7 @@ pub(super) async fn query_assignment(call: &Call, request: QueryAssignmentReques
     ensure!(!brokers.is_empty(), Forbidden, "topic {topic} has no readable queue");
     // The SDK for Node.js, which reports its language as HTTP, keeps receiving from a failed master unless the broker's
     // name changes.
-    if call.language == language_code::HTTP && grpc.core.meta.config().replication.controller_mode {
+    if call.language == language_code::HTTP && grpc.core.config().replication.controller_mode {
         for (_, Broker { name, endpoints, .. }) in &mut brokers {
             let addresses = endpoints.iter().flat_map(|endpoints| &endpoints.addresses);
             name.extend(addresses.map(|address| format!("@{}:{}", address.host, address.port)));

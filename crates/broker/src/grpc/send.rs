@@ -31,7 +31,7 @@ const MAX_MESSAGES: usize = 4_096;
 
 pub(super) async fn send(call: &Call, body: Incoming) -> Outcome<SendMessageResponse> {
     let core = &call.grpc.core;
-    let limit = core.store.limits().max_message_bytes() + MAX_REQUEST_BYTES;
+    let limit = core.max_message_bytes() + MAX_REQUEST_BYTES;
     let request =
         read_message(body, limit, &call.connection.partial_bytes).await.map_err(|status| match status.code() {
             Code::PayloadTooLarge => Status::new(Code::MessageBodyTooLarge, status.message),
@@ -119,7 +119,7 @@ fn add(call: &Call, batch: &mut SendBatch, topic: &str, message: &Message) -> Ou
     let own = own_topic(core, topic, true)?;
     let config = own.config();
     check_type(config, checked.message_type)?;
-    let is_writable = config.perm & core.meta.config().broker_permission & perm::WRITE != 0;
+    let is_writable = config.perm & core.config().broker_permission & perm::WRITE != 0;
     ensure!(
         is_writable && config.write_queue_nums > 0,
         Forbidden,

@@ -112,7 +112,7 @@ async fn run_connection(socket: TcpStream, peer: SocketAddr, grpc: Arc<Grpc>, ad
     let mut is_idle = false;
     let ending = watch::Sender::new(false);
     let serve = |stream| serve_http2(stream, &grpc, &connection, ending.subscribe());
-    let served = Http2Stream::admit(socket, admission, &grpc.core.clock, &connection.is_authenticated, serve);
+    let served = Http2Stream::admit(socket, admission, grpc.core.clock(), &connection.is_authenticated, serve);
     let cut_off = async {
         let mut closing = grpc.closing.subscribe();
         is_idle = tokio::select! {

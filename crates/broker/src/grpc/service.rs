@@ -110,9 +110,9 @@ fn admit(
     let is_valid = (1..=MAX_CLIENT_ID_BYTES).contains(&id.len());
     ensure!(is_valid, ClientIdRequired, "the metadata x-mq-client-id must have 1 to {MAX_CLIENT_ID_BYTES} bytes");
     if class == Class::Data {
-        ensure!(!core.stopping.load(Ordering::Acquire), InternalServerError, "the broker is shutting down");
-        if !core.meta.is_master() {
-            return Err(Status::new(Code::HaNotAvailable, core.writer.replicas.not_master().remark));
+        ensure!(!core.is_stopping(), InternalServerError, "the broker is shutting down");
+        if !core.is_master() {
+            return Err(Status::new(Code::HaNotAvailable, core.not_master().remark));
         }
     }
     let user = identity.as_ref().and_then(|identity| identity.user.as_ref()).map_or("", |user| user.name());

@@ -151,7 +151,7 @@ fn join_as_producer(call: &Call, publishing: &mut Publishing) -> Outcome<(Arc<Cl
         }
         published.extend(topics);
     }
-    publishing.max_body_size = i32::try_from(call.grpc.core.store.limits().max_message_bytes()).unwrap_or(i32::MAX);
+    publishing.max_body_size = i32::try_from(call.grpc.core.max_message_bytes()).unwrap_or(i32::MAX);
     publishing.validate_message_type = true;
     Ok((client, RetryPolicy { max_attempts: 3, strategy: Some(exponential(10, 1_000, 2)) }))
 }
