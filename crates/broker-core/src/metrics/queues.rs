@@ -12,7 +12,7 @@ use crate::context::Core;
 use crate::meta::topic::Topic;
 
 /// Above this many queues a response with an entry for each, of at least 96 bytes, does not fit into a frame.
-pub const MAX_RESPONSE_QUEUES: i64 = (MAX_FRAME_BYTES / 96) as i64;
+pub(crate) const MAX_RESPONSE_QUEUES: i64 = (MAX_FRAME_BYTES / 96) as i64;
 
 /// `remoting/protocol/admin/TopicStatsTable.java`.
 #[derive(Serialize)]

@@ -2,6 +2,7 @@
 //! ticket or take a callback.
 
 pub mod access;
+pub mod assignment;
 mod background;
 mod backlog;
 pub mod delete;

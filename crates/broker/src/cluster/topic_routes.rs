@@ -12,9 +12,45 @@ use rocketmq_codec::header::GetRouteInfoRequestHeader;
 use rocketmq_codec::{json, request_code, response_code};
 use rocketmq_remoting::Client;
 
-/// A lookup may need two rounds, and SDKs wait for 3 s.
+/// For each name server. A lookup may need two rounds, and clients wait for 3 s (`RebalanceImpl#QUERY_ASSIGNMENT_TIMEOUT`, and the
+/// SDKs).
 const TIMEOUT: Duration = Duration::from_secs(1);
 
+/// What one name server knows of a topic.
+enum Response {
+    Route(TopicRouteData),
+    /// It sent a route that cannot be decoded.
+    Malformed,
+    UnknownTopic,
+    /// It refused the request, or did not respond in time.
+    Failed,
+}
+
+async fn request_route(client: &Client, address: &str, topic: &str) -> Response {
+    let header = GetRouteInfoRequestHeader { topic: topic.into(), accept_standard_json_only: Some(true) };
+    match client.invoke(address, request_code::GET_ROUTEINFO_BY_TOPIC, &header, &[], TIMEOUT).await {
+        Ok(response) if response.code == response_code::SUCCESS => {
+            json::from_slice(&response.body).map_or(Response::Malformed, Response::Route)
+        }
+        Ok(response) if response.code == response_code::TOPIC_NOT_EXIST => Response::UnknownTopic,
+        _ => Response::Failed,
+    }
+}
+
+/// The route from the first name server that has one (`TopicRouteInfoManager#getTopicSubscribeInfo`). They are asked in order and
+/// nothing is cached, so that all members of a group get their queues from the same route.
+pub(crate) async fn first_route(client: &Client, name_servers: &[String], topic: &str) -> Option<TopicRouteData> {
+    for address in name_servers {
+        match request_route(client, address, topic).await {
+            Response::Route(route) => return Some(route),
+            Response::Malformed => return None,
+            Response::UnknownTopic | Response::Failed => {}
+        }
+    }
+    None
+}
+
+/// Routes that stay available while name servers fail.
 pub(crate) struct TopicRoutes {
     name_servers: Vec<String>,
     /// Weak, because it owns the event loops whose tasks own this.
@@ -32,16 +68,12 @@ impl TopicRoutes {
     /// started does not matter. The first route in which every broker has a master wins.
     pub(crate) async fn lookup(&self, topic: &str) -> Option<Arc<TopicRouteData>> {
         let client = self.client.upgrade()?;
-        let header = GetRouteInfoRequestHeader { topic: topic.into(), accept_standard_json_only: Some(true) };
-        let ask = |address| client.invoke(address, request_code::GET_ROUTEINFO_BY_TOPIC, &header, &[], TIMEOUT);
+        let ask = |address| request_route(&client, address, topic);
         let mut responses: FuturesUnordered<_> = self.name_servers.iter().map(String::as_str).map(ask).collect();
         let (mut found, mut is_unknown) = (None, false);
         while let Some(response) = responses.next().await {
-            let Ok(response) = response else { continue };
-            is_unknown |= response.code == response_code::TOPIC_NOT_EXIST;
-            if response.code == response_code::SUCCESS
-                && let Ok(route) = json::from_slice::<TopicRouteData>(&response.body)
-            {
+            is_unknown |= matches!(response, Response::UnknownTopic);
+            if let Response::Route(route) = response {
                 let has_masters = route.broker_datas.iter().all(|broker| broker.broker_addrs.contains_key(&MASTER_ID));
                 found = Some(Arc::new(route));
                 if has_masters {
