@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine, alphabet};
-use rocketmq_codec::header::RecallMessageRequestHeader;
 use rocketmq_codec::message::properties;
 use rocketmq_codec::message::properties::name;
 use rocketmq_codec::{Refusal, response_code};
@@ -24,22 +23,31 @@ const URL_SAFE: GeneralPurpose = GeneralPurpose::new(
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
+/// A producer's request to recall a timer message.
+#[derive(Debug)]
+pub struct RecallRequest<'a> {
+    /// The topic of the message.
+    pub topic: &'a str,
+    /// The handle from the response to its send.
+    pub handle: &'a str,
+    /// The producer's group.
+    pub producer_group: Option<&'a str>,
+    /// The producer's address.
+    pub peer: SocketAddr,
+}
+
 /// Stores a marker that is due together with the recalled message, and returns the id of that one.
-pub fn recall_timer(
-    core: &Core,
-    recall: &RecallMessageRequestHeader<'_>,
-    peer: SocketAddr,
-) -> Result<(String, Ticket), Refusal> {
+pub fn recall_timer(core: &Core, recall: &RecallRequest<'_>) -> Result<(String, Ticket), Refusal> {
     let illegal = |remark: &str| Refusal::new(response_code::ILLEGAL_OPERATION, remark);
     if !core.meta.config().recall_message_enable {
         let remark = "recall failed, operation is forbidden (recallMessageEnable is false)";
         return Err(Refusal::new(response_code::NO_PERMISSION, remark));
     }
-    if core.meta.topics.select(&recall.topic).is_none() {
+    if core.meta.topics.select(recall.topic).is_none() {
         let remark = format!("recall failed, the topic[{}] not exist", recall.topic);
         return Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark));
     }
-    let handle = RecallHandle::decode(&recall.recall_handle).ok_or_else(|| illegal("recall handle is invalid"))?;
+    let handle = RecallHandle::decode(recall.handle).ok_or_else(|| illegal("recall handle is invalid"))?;
     if handle.topic != recall.topic {
         return Err(illegal("recall failed, topic not match"));
     }
@@ -62,12 +70,12 @@ pub fn recall_timer(
     ] {
         push(&mut text, name, value);
     }
-    if let Some(group) = recall.producer_group.as_deref().filter(|group| !group.is_empty()) {
+    if let Some(group) = recall.producer_group.filter(|group| !group.is_empty()) {
         properties::append(&mut text, name::PRODUCER_GROUP, group);
     }
     let marker = InnerMessage::new(&handle.topic, b"0", text, core.meta.advertised().store_host, now_ms);
     let mut delivery = Delivery::new(&core.writer);
-    delivery.schedule(InnerMessage { born_host: peer.into(), ..marker })?;
+    delivery.schedule(InnerMessage { born_host: recall.peer.into(), ..marker })?;
     let ticket = delivery.commit()?;
     Ok((handle.message_id, ticket))
 }

@@ -2,18 +2,17 @@
 //! with one append.
 
 use std::borrow::Cow;
-use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
 
 use rocketmq_codec::body::TopicFilterType;
-use rocketmq_codec::header::SendMessageRequestHeaderV2;
 use rocketmq_codec::message::{batch, properties, sys_flag};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::{PutMessage, PutOutcome, QueueHandle};
 
 use super::recall::RecallHandle;
 use super::send_check::{check_send, dead_letter_topic, queue_of_sent, refuse_unsupported};
+pub use super::send_request::{SendOptions, SendRequest};
 use crate::context::Core;
 use crate::group::retries;
 use crate::meta::topic::Topic;
@@ -25,17 +24,6 @@ use crate::pipeline::writer::Ticket;
 
 /// A batch that has grown to this size should be stored before more is added.
 const MAX_BATCH_BYTES: usize = 4 * 1024 * 1024;
-
-/// A message, or a batch of them, as a producer sent it.
-#[derive(Debug)]
-pub struct SendRequest<'a> {
-    /// Destination, flags and properties.
-    pub header: SendMessageRequestHeaderV2<'a>,
-    /// The body, or the encoded messages of a batch.
-    pub body: &'a [u8],
-    /// The producer's address.
-    pub peer: SocketAddr,
-}
 
 /// Sends that are stored together. A connection keeps one and reuses its memory.
 #[derive(Debug, Default)]
@@ -80,7 +68,7 @@ impl SendBatch {
         if request.body.is_empty() {
             return Err(core.writer.message_illegal());
         }
-        let added = if request.header.batch == Some(true) {
+        let added = if request.options.is_batch {
             self.add_batch(core, request, &topic, queue_id)?
         } else {
             self.add_single(core, request, &topic, queue_id)?
@@ -95,8 +83,13 @@ impl SendBatch {
         self.batch.records.byte_len() > MAX_BATCH_BYTES
     }
 
-    /// Stores all sends or none. After responding, the caller clears the batch and wakes the queue waiters.
+    /// Stores all sends or none, and wakes the consumers that wait for them. After responding, the caller clears the batch.
     pub fn store(&mut self, core: &Core) -> Result<Ticket, Refusal> {
+        self.store_without_waking(core).inspect(|_| wake_consumers(core, &mut Vec::new()))
+    }
+
+    /// As [`store`](Self::store), for a caller that responds first and then calls [`wake_consumers`] once for all its batches.
+    pub fn store_without_waking(&mut self, core: &Core) -> Result<Ticket, Refusal> {
         core.writer.append(&mut self.batch).inspect_err(|_| core.stats.refused(self.requests))
     }
 
@@ -135,7 +128,7 @@ impl SendBatch {
             return Ok((queue_id, None));
         }
         let stored = topic.queue(&core.store, queue_id).map_err(store_error).and_then(|queue| {
-            let properties = request.header.properties.as_deref().unwrap_or_default();
+            let properties = request.properties;
             let mut batch = Batch::default();
             let message = PutMessage { properties, ..message_to(core, &queue, request, &topic) };
             batch.records.push(&core.store, &message).map_err(|error| core.writer.put_refused(error))?;
@@ -156,9 +149,9 @@ impl SendBatch {
     ) -> Result<(Arc<Topic>, i32), Refusal> {
         core.writer.acks.check_capacity()?;
         let cached = self.topic.take().and_then(|(cached, topic)| (cached == generation).then_some(topic));
-        let topic = check_send(core, request.peer, cached, &request.header)?;
-        if request.header.queue_id >= 0 {
-            return Ok((topic, request.header.queue_id));
+        let topic = check_send(core, cached, request)?;
+        if request.queue_id >= 0 {
+            return Ok((topic, request.queue_id));
         }
         self.next_queue = self.next_queue.wrapping_add(1);
         let queue_id = self.next_queue.checked_rem(topic.config().write_queue_nums.max(0).cast_unsigned());
@@ -173,16 +166,15 @@ impl SendBatch {
         topic: &Arc<Topic>,
         mut queue_id: i32,
     ) -> Result<AddedSend, Refusal> {
-        let header = &request.header;
         let dead_letters;
         let mut topic = topic;
-        let source = header.properties.as_deref().unwrap_or_default();
+        let source = request.properties;
         let mut parsed = core.broker_properties.load().edit(source, &mut self.properties);
-        let is_retry = header.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX);
+        let is_retry = request.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX);
         // A consumer's copy inherits WAIT=false from an earlier send-back, and its offset moves on with the response.
         parsed.no_wait &= !is_retry;
-        if is_retry && let Some(found) = dead_letter_topic(core, topic, header)? {
-            let group = header.topic.trim_start_matches(names::RETRY_GROUP_TOPIC_PREFIX);
+        if is_retry && let Some(found) = dead_letter_topic(core, topic, request)? {
+            let group = request.topic.trim_start_matches(names::RETRY_GROUP_TOPIC_PREFIX);
             if let Some(origin) = properties::get(source, properties::name::RETRY_TOPIC)
                 .and_then(|origin| core.meta.topics.select(origin))
             {
@@ -207,7 +199,7 @@ impl SendBatch {
             }
         }
         let uniq_key = self.keep_uniq_key(core, parsed.uniq_key.take());
-        let waits_in = queue_of_sent(core, &parsed, header, topic.name(), queue_id, &mut self.properties)?;
+        let waits_in = queue_of_sent(core, &parsed, request, topic.name(), queue_id, &mut self.properties)?;
         let queue = match waits_in {
             Some((topic, queue_id)) => core.store.queue(topic, queue_id).map(Cow::Owned),
             None => topic.queue(&core.store, queue_id),
@@ -258,7 +250,6 @@ impl SendBatch {
         topic: &Arc<Topic>,
         queue_id: i32,
     ) -> Result<AddedSend, Refusal> {
-        let header = &request.header;
         if topic.name().len() > 127 {
             let remark = format!("message topic length too long {}", topic.name().len());
             return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
@@ -270,7 +261,7 @@ impl SendBatch {
         if request.body.len() > core.store.limits().max_message_bytes() {
             return Err(core.writer.message_illegal());
         }
-        let outer = header.properties.as_deref().unwrap_or_default();
+        let outer = request.properties;
         let parsed = core.broker_properties.load().edit(outer, &mut self.properties);
         let uniq_key_start = self.uniq_keys.len();
         if let Some(value) = parsed.uniq_key.clone().and_then(|range| self.properties.get(range)) {
@@ -278,7 +269,7 @@ impl SendBatch {
         }
         let uniq_key = uniq_key_start..self.uniq_keys.len();
         let is_illegal = parsed.delay_level > 0 || parsed.is_timer || parsed.has_inner_num || parsed.is_half;
-        if is_illegal || header.sys_flag & sys_flag::TRANSACTION_ROLLBACK != 0 {
+        if is_illegal || request.options.sys_flag & sys_flag::TRANSACTION_ROLLBACK != 0 {
             return Err(core.writer.message_illegal());
         }
         refuse_unsupported(&parsed)?;
@@ -316,22 +307,27 @@ impl SendBatch {
     }
 }
 
-/// Builds a message, without properties, from the header of a send.
+/// Serves the held pulls and pops for which messages have arrived. `buffer` is reused for their records.
+pub fn wake_consumers(core: &Core, buffer: &mut Vec<u8>) {
+    core.waiters.wake_arrived(buffer);
+}
+
+/// Builds a message, without properties, from a send.
 fn message_to<'q>(
     core: &Core,
     queue: &'q QueueHandle,
-    SendRequest { header, body, peer }: &SendRequest<'q>,
+    SendRequest { options, body, born_timestamp, peer, .. }: &SendRequest<'q>,
     topic: &Topic,
 ) -> PutMessage<'q> {
     PutMessage {
         queue,
-        flag: header.flag,
+        flag: options.flag,
         // Half messages are identified by their topic (`TransactionalMessageBridge#parseHalfMessageInner`).
-        sys_flag: with_multi_tags(sys_flag::with_transaction_type(header.sys_flag, 0), topic),
-        born_timestamp: header.born_timestamp,
+        sys_flag: with_multi_tags(sys_flag::with_transaction_type(options.sys_flag, 0), topic),
+        born_timestamp: *born_timestamp,
         born_host: (*peer).into(),
         store_host: core.meta.advertised().store_host,
-        reconsume_times: header.reconsume_times.unwrap_or_default(),
+        reconsume_times: options.reconsume_times,
         prepared_transaction_offset: 0,
         body,
         properties: "",

@@ -1,13 +1,12 @@
 //! Whether a message may be sent (`AbstractSendMessageProcessor#msgCheck`, `SendMessageProcessor#handleRetryAndDLQ`).
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use rocketmq_codec::body::perm;
-use rocketmq_codec::header::SendMessageRequestHeaderV2;
 use rocketmq_codec::message::{MAX_PROPERTIES_BYTES, properties, sys_flag};
 use rocketmq_codec::{Refusal, response_code};
 
+use super::send_request::SendRequest;
 use crate::context::Core;
 use crate::group::attempts;
 use crate::meta::topic::{Topic, topic_sys_flag};
@@ -21,9 +20,8 @@ const CHECK_PROPERTIES_BYTES: usize = 80;
 /// The topic to send to, created if that is allowed. `cached` has passed these checks since the topic table last changed.
 pub(super) fn check_send(
     core: &Core,
-    peer: SocketAddr,
     cached: Option<Arc<Topic>>,
-    header: &SendMessageRequestHeaderV2<'_>,
+    request: &SendRequest<'_>,
 ) -> Result<Arc<Topic>, Refusal> {
     let start = core.meta.config().start_accept_send_request_timestamp;
     if start > 0 && core.clock.now_ms() < start {
@@ -31,11 +29,11 @@ pub(super) fn check_send(
         return Err(Refusal::new(response_code::SYSTEM_ERROR, remark));
     }
     if let Some(topic) = cached
-        && topic.name() == header.topic
+        && topic.name() == request.topic
     {
-        return check_queue_id(peer, header, topic);
+        return check_queue_id(request, topic);
     }
-    let name = &*header.topic;
+    let name = request.topic;
     if core.meta.config().broker_permission & perm::WRITE == 0 && core.meta.topics.is_order_topic(name) {
         let remark = format!("the broker[{}] sending message is forbidden", core.meta.advertised().host);
         return Err(Refusal::new(response_code::NO_PERMISSION, remark));
@@ -47,48 +45,44 @@ pub(super) fn check_send(
     }
     let topic = match core.meta.topics.select(name) {
         Some(topic) => topic,
-        None => create_topic(core, header)?,
+        None => create_topic(core, request)?,
     };
     if topic.config().attributes.get("queue.type").is_some_and(|kind| kind == "BatchCQ") {
         let remark = format!("topic {name} has queue.type=BatchCQ, which this broker cannot write");
         return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
     }
-    check_queue_id(peer, header, topic)
+    check_queue_id(request, topic)
 }
 
-fn check_queue_id(
-    peer: SocketAddr,
-    header: &SendMessageRequestHeaderV2<'_>,
-    topic: Arc<Topic>,
-) -> Result<Arc<Topic>, Refusal> {
+fn check_queue_id(request: &SendRequest<'_>, topic: Arc<Topic>) -> Result<Arc<Topic>, Refusal> {
     let config = topic.config();
-    if header.queue_id >= config.write_queue_nums.max(config.read_queue_nums) {
+    if request.queue_id >= config.write_queue_nums.max(config.read_queue_nums) {
         let remark = format!(
             "request queueId[{}] is illegal, topic {} has {} queues to read and {} to write Producer: {}",
-            header.queue_id, config.topic_name, config.read_queue_nums, config.write_queue_nums, peer
+            request.queue_id, config.topic_name, config.read_queue_nums, config.write_queue_nums, request.peer
         );
         return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
     }
-    topic.prefetch_queue(header.queue_id);
+    topic.prefetch_queue(request.queue_id);
     Ok(topic)
 }
 
-fn create_topic(core: &Core, header: &SendMessageRequestHeaderV2<'_>) -> Result<Arc<Topic>, Refusal> {
+fn create_topic(core: &Core, request: &SendRequest<'_>) -> Result<Arc<Topic>, Refusal> {
     core.writer.check_confirmable()?;
-    let is_retry = header.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX);
-    let flags = match header.unit_mode {
-        Some(true) if is_retry => topic_sys_flag::UNIT_SUB,
-        Some(true) => topic_sys_flag::UNIT,
-        _ => 0,
+    let is_retry = request.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX);
+    let flags = match request.options.unit_mode {
+        true if is_retry => topic_sys_flag::UNIT_SUB,
+        true => topic_sys_flag::UNIT,
+        false => 0,
     };
-    let queue_nums = header.default_topic_queue_nums;
+    let queue_nums = request.options.default_topic_queue_nums;
     let created = core
         .meta
         .topics
-        .create_in_send_message(&header.topic, &header.default_topic, queue_nums, flags)
-        .or_else(|| is_retry.then(|| core.meta.topics.ensure(&header.topic, 1, false, flags)));
+        .create_in_send_message(request.topic, request.options.default_topic, queue_nums, flags)
+        .or_else(|| is_retry.then(|| core.meta.topics.ensure(request.topic, 1, false, flags)));
     let Some(created) = created else {
-        let remark = format!("topic[{}] not exist, apply first please!{}", header.topic, names::SUGGEST_TODO);
+        let remark = format!("topic[{}] not exist, apply first please!{}", request.topic, names::SUGGEST_TODO);
         return Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark));
     };
     created
@@ -98,13 +92,13 @@ fn create_topic(core: &Core, header: &SendMessageRequestHeaderV2<'_>) -> Result<
 pub(super) fn dead_letter_topic(
     core: &Core,
     topic: &Topic,
-    header: &SendMessageRequestHeaderV2<'_>,
+    request: &SendRequest<'_>,
 ) -> Result<Option<Arc<Topic>>, Refusal> {
     let group = names::pull_owner(topic.name()).unwrap_or_default();
     let config = core.meta.groups.find(group).ok_or_else(|| no_such_group(group))?;
-    let max_reconsume_times = header.max_reconsume_times.unwrap_or(config.retry_max_times);
+    let max_reconsume_times = request.options.max_reconsume_times.unwrap_or(config.retry_max_times);
     // A group with locks consumes in order; its messages must not be redelivered after later ones.
-    if attempts::allows(header.reconsume_times.unwrap_or_default(), max_reconsume_times)
+    if attempts::allows(request.options.reconsume_times, max_reconsume_times)
         && core.meta.locks.is_lock_all_expired(group)
     {
         return Ok(None);
@@ -132,18 +126,18 @@ pub(super) fn refuse_unsupported(parsed: &ParsedProperties) -> Result<(), Refusa
 pub(crate) fn queue_of_sent(
     core: &Core,
     parsed: &ParsedProperties,
-    header: &SendMessageRequestHeaderV2<'_>,
+    request: &SendRequest<'_>,
     topic: &str,
     queue_id: i32,
     properties: &mut String,
 ) -> Result<Option<(&'static str, i32)>, Refusal> {
     // Clients below 4.6.1 leave the mark in what they send back.
-    let is_retry = parsed.delay_level > 0 && header.reconsume_times.is_some_and(|times| times > 0);
+    let is_retry = parsed.delay_level > 0 && request.options.reconsume_times > 0;
     if !parsed.is_half || is_retry {
-        if !parsed.is_half && sys_flag::transaction_type(header.sys_flag) != 0 {
+        if !parsed.is_half && sys_flag::transaction_type(request.options.sys_flag) != 0 {
             let remark = format!(
                 "the message is illegal: sysFlag {} says that it belongs to a transaction, but it has no property {}=true",
-                header.sys_flag,
+                request.options.sys_flag,
                 properties::name::TRANSACTION_PREPARED
             );
             return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, remark));

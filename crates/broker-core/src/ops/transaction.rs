@@ -1,11 +1,12 @@
 //! Ending transactions (`broker/processor/EndTransactionProcessor.java`).
 
-use rocketmq_codec::header::EndTransactionRequestHeader;
+use rocketmq_auth::Actions;
 use rocketmq_codec::message::message_id::decode_offset_id;
 use rocketmq_codec::message::properties::name;
-use rocketmq_codec::message::{MessageRecord, properties, sys_flag};
+use rocketmq_codec::message::{MessageRecord, decode_record, properties, sys_flag};
 use rocketmq_codec::{Refusal, response_code};
 
+use super::access::visit_record;
 use crate::context::Core;
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
@@ -14,24 +15,67 @@ use crate::pipeline::half_message::{immunity_ms, origin, prepared_ms};
 use crate::pipeline::routing::destination;
 use crate::pipeline::writer::Ticket;
 
+/// How a producer's transaction ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Resolution {
+    /// Its message is delivered.
+    Commit,
+    /// Its message is discarded.
+    Rollback,
+    /// The producer does not know yet; the broker will check later.
+    Unknown,
+}
+
+/// A producer's request to end a transaction.
+#[derive(Debug)]
+pub struct EndRequest<'a> {
+    /// The group that sent the half message.
+    pub producer_group: &'a str,
+    /// The offset of the half message in its queue.
+    pub queue_offset: i64,
+    /// Its offset in the commit log.
+    pub physical_offset: i64,
+    /// How the transaction ended.
+    pub resolution: Resolution,
+    /// Whether it responds to a transaction check.
+    pub is_from_check: bool,
+}
+
+/// The queue offset of the half message at a commit log offset; `None` unless it has this id and is for this topic, on which the
+/// caller must have Pub.
+pub fn find_half(core: &Core, physical_offset: i64, topic: &str, message_id: &str) -> Result<Option<i64>, Refusal> {
+    let mut buffer = Vec::new();
+    core.store.record_at(physical_offset, &mut buffer).map_err(Refusal::system_error)?;
+    // After a failover, another message may be at that offset.
+    let Ok((half, _)) = decode_record(&buffer, false) else { return Ok(None) };
+    if half.topic != names::TRANS_HALF_TOPIC
+        || properties::get(&half.properties, name::UNIQ_KEY) != Some(message_id)
+        || properties::get(&half.properties, name::REAL_TOPIC) != Some(topic)
+    {
+        return Ok(None);
+    }
+    // A body can imitate a record.
+    visit_record(core, physical_offset, Actions::PUB, &mut |_| Ok(()))?;
+    Ok(Some(half.queue_offset))
+}
+
 /// Delivers a half message, or discards it. The op message that ends it is stored in the same append, after the
 /// delivered message.
-pub fn end(core: &Core, end: &EndTransactionRequestHeader<'_>) -> Result<Ticket, Refusal> {
-    let is_commit = match end.commit_or_rollback {
-        sys_flag::TRANSACTION_COMMIT => true,
-        sys_flag::TRANSACTION_ROLLBACK => false,
-        // The producer does not know yet; the broker will check later.
-        _ => return Ok(Ticket::default()),
+pub fn end(core: &Core, end: &EndRequest<'_>) -> Result<Ticket, Refusal> {
+    let (is_commit, flag) = match end.resolution {
+        Resolution::Commit => (true, sys_flag::TRANSACTION_COMMIT),
+        Resolution::Rollback => (false, sys_flag::TRANSACTION_ROLLBACK),
+        Resolution::Unknown => return Ok(Ticket::default()),
     };
     let mut buffer = Vec::new();
-    let half = read_record(&core.store, end.commit_log_offset, &mut buffer)?;
+    let half = read_record(&core.store, end.physical_offset, &mut buffer)?;
     let half = half.filter(|record| record.topic == names::TRANS_HALF_TOPIC);
     let found = half.as_ref().and_then(|half| Some((half, destination(&half.properties)?)));
     let (half, (topic, _)) = found.ok_or_else(|| Refusal::system_error("Find prepared transaction message failed"))?;
     check_end(core, end, half)?;
-    match core.latest_ends.note(half, end.commit_or_rollback) {
+    match core.latest_ends.note(half, flag) {
         None => {}
-        Some(known) if known == end.commit_or_rollback => {
+        Some(known) if known == flag => {
             return Ok(core.writer.ticket(core.store.max_physical_offset()));
         }
         Some(_) => {
@@ -81,18 +125,18 @@ fn store_end(core: &Core, half: &MessageRecord<'_>, is_commit: bool) -> Result<T
 }
 
 /// `#rejectCommitOrRollback`, `#checkPrepareMessage`.
-fn check_end(core: &Core, end: &EndTransactionRequestHeader<'_>, half: &MessageRecord<'_>) -> Result<(), Refusal> {
+fn check_end(core: &Core, end: &EndRequest<'_>, half: &MessageRecord<'_>) -> Result<(), Refusal> {
     let (config, group) = (core.meta.config(), properties::get(&half.properties, name::PRODUCER_GROUP));
-    if let Some(immunity_ms) = immunity_ms(&config, half).filter(|_| !end.from_transaction_check) {
+    if let Some(immunity_ms) = immunity_ms(&config, half).filter(|_| !end.is_from_check) {
         let asked_from = config.transaction_time_out.max(immunity_ms);
         if core.clock.now_ms() - prepared_ms(&core.writer, half)? > asked_from {
             let remark = format!("the transaction is older than {asked_from} ms: the broker asks how it ended");
             return Err(Refusal::new(response_code::ILLEGAL_OPERATION, remark));
         }
     }
-    let wrong = if group != Some(&*end.producer_group) {
+    let wrong = if group != Some(end.producer_group) {
         "The producer group wrong"
-    } else if half.queue_offset != end.tran_state_table_offset {
+    } else if half.queue_offset != end.queue_offset {
         "The transaction state table offset wrong"
     } else {
         return Ok(());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rocketmq_broker_core::metrics::clients::producer;
 use rocketmq_broker_core::ops::send::SendRequest;
-use rocketmq_codec::header::{ReplyMessageRequestHeader, SendMessageResponseHeader};
+use rocketmq_codec::header::{ReplyMessageRequestHeader, SendMessageRequestHeaderV2, SendMessageResponseHeader};
 use rocketmq_codec::message::message_id::offset_id;
 use rocketmq_codec::message::{HostAddr, properties};
 use rocketmq_codec::{request_code, response_code};
@@ -14,14 +14,15 @@ use rocketmq_remoting::reply::{Asker, Handled};
 use super::client_calls::{CALL_TIMEOUT, ClientCall};
 use super::context::{Call, Front};
 use super::deferred::send_when_acknowledged;
-use super::send::{send_request, write_broker_fields};
+use super::send::{send_header, send_request, write_broker_fields};
 
 /// Stores a reply and forwards it to the waiting client. The replier gets its response once that client has
 /// acknowledged it.
 pub(super) fn send_reply_message(Call { front, core, connection, session, request, .. }: Call<'_>) -> Handled {
-    let reply = send_request(connection, request)?;
+    let header = send_header(request)?;
+    let reply = send_request(&header, request.body, connection);
     let (queue_id, stored) = session.batch.store_reply(core, &reply)?;
-    let pushed = push_reply(front, &reply);
+    let pushed = push_reply(front, &header, &reply);
     let (asker, core, connection) = (Asker::of(connection, request), Arc::clone(core), Arc::clone(connection));
     // Requests are served on an event loop, so a runtime is available.
     tokio::spawn(async move {
@@ -59,7 +60,8 @@ pub(super) fn send_reply_message(Call { front, core, connection, session, reques
 /// Sends a reply to the client that it names; the error is returned to the replier (`#pushReplyMessage`).
 fn push_reply(
     Front { core, client_calls, .. }: &Front,
-    SendRequest { header, body, peer }: &SendRequest<'_>,
+    header: &SendMessageRequestHeaderV2<'_>,
+    SendRequest { body, peer, .. }: &SendRequest<'_>,
 ) -> Result<(String, ClientCall), String> {
     let source = header.properties.as_deref().unwrap_or_default();
     let client_id = properties::get(source, properties::name::REPLY_TO_CLIENT)

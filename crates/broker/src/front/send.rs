@@ -5,16 +5,17 @@ use std::sync::Arc;
 
 use rocketmq_broker_core::config::BrokerConfig;
 use rocketmq_broker_core::ops;
-use rocketmq_broker_core::ops::recall::recall_timer;
-use rocketmq_broker_core::ops::send::{SendBatch, SendRequest};
+use rocketmq_broker_core::ops::recall::{RecallRequest, recall_timer};
+use rocketmq_broker_core::ops::send::{SendBatch, SendOptions, SendRequest};
 use rocketmq_broker_core::ops::send_back::send_back;
+use rocketmq_broker_core::ops::transaction::{EndRequest, Resolution};
 use rocketmq_broker_core::pipeline::writer::Ticket;
 use rocketmq_codec::header::{
-    ConsumerSendMsgBackRequestHeader, RecallMessageResponseHeader, SendMessageRequestHeader,
-    SendMessageRequestHeaderV2, SendMessageResponseHeader,
+    ConsumerSendMsgBackRequestHeader, EndTransactionRequestHeader, RecallMessageRequestHeader,
+    RecallMessageResponseHeader, SendMessageRequestHeader, SendMessageRequestHeaderV2, SendMessageResponseHeader,
 };
-use rocketmq_codec::message::HostAddr;
 use rocketmq_codec::message::message_id::offset_id;
+use rocketmq_codec::message::{HostAddr, sys_flag};
 use rocketmq_codec::{Command, FrameWriter, Head, Refusal, SerializeType, request_code, response_code};
 use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::{Handled, answer, field, header};
@@ -25,7 +26,7 @@ use super::deferred::{acknowledge, send_when_acknowledged};
 /// From this version on the client may set maxReconsumeTimes itself (V3_4_9).
 const VERSION_MAX_RECONSUME_TIMES: i32 = 121;
 
-pub(super) fn send_request<'a>(connection: &Connection, request: &'a Command<'_>) -> Result<SendRequest<'a>, Refusal> {
+pub(super) fn send_header<'a>(request: &'a Command<'_>) -> Result<SendMessageRequestHeaderV2<'a>, Refusal> {
     let mut fields: SendMessageRequestHeaderV2<'_> = match request.code {
         request_code::SEND_MESSAGE | request_code::SEND_REPLY_MESSAGE => {
             header::<SendMessageRequestHeader<'_>>(request)?.into()
@@ -33,11 +34,36 @@ pub(super) fn send_request<'a>(connection: &Connection, request: &'a Command<'_>
         _ => header(request)?,
     };
     fields.max_reconsume_times.take_if(|_| request.version < VERSION_MAX_RECONSUME_TIMES);
-    Ok(SendRequest { header: fields, body: request.body, peer: connection.peer() })
+    Ok(fields)
+}
+
+pub(super) fn send_request<'a>(
+    header: &'a SendMessageRequestHeaderV2<'_>,
+    body: &'a [u8],
+    connection: &Connection,
+) -> SendRequest<'a> {
+    SendRequest {
+        topic: &header.topic,
+        queue_id: header.queue_id,
+        properties: header.properties.as_deref().unwrap_or_default(),
+        body,
+        born_timestamp: header.born_timestamp,
+        peer: connection.peer(),
+        options: SendOptions {
+            is_batch: header.batch == Some(true),
+            flag: header.flag,
+            sys_flag: header.sys_flag,
+            reconsume_times: header.reconsume_times.unwrap_or_default(),
+            max_reconsume_times: header.max_reconsume_times,
+            default_topic: &header.default_topic,
+            default_topic_queue_nums: header.default_topic_queue_nums,
+            unit_mode: header.unit_mode == Some(true),
+        },
+    }
 }
 
 pub(super) fn send_message(Call { core, connection, session, request, .. }: Call<'_>) -> Handled {
-    let added = session.batch.add(core, &send_request(connection, request)?)?;
+    let added = session.batch.add(core, &send_request(&send_header(request)?, request.body, connection))?;
     let (opaque, serialize_type, is_oneway) = (request.opaque, request.serialize_type, request.is_oneway());
     session.pending_sends.push(PendingSend { opaque, serialize_type, is_oneway, added });
     Ok(())
@@ -49,7 +75,7 @@ pub(super) fn store_batch(front: &Front, connection: &Arc<Connection>, session: 
         return;
     }
     let (core, batch) = (&*front.core, &mut session.batch);
-    let (stored, config) = (batch.store(core), core.config());
+    let (stored, config) = (batch.store_without_waking(core), core.config());
     let mut deferred: BTreeMap<Ticket, Vec<u8>> = BTreeMap::new();
     for send in session.pending_sends.drain(..) {
         match &stored {
@@ -131,7 +157,19 @@ pub(super) fn consumer_send_msg_back(call: Call<'_>) -> Handled {
 }
 
 pub(super) fn end_transaction(call: Call<'_>) -> Handled {
-    let ticket = ops::transaction::end(call.core, &header(call.request)?)?;
+    let end: EndTransactionRequestHeader<'_> = header(call.request)?;
+    let end = EndRequest {
+        producer_group: &end.producer_group,
+        queue_offset: end.tran_state_table_offset,
+        physical_offset: end.commit_log_offset,
+        resolution: match end.commit_or_rollback {
+            sys_flag::TRANSACTION_COMMIT => Resolution::Commit,
+            sys_flag::TRANSACTION_ROLLBACK => Resolution::Rollback,
+            _ => Resolution::Unknown,
+        },
+        is_from_check: end.from_transaction_check,
+    };
+    let ticket = ops::transaction::end(call.core, &end)?;
     acknowledge(call, ticket, |_| {})
 }
 
@@ -144,7 +182,12 @@ pub(super) fn resume_check_half_message(call: Call<'_>) -> Handled {
 pub(super) fn recall_message(call: Call<'_>) -> Handled {
     let Call { core, connection, request, .. } = call;
     let region = |frame: &mut FrameWriter<'_>| frame.ext_str("MSG_REGION", &core.config().region_id);
-    match header(request).and_then(|recall| recall_timer(core, &recall, connection.peer())) {
+    let recall = |header: RecallMessageRequestHeader<'_>| {
+        let (topic, handle, producer_group) =
+            (&*header.topic, &*header.recall_handle, header.producer_group.as_deref());
+        recall_timer(core, &RecallRequest { topic, handle, producer_group, peer: connection.peer() })
+    };
+    match header(request).and_then(recall) {
         Ok((msg_id, ticket)) => acknowledge(call, ticket, |frame| {
             frame.header(&RecallMessageResponseHeader { msg_id: msg_id.into() });
             region(frame);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use rocketmq_auth::AuditKind;
 use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::ops::heartbeat::forget_clients;
+use rocketmq_broker_core::ops::send::wake_consumers;
 use rocketmq_broker_core::stats::measures::{ResponseMode, Served};
 use rocketmq_codec::{Command, request_code, response_code};
 use rocketmq_remoting::reply::Handled;
@@ -61,7 +62,7 @@ impl Service for Front {
     }
 
     fn after_burst(&self, _: &Arc<Connection>, session: &mut Session) {
-        coalescing(|| self.core.waiters.wake_arrived(&mut session.records));
+        coalescing(|| wake_consumers(&self.core, &mut session.records));
     }
 
     fn acceptance(&self, change: Acceptance) {

@@ -138,7 +138,6 @@ pub(super) async fn forward_to_dead_letter_queue(
     let (topic, group) = (call.topic(&request.topic, Actions::SUB)?, call.group(&request.group)?);
     let forward = |handle: &_| pop_ack::dead_letter(core, group, topic, handle);
     let ticket = with_in_flight(call, group, |mut in_flight| in_flight.settle(&request.receipt_handle, forward))?;
-    core.waiters.wake_arrived(&mut Vec::new());
     call.grpc.acknowledged(ticket).await?;
     Ok(StatusResponse::ok())
 }

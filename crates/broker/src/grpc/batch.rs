@@ -7,11 +7,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::pop::{Popped, PoppedMessage};
-use rocketmq_broker_core::ops::pop_ack::{ack, dead_letter, hand_back};
-use rocketmq_broker_core::pipeline::writer::Ticket;
+use rocketmq_broker_core::ops::pop_ack::hand_back;
+use rocketmq_broker_core::ops::pop_discard::{discard_as_dead_letter, discard_if_undeliverable};
 use rocketmq_broker_core::subscription::Subscription;
-use rocketmq_codec::Refusal;
-use rocketmq_codec::message::properties::{self, name};
 use rocketmq_codec::message::{MessageRecord, ReceiptHandle, decode_record};
 use smol_str::SmolStr;
 
@@ -53,25 +51,10 @@ impl Batch {
     /// Removes the messages that the client must not get. Returns whether any is left.
     pub(super) fn discard_undeliverable(&mut self) -> bool {
         let Receiver { core, group, topic, subscription, .. } = &*self.receiver;
-        let (tags, before) = (&subscription.data.tags_set, self.messages.len());
-        // The store compares only the hashes of tags.
-        let has_other_tag = |record: MessageRecord<'_>| {
-            !properties::get(&record.properties, name::TAGS).is_some_and(|tag| tags.contains(tag))
-        };
         self.messages.retain(|(message, handle)| {
             let handle = ReceiptHandle { broker_name: &self.broker_name, ..*handle };
-            if !tags.is_empty() && record_of(&self.records, message).is_ok_and(has_other_tag) {
-                self.receiver.report("acknowledged", ack(core, group, topic, &[handle]));
-            } else if !message.has_attempt {
-                self.receiver.report("moved to the dead letter topic", dead_letter(core, group, topic, &handle));
-            } else {
-                return true;
-            }
-            false
+            !discard_if_undeliverable(core, group, topic, subscription, message, &self.records, &handle)
         });
-        if self.messages.len() < before {
-            core.waiters.wake_arrived(&mut Vec::new());
-        }
         !self.messages.is_empty()
     }
 }
@@ -103,7 +86,7 @@ impl Iterator for Batch {
                 Err(cause) => {
                     let offset = popped.physical_offset;
                     tracing::warn!(%group, %topic, offset, cause, "an unreadable message goes to the dead letter topic");
-                    self.receiver.report("moved to the dead letter topic", dead_letter(core, group, topic, &handle));
+                    discard_as_dead_letter(core, group, topic, &handle);
                 }
             }
         }
@@ -117,14 +100,5 @@ impl Drop for Batch {
         }
         let Receiver { core, group, topic, .. } = &*self.receiver;
         hand_back(core, group, topic, self.messages.drain(..).map(|(_, handle)| handle).collect());
-    }
-}
-
-impl Receiver {
-    /// After a failure the message is still in flight, so it is popped again when its invisible time has passed.
-    fn report(&self, action: &str, outcome: Result<Ticket, Refusal>) {
-        if let Err(cause) = outcome {
-            tracing::warn!(group = %self.group, topic = %self.topic, %cause, "a message was not {action}, and will be retried");
-        }
     }
 }

@@ -6,11 +6,10 @@ use bytes::{Buf, Bytes};
 use hyper::body::Incoming;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use rocketmq_auth::Actions;
-use rocketmq_broker_core::ops::recall::recall_timer;
-use rocketmq_broker_core::ops::send::{AddedSend, SendBatch, SendRequest};
+use rocketmq_broker_core::ops::recall::{RecallRequest, recall_timer};
+use rocketmq_broker_core::ops::send::{AddedSend, SendBatch, SendOptions, SendRequest};
 use rocketmq_broker_core::pipeline::writer::Ticket;
 use rocketmq_codec::body::perm;
-use rocketmq_codec::header::{RecallMessageRequestHeader, SendMessageRequestHeaderV2};
 use rocketmq_codec::message::java_string_hash;
 
 use super::context::Call;
@@ -45,7 +44,6 @@ pub(super) async fn send(call: &Call, body: Incoming) -> Outcome<SendMessageResp
     ensure!(has_one_topic, MessageCorrupted, "the messages of one request must have the same topic");
     let (entries, ticket) = store(call, topic, &messages)?;
     drop(messages);
-    core.waiters.wake_arrived(&mut Vec::new());
     call.grpc.acknowledged(ticket).await?;
     Ok(SendMessageResponse { status: Some(Status::of_entries(entries.iter().map(|entry| &entry.status))), entries })
 }
@@ -136,23 +134,16 @@ fn add(call: &Call, batch: &mut SendBatch, topic: &str, message: &Message) -> Ou
     if checked.message_type == MessageType::Transaction {
         accept_checks(call, topic)?;
     }
-    let header = SendMessageRequestHeaderV2 {
-        producer_group: topic.into(),
-        topic: topic.into(),
-        default_topic: "".into(),
-        default_topic_queue_nums: 0,
+    let request = SendRequest {
+        topic,
         queue_id,
-        sys_flag: 0,
+        properties: &checked.properties,
+        body: &checked.body,
         born_timestamp: checked.born_ms,
-        flag: 0,
-        properties: Some(checked.properties.into()),
-        reconsume_times: None,
-        unit_mode: None,
-        max_reconsume_times: None,
-        batch: None,
-        broker_name: None,
+        peer: call.connection.peer,
+        options: SendOptions::default(),
     };
-    let send = batch.add(core, &SendRequest { header, body: &checked.body, peer: call.connection.peer })?;
+    let send = batch.add(core, &request)?;
     Ok((send, checked.message_type))
 }
 
@@ -173,9 +164,13 @@ fn consistent_hash(hash: i32, buckets: i32) -> i32 {
 pub(super) async fn recall(call: &Call, request: RecallMessageRequest) -> Outcome<RecallMessageResponse> {
     let (core, topic) = (&call.grpc.core, call.topic(&request.topic, Actions::PUB)?);
     check_type(own_topic(core, topic, false)?.config(), MessageType::Delay)?;
-    let recall_handle = request.recall_handle.as_str().into();
-    let header = RecallMessageRequestHeader { topic: topic.into(), recall_handle, producer_group: Some(topic.into()) };
-    let (message_id, ticket) = recall_timer(core, &header, call.connection.peer)?;
+    let recall = RecallRequest {
+        topic,
+        handle: &request.recall_handle,
+        producer_group: Some(topic),
+        peer: call.connection.peer,
+    };
+    let (message_id, ticket) = recall_timer(core, &recall)?;
     call.grpc.acknowledged(ticket).await?;
     Ok(RecallMessageResponse { status: Some(Status::ok()), message_id })
 }

@@ -1,13 +1,7 @@
 //! EndTransaction, and the choice of producers for transaction checks.
 
 use rocketmq_auth::Actions;
-use rocketmq_broker_core::names;
-use rocketmq_broker_core::ops::access::visit_record;
-use rocketmq_broker_core::ops::transaction;
-use rocketmq_codec::Refusal;
-use rocketmq_codec::header::EndTransactionRequestHeader;
-use rocketmq_codec::message::properties::{self, name};
-use rocketmq_codec::message::{decode_record, sys_flag};
+use rocketmq_broker_core::ops::transaction::{self, EndRequest, Resolution};
 
 use super::context::Call;
 use super::membership::{MAX_TOPICS, register_client};
@@ -32,31 +26,18 @@ pub(super) async fn end(call: &Call, request: EndTransactionRequest) -> Outcome<
     };
     let offset =
         i64::from_str_radix(&request.transaction_id, 16).ok().filter(|offset| *offset >= 0).ok_or_else(invalid)?;
-    let mut buffer = Vec::new();
-    core.store.record_at(offset, &mut buffer).map_err(Refusal::system_error)?;
-    // After a failover, another message may be at that offset.
-    let (half, _) = decode_record(&buffer, false).map_err(|_no_record| invalid())?;
-    if half.topic != names::TRANS_HALF_TOPIC
-        || properties::get(&half.properties, name::UNIQ_KEY) != Some(&request.message_id)
-        || properties::get(&half.properties, name::REAL_TOPIC) != Some(topic)
-    {
-        return Err(invalid());
-    }
-    // A body can imitate a record. The caller has Pub on the topic.
-    visit_record(core, offset, Actions::PUB, &mut |_| Ok(()))?;
-    let header = EndTransactionRequestHeader {
-        producer_group: topic.into(),
-        tran_state_table_offset: half.queue_offset,
-        commit_log_offset: offset,
-        commit_or_rollback: match request.resolution() {
-            TransactionResolution::Commit => sys_flag::TRANSACTION_COMMIT,
-            TransactionResolution::Rollback => sys_flag::TRANSACTION_ROLLBACK,
-            TransactionResolution::Unspecified => 0,
+    let end = EndRequest {
+        producer_group: topic,
+        queue_offset: transaction::find_half(core, offset, topic, &request.message_id)?.ok_or_else(invalid)?,
+        physical_offset: offset,
+        resolution: match request.resolution() {
+            TransactionResolution::Commit => Resolution::Commit,
+            TransactionResolution::Rollback => Resolution::Rollback,
+            TransactionResolution::Unspecified => Resolution::Unknown,
         },
-        from_transaction_check: request.source() == TransactionSource::ServerCheck,
+        is_from_check: request.source() == TransactionSource::ServerCheck,
     };
-    let ticket = transaction::end(core, &header)?;
-    core.waiters.wake_arrived(&mut Vec::new());
+    let ticket = transaction::end(core, &end)?;
     call.grpc.acknowledged(ticket).await?;
     Ok(StatusResponse::ok())
 }
