@@ -128,7 +128,7 @@ impl Broker {
             }
         }
         let tasks = Tasks::new(Arc::clone(loops), Arc::clone(&core.stats));
-        let advertised = grpc_listener.as_ref().map(|listener| advertisement(&core.meta, listener.address.port()));
+        let advertised = grpc_listener.as_ref().map(|listener| advertisement(core, listener.address.port()));
         let grpc = grpc_listener.zip(advertised.clone()).map(|(listener, advertised)| {
             let grpc = Grpc::new(core, &front.access, &audit, &client, advertised);
             GrpcServer::start(listener, grpc, Arc::clone(&admission), loops, &tasks)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rocketmq_codec::Refusal;
 use rocketmq_codec::body::{
-    ConsumerOffsetSerializeWrapper, DataVersion, SubscriptionGroupConfig, SubscriptionGroupWrapper,
+    ConsumerOffsetSerializeWrapper, DataVersion, QueueData, SubscriptionGroupConfig, SubscriptionGroupWrapper,
     TopicConfigSerializeWrapper, TopicQueueMappingDetail,
 };
 
@@ -29,6 +29,18 @@ pub fn settings(core: &Core) -> (BTreeMap<String, String>, DataVersion) {
 /// One topic, if it exists.
 pub fn topic(core: &Core, name: &str) -> Option<Arc<Topic>> {
     core.meta.topics.select(name)
+}
+
+/// This broker's entry in the route of a topic, if it has the topic.
+pub fn queue_data(core: &Core, topic: &str) -> Option<QueueData> {
+    let (topic, config) = (core.meta.topics.select(topic)?, core.meta.config());
+    Some(QueueData {
+        broker_name: config.broker_name.clone(),
+        perm: topic.config().perm & config.broker_permission,
+        read_queue_nums: topic.config().read_queue_nums,
+        write_queue_nums: topic.config().write_queue_nums,
+        topic_sys_flag: 0,
+    })
 }
 
 /// The mapping of a static topic.

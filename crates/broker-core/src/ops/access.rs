@@ -44,7 +44,7 @@ pub fn visit_topic(core: &Core, topic: &str, visit: Visit<'_>) -> Result<(), Ref
 }
 
 /// Refuses records of a retry topic unless the client has the permissions of the group and the original topic of each.
-pub fn authorize_retries(
+pub(super) fn authorize_retries(
     core: &Core,
     channel: &dyn ClientChannel,
     topic: &str,

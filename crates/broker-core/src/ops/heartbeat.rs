@@ -55,6 +55,11 @@ pub fn forget_clients(core: &Core, connection: &dyn ClientChannel) {
     core.groups.disconnected(connection);
 }
 
+/// Removes the producers of a client that can no longer receive transaction checks. Its consumers stay.
+pub fn forget_producers(core: &Core, connection: &dyn ClientChannel) {
+    core.clients.producers.disconnected(connection);
+}
+
 /// Refuses a subscription that no pull could use.
 pub fn check_filter(core: &Core, data: SubscriptionData) -> Result<(), Refusal> {
     refuse_unless_filtered_by(core, &data.expression_type)?;

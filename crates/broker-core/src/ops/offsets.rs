@@ -48,11 +48,40 @@ pub(super) fn starts_in_memory(core: &Core, topic: &str, queue_id: i32) -> Resul
     Ok(core.store.entries(topic, queue_id, 0, 1).map_err(store_error)?.iter().any(is_in_memory))
 }
 
-/// Stores an offset. Returns false, and stores nothing, if the sender has missed a reset, or if the offset is from a deleted topic.
+/// What became of a commit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Committed {
+    /// It is stored.
+    Stored,
+    /// It is stored, and its callback is called when the replicas have it.
+    Confirming,
+    /// The sender has missed a reset, or the offset is from a deleted topic.
+    Ignored,
+}
+
+/// Stores an offset. If no failover may undo it and the sender waits for a response, `later` creates the callback for that.
 ///
 /// # Errors
 /// `ILLEGAL_OPERATION` if the commit has a generation, and another member has taken the queue since.
-pub fn commit(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>) -> Result<bool, Refusal> {
+pub fn commit(
+    core: &Core,
+    commit: &UpdateConsumerOffsetRequestHeader<'_>,
+    later: Option<impl FnOnce() -> Written>,
+) -> Result<Committed, Refusal> {
+    let later = later.filter(|_| is_change(core, commit));
+    if later.is_some() {
+        core.writer.check_confirmable()?;
+    }
+    if !store(core, commit)? {
+        return Ok(Committed::Ignored);
+    }
+    let Some(later) = later else { return Ok(Committed::Stored) };
+    confirm(core, commit, later());
+    Ok(Committed::Confirming)
+}
+
+/// Returns false if the commit is [ignored](Committed::Ignored).
+fn store(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>) -> Result<bool, Refusal> {
     if core.meta.groups.get(&commit.consumer_group).is_none() && !core.meta.groups.is_copy() {
         let remark = format!("Group {} not exist!", commit.consumer_group);
         return Err(Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, remark));
@@ -82,7 +111,7 @@ pub fn take_queue(core: &Core, asked: &QueryConsumerOffsetRequestHeader<'_>) -> 
 
 /// Whether a commit is a change that no failover may undo: it moves its group back, as a seek does, or the group has no member that
 /// would repeat it, as when a tool commits.
-pub fn is_change(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>) -> bool {
+fn is_change(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>) -> bool {
     let current = |queue_id| core.meta.offsets.query(&commit.consumer_group, &commit.topic, queue_id);
     (core.meta.journal.is_recording() || core.writer.has_controller())
         && match commit.commit_offset.cmp(&commit.queue_id.and_then(current)) {
@@ -96,7 +125,7 @@ pub fn is_change(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>) ->
 }
 
 /// Calls `then` when the replicas have a commit that [is a change](is_change).
-pub fn confirm(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>, then: Written) {
+fn confirm(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>, then: Written) {
     let (group, topic) = (commit.consumer_group.to_string(), commit.topic.to_string());
     core.meta.journal.note(|| Key::Offset { group, topic, queue_id: commit.queue_id.unwrap_or_default() });
     core.writer.confirming(then)(Ok(()));

@@ -2,13 +2,16 @@
 
 use std::sync::Arc;
 
+use rocketmq_auth::Resource;
 use rocketmq_codec::body::{TopicConfig, TopicQueueMappingDetail};
 use rocketmq_codec::{Refusal, response_code};
 
 use crate::context::Core;
 use crate::event::BrokerEvent;
 use crate::meta::journal::Key;
+use crate::meta::routes::Published;
 use crate::meta::static_topics::is_served;
+use crate::meta::topic::Topic;
 use crate::persist::Written;
 use crate::stats::measures::{Created, Creation};
 use crate::{limits, names};
@@ -66,6 +69,20 @@ pub fn update_static(
         failed => then(failed),
     }));
     Ok(())
+}
+
+/// A topic of this master. With `may_create`, a missing one is created if `autoCreateTopicEnable` allows it.
+pub fn find_or_create(core: &Core, name: &str, may_create: bool) -> Result<Option<Arc<Topic>>, Refusal> {
+    let topics = &core.meta.topics;
+    // Retry and dead letter topics are created with the queues that their group needs.
+    let may_create = may_create && !Resource::topic(name).is_group();
+    let create = || topics.create_in_send_message(name, names::AUTO_CREATE_TOPIC_KEY_TOPIC, i32::MAX, 0);
+    topics.select(name).map(Ok).or_else(|| may_create.then(create).flatten()).transpose()
+}
+
+/// Registers the topics with the name servers now, and calls `then` when they have responded or have taken too long.
+pub fn publish(core: &Core, then: Published) {
+    core.meta.routes.publish(Some(then));
 }
 
 fn check_topics(core: &Core, configs: &[TopicConfig]) -> Result<(), Refusal> {

@@ -1,10 +1,10 @@
 //! Users and policies: 3001 to 3010 (`broker/processor/AdminBrokerProcessor.java`). Unlike Apache's, no response has a password.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use rocketmq_auth::{AccessControl, AuditKind, Change, ChangeError};
 use rocketmq_broker_core::ops::access::enforce_revocations;
+use rocketmq_broker_core::ops::users::UserChange;
 use rocketmq_codec::body::{AclInfo, UserInfo};
 use rocketmq_codec::{Command, Refusal, json, response_code};
 use rocketmq_remoting::reply::{Asker, Handled, field, json_body, succeed_with_body, succeed_with_json};
@@ -84,11 +84,7 @@ fn user_info(request: &Command<'_>) -> Result<UserInfo, Refusal> {
 /// the caller takes this broker for the master.
 fn apply(call: &Call<'_>, change: Change) -> Handled {
     let Call { front, core, connection, request, user, .. } = *call;
-    let is_master = core.is_master();
-    if is_master || request.ext.get("asMaster") == Some("true") {
-        core.writer.check_confirmable()?;
-    }
-    let may_have_copied = !is_master && core.meta.copies_users.load(Ordering::Relaxed);
+    let accepted = UserChange::begin(core, request.ext.get("asMaster") == Some("true"))?;
     let (core, access, audit) = (Arc::clone(core), Arc::clone(&front.access), Arc::clone(&front.audit));
     let (asker, caller, user) = (Asker::of(connection, request), call.caller(), user.cloned());
     let respond = respond_when_written(connection, request);
@@ -96,12 +92,10 @@ fn apply(call: &Call<'_>, change: Change) -> Handled {
         Ok(name) => {
             enforce_revocations(&core);
             audit.record(AuditKind::Change, || format!("{caller} {change}"));
-            core.writer.user_changed(name);
-            core.meta.has_own_users.fetch_or(!is_master, Ordering::AcqRel);
-            (if is_master { core.writer.confirming(respond) } else { respond })(Ok(()));
+            accepted.confirm(name, respond);
         }
         // The master, which gets the same request, says whether the change is valid.
-        Err(ChangeError::Invalid(_)) if may_have_copied && is_in_effect(&access, &change) => respond(Ok(())),
+        Err(ChangeError::Invalid(_)) if accepted.may_have_copied() && is_in_effect(&access, &change) => respond(Ok(())),
         Err(error) => {
             audit.record(AuditKind::Refusal, || format!("refused a change of users by {caller}: {error}"));
             let is_forbidden = matches!(error, ChangeError::NeedsSuperUser(_));

@@ -9,6 +9,8 @@ use std::time::Duration;
 use rocketmq_broker_core::clients::channel::refuse_older_than;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::metrics::clients::consumers;
+use rocketmq_broker_core::metrics::tables;
+use rocketmq_broker_core::ops;
 use rocketmq_codec::body::MessageQueueKey;
 use rocketmq_codec::header::GetConsumerStatusRequestHeader;
 use rocketmq_codec::message::message_id::decode_offset_id;
@@ -87,15 +89,13 @@ pub(super) fn get_consumer_running_info(Call { front, core, connection, request,
 pub(super) fn consume_message_directly(Call { front, core, connection, request, .. }: Call<'_>) -> Handled {
     let msg_id = field(request, "msgId")?;
     let (_, offset) = decode_offset_id(msg_id).map_err(Refusal::system_error)?;
-    let mut record = Vec::new();
-    if !core.store.record_at(offset, &mut record).map_err(Refusal::system_error)? {
-        return Err(Refusal::system_error(format_args!("this broker has no message {msg_id}")));
-    }
+    let record = ops::query::by_offset(core, offset)?
+        .ok_or_else(|| Refusal::system_error(format_args!("this broker has no message {msg_id}")))?;
     let mut more = vec![("brokerName", core.config().broker_name.clone())];
-    if let Some(topic) = request.ext.get("topic").and_then(|topic| core.meta.topics.select(topic)) {
+    if let Some(topic) = request.ext.get("topic").and_then(|topic| tables::topic(core, topic)) {
         more.push(("topicSysFlag", topic.config().topic_sys_flag.to_string()));
     }
-    if let Some(group) = core.meta.groups.find(field(request, "consumerGroup")?) {
+    if let Some(group) = ops::groups::find_or_create(core, field(request, "consumerGroup")?) {
         more.push(("groupSysFlag", group.group_sys_flag.to_string()));
     }
     call_consumer(core, &front.client_calls, connection, request, &more, &record)

@@ -6,7 +6,7 @@ use rocketmq_auth::{AccessControl, AuditLog, User};
 use rocketmq_broker_core::clients::channel::ClientChannel;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::send::{AddedSend, SendBatch};
-use rocketmq_broker_core::stats::measures::Served;
+use rocketmq_broker_core::ops::traffic::Served;
 use rocketmq_codec::{Command, SerializeType};
 use rocketmq_remoting::{Client, Connection};
 use tokio::sync::{Notify, Semaphore};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rocketmq_broker_core::context::Core;
-use rocketmq_broker_core::pipeline::writer::Ticket;
+use rocketmq_broker_core::ops::tickets::{Ticket, when_acknowledged};
 use rocketmq_codec::{Command, FrameWriter, Head, MAX_FRAME_BYTES, Refusal, frame_length, response_code};
 use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::{Asker, Handled, Written, succeed};
@@ -50,7 +50,7 @@ pub(super) fn send_when_acknowledged(core: &Core, connection: &Arc<Connection>, 
             connection.send(&with_code(&frames, code, Some(&*remark).filter(|remark| !remark.is_empty())))
         }
     };
-    core.writer.acknowledge(ticket, bytes, Box::new(send));
+    when_acknowledged(core, ticket, bytes, Box::new(send));
 }
 
 /// The same responses with another code.

@@ -2,6 +2,7 @@
 
 use rocketmq_broker_core::metrics::queues::{Position, earliest_time, offset_at};
 use rocketmq_broker_core::ops;
+use rocketmq_broker_core::ops::offsets::Committed;
 use rocketmq_codec::header::{
     BoundaryType, GetEarliestMsgStoretimeRequestHeader, GetEarliestMsgStoretimeResponseHeader,
     GetMaxOffsetRequestHeader, GetMinOffsetRequestHeader, OffsetResponseHeader, SearchOffsetRequestHeader,
@@ -32,17 +33,12 @@ pub(super) fn query_consumer_offset(Call { core, request, out, .. }: Call<'_>) -
 }
 
 pub(super) fn update_consumer_offset(Call { core, connection, request, out, .. }: Call<'_>) -> Handled {
-    let commit = header(request)?;
-    let awaits_replicas = !request.is_oneway() && ops::offsets::is_change(core, &commit);
-    if awaits_replicas {
-        core.writer.check_confirmable()?;
-    }
-    let is_stored = ops::offsets::commit(core, &commit)?;
-    if is_stored && awaits_replicas {
-        ops::offsets::confirm(core, &commit, respond_when_written(connection, request));
-        return Ok(());
-    }
-    let remark = (!is_stored).then_some("Offset has been previously reset");
+    let later = (!request.is_oneway()).then_some(|| respond_when_written(connection, request));
+    let remark = match ops::offsets::commit(core, &header(request)?, later)? {
+        Committed::Stored => None,
+        Committed::Confirming => return Ok(()),
+        Committed::Ignored => Some("Offset has been previously reset"),
+    };
     answer(request, out, Head { remark, ..Head::response(response_code::SUCCESS, request.opaque) }, |_| {})
 }
 

@@ -10,7 +10,7 @@ use rocketmq_broker_core::ops::pop::{self, PopRequest, Popped, PoppedMessage};
 use rocketmq_broker_core::ops::pop_hold::{
     OnNotified, OnPopped, end_held_pops, held_pops, notify_or_hold, pop_or_hold,
 };
-use rocketmq_broker_core::stats::measures::ResponseMode;
+use rocketmq_broker_core::ops::traffic::{RequestTimer, ResponseMode};
 use rocketmq_codec::header::{PopMessageRequestHeader, PopMessageResponseHeader};
 use rocketmq_codec::message::properties::{self, name};
 use rocketmq_codec::message::{
@@ -43,11 +43,10 @@ pub(super) fn pop_message(mut call: Call<'_>) -> Handled {
     }
     let later = || -> OnPopped {
         let (connection, response, code) = (Arc::clone(connection), response.clone(), request.code);
-        let measured =
-            core.stats.measures.clone().map(|measures| (measures, core.clock().clone(), core.clock().uptime()));
+        let timer = RequestTimer::start(core);
         Box::new(move |result, records| {
-            if let Some((measures, clock, since)) = measured {
-                measures.served(&[(code, response.code(&result), ResponseMode::Held)], clock.uptime() - since);
+            if let Some(timer) = timer {
+                timer.record(&[(code, response.code(&result), ResponseMode::Held)]);
             }
             let mut frame = Vec::with_capacity(records.len() + 512);
             if let Err(refusal) = response.write(result, records, &mut frame) {

@@ -3,7 +3,7 @@
 use rocketmq_broker_core::names;
 use rocketmq_broker_core::ops::pop::lite_topics_unsupported;
 use rocketmq_broker_core::ops::pop_ack;
-use rocketmq_broker_core::pipeline::writer::Ticket;
+use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_codec::body::{BatchAck, BatchAckMessageRequestBody};
 use rocketmq_codec::header::{AckMessageRequestHeader, ChangeInvisibleTimeResponseHeader};
 use rocketmq_codec::message::{InvalidHandle, ReceiptHandle};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rocketmq_broker_core::ops::pull::{OnPulled, PullRequest, Pulled};
 use rocketmq_broker_core::ops::pull_hold::pull_or_hold;
-use rocketmq_broker_core::stats::measures::ResponseMode;
+use rocketmq_broker_core::ops::traffic::{RequestTimer, ResponseMode};
 use rocketmq_codec::{Command, FLAG_PARTIAL, FLAG_RESPONSE, FrameWriter, Head, Refusal, SerializeType, request_code};
 use rocketmq_remoting::reply::{Handled, header};
 
@@ -25,14 +25,13 @@ pub(super) fn pull_message(mut call: Call<'_>) -> Handled {
     let max_bytes = if out.len() > CROWDED_REPLY_BYTES { CROWDED_TRANSFER_BYTES } else { usize::MAX };
     let later = || -> OnPulled {
         let connection = Arc::clone(connection);
-        let measured =
-            core.stats.measures.clone().map(|measures| (measures, core.clock().clone(), core.clock().uptime()));
+        let timer = RequestTimer::start(core);
         Box::new(move |result, records| {
-            if let Some((measures, clock, since)) = &measured
+            if let Some(timer) = &timer
                 && !result.as_ref().is_ok_and(|pulled| pulled.is_partial)
             {
                 let response = result.as_ref().map_or_else(|refusal| refusal.code, |pulled| pulled.code);
-                measures.served(&[(code, response, ResponseMode::Held)], clock.uptime() - *since);
+                timer.record(&[(code, response, ResponseMode::Held)]);
             }
             let mut frame = Vec::with_capacity(records.len() + 512);
             if let Err(refusal) =

@@ -8,8 +8,8 @@ use rocketmq_broker_core::ops;
 use rocketmq_broker_core::ops::recall::{RecallRequest, recall_timer};
 use rocketmq_broker_core::ops::send::{SendBatch, SendOptions, SendRequest};
 use rocketmq_broker_core::ops::send_back::send_back;
+use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_broker_core::ops::transaction::{EndRequest, Resolution};
-use rocketmq_broker_core::pipeline::writer::Ticket;
 use rocketmq_codec::header::{
     ConsumerSendMsgBackRequestHeader, EndTransactionRequestHeader, RecallMessageRequestHeader,
     RecallMessageResponseHeader, SendMessageRequestHeader, SendMessageRequestHeaderV2, SendMessageResponseHeader,

@@ -6,7 +6,7 @@ use rocketmq_auth::AuditKind;
 use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::ops::heartbeat::forget_clients;
 use rocketmq_broker_core::ops::send::wake_consumers;
-use rocketmq_broker_core::stats::measures::{ResponseMode, Served};
+use rocketmq_broker_core::ops::traffic::{self, RequestTimer, ResponseMode, Served};
 use rocketmq_codec::{Command, request_code, response_code};
 use rocketmq_remoting::reply::Handled;
 use rocketmq_remoting::{Acceptance, Burst, CloseKind, Connection, Service, coalescing};
@@ -22,7 +22,7 @@ impl Service for Front {
 
     fn serve(&self, connection: &Arc<Connection>, session: &mut Session, burst: &mut Burst<'_>) {
         let core = &self.core;
-        let measured = core.stats.measures.as_ref().map(|measures| (measures, core.clock().uptime()));
+        let timer = RequestTimer::start(core);
         while let Some(request) = &burst.next_command() {
             if request.is_response() {
                 self.client_calls.answered(connection, request);
@@ -50,13 +50,13 @@ impl Service for Front {
                     refusal.write(burst.reply, request.serialize_type, request.opaque);
                 }
             }
-            if measured.is_some() {
+            if timer.is_some() {
                 session.served.extend(served(request, &handled, burst.reply.get(before..).unwrap_or_default()));
             }
         }
         store_batch(self, connection, session, burst.reply);
-        if let Some((measures, began)) = measured {
-            measures.served(&session.served, core.clock().uptime() - began);
+        if let Some(timer) = timer {
+            timer.record(&session.served);
             session.served.clear();
         }
     }
@@ -74,16 +74,17 @@ impl Service for Front {
 
     fn connected(&self, connection: &Arc<Connection>) {
         tracing::debug!(peer = %connection.peer(), "connection opened");
-        self.core.stats.broker.connects.add(1, 1, 0);
+        traffic::connected(&self.core);
     }
 
     fn disconnected(&self, connection: &Arc<Connection>, reason: &str) {
         let (peer, kind) = (connection.peer(), connection.close_kind());
         tracing::debug!(%peer, reason, "connection closed");
-        self.core
-            .stats
-            .broker
-            .disconnected(kind == CloseKind::Idle, matches!(kind, CloseKind::IoError | CloseKind::MalformedFrame));
+        traffic::disconnected(
+            &self.core,
+            kind == CloseKind::Idle,
+            matches!(kind, CloseKind::IoError | CloseKind::MalformedFrame),
+        );
         self.client_calls.disconnected(connection);
         self.snapshots.disconnected(connection);
         forget_clients(&self.core, &*RemotingChannel::of(connection));

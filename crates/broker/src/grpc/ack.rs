@@ -3,7 +3,7 @@
 use rocketmq_auth::Actions;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::pop_ack;
-use rocketmq_broker_core::pipeline::writer::Ticket;
+use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_codec::message::ReceiptHandle;
 use rocketmq_codec::{Refusal, response_code};
 use smol_str::SmolStr;

@@ -10,7 +10,7 @@ use rocketmq_auth::{AccessControl, Actions, AuditKind, AuditLog, Denied, Resourc
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::names;
 use rocketmq_broker_core::ops::send::SendBatch;
-use rocketmq_broker_core::pipeline::writer::Ticket;
+use rocketmq_broker_core::ops::tickets::{Ticket, when_acknowledged};
 use rocketmq_env::{Clock, SystemClock};
 use rocketmq_remoting::Client as RemotingClient;
 use tokio::sync::{oneshot, watch};
@@ -78,7 +78,7 @@ impl Grpc {
         }
         let (sender, outcome) = oneshot::channel();
         // The call may have been cancelled.
-        self.core.writer.acknowledge(ticket, STREAM_BYTES, Box::new(|outcome| drop(sender.send(outcome))));
+        when_acknowledged(&self.core, ticket, STREAM_BYTES, Box::new(|outcome| drop(sender.send(outcome))));
         Ok(outcome
             .await
             .map_err(|_dropped| Status::new(Code::InternalServerError, "the broker is shutting down"))??)

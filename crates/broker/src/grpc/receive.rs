@@ -7,6 +7,8 @@ use std::time::Duration;
 use futures_util::stream;
 use rocketmq_auth::Actions;
 use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::metrics::tables;
+use rocketmq_broker_core::ops::groups::find_or_create;
 use rocketmq_broker_core::ops::pop::{self, MAX_MESSAGES, PopRequest};
 use rocketmq_broker_core::ops::pop_hold::{OnPopped, pop_or_hold};
 use rocketmq_broker_core::subscription::Subscription;
@@ -61,10 +63,10 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
     ensure!(is_valid, IllegalInvisibleTime, "the invisible duration of a receive must be between 10 s and 12 h");
     let wait = wait_of(call, &request)?;
     let subscription = subscription_of(core, topic, request.filter_expression.as_ref())?;
-    if !core.meta.topics.contains(topic) {
+    if tables::topic(core, topic).is_none() {
         own_topic(core, topic, may_create(call, topic))?;
     }
-    let config = core.meta.groups.find(group).ok_or_else(|| {
+    let config = find_or_create(core, group).ok_or_else(|| {
         let remedy = "create it, or set autoCreateSubscriptionGroup=true";
         Status::new(Code::ConsumerGroupNotFound, format!("consumer group {group} does not exist: {remedy}"))
     })?;

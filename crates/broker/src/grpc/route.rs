@@ -10,10 +10,11 @@ use std::time::Duration;
 
 use rocketmq_auth::{Actions, Resource};
 use rocketmq_broker_core::context::Core;
-use rocketmq_broker_core::meta::Meta;
 use rocketmq_broker_core::meta::advertised::host_and_port;
 use rocketmq_broker_core::meta::topic::Topic;
+use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::names;
+use rocketmq_broker_core::ops::topics;
 use rocketmq_codec::body::{MASTER_ID, QueueData, TopicRouteData, perm};
 use rocketmq_codec::language_code;
 use tokio::sync::oneshot;
@@ -37,9 +38,9 @@ const MAX_ADDRESSES: usize = 32;
 const MAX_HOST_BYTES: usize = 255;
 
 /// What a broker with this gRPC port registers with the name servers.
-pub(crate) fn advertisement(meta: &Meta, port: u16) -> String {
-    let port = meta.config().grpc_advertised_port.unwrap_or(port);
-    format!("{SCHEME}{}", host_and_port(&meta.advertised().host, port))
+pub(crate) fn advertisement(core: &Core, port: u16) -> String {
+    let port = core.config().grpc_advertised_port.unwrap_or(port);
+    format!("{SCHEME}{}", host_and_port(&core.advertised().host, port))
 }
 
 fn endpoints_of(advertisement: &str) -> Option<Endpoints> {
@@ -58,12 +59,7 @@ fn endpoints_of(advertisement: &str) -> Option<Endpoints> {
 
 /// A topic of this master. It is created if it is missing and `autoCreateTopicEnable` allows it.
 pub(super) fn own_topic(core: &Core, name: &str, may_create: bool) -> Outcome<Arc<Topic>> {
-    let topics = &core.meta.topics;
-    // Retry and dead letter topics are created with the queues that their group needs.
-    let may_create = may_create && !Resource::topic(name).is_group();
-    let create = || topics.create_in_send_message(name, names::AUTO_CREATE_TOPIC_KEY_TOPIC, i32::MAX, 0);
-    let topic = topics.select(name).map(Ok).or_else(|| may_create.then(create).flatten());
-    Ok(topic.ok_or_else(|| not_found(name))??)
+    topics::find_or_create(core, name, may_create)?.ok_or_else(|| not_found(name))
 }
 
 fn not_found(topic: &str) -> Status {
@@ -116,7 +112,7 @@ async fn has_peers(grpc: &Grpc) -> bool {
 async fn find_brokers(call: &Call, topic: &str, own_endpoints: Option<Endpoints>) -> Outcome<Vec<(QueueData, Broker)>> {
     let (core, routes) = (&call.grpc.core, &call.grpc.routes);
     let mut route = routes.lookup(topic).await;
-    if route.is_none() && !core.meta.topics.contains(topic) && may_create(call, topic) {
+    if route.is_none() && tables::topic(core, topic).is_none() && may_create(call, topic) {
         if core.is_master() && own_topic(core, topic, true).is_ok() {
             published(core).await;
         } else if !core.is_master() && !Resource::topic(topic).is_group() {
@@ -127,17 +123,8 @@ async fn find_brokers(call: &Call, topic: &str, own_endpoints: Option<Endpoints>
     let route = route.unwrap_or_default();
     let (own_name, mut queues) = (core.config().broker_name.clone(), route.queue_datas.clone());
     // The name servers may not know yet.
-    if core.is_master()
-        && queues.iter().all(|data| data.broker_name != own_name)
-        && let Some(own) = core.meta.topics.select(topic)
-    {
-        queues.push(QueueData {
-            broker_name: own_name.clone(),
-            perm: own.config().perm & core.config().broker_permission,
-            read_queue_nums: own.config().read_queue_nums,
-            write_queue_nums: own.config().write_queue_nums,
-            topic_sys_flag: 0,
-        });
+    if core.is_master() && queues.iter().all(|data| data.broker_name != own_name) {
+        queues.extend(tables::queue_data(core, topic));
     }
     if queues.is_empty() {
         return Err(not_found(topic));
@@ -162,7 +149,7 @@ fn master_endpoints(route: &TopicRouteData, broker_name: &str) -> Option<Endpoin
 /// Waits until the name servers know this broker's topics, so that all clients get the same route.
 async fn published(core: &Core) {
     let (sender, published) = oneshot::channel();
-    core.meta.routes.publish(Some(Box::new(move || drop(sender))));
+    topics::publish(core, Box::new(move || drop(sender)));
     let _dropped: Result<(), _> = published.await;
 }
 
@@ -174,7 +161,7 @@ fn list_queues(
     ids_of: impl Fn(&QueueData) -> std::ops::Range<i32>,
 ) -> Vec<MessageQueue> {
     // Routes do not have the types. If this broker does not know them, the one that gets a message checks its type.
-    let own = call.grpc.core.meta.topics.select(proto::name_of(topic));
+    let own = tables::topic(&call.grpc.core, proto::name_of(topic));
     let types = own.map_or(ALL_TYPES, |topic| accepted_types(topic.config()));
     // These SDKs reject a whole route that has a type they do not know.
     let is_strict = match call.language {
@@ -243,7 +230,7 @@ pub(super) async fn query_assignment(call: &Call, request: QueryAssignmentReques
             name.extend(addresses.map(|address| format!("@{}:{}", address.host, address.port)));
         }
     }
-    let is_fifo = call.grpc.core.meta.groups.get(group).is_some_and(|group| group.consume_message_orderly);
+    let is_fifo = tables::group(&grpc.core, group).is_some_and(|group| group.consume_message_orderly);
     let ids = |data: &QueueData| if is_fifo { 0..data.read_queue_nums } else { -1..0 };
     let queues = list_queues(call, &request.topic, &brokers, ids).into_iter();
     let assignments = queues.map(|queue| Assignment { message_queue: Some(queue) }).collect();

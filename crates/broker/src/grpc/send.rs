@@ -8,7 +8,7 @@ use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_f
 use rocketmq_auth::Actions;
 use rocketmq_broker_core::ops::recall::{RecallRequest, recall_timer};
 use rocketmq_broker_core::ops::send::{AddedSend, SendBatch, SendOptions, SendRequest};
-use rocketmq_broker_core::pipeline::writer::Ticket;
+use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_codec::body::perm;
 use rocketmq_codec::message::java_string_hash;
 

@@ -12,6 +12,7 @@ use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use rocketmq_auth::AuditKind;
+use rocketmq_broker_core::ops::traffic;
 use rocketmq_env::{sleep, takes_a_file};
 use rocketmq_remoting::{Admission, EventLoops, Http2Stream};
 use tokio::net::TcpStream;
@@ -108,7 +109,7 @@ async fn run_connection(socket: TcpStream, peer: SocketAddr, grpc: Arc<Grpc>, ad
         partial_bytes: Default::default(),
         batch: Default::default(),
     });
-    grpc.core.stats.broker.connects.add(1, 1, 0);
+    traffic::connected(&grpc.core);
     let mut is_idle = false;
     let ending = watch::Sender::new(false);
     let serve = |stream| serve_http2(stream, &grpc, &connection, ending.subscribe());
@@ -129,7 +130,7 @@ async fn run_connection(socket: TcpStream, peer: SocketAddr, grpc: Arc<Grpc>, ad
     };
     tracing::debug!(%peer, ?error, is_idle, "gRPC connection closed");
     connection.is_closed.store(true, Ordering::Release);
-    grpc.core.stats.broker.disconnected(is_idle, error.is_some());
+    traffic::disconnected(&grpc.core, is_idle, error.is_some());
 }
 
 async fn idle(grpc: &Grpc, connection: &Connection) {

@@ -8,6 +8,8 @@ use futures_util::stream;
 use hyper::body::Incoming;
 use prost::Message as _;
 use rocketmq_auth::Actions;
+use rocketmq_broker_core::ops::groups::find_or_create;
+use rocketmq_broker_core::ops::heartbeat::forget_producers;
 use rocketmq_broker_core::ops::pop::MAX_MESSAGES;
 use rocketmq_codec::body::{GroupRetryPolicyType, SubscriptionGroupConfig};
 use tokio::sync::mpsc;
@@ -123,7 +125,7 @@ impl Telemetry {
         let Some(client) = self.client.clone() else { return };
         let own = client.state.lock().telemetry.take_if(|latest| latest.same_channel(&self.sender));
         if own.is_some() {
-            self.call.grpc.core.clients.producers.disconnected(&GrpcChannel::anonymous(&client));
+            forget_producers(&self.call.grpc.core, &GrpcChannel::anonymous(&client));
         }
         while let Ok(command) = self.commands.try_recv() {
             self.dequeued(&command);
@@ -177,7 +179,7 @@ fn join_as_consumer(
         }
     }
     // The same goes for a group that does not exist.
-    let config = core.meta.groups.find(&group).unwrap_or_default();
+    let config = find_or_create(core, &group).unwrap_or_default();
     let client = touch(call)?;
     {
         let mut state = client.state.lock();
