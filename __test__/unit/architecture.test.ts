@@ -121,6 +121,19 @@ describe('the arrows of the architecture', () => {
     })
   }
 
+  it('the front ends of the broker reach the core only through ops and metrics', () => {
+    // The fields of Core are private, so these are the only ways to its parts.
+    const handle = /\b(?:CoreParts|core_parts|role::(?:\{[^}]*)?Runtime|cluster::node)\b/
+    const src = join(repositoryRoot(), 'crates', 'broker', 'src')
+    const usesHandle = (name: string): boolean => handle.test(readFileSync(join(src, name), 'utf8'))
+    const files = readdirSync(src, { recursive: true, encoding: 'utf8' }).filter(name =>
+      /^(?:front|grpc)\b.*\.rs$/.test(name)
+    )
+    assert.ok(files.length > 20 && usesHandle('broker.rs'))
+    assert.deepEqual(files.filter(usesHandle), [])
+    assert.doesNotMatch(readFileSync(join(src, '../../broker-core/src/context.rs'), 'utf8'), /^\s*pub \w+:/m)
+  })
+
   it('the checks see every form of import, and indirect cycles', () => {
     const source = `import './a'; export * from './b'; await import(\n'./c'); require("./d"); import 'e'`
     assert.deepEqual(specifiers(source), ['./a', './b', './c', './d'])

@@ -27,25 +27,25 @@ use crate::stats::BrokerStats;
 /// the address and the role from it.
 pub struct Core {
     /// The broker's time.
-    pub clock: Arc<dyn Clock>,
+    pub(crate) clock: Arc<dyn Clock>,
     /// For reading; every write goes through [`writer`](Self::writer).
-    pub store: Arc<MessageStore>,
+    pub(crate) store: Arc<MessageStore>,
     /// Which master wrote which part of the log; `None` unless in controller mode.
-    pub epochs: Option<EpochFile>,
+    pub(crate) epochs: Option<Arc<EpochFile>>,
     /// Whether the log continues earlier runs; `None` unless in controller mode.
-    pub runs: Option<RunFile>,
+    pub(crate) runs: Option<Arc<RunFile>>,
     /// Settings and tables.
-    pub meta: Arc<Meta>,
+    pub(crate) meta: Arc<Meta>,
     /// Connected clients.
-    pub clients: Arc<Clients>,
+    pub(crate) clients: Arc<Clients>,
     /// Counters and health.
-    pub stats: Arc<BrokerStats>,
+    pub(crate) stats: Arc<BrokerStats>,
     /// The write path.
-    pub writer: Arc<Writer>,
+    pub(crate) writer: Arc<Writer>,
     /// Requests that wait for messages.
-    pub waiters: Arc<QueueWaiters>,
+    pub(crate) waiters: Arc<QueueWaiters>,
     /// Set when the shutdown begins.
-    pub stopping: AtomicBool,
+    pub(crate) stopping: AtomicBool,
     /// `None` if they are switched off.
     pub(crate) timers: Option<Arc<Mutex<Timers>>>,
     pub(crate) groups: Groups,

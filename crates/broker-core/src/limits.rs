@@ -1,6 +1,6 @@
 //! Limits that keep one request from stalling the broker. `docs/server.md` lists them.
 
-use rocketmq_codec::{Refusal, response_code};
+use rocketmq_codec::{MAX_FRAME_BYTES, Refusal, response_code};
 
 /// Queues of one topic.
 pub const MAX_QUEUES_PER_TOPIC: usize = 65_536;
@@ -18,6 +18,8 @@ pub const MAX_FILTER_OPERATORS: usize = 2_048;
 pub const MAX_FILTER_TAGS: usize = 16_384;
 /// Pops, and changes of an invisible time, with a message that is not acknowledged; each takes about 65 bytes.
 pub const MAX_OPEN_CHECKPOINTS: usize = 16 * 1024 * 1024;
+/// Above this many queues a response with an entry for each, of at least 96 bytes, does not fit into a frame.
+pub(crate) const MAX_RESPONSE_QUEUES: i64 = (MAX_FRAME_BYTES / 96) as i64;
 
 /// Refuses a `count` of `what` above `limit`.
 pub fn check(count: usize, limit: usize, what: impl std::fmt::Display) -> Result<(), Refusal> {

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -90,8 +89,8 @@ impl Broker {
         fs: &Arc<dyn Fs>,
         loops: &Arc<EventLoops>,
     ) -> Result<Broker, BrokerError> {
-        let core = runtime.core();
-        let (config, clock) = (core.meta.config(), Arc::clone(&core.clock));
+        let (core, parts) = (runtime.core(), runtime.core_parts());
+        let (config, clock) = (core.config(), Arc::clone(core.clock()));
         // Only now, because the store's lock guards the user file too.
         let SecurityConfig { acl, name_server_credentials, .. } = &config.security;
         let access = AccessControl::open(acl.clone(), fs, &config.store.root.join("config"), &mut warnings)?;
@@ -127,17 +126,17 @@ impl Broker {
                 }
             }
         }
-        let tasks = Tasks::new(Arc::clone(loops), Arc::clone(&core.stats));
+        let tasks = Tasks::new(Arc::clone(loops), Arc::clone(&parts.stats));
         let advertised = grpc_listener.as_ref().map(|listener| advertisement(core, listener.address.port()));
         let grpc = grpc_listener.zip(advertised.clone()).map(|(listener, advertised)| {
             let grpc = Grpc::new(core, &front.access, &audit, &client, advertised);
             GrpcServer::start(listener, grpc, Arc::clone(&admission), loops, &tasks)
         });
-        let registrar = Registrar::new(Arc::clone(&core.meta), client, Arc::clone(&clock), advertised);
+        let registrar = Registrar::new(Arc::clone(&parts.meta), client, Arc::clone(&clock), advertised);
         let replicate = || {
             let node = Node {
                 runtime: Arc::clone(&runtime),
-                core: Arc::clone(core),
+                core: parts,
                 config: config.replication.clone(),
                 access: Arc::clone(&front.access),
                 audit,
@@ -189,7 +188,7 @@ impl Broker {
 
     /// The `host:port` advertised to clients.
     pub fn advertised_addr(&self) -> String {
-        self.runtime.core().meta.advertised().address()
+        self.runtime.core().advertised().address()
     }
 
     /// What its security settings leave unprotected, and what was not imported.
@@ -199,7 +198,7 @@ impl Broker {
 
     /// Its security settings, completed by `tls.properties`.
     pub fn security(&self) -> SecurityConfig {
-        self.runtime.core().meta.config().security.clone()
+        self.runtime.core().config().security.clone()
     }
 
     /// Its users and policies.
@@ -228,9 +227,9 @@ impl Broker {
     /// # Errors
     /// The errors of [`Runtime::close`].
     pub async fn shutdown(&self) -> Result<ShutdownSummary, BrokerError> {
-        let core = self.runtime.core();
+        let core = self.runtime.core_parts();
         let began = core.clock.uptime();
-        core.stopping.store(true, Ordering::Release);
+        self.runtime.begin_shutdown();
         self.servers.iter().for_each(Server::stop_accepting);
         let replication = self.replication.lock().take();
         let resigned = match replication {
@@ -239,7 +238,7 @@ impl Broker {
         };
         self.tasks.stop();
         let name_servers_told = self.registrar.unregister_all().await;
-        let held_pulls_answered = core.waiters.wake_if(|_| true);
+        let held_pulls_answered = self.runtime.end_held_requests();
         tokio::select! {
             () = self.runtime.drained() => {}
             () = sleep(&core.clock, STOP_GRACE) => {}
@@ -277,7 +276,7 @@ fn start_metrics(
     loops: &EventLoops,
     tasks: &Tasks,
 ) -> Result<Option<SocketAddr>, BrokerError> {
-    let config = core.meta.config();
+    let config = core.config();
     if config.metrics_exporter_type != MetricsExporterType::Prom {
         return Ok(None);
     }

@@ -1,9 +1,9 @@
 //! Connected clients, as their heartbeats describe them.
 
 pub mod channel;
-pub mod consumers;
+pub(crate) mod consumers;
 mod filters;
-pub mod producers;
+pub(crate) mod producers;
 
 use std::collections::HashMap;
 
@@ -14,11 +14,11 @@ use producers::ProducerManager;
 
 /// All connected clients.
 #[derive(Debug, Default)]
-pub struct Clients {
+pub(crate) struct Clients {
     /// Consumers by group.
-    pub consumers: ConsumerManager,
+    pub(crate) consumers: ConsumerManager,
     /// Producers by group.
-    pub producers: ProducerManager,
+    pub(crate) producers: ProducerManager,
     /// Group to fingerprint of its last heartbeat.
     pub(crate) fingerprints: Mutex<HashMap<String, i32>>,
 }

@@ -3,13 +3,13 @@
 pub mod advertised;
 pub mod attributes;
 pub mod checkpoint;
-pub mod consumer_filters;
+pub(crate) mod consumer_filters;
 pub mod delay_offsets;
 pub(crate) mod generation;
-pub mod groups;
+pub(crate) mod groups;
 pub(crate) mod journal;
 pub(crate) mod live_config;
-pub mod locks;
+pub(crate) mod locks;
 pub mod offsets;
 pub(crate) mod order_info;
 pub mod request_modes;
@@ -69,21 +69,21 @@ pub struct Meta {
     /// Queue mappings of static topics.
     pub static_topics: StaticTopics,
     /// Consumer groups as configured.
-    pub groups: SubscriptionGroupManager,
+    pub(crate) groups: SubscriptionGroupManager,
     /// Whether groups pull or pop.
-    pub request_modes: RequestModes,
+    pub(crate) request_modes: RequestModes,
     /// Queue locks of orderly consumers.
-    pub locks: RebalanceLockManager,
+    pub(crate) locks: RebalanceLockManager,
     /// Committed offsets.
-    pub offsets: ConsumerOffsetManager,
+    pub(crate) offsets: ConsumerOffsetManager,
     /// The batches of orderly pops.
     pub(crate) order_infos: Snapshot<OrderInfos>,
     /// Progress of the delay levels.
-    pub delay_offsets: Snapshot<DelayOffsets>,
+    pub(crate) delay_offsets: Snapshot<DelayOffsets>,
     /// The latest timer checkpoint of the master, which may be this broker, in the format of `config/timercheck`.
-    pub timer_checkpoint: Mutex<Vec<u8>>,
+    pub(crate) timer_checkpoint: Mutex<Vec<u8>>,
     /// SQL92 filters of groups.
-    pub consumer_filters: ConsumerFilters,
+    pub(crate) consumer_filters: ConsumerFilters,
     pub(crate) journal: Arc<Journal>,
     /// How much of the change log the tables have.
     pub checkpoint: Checkpoint,
@@ -218,7 +218,7 @@ impl Meta {
     }
 
     /// A queue of this broker.
-    pub fn queue_key(&self, topic: &str, queue_id: i32) -> MessageQueueKey {
+    pub(crate) fn queue_key(&self, topic: &str, queue_id: i32) -> MessageQueueKey {
         MessageQueueKey(MessageQueue {
             topic: topic.to_owned(),
             broker_name: self.config().broker_name.clone(),

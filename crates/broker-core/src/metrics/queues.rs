@@ -4,15 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rocketmq_codec::body::{MessageQueue, MessageQueueKey};
-use rocketmq_codec::{MAX_FRAME_BYTES, Refusal, response_code};
+use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::Boundary;
 use serde::Serialize;
 
 use crate::context::Core;
+use crate::limits::MAX_RESPONSE_QUEUES;
 use crate::meta::topic::Topic;
-
-/// Above this many queues a response with an entry for each, of at least 96 bytes, does not fit into a frame.
-pub(crate) const MAX_RESPONSE_QUEUES: i64 = (MAX_FRAME_BYTES / 96) as i64;
 
 /// `remoting/protocol/admin/TopicStatsTable.java`.
 #[derive(Serialize)]

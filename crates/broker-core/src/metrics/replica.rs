@@ -131,7 +131,7 @@ pub fn epochs(core: &Core) -> Result<EpochEntryCache, Refusal> {
     })
 }
 
-/// The deleted topics, each with the commit log offset of its deletion.
+/// The deleted topics, each with the end of the commit log at its deletion.
 pub fn deletions(core: &Core) -> BTreeMap<String, i64> {
     core.store.deletions()
 }

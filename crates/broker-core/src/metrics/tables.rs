@@ -1,6 +1,6 @@
 //! The contents of the broker's tables and its settings.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rocketmq_codec::Refusal;
@@ -61,7 +61,7 @@ pub fn topics(core: &Core) -> TopicConfigSerializeWrapper {
 }
 
 /// The names of the system topics.
-pub fn system_topics<C: FromIterator<String>>(core: &Core) -> C {
+pub fn system_topics(core: &Core) -> BTreeSet<String> {
     core.meta.topics.system_topics().map(str::to_owned).collect()
 }
 

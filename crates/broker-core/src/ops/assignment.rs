@@ -7,8 +7,8 @@ use rocketmq_codec::body::{
 };
 
 use crate::context::Core;
+use crate::limits::MAX_RESPONSE_QUEUES;
 use crate::meta::request_modes::RequestMode;
-use crate::metrics::queues::MAX_RESPONSE_QUEUES;
 
 /// A member's request for its queues, with its group as it was at that time. The caller fetches the topic's route.
 #[derive(Debug)]

@@ -19,7 +19,7 @@ pub(crate) struct Confirmation(Result<Ticket, String>);
 
 impl Writer {
     /// Refuses a change before it is made, if it could not be confirmed.
-    pub fn check_confirmable(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_confirmable(&self) -> Result<(), Refusal> {
         if !self.meta.is_master() {
             return Err(self.replicas.not_master());
         }
@@ -28,7 +28,7 @@ impl Writer {
 
     /// Records the changes so far. The result is to be called when their files are written, and calls `then` once the replicas have
     /// them too.
-    pub fn confirming(self: &Arc<Self>, then: Written) -> Written {
+    pub(crate) fn confirming(self: &Arc<Self>, then: Written) -> Written {
         let (writer, confirmation) = (Arc::downgrade(self), self.confirmation());
         Box::new(move |written| match (written, writer.upgrade()) {
             (Ok(()), Some(writer)) => writer.when_confirmed(confirmation, then),
@@ -37,7 +37,7 @@ impl Writer {
     }
 
     /// Notes that a user or its policies have changed.
-    pub fn user_changed(&self, name: String) {
+    pub(crate) fn user_changed(&self, name: String) {
         self.meta.journal.note(|| Key::User(name));
     }
 

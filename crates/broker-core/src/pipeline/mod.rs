@@ -12,5 +12,5 @@ pub(crate) mod parsed_properties;
 pub mod replicas;
 pub(crate) mod routing;
 pub(crate) mod store_times;
-pub mod waiters;
+pub(crate) mod waiters;
 pub mod writer;

@@ -175,7 +175,7 @@ impl Writer {
     }
 
     /// Calls `then` when the ticket may be acknowledged, or when that has failed or timed out. `bytes` is the memory that it holds.
-    pub fn acknowledge(&self, ticket: Ticket, bytes: usize, then: OnAck) {
+    pub(crate) fn acknowledge(&self, ticket: Ticket, bytes: usize, then: OnAck) {
         if ticket.is_ready() {
             return then(Ok(()));
         }

@@ -3,6 +3,7 @@
 mod change;
 mod left_over;
 mod open;
+mod parts;
 mod reconcile;
 mod replay;
 mod single_run;
@@ -29,6 +30,7 @@ use crate::services::runner::start_service;
 use crate::services::transaction_check::TransactionCheck;
 use crate::services::{delay_levels, housekeeping};
 use open::open_core;
+pub use parts::CoreParts;
 
 /// A core with its background services. Dropping it stops them, but only [`close`](Self::close) saves everything.
 pub struct Runtime {
@@ -69,6 +71,11 @@ impl Runtime {
     /// What operations work with.
     pub fn core(&self) -> &Arc<Core> {
         &self.core
+    }
+
+    /// What replication and the broker's wiring work with.
+    pub fn core_parts(&self) -> CoreParts {
+        CoreParts::of(&self.core)
     }
 
     /// Assumes the configured role, once the listen address is known.
@@ -153,6 +160,16 @@ impl Runtime {
         Ok(())
     }
 
+    /// Begins the shutdown: from now on the front ends refuse requests that move messages.
+    pub fn begin_shutdown(&self) {
+        self.core.stopping.store(true, Ordering::Release);
+    }
+
+    /// Responds to all held requests, and returns how many they were.
+    pub fn end_held_requests(&self) -> usize {
+        self.core.waiters.wake_if(|_| true)
+    }
+
     /// Waits until no acknowledgement waits for the disk or for slaves.
     pub async fn drained(&self) {
         self.core.writer.acks.drained().await;
@@ -176,7 +193,7 @@ impl Runtime {
             .filter(|(table, _)| !table.persist())
             .filter_map(|(table, _)| table.unsaved_changes())
             .collect();
-        change::save_runs(self.core.runs.as_ref(), Some(self.core.writer.replicas.confirm_offset()));
+        change::save_runs(self.core.runs.as_deref(), Some(self.core.writer.replicas.confirm_offset()));
         self.core.store.close()?;
         if unsaved.is_empty() { Ok(()) } else { Err(BrokerError::NotPersisted(unsaved.join("; "))) }
     }

@@ -131,8 +131,8 @@ fn assemble(
     }
     let loader = std::process::id().cast_signed() ^ (started_ms & 0x7FFF_FFFF) as i32;
     Ok(Core {
-        epochs,
-        runs,
+        epochs: epochs.map(Arc::new),
+        runs: runs.map(Arc::new),
         clock,
         store,
         meta,

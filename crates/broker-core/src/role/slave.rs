@@ -104,7 +104,7 @@ impl Runtime {
     pub fn discard_log(&self) -> Result<(), String> {
         let Core { store, meta, runs, writer, .. } = &*self.core;
         // The controller must not take the new copy for the log that it knows.
-        runs.iter().try_for_each(RunFile::start_anew).map_err(|error| with_causes(&error))?;
+        runs.as_deref().map_or(Ok(()), RunFile::start_anew).map_err(|error| with_causes(&error))?;
         // Register now: a registration that comes after the copy has caught up takes it out of the in-sync set again.
         writer.replicas.review.notify_one();
         let text = format!(

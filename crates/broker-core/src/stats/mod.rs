@@ -6,7 +6,7 @@ pub(crate) mod half_messages;
 pub mod health;
 pub mod history;
 pub(crate) mod item;
-pub mod measures;
+pub(crate) mod measures;
 pub(crate) mod page;
 pub(crate) mod put_times;
 pub(crate) mod puts;
@@ -39,18 +39,18 @@ pub struct BrokerStats {
     clock: Arc<dyn Clock>,
     store: StoreCounters,
     /// Counters of the whole broker.
-    pub broker: BrokerItems,
+    pub(crate) broker: BrokerItems,
     /// How long puts took.
     pub(crate) put_times: PutTimes,
     pub(crate) half_messages: Snapshot<HalfMessages>,
     /// Counters of timer messages.
-    pub timers: TimerStats,
+    pub(crate) timers: TimerStats,
     /// Dropped messages and stalled services.
     pub health: Health,
     /// Histograms; kept only while metrics are served.
-    pub measures: Option<Arc<Measures>>,
+    pub(crate) measures: Option<Arc<Measures>>,
     /// When the counters were sampled.
-    pub sampler: Mutex<Sampler>,
+    pub(crate) sampler: Mutex<Sampler>,
     /// Totals over time.
     pub(crate) history: History,
 }

@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use rocketmq_auth::{AccessControl, AuditLog, Credentials};
 use rocketmq_broker_core::config::ReplicationConfig;
-use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::event::BrokerEvent;
-use rocketmq_broker_core::role::Runtime;
+use rocketmq_broker_core::role::{CoreParts, Runtime};
 use rocketmq_codec::{EncodeHeader, FrameWriter, response_code};
 use rocketmq_env::{Fs, sleep};
 use rocketmq_log::with_causes;
@@ -27,7 +26,7 @@ pub(super) type Attempt<T = ()> = Result<T, Failure>;
 /// This broker as a replica.
 pub(crate) struct Node {
     pub(crate) runtime: Arc<Runtime>,
-    pub(crate) core: Arc<Core>,
+    pub(crate) core: CoreParts,
     pub(crate) config: ReplicationConfig,
     pub(crate) access: Arc<AccessControl>,
     pub(crate) audit: Arc<AuditLog>,
@@ -69,7 +68,7 @@ pub(super) const SILENT: &str = "the other end was silent for longer than haHous
 
 /// Pauses between the attempts of a service, and reports it as stalled while they keep failing.
 pub(super) struct Retry<'n> {
-    core: &'n Core,
+    node: &'n Node,
     service: &'static str,
     max_pause: Duration,
     failing_since: Option<Duration>,
@@ -78,26 +77,26 @@ pub(super) struct Retry<'n> {
 
 impl<'n> Retry<'n> {
     pub(super) fn new(node: &'n Node, service: &'static str, max_pause: Duration) -> Self {
-        Self { core: &node.core, service, max_pause, failing_since: None, reported: None }
+        Self { node, service, max_pause, failing_since: None, reported: None }
     }
 
     pub(super) async fn failed(&mut self, failure: Failure) {
-        let (cause, service, now) = (with_causes(&*failure), self.service, self.core.clock.uptime());
+        let (cause, service, now) = (with_causes(&*failure), self.service, self.node.core.clock.uptime());
         tracing::debug!(service, cause, "an attempt failed");
         let failing_for = now - *self.failing_since.get_or_insert(now);
         if failing_for >= REPORT_AFTER {
-            self.core.stats.health.round_ended(service, Some(cause.clone()));
+            self.node.core.stats.health.round_ended(service, Some(cause.clone()));
             if self.reported.replace(cause.clone()).is_some_and(|before| before != cause) {
-                self.core.meta.config().events.emit(BrokerEvent::ServiceStalled { service, cause });
+                self.node.core.meta.config().events.emit(BrokerEvent::ServiceStalled { service, cause });
             }
         }
-        sleep(&self.core.clock, (failing_for / 4).clamp(FIRST_RETRY, self.max_pause)).await;
+        sleep(&self.node.core.clock, (failing_for / 4).clamp(FIRST_RETRY, self.max_pause)).await;
     }
 
     pub(super) fn succeeded(&mut self) {
         self.failing_since = None;
         if self.reported.take().is_some() {
-            self.core.stats.health.round_ended(self.service, None);
+            self.node.core.stats.health.round_ended(self.service, None);
         }
     }
 }
@@ -105,7 +104,7 @@ impl<'n> Retry<'n> {
 /// A service that ends with the broker's role is no longer stalled.
 impl Drop for Retry<'_> {
     fn drop(&mut self) {
-        if !self.core.stopping.load(std::sync::atomic::Ordering::Acquire) {
+        if !self.node.runtime.core().is_stopping() {
             self.succeeded();
         }
     }

@@ -64,11 +64,8 @@ pub(super) fn query_subscription_by_consumer(Call { core, request, out, .. }: Ca
 
 pub(super) fn query_consume_time_span(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let (topic, group) = (field(request, "topic")?, field(request, "group")?);
-    succeed_with_json(
-        request,
-        out,
-        &QueryConsumeTimeSpanBody { consume_time_span_set: time_spans(core, topic, group)? },
-    )
+    let consume_time_span_set = time_spans(core, topic, group)?;
+    succeed_with_json(request, out, &QueryConsumeTimeSpanBody { consume_time_span_set })
 }
 
 pub(super) fn query_correction_offset(Call { core, request, out, .. }: Call<'_>) -> Handled {

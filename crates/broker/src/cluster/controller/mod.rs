@@ -156,7 +156,7 @@ impl Member<'_> {
     }
 
     fn runs(&self) -> Vec<u64> {
-        self.api.node.core.runs.as_ref().map(RunFile::ids).unwrap_or_default()
+        self.api.node.core.runs.as_deref().map(RunFile::ids).unwrap_or_default()
     }
 
     fn run_id(&self) -> u64 {

@@ -45,7 +45,7 @@ impl Snapshot {
         let is_of_cluster = |epochs: &EpochFile| {
             core.meta.cluster_id.lock().is_some() && !epochs.up_to(core.store.max_physical_offset()).is_empty()
         };
-        core.epochs.as_ref().is_some_and(is_of_cluster)
+        core.epochs.as_deref().is_some_and(is_of_cluster)
             || self.tables.as_ref().is_some_and(|tables| tables.log_id == core.meta.checkpoint.log_id())
     }
 }

@@ -36,7 +36,7 @@ pub(super) async fn copy_users(node: &Node, api: &MasterApi, names: BTreeSet<Str
 
 pub(super) fn users_adopted(node: &Node, have_changed: bool) {
     if have_changed {
-        enforce_revocations(&node.core);
+        enforce_revocations(node.runtime.core());
         node.audit.record(AuditKind::Change, || "copied the users and policies of the master".to_owned());
     }
 }
