@@ -8,11 +8,11 @@ use rocketmq_auth::{Actions, Resource};
 use rocketmq_broker_core::clients::channel::{ClientChannel, Notification};
 use rocketmq_codec::Refusal;
 
+use super::caller::Caller;
 use super::client::Client;
 use super::context::Call;
 use super::outgoing::check_command;
 use super::proto::TelemetryCommand;
-use crate::identity::Identity;
 
 /// A client with the credentials of one call.
 #[derive(Debug)]
@@ -21,20 +21,6 @@ pub(crate) struct GrpcChannel {
     pub(super) caller: Caller,
     /// Closes the channel of a receive whose call has ended, so that it takes no messages.
     pub(super) is_cancelled: AtomicBool,
-}
-
-/// The address and credentials of a call.
-#[derive(Debug, Clone)]
-pub(super) struct Caller {
-    peer: SocketAddr,
-    identity: Option<Identity>,
-}
-
-impl Caller {
-    /// Whether its user still has Sub on a resource, even if the password has changed.
-    pub(super) fn may_keep(&self, resource: Resource<'_>) -> bool {
-        self.identity.as_ref().is_none_or(|identity| identity.may_keep(resource, self.peer.ip()))
-    }
 }
 
 impl GrpcChannel {

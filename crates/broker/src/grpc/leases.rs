@@ -10,7 +10,7 @@ use rocketmq_broker_core::ops::pop_ack::change_invisible_time;
 use rocketmq_codec::message::ReceiptHandle;
 use smol_str::SmolStr;
 
-use super::channel::Caller;
+use super::caller::Caller;
 
 /// The invisible time of a receive and of each renewal, and so the longest delay after a crash of the broker.
 pub(super) const LEASE_MS: i64 = 60_000;
