@@ -1,17 +1,20 @@
 //! The parts of a broker that operations work with.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
+use rocketmq_codec::Refusal;
 use rocketmq_codec::message::message_id::UniqueIdGenerator;
 use rocketmq_env::Clock;
 use rocketmq_store::{EpochFile, MessageStore, RunFile};
 
 use crate::clients::Clients;
+use crate::config::BrokerConfig;
 use crate::group::Groups;
 use crate::meta::Meta;
+use crate::meta::advertised::Advertised;
 use crate::pipeline::backlog_readers::BacklogReaders;
 use crate::pipeline::half_message::LatestEnds;
 use crate::pipeline::parsed_properties::BrokerProperties;
@@ -20,28 +23,29 @@ use crate::pipeline::writer::Writer;
 use crate::services::timer::Timers;
 use crate::stats::BrokerStats;
 
-/// What a front end passes to the functions of [`ops`](crate::ops). It has no behaviour of its own.
+/// What a front end passes to the functions of [`ops`](crate::ops). A front end can read only the time, the settings,
+/// the address and the role from it.
 pub struct Core {
     /// The broker's time.
-    pub clock: Arc<dyn Clock>,
+    pub(crate) clock: Arc<dyn Clock>,
     /// For reading; every write goes through [`writer`](Self::writer).
-    pub store: Arc<MessageStore>,
+    pub(crate) store: Arc<MessageStore>,
     /// Which master wrote which part of the log; `None` unless in controller mode.
-    pub epochs: Option<EpochFile>,
+    pub(crate) epochs: Option<Arc<EpochFile>>,
     /// Whether the log continues earlier runs; `None` unless in controller mode.
-    pub runs: Option<RunFile>,
+    pub(crate) runs: Option<Arc<RunFile>>,
     /// Settings and tables.
-    pub meta: Arc<Meta>,
+    pub(crate) meta: Arc<Meta>,
     /// Connected clients.
-    pub clients: Arc<Clients>,
+    pub(crate) clients: Arc<Clients>,
     /// Counters and health.
-    pub stats: Arc<BrokerStats>,
+    pub(crate) stats: Arc<BrokerStats>,
     /// The write path.
-    pub writer: Arc<Writer>,
+    pub(crate) writer: Arc<Writer>,
     /// Requests that wait for messages.
-    pub waiters: Arc<QueueWaiters>,
+    pub(crate) waiters: Arc<QueueWaiters>,
     /// Set when the shutdown begins.
-    pub stopping: AtomicBool,
+    pub(crate) stopping: AtomicBool,
     /// `None` if they are switched off.
     pub(crate) timers: Option<Arc<Mutex<Timers>>>,
     pub(crate) groups: Groups,
@@ -50,4 +54,46 @@ pub struct Core {
     pub(crate) broker_properties: ArcSwap<BrokerProperties>,
     pub(crate) unique_ids: UniqueIdGenerator,
     pub(crate) started_ms: i64,
+}
+
+impl Core {
+    /// The broker's time.
+    #[inline]
+    pub fn clock(&self) -> &Arc<dyn Clock> {
+        &self.clock
+    }
+
+    /// The current settings.
+    #[inline]
+    pub fn config(&self) -> Guard<Arc<BrokerConfig>> {
+        self.meta.config()
+    }
+
+    /// The current `maxMessageSize`, as the store enforces it.
+    pub fn max_message_bytes(&self) -> usize {
+        self.store.limits().max_message_bytes()
+    }
+
+    /// How clients and records name this broker.
+    #[inline]
+    pub fn advertised(&self) -> &Advertised {
+        self.meta.advertised()
+    }
+
+    /// Whether this broker is the master of its replicas, or has none.
+    #[inline]
+    pub fn is_master(&self) -> bool {
+        self.meta.is_master()
+    }
+
+    /// The refusal of a request that needs the master.
+    pub fn not_master(&self) -> Refusal {
+        self.writer.replicas.not_master()
+    }
+
+    /// Whether the shutdown has begun.
+    #[inline]
+    pub fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::Acquire)
+    }
 }

@@ -2,6 +2,7 @@
 //! ticket or take a callback.
 
 pub mod access;
+pub mod assignment;
 mod background;
 mod backlog;
 pub mod delete;
@@ -12,15 +13,21 @@ pub mod offsets;
 pub mod pop;
 pub mod pop_ack;
 mod pop_check;
+pub mod pop_discard;
 pub mod pop_hold;
 pub mod pull;
 mod pull_check;
 pub mod pull_hold;
+pub mod query;
 pub mod recall;
 pub mod reset_offset;
 pub mod send;
 pub mod send_back;
 mod send_check;
+mod send_request;
 pub mod settings;
+pub mod tickets;
 pub mod topics;
+pub mod traffic;
 pub mod transaction;
+pub mod users;

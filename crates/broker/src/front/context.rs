@@ -6,7 +6,7 @@ use rocketmq_auth::{AccessControl, AuditLog, User};
 use rocketmq_broker_core::clients::channel::ClientChannel;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::send::{AddedSend, SendBatch};
-use rocketmq_broker_core::stats::measures::Served;
+use rocketmq_broker_core::ops::traffic::Served;
 use rocketmq_codec::{Command, SerializeType};
 use rocketmq_remoting::{Client, Connection};
 use tokio::sync::{Notify, Semaphore};
@@ -44,8 +44,8 @@ impl Front {
         audit: Arc<AuditLog>,
         name_server_client: Weak<Client>,
     ) -> Self {
-        let client_calls = Arc::new(ClientCalls::new(&core.clock));
-        let refused_oneways = RefusedOneways::new(core.meta.config().events.clone());
+        let client_calls = Arc::new(ClientCalls::new(core.clock()));
+        let refused_oneways = RefusedOneways::new(core.config().events.clone());
         Self {
             core,
             access: Arc::new(access),

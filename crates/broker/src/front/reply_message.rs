@@ -3,8 +3,9 @@
 
 use std::sync::Arc;
 
+use rocketmq_broker_core::metrics::clients::producer;
 use rocketmq_broker_core::ops::send::SendRequest;
-use rocketmq_codec::header::{ReplyMessageRequestHeader, SendMessageResponseHeader};
+use rocketmq_codec::header::{ReplyMessageRequestHeader, SendMessageRequestHeaderV2, SendMessageResponseHeader};
 use rocketmq_codec::message::message_id::offset_id;
 use rocketmq_codec::message::{HostAddr, properties};
 use rocketmq_codec::{request_code, response_code};
@@ -13,14 +14,15 @@ use rocketmq_remoting::reply::{Asker, Handled};
 use super::client_calls::{CALL_TIMEOUT, ClientCall};
 use super::context::{Call, Front};
 use super::deferred::send_when_acknowledged;
-use super::send::{send_request, write_broker_fields};
+use super::send::{send_header, send_request, write_broker_fields};
 
 /// Stores a reply and forwards it to the waiting client. The replier gets its response once that client has
 /// acknowledged it.
 pub(super) fn send_reply_message(Call { front, core, connection, session, request, .. }: Call<'_>) -> Handled {
-    let reply = send_request(connection, request)?;
+    let header = send_header(request)?;
+    let reply = send_request(&header, request.body, connection);
     let (queue_id, stored) = session.batch.store_reply(core, &reply)?;
-    let pushed = push_reply(front, &reply);
+    let pushed = push_reply(front, &header, &reply);
     let (asker, core, connection) = (Asker::of(connection, request), Arc::clone(core), Arc::clone(connection));
     // Requests are served on an event loop, so a runtime is available.
     tokio::spawn(async move {
@@ -33,7 +35,7 @@ pub(super) fn send_reply_message(Call { front, core, connection, session, reques
             Err(remark) => Some(remark),
         };
         let code = if refusal.is_none() { response_code::SUCCESS } else { response_code::SYSTEM_ERROR };
-        let msg_id = stored.map(|(at, _)| offset_id(&core.meta.advertised().store_host, at.physical_offset));
+        let msg_id = stored.map(|(at, _)| offset_id(&core.advertised().store_host, at.physical_offset));
         let frame = asker.frame(code, refusal.as_deref(), |frame| {
             frame.header(&SendMessageResponseHeader {
                 msg_id: msg_id.as_deref().unwrap_or("0").into(),
@@ -43,7 +45,7 @@ pub(super) fn send_reply_message(Call { front, core, connection, session, reques
                 batch_uniq_id: None,
                 recall_handle: None,
             });
-            write_broker_fields(&core.meta.config(), frame);
+            write_broker_fields(&core.config(), frame);
         });
         match stored {
             Some((_, ticket)) if refusal.is_none() && !asker.is_oneway() => {
@@ -58,17 +60,15 @@ pub(super) fn send_reply_message(Call { front, core, connection, session, reques
 /// Sends a reply to the client that it names; the error is returned to the replier (`#pushReplyMessage`).
 fn push_reply(
     Front { core, client_calls, .. }: &Front,
-    SendRequest { header, body, peer }: &SendRequest<'_>,
+    header: &SendMessageRequestHeaderV2<'_>,
+    SendRequest { body, peer, .. }: &SendRequest<'_>,
 ) -> Result<(String, ClientCall), String> {
     let source = header.properties.as_deref().unwrap_or_default();
     let client_id = properties::get(source, properties::name::REPLY_TO_CLIENT)
         .ok_or_else(|| format!("reply message properties[{}] is null", properties::name::REPLY_TO_CLIENT))?;
-    let client = core
-        .clients
-        .producers
-        .find(client_id)
+    let client = producer(core, client_id)
         .ok_or_else(|| format!("push reply message fail, channel of <{client_id}> not found."))?;
-    let now_ms = core.clock.now_ms();
+    let now_ms = core.clock().now_ms();
     let mut text = source.to_owned();
     properties::set(&mut text, properties::name::PUSH_REPLY_TIME, &now_ms.to_string());
     let pushed = ReplyMessageRequestHeader {
@@ -84,7 +84,7 @@ fn push_reply(
         reconsume_times: header.reconsume_times,
         unit_mode: header.unit_mode.unwrap_or_default(),
         born_host: HostAddr::from(*peer).to_string().into(),
-        store_host: core.meta.advertised().store_host.to_string().into(),
+        store_host: core.advertised().store_host.to_string().into(),
         store_timestamp: now_ms,
     };
     let call = client_calls.call(&*client, CALL_TIMEOUT, request_code::PUSH_REPLY_MESSAGE_TO_CLIENT, |frame| {

@@ -3,7 +3,7 @@
 use rocketmq_auth::Actions;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::pop_ack;
-use rocketmq_broker_core::pipeline::writer::Ticket;
+use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_codec::message::ReceiptHandle;
 use rocketmq_codec::{Refusal, response_code};
 use smol_str::SmolStr;
@@ -40,7 +40,7 @@ impl InFlight<'_> {
     fn resolve<'h>(&self, text: &'h str) -> Outcome<(ReceiptHandle<'h>, ReceiptHandle<'h>)> {
         let first =
             ReceiptHandle::parse(text).map_err(|error| Status::new(Code::InvalidReceiptHandle, error.to_string()))?;
-        let own_name = &self.core.meta.config().broker_name;
+        let own_name = &self.core.config().broker_name;
         ensure!(
             first.broker_name == own_name,
             InvalidReceiptHandle,
@@ -48,7 +48,7 @@ impl InFlight<'_> {
         );
         let current = self.leases.current(&self.group, &first).unwrap_or(first);
         ensure!(
-            current.visible_at() > self.core.clock.now_ms(),
+            current.visible_at() > self.core.clock().now_ms(),
             InvalidReceiptHandle,
             "the receipt handle has expired, so the message is redelivered: use a longer invisible duration"
         );
@@ -138,7 +138,6 @@ pub(super) async fn forward_to_dead_letter_queue(
     let (topic, group) = (call.topic(&request.topic, Actions::SUB)?, call.group(&request.group)?);
     let forward = |handle: &_| pop_ack::dead_letter(core, group, topic, handle);
     let ticket = with_in_flight(call, group, |mut in_flight| in_flight.settle(&request.receipt_handle, forward))?;
-    core.waiters.wake_arrived(&mut Vec::new());
     call.grpc.acknowledged(ticket).await?;
     Ok(StatusResponse::ok())
 }

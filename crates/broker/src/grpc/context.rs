@@ -10,7 +10,7 @@ use rocketmq_auth::{AccessControl, Actions, AuditKind, AuditLog, Denied, Resourc
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::names;
 use rocketmq_broker_core::ops::send::SendBatch;
-use rocketmq_broker_core::pipeline::writer::Ticket;
+use rocketmq_broker_core::ops::tickets::{Ticket, when_acknowledged};
 use rocketmq_env::{Clock, SystemClock};
 use rocketmq_remoting::Client as RemotingClient;
 use tokio::sync::{oneshot, watch};
@@ -53,7 +53,7 @@ impl Grpc {
             access: Arc::clone(access),
             audit: Arc::clone(audit),
             clients: Clients::default(),
-            routes: TopicRoutes::new(core.meta.config().namesrv_addrs.clone(), Arc::downgrade(name_server_client)),
+            routes: TopicRoutes::new(core.config().namesrv_addrs.clone(), Arc::downgrade(name_server_client)),
             advertisement,
             has_peers: AtomicBool::new(false),
             real_time: Arc::new(SystemClock::new()),
@@ -78,7 +78,7 @@ impl Grpc {
         }
         let (sender, outcome) = oneshot::channel();
         // The call may have been cancelled.
-        self.core.writer.acknowledge(ticket, STREAM_BYTES, Box::new(|outcome| drop(sender.send(outcome))));
+        when_acknowledged(&self.core, ticket, STREAM_BYTES, Box::new(|outcome| drop(sender.send(outcome))));
         Ok(outcome
             .await
             .map_err(|_dropped| Status::new(Code::InternalServerError, "the broker is shutting down"))??)

@@ -10,10 +10,11 @@ use std::time::Duration;
 
 use rocketmq_auth::{Actions, Resource};
 use rocketmq_broker_core::context::Core;
-use rocketmq_broker_core::meta::Meta;
 use rocketmq_broker_core::meta::advertised::host_and_port;
 use rocketmq_broker_core::meta::topic::Topic;
+use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::names;
+use rocketmq_broker_core::ops::topics;
 use rocketmq_codec::body::{MASTER_ID, QueueData, TopicRouteData, perm};
 use rocketmq_codec::language_code;
 use tokio::sync::oneshot;
@@ -37,9 +38,9 @@ const MAX_ADDRESSES: usize = 32;
 const MAX_HOST_BYTES: usize = 255;
 
 /// What a broker with this gRPC port registers with the name servers.
-pub(crate) fn advertisement(meta: &Meta, port: u16) -> String {
-    let port = meta.config().grpc_advertised_port.unwrap_or(port);
-    format!("{SCHEME}{}", host_and_port(&meta.advertised().host, port))
+pub(crate) fn advertisement(core: &Core, port: u16) -> String {
+    let port = core.config().grpc_advertised_port.unwrap_or(port);
+    format!("{SCHEME}{}", host_and_port(&core.advertised().host, port))
 }
 
 fn endpoints_of(advertisement: &str) -> Option<Endpoints> {
@@ -58,12 +59,7 @@ fn endpoints_of(advertisement: &str) -> Option<Endpoints> {
 
 /// A topic of this master. It is created if it is missing and `autoCreateTopicEnable` allows it.
 pub(super) fn own_topic(core: &Core, name: &str, may_create: bool) -> Outcome<Arc<Topic>> {
-    let topics = &core.meta.topics;
-    // Retry and dead letter topics are created with the queues that their group needs.
-    let may_create = may_create && !Resource::topic(name).is_group();
-    let create = || topics.create_in_send_message(name, names::AUTO_CREATE_TOPIC_KEY_TOPIC, i32::MAX, 0);
-    let topic = topics.select(name).map(Ok).or_else(|| may_create.then(create).flatten());
-    Ok(topic.ok_or_else(|| not_found(name))??)
+    topics::find_or_create(core, name, may_create)?.ok_or_else(|| not_found(name))
 }
 
 fn not_found(topic: &str) -> Status {
@@ -116,35 +112,26 @@ async fn has_peers(grpc: &Grpc) -> bool {
 async fn find_brokers(call: &Call, topic: &str, own_endpoints: Option<Endpoints>) -> Outcome<Vec<(QueueData, Broker)>> {
     let (core, routes) = (&call.grpc.core, &call.grpc.routes);
     let mut route = routes.lookup(topic).await;
-    if route.is_none() && !core.meta.topics.contains(topic) && may_create(call, topic) {
-        if core.meta.is_master() && own_topic(core, topic, true).is_ok() {
+    if route.is_none() && tables::topic(core, topic).is_none() && may_create(call, topic) {
+        if core.is_master() && own_topic(core, topic, true).is_ok() {
             published(core).await;
-        } else if !core.meta.is_master() && !Resource::topic(topic).is_group() {
+        } else if !core.is_master() && !Resource::topic(topic).is_group() {
             // A master creates it on first use.
             route = routes.lookup(names::AUTO_CREATE_TOPIC_KEY_TOPIC).await;
         }
     }
     let route = route.unwrap_or_default();
-    let (own_name, mut queues) = (core.meta.config().broker_name.clone(), route.queue_datas.clone());
+    let (own_name, mut queues) = (core.config().broker_name.clone(), route.queue_datas.clone());
     // The name servers may not know yet.
-    if core.meta.is_master()
-        && queues.iter().all(|data| data.broker_name != own_name)
-        && let Some(own) = core.meta.topics.select(topic)
-    {
-        queues.push(QueueData {
-            broker_name: own_name.clone(),
-            perm: own.config().perm & core.meta.config().broker_permission,
-            read_queue_nums: own.config().read_queue_nums,
-            write_queue_nums: own.config().write_queue_nums,
-            topic_sys_flag: 0,
-        });
+    if core.is_master() && queues.iter().all(|data| data.broker_name != own_name) {
+        queues.extend(tables::queue_data(core, topic));
     }
     if queues.is_empty() {
         return Err(not_found(topic));
     }
     queues.sort_by(|left, right| left.broker_name.cmp(&right.broker_name));
     let locate = |data: QueueData| {
-        let is_own = data.broker_name == own_name && core.meta.is_master();
+        let is_own = data.broker_name == own_name && core.is_master();
         let endpoints = if is_own { own_endpoints.clone() } else { master_endpoints(&route, &data.broker_name) }?;
         let broker = Broker { name: data.broker_name.clone(), id: 0, endpoints: Some(endpoints) };
         Some((data, broker))
@@ -162,7 +149,7 @@ fn master_endpoints(route: &TopicRouteData, broker_name: &str) -> Option<Endpoin
 /// Waits until the name servers know this broker's topics, so that all clients get the same route.
 async fn published(core: &Core) {
     let (sender, published) = oneshot::channel();
-    core.meta.routes.publish(Some(Box::new(move || drop(sender))));
+    topics::publish(core, Box::new(move || drop(sender)));
     let _dropped: Result<(), _> = published.await;
 }
 
@@ -174,7 +161,7 @@ fn list_queues(
     ids_of: impl Fn(&QueueData) -> std::ops::Range<i32>,
 ) -> Vec<MessageQueue> {
     // Routes do not have the types. If this broker does not know them, the one that gets a message checks its type.
-    let own = call.grpc.core.meta.topics.select(proto::name_of(topic));
+    let own = tables::topic(&call.grpc.core, proto::name_of(topic));
     let types = own.map_or(ALL_TYPES, |topic| accepted_types(topic.config()));
     // These SDKs reject a whole route that has a type they do not know.
     let is_strict = match call.language {
@@ -211,7 +198,7 @@ pub(super) async fn query_route(call: &Call, request: QueryRouteRequest) -> Outc
     let (grpc, access_point) = (&call.grpc, access_point(request.endpoints)?);
     // Clients ask their access point for routes. Of several addresses any may have led here, and in a replicated cluster one
     // host name usually stands for all nodes.
-    let is_replicated = grpc.core.meta.config().replication.controller_mode;
+    let is_replicated = grpc.core.config().replication.controller_mode;
     let leads_here = access_point.as_ref().is_some_and(|endpoints| {
         endpoints.addresses.len() == 1 && !(is_replicated && endpoints.scheme() == AddressScheme::DomainName)
     });
@@ -237,13 +224,13 @@ pub(super) async fn query_assignment(call: &Call, request: QueryAssignmentReques
     ensure!(!brokers.is_empty(), Forbidden, "topic {topic} has no readable queue");
     // The SDK for Node.js, which reports its language as HTTP, keeps receiving from a failed master unless the broker's
     // name changes.
-    if call.language == language_code::HTTP && grpc.core.meta.config().replication.controller_mode {
+    if call.language == language_code::HTTP && grpc.core.config().replication.controller_mode {
         for (_, Broker { name, endpoints, .. }) in &mut brokers {
             let addresses = endpoints.iter().flat_map(|endpoints| &endpoints.addresses);
             name.extend(addresses.map(|address| format!("@{}:{}", address.host, address.port)));
         }
     }
-    let is_fifo = call.grpc.core.meta.groups.get(group).is_some_and(|group| group.consume_message_orderly);
+    let is_fifo = tables::group(&grpc.core, group).is_some_and(|group| group.consume_message_orderly);
     let ids = |data: &QueueData| if is_fifo { 0..data.read_queue_nums } else { -1..0 };
     let queues = list_queues(call, &request.topic, &brokers, ids).into_iter();
     let assignments = queues.map(|queue| Assignment { message_queue: Some(queue) }).collect();
