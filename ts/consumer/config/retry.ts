@@ -2,7 +2,7 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { ConfigError, quoted, toError } from '../../errors.js'
 import { MAX_TIMER_MS } from '../../options.js'
 import type { MessageExt } from '../../message/message-ext.js'
-import { retriesUsed } from '../member/attempts.js'
+import { retriesUsed } from './attempts.js'
 
 /** How often and when a message is redelivered after the listener failed. */
 export interface RetryOptions {

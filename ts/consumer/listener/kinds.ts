@@ -7,7 +7,7 @@ import { backoffOf } from '../config/retry.js'
 import type { ConsumerKind, GroupMember } from '../member/group-member.js'
 import type { ConsumerHooks } from '../member/hooks.js'
 import { sendToDeadLetters } from '../member/send-back.js'
-import { withValues } from '../member/typed-arrivals.js'
+import { TypedArrivals } from '../member/typed-arrivals.js'
 import type { Arrivals } from '../queues/arrivals.js'
 import type { ConsumeServiceOptions } from './concurrent-service.js'
 import { ConsumeConcurrentlyService } from './concurrent-service.js'
@@ -43,7 +43,7 @@ export function pullKind(setup: ListenerSetup): ConsumerKind {
   return {
     consumeType: 'CONSUME_PASSIVELY',
     orderly,
-    createArrivals: member => withValues(createService(member), member, setup.config)
+    createArrivals: member => new TypedArrivals(createService(member), member, setup.config)
   }
 }
 

@@ -30,7 +30,7 @@ import type { MessagesOptions } from './message-loop.js'
 import { MessageLoop } from './message-loop.js'
 import { MessageStream } from './message-stream.js'
 import { SUB_ALL, subscriptionTo } from '../subscription/subscription.js'
-import { withValues } from '../member/typed-arrivals.js'
+import { TypedArrivals } from '../member/typed-arrivals.js'
 import type { Received } from '../config/deserializer.js'
 import { timers } from '../../timers.js'
 import { PausedQueues } from './paused-queues.js'
@@ -76,7 +76,7 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
         consumeType: 'CONSUME_ACTIVELY',
         orderly: false,
         explicitCommit: !config.autoCommit,
-        createArrivals: member => withValues((this.#stream = this.#createStream(member)), member, config)
+        createArrivals: member => new TypedArrivals((this.#stream = this.#createStream(member)), member, config)
       }),
       join: member => this.#join(member),
       rebalance: () => this.#queues.rebalance(),

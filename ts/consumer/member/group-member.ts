@@ -41,7 +41,8 @@ import { awaitingFrames } from '../queues/call-stack.js'
 import { checkedSignal } from '../../abort-listeners.js'
 import { failureOf } from '../config/record-failure.js'
 import type { Popping } from './popping.js'
-import { RetryLimits } from './retry-limits.js'
+import type { RetryLimit } from './retry-limits.js'
+import { retryLimitOf } from './retry-limits.js'
 
 /** The behaviour specific to a kind of consumer. */
 export interface ConsumerKind {
@@ -88,7 +89,7 @@ export class GroupMember {
   readonly arrivals: Arrivals
   /** Set if the member receives with POP. Its assignment then stays empty. */
   readonly popping: Popping | undefined
-  readonly retryLimits: RetryLimits
+  readonly retryLimit: RetryLimit
   readonly #locks: QueueLocks | undefined
   readonly #startOffset: StartOffset
   readonly #rebalance: Rebalance
@@ -124,7 +125,7 @@ export class GroupMember {
     this.retryTopic = retryTopicOf(config.consumerGroup)
     this.clustering = isClustering(config)
     this.offsets = offsets
-    this.retryLimits = new RetryLimits(instance, config)
+    this.retryLimit = retryLimitOf(instance, config, report)
     this.subscriptions = new Subscriptions(instance)
     this.#startOffset = new StartOffset(instance, config, offsets, this.retryTopic)
     if (kind.orderly && this.clustering) {

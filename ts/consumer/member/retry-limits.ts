@@ -1,29 +1,26 @@
 import type { ClientInstance } from '../../client/client-instance.js'
-import { ProtocolError } from '../../errors.js'
+import type { ErrorReporter } from '../../diagnostics.js'
+import { ProtocolError, asRocketMQError } from '../../errors.js'
 import { RequestCode } from '../../remoting/request-code.js'
 import { parseFastJson } from '../../route/fast-json.js'
+import type { MemberConfig } from '../config/options.js'
 import { cachedPerBroker } from './broker-setting.js'
 
 /** The default of a group's `retryMaxTimes`. */
 export const DEFAULT_MAX_RECONSUME_TIMES = 16
 
-/** How many retries a message gets: the consumer's own limit, or else the group's `retryMaxTimes` on each broker. */
-export class RetryLimits {
-  /** Never rejects: if the group's setting cannot be read, it returns the last known value or the default. */
-  readonly at: (brokerName: string) => Promise<number>
+/** How many retries a message of a broker gets. Never rejects: it falls back on the last known value, or the default. */
+export type RetryLimit = (brokerName: string) => Promise<number>
 
-  /** @param onFailure called if the first request to a broker fails */
-  constructor(
-    instance: ClientInstance,
-    config: { readonly consumerGroup: string; readonly maxReconsumeTimes: number },
-    onFailure?: (error: unknown, brokerName: string) => void
-  ) {
-    const fetch = (address: string): Promise<number> => fetchLimit(instance, address, config.consumerGroup)
-    const ofGroup = cachedPerBroker(instance, fetch, DEFAULT_MAX_RECONSUME_TIMES, (error, brokerName, isKnown) => {
-      if (!isKnown) onFailure?.(error, brokerName)
-    })
-    this.at = config.maxReconsumeTimes < 0 ? ofGroup : async () => config.maxReconsumeTimes
-  }
+/** The consumer's own limit, or else the group's `retryMaxTimes`. */
+export function retryLimitOf(instance: ClientInstance, config: MemberConfig, report: ErrorReporter): RetryLimit {
+  if (config.maxReconsumeTimes >= 0) return async () => config.maxReconsumeTimes
+  const fetch = (address: string): Promise<number> => fetchLimit(instance, address, config.consumerGroup)
+  return cachedPerBroker(instance, fetch, DEFAULT_MAX_RECONSUME_TIMES, (error, brokerName, isKnown) => {
+    const doing = `reading the group's retryMaxTimes from ${brokerName}; ${DEFAULT_MAX_RECONSUME_TIMES} is assumed unless retry.attempts is set`
+    // For pulls the broker applies the limit itself.
+    if (!isKnown && config.consumeMode === 'POP') report(asRocketMQError(error), doing)
+  })
 }
 
 async function fetchLimit(instance: ClientInstance, address: string, group: string): Promise<number> {

@@ -11,8 +11,8 @@ import { COMPRESSION_FLAGS } from '../../message/sys-flag.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { isLogical } from '../../route/logical-queues.js'
 import type { MemberConfig } from '../config/options.js'
-import { hasAttempt, retriesUsed } from './attempts.js'
-import type { RetryLimits } from './retry-limits.js'
+import { hasAttempt, retriesUsed } from '../config/attempts.js'
+import type { RetryLimit } from './retry-limits.js'
 import { DEFAULT_MAX_RECONSUME_TIMES } from './retry-limits.js'
 
 /** The timeout of a send-back request (`DefaultMQPushConsumerImpl.java#sendMessageBack`). */
@@ -59,7 +59,7 @@ export interface SendBackContext {
   readonly config: MemberConfig
   /** The group's retry topic. */
   readonly retryTopic: string
-  readonly retryLimits: RetryLimits
+  readonly retryLimit: RetryLimit
   readonly report: ErrorReporter
 }
 
@@ -124,8 +124,8 @@ export async function sendCopyOrReference(context: SendBackContext, message: Mes
   }
 }
 
-async function isLastAttempt({ retryLimits }: SendBackContext, message: MessageExt, retry: Retry): Promise<boolean> {
-  return retry.delayLevel < 0 || !hasAttempt(message, await retryLimits.at(message.brokerName), 'next')
+async function isLastAttempt({ retryLimit }: SendBackContext, message: MessageExt, retry: Retry): Promise<boolean> {
+  return retry.delayLevel < 0 || !hasAttempt(message, await retryLimit(message.brokerName), 'next')
 }
 
 /** Identifies the message by its commit log offset, so that its body is not sent. */

@@ -21,11 +21,6 @@ const RETRY_MS = 5_000
 /** The deserialization options. */
 export type ReadingOptions = Pick<PushConsumerConfig, 'deserializer' | 'whenUnreadable'>
 
-/** Keeps unreadable messages from their destination, and gives the others their `value`. */
-export function withValues(next: Arrivals, member: GroupMember, options: ReadingOptions): Arrivals {
-  return new TypedArrivals(next, member, options)
-}
-
 /** Sets the `value` of a message. Returns the error if the message must be kept from the application. */
 export function readValue(
   message: MessageExt,
@@ -55,7 +50,7 @@ export function decompressionError(): Error {
 }
 
 /** Deserializes pulled messages before passing them on. It settles those that cannot be decompressed or deserialized. */
-class TypedArrivals implements Arrivals {
+export class TypedArrivals implements Arrivals {
   readonly concurrency: number
   readonly maxSpan: number
   readonly #next: Arrivals

@@ -3,7 +3,7 @@ import { ConsumeConcurrentlyService } from '../listener/concurrent-service.js'
 import type { ListenerSetup } from '../listener/kinds.js'
 import { concurrentOptions } from '../listener/kinds.js'
 import type { ConsumerKind } from '../member/group-member.js'
-import { withValues } from '../member/typed-arrivals.js'
+import { TypedArrivals } from '../member/typed-arrivals.js'
 import type { PopSink } from './receiver.js'
 import { PopReceiver } from './receiver.js'
 
@@ -37,7 +37,7 @@ export function popKind(setup: ListenerSetup): ConsumerKind {
         onCapacity: () => receiver.wake()
       })
       // For messages that an administrator sends directly. The receiver deserializes all others.
-      return withValues(service, member, config)
+      return new TypedArrivals(service, member, config)
     },
     createPopping: member => (receiver = new PopReceiver(member, sink, config))
   }

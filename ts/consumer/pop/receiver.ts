@@ -288,7 +288,7 @@ export class PopReceiver implements Popping {
     stats.sample(nowMs)
     // When Apache's broker revives a dead letter, it keeps the count of the group that failed.
     const isLimited = hasRetries && !subscription.topic.startsWith(DEAD_LETTER_PREFIX)
-    const retryLimit = isLimited && this.#state === 'running' ? await this.retries.limits.at(brokerName) : Infinity
+    const retryLimit = isLimited && this.#state === 'running' ? await member.retryLimit(brokerName) : Infinity
     for (const [checkpoint, messages] of grouped) {
       if (this.#state !== 'running' || member.suspended || !member.subscriptions.current.has(subscription.topic)) {
         this.leases.release(messages)

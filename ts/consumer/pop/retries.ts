@@ -1,11 +1,9 @@
-import { asRocketMQError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { failureOf } from '../config/record-failure.js'
 import type { RetryOptions } from '../config/retry.js'
 import { backoffOf } from '../config/retry.js'
-import { hasAttempt, retriesUsed } from '../member/attempts.js'
+import { hasAttempt, retriesUsed } from '../config/attempts.js'
 import type { GroupMember } from '../member/group-member.js'
-import { DEFAULT_MAX_RECONSUME_TIMES, RetryLimits } from '../member/retry-limits.js'
 import { DEAD_LETTER, FIRST_DELAY_LEVEL, sendCopyOrReference } from '../member/send-back.js'
 import { MAX_INVISIBLE_TIME_MS } from '../config/options.js'
 import { defaultDelayMs } from '../listener/delay-levels.js'
@@ -25,18 +23,11 @@ export class PopRetries {
   readonly #member: GroupMember
   readonly #leases: Leases
   readonly #options: RetryOptions
-  readonly limits: RetryLimits
 
   constructor(member: GroupMember, leases: Leases, options: RetryOptions) {
     this.#member = member
     this.#leases = leases
     this.#options = options
-    this.limits = new RetryLimits(member.instance, member.config, (error, brokerName) =>
-      member.report(
-        asRocketMQError(error),
-        `reading the group's retryMaxTimes from ${brokerName}; ${DEFAULT_MAX_RECONSUME_TIMES} is assumed unless retry.attempts is set`
-      )
-    )
   }
 
   /** Settles a failed message: it is retried later, or becomes a dead letter. */
@@ -44,7 +35,7 @@ export class PopRetries {
     const member = this.#member
     const leases = this.#leases
     const failure = failureOf(member, message, error)
-    if (delayLevel < 0 || !hasAttempt(message, await this.limits.at(message.brokerName), 'next')) {
+    if (delayLevel < 0 || !hasAttempt(message, await member.retryLimit(message.brokerName), 'next')) {
       return leases.replace(message, sendCopyOrReference(member, message, { delayLevel: DEAD_LETTER, failure }))
     }
     if (delayLevel === 0) delayMs ??= backoffOf(this.#options, message, member.report)

@@ -1,4 +1,4 @@
-//! Whether a message has attempts left. `ts/consumer/member/attempts.ts` has the client's side of the same table.
+//! Whether a message has attempts left. `ts/consumer/config/attempts.ts` has the client's side of the same table.
 
 use crate::names;
 

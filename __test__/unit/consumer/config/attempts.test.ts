@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { it } from 'node:test'
-import { hasAttempt } from '../../../../ts/consumer/member/attempts.js'
+import { hasAttempt } from '../../../../ts/consumer/config/attempts.js'
 import type { MessageExt } from '../../../../ts/index.js'
 import { repositoryRoot } from '../../../interop/helpers/repository.js'
 
