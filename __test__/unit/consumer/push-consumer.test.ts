@@ -265,6 +265,7 @@ describe('a pull', () => {
       subscription: undefined,
       maxMsgBytes: 262_144,
       expressionType: 'TAG',
+      generation: undefined,
       bname: 'a'
     })
     await fixture.consumer.shutdown()
