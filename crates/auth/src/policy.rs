@@ -83,14 +83,19 @@ impl Rule {
 pub(crate) struct Rules(Vec<Rule>);
 
 impl Rules {
-    /// The decision of the matching rule with the highest precedence.
+    /// Allow if any of the actions is allowed. Each is decided on its own, so that denying one denies no other.
     pub(crate) fn decide(&self, resource: Resource<'_>, actions: Actions, source: IpAddr) -> Option<Decision> {
+        actions.each().filter_map(|action| self.decide_one(resource, action, source)).min()
+    }
+
+    /// The decision of the matching rule with the highest precedence.
+    fn decide_one(&self, resource: Resource<'_>, action: Actions, source: IpAddr) -> Option<Decision> {
         let (exact, wildcards) = self.0.split_at(self.0.partition_point(|rule| rule.pattern.exact().is_some()));
         let first = exact.partition_point(|rule| rule.pattern.exact() < Some(resource));
         let named = exact[first..].iter().take_while(|rule| rule.pattern.exact() == Some(resource));
         named
             .chain(wildcards)
-            .filter(|rule| rule.actions.intersects(actions))
+            .filter(|rule| rule.actions.intersects(action))
             .filter(|rule| rule.sources.is_empty() || rule.sources.iter().any(|block| block.contains(&source)))
             .filter_map(|rule| Some((rule.policy_type, rule.pattern.specificity(resource)?, rule.decision)))
             .max()

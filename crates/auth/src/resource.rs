@@ -44,6 +44,10 @@ impl Actions {
         Self(self.0 & !other.0)
     }
 
+    pub(crate) fn each(self) -> impl Iterator<Item = Self> {
+        (0..u8::BITS).map(|bit| Self(1 << bit)).filter(move |action| action.intersects(self))
+    }
+
     /// Whether the sets have an action in common.
     pub fn intersects(self, other: Self) -> bool {
         self.0 & other.0 != 0

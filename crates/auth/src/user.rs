@@ -56,6 +56,20 @@ pub enum Denied {
     },
 }
 
+impl Denied {
+    /// As it may be logged. A client with swapped keys sends a secret as its name, perhaps that of another server.
+    #[must_use]
+    pub fn redacted(&self, may_log: impl FnOnce(&str) -> bool) -> Self {
+        match self {
+            // An eighth of it helps to find the client.
+            Self::BadCredentials(name) if !may_log(name) => {
+                Self::BadCredentials(format!("{name:.shown$}***", shown = (name.chars().count() / 8).min(4)))
+            }
+            denied => denied.clone(),
+        }
+    }
+}
+
 impl From<Denied> for Refusal {
     fn from(denied: Denied) -> Self {
         Self::new(response_code::NO_PERMISSION, denied.to_string())
@@ -204,16 +218,10 @@ impl Users {
         enabled(&earlier.name, versions.find(|user| user.name == earlier.name && user.password == earlier.password))
     }
 
-    /// A refusal as it may be logged. A client with swapped keys sends its password as its name.
-    pub fn redact(&self, denied: &Denied) -> Denied {
-        match denied {
-            Denied::BadCredentials(name)
-                if self.iter().chain(&self.namesakes).any(|user| user.password.expose() == name) =>
-            {
-                Denied::BadCredentials("***".to_owned())
-            }
-            denied => denied.clone(),
-        }
+    /// Whether an access key may be logged: it names a user, and is nobody's password.
+    pub fn may_log(&self, access_key: &str) -> bool {
+        self.get(access_key).is_some()
+            && self.iter().chain(&self.namesakes).all(|user| user.password.expose() != access_key)
     }
 
     /// The user with this name.

@@ -88,8 +88,8 @@ impl Gate {
     }
 
     fn redact(&self, administrators: &Users, denied: &Denied) -> Denied {
-        let denied = administrators.redact(denied);
-        self.broker_users.get().map(|(access, _)| access.users().redact(&denied)).unwrap_or(denied)
+        let broker_users = self.broker_users.get().map(|(access, _)| access.users());
+        denied.redacted(|name| administrators.may_log(name) || broker_users.is_some_and(|users| users.may_log(name)))
     }
 }
 

@@ -84,7 +84,10 @@ fn a_stranger_cannot_tell_which_users_exist_or_are_disabled() {
     assert_eq!(denied("shop", false), Denied::BadCredentials("shop".to_owned()));
     assert_eq!(denied("nobody", true), Denied::BadCredentials("nobody".to_owned()));
     assert_eq!(denied("shop", true), Denied::Disabled("shop".to_owned()));
-    assert!(!users.redact(&denied("root-secret", false)).to_string().contains("root-secret"));
+    let logged = |name| denied(name, false).redacted(|name| users.may_log(name));
+    assert_eq!(logged("shop"), Denied::BadCredentials("shop".to_owned()));
+    assert_eq!(logged("root-secret"), Denied::BadCredentials("r***".to_owned()));
+    assert_eq!(logged("secret-of-the-name-server"), Denied::BadCredentials("sec***".to_owned()));
 }
 
 #[test]

@@ -24,7 +24,7 @@ pub(super) fn admit(call: Call<'_>, row: Option<&Row>) -> Handled {
     let (users, peer) = (front.access.users(), connection.peer());
     let name = || request_code::name(request.code).unwrap_or("an unknown request");
     let refuse = |denied: Denied| {
-        let redacted = || users.redact(&denied);
+        let redacted = || denied.redacted(|name| users.may_log(name));
         front.audit.record(AuditKind::Refusal, || format!("refused {} from {peer}: {}", name(), redacted()));
         // The refusal of a one-way request goes to the log instead of the client.
         Refusal::from(if request.is_oneway() { redacted() } else { denied })
