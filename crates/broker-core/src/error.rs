@@ -42,6 +42,14 @@ pub enum BrokerError {
         #[source]
         source: io::Error,
     },
+    /// Apache's broker has kept the log or the tables of the directory in a form that this one cannot read.
+    #[error("cannot use {}, which is left unchanged: {cause}", root.display())]
+    ForeignDirectory {
+        /// The directory.
+        root: PathBuf,
+        /// What it has, and what to do.
+        cause: String,
+    },
     /// Files under `config/` could not be written at shutdown. Everything else stopped cleanly.
     #[error("not everything is on disk: {0}. What is missing there is lost with this process")]
     NotPersisted(String),

@@ -23,12 +23,22 @@ impl SecurityConfig {
     /// Applies a setting. Returns false if `key` is not a security setting.
     ///
     /// # Errors
-    /// An invalid value, which is never quoted. Also a misspelt security key: ignoring it could leave the server open.
+    /// An invalid value, which is never quoted. Also a misspelt security key unless its value turns something off, and a line
+    /// of Apache's other security files: ignoring them could leave the server open.
     pub fn set(&mut self, key: &str, value: &str) -> Result<bool, String> {
         let Some((key, set)) = KEYS.iter().find(|(known, _)| *known == key) else {
-            let lower = key.to_ascii_lowercase();
+            if key.starts_with('{') {
+                return Err("this is JSON, such as rmq-proxy.json: write each setting as a line key=value".to_owned());
+            }
+            if ["accounts", "globalWhiteRemoteAddresses"].contains(&key) {
+                return Err(
+                    "this is a plain_acl.yml, which the flag --acl-file or the setting plainAclFile takes".to_owned()
+                );
+            }
+            let lower = key.trim_matches(['"', '\'']).to_ascii_lowercase();
+            let is_off = ["", "false", "disabled", "none"].iter().any(|off| value.trim().eq_ignore_ascii_case(off));
             let is_security = ["tls", "auth", "aclen", "namesrvcred"].iter().any(|prefix| lower.starts_with(prefix));
-            return match is_security.then(|| nearest(key, Self::keys())).flatten() {
+            return match (is_security && !is_off).then(|| nearest(key, Self::keys())).flatten() {
                 Some(meant) => Err(format!("{key}: no such setting; did you mean {meant}?")),
                 None => Ok(false),
             };

@@ -64,7 +64,7 @@ pub struct AclConfig {
     /// `authenticationMetadataProvider` is set: users can be prepared before authentication is enabled.
     pub(crate) has_metadata_provider: bool,
     /// `aclEnable` of RocketMQ 4. Apache's 5.5 ignores it and starts open; here it enables both checks and the import.
-    pub(crate) v1_enabled: bool,
+    pub v1_enabled: bool,
     /// `migrateAuthFromV1Enabled`: import `conf/plain_acl.yml` and `conf/acl/`.
     pub(crate) migrate_from_v1: bool,
     /// `rocketmqHome`: the directory that has `conf/`. Default: `ROCKETMQ_HOME`, else the working directory.

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use rocketmq_codec::properties::{PropertiesError, Property, nearest, parse_properties};
 
-use super::BrokerConfig;
 use super::apache_keys::APACHE_KEYS;
 use super::settings::SETTINGS;
+use super::{BrokerConfig, BrokerRole};
 
 /// A parsed configuration file.
 #[derive(Debug)]
@@ -101,6 +101,16 @@ const ONLY_VALUES: &[(&str, &str)] = &[
     ("transRocksDBEnable", "false"),
 ];
 
+/// See [`BrokerConfigFile::can_do_without`].
+const ONCE_IGNORED: &str = "defaultMessageRequestMode defaultPopShareQueueNum enableRetryTopicV2 maxDelayTimeMills \
+    popFromRetryProbability popFromRetryProbabilityForPriority popPollingSize priorityOrderAsc useSeparateRetryQueue";
+const ONCE_IGNORED_OF_REPLICAS: &str = "allAckInSyncStateSet asyncLearner brokerElectionPriority brokerHeartbeatInterval \
+    brokerIP2 checkSyncStateSetPeriod controllerAddr controllerHeartBeatTimeoutMills haHousekeepingInterval haListenPort \
+    haMasterAddress haMaxTimeSlaveNotCatchup haSendHeartbeatInterval haTransferBatchSize inSyncReplicas minInSyncReplicas \
+    slaveReadEnable slaveTimeout syncBrokerMetadataPeriod syncFromLastFile";
+const ONCE_IGNORED_OF_USERS: &str = "authenticationMetadataProvider authenticationProvider authenticationStrategy \
+    authenticationWhitelist authorizationMetadataProvider authorizationProvider authorizationStrategy authorizationWhitelist";
+
 /// Settings of Apache's that may have a password or a key in them.
 const SECRETS: [&str; 2] = ["metricsGrpcExporterHeader", "socksProxyConfig"];
 
@@ -108,14 +118,35 @@ impl BrokerConfigFile {
     /// Reads the text of a `broker.conf`. A value that cannot be honoured is an error; a key without effect a warning.
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
         let mut file = Self { config: BrokerConfig::default(), warnings: Vec::new() };
+        let mut invalid = Vec::new();
         for property in parse_properties(text)? {
-            file.apply(property)?;
+            let key = property.key.clone();
+            invalid.extend(file.apply(property).err().map(|error| (key, error)));
+        }
+        for (key, error) in invalid {
+            if !file.can_do_without(&key) {
+                return Err(error);
+            }
+            file.warnings.push(format!("{error}; the line is ignored"));
         }
         // The commit log's directory defaults to one under the root.
         if !file.config.given.contains_key("storePathCommitLog") {
             file.config.store.commit_log_dir = file.config.store.root.join("commitlog");
         }
         Ok(file)
+    }
+
+    /// Whether an invalid value of a key is only a warning. Earlier releases ignored these keys, so files have any value in
+    /// them. That stays harmless while the feature that they would make safer is off.
+    fn can_do_without(&self, key: &str) -> bool {
+        let BrokerConfig { replication, security, .. } = &self.config;
+        let is_replicated =
+            replication.controller_mode || replication.broker_role.unwrap_or_default() != BrokerRole::AsyncMaster;
+        let is_secured = security.acl.authentication_enabled || security.acl.v1_enabled;
+        let is_among = |keys: &str| keys.split(' ').any(|listed| listed == key);
+        is_among(ONCE_IGNORED)
+            || !is_replicated && is_among(ONCE_IGNORED_OF_REPLICAS)
+            || !is_secured && is_among(ONCE_IGNORED_OF_USERS)
     }
 
     fn apply(&mut self, property: Property) -> Result<(), ConfigError> {
@@ -309,6 +340,37 @@ mod tests {
     fn an_unknown_key_is_a_warning_with_the_nearest_name() {
         let file = BrokerConfigFile::parse("listenPorts=1\n").unwrap();
         assert_eq!(file.warnings, ["listenPorts: no such setting; did you mean listenPort?"]);
+    }
+
+    #[test]
+    fn a_line_that_an_earlier_release_ignored_is_a_warning_unless_it_guards_something() {
+        let harmless = "aclEnabled=false tlsEnable=False defaultMessageRequestMode=pull haMasterAddress= inSyncReplicas=all \
+            authenticationProvider=com.shop.Ldap";
+        for line in harmless.split(' ') {
+            let file = BrokerConfigFile::parse(line).unwrap();
+            assert!(matches!(&*file.warnings, [warning] if warning.starts_with(&line[..9])), "{:?}", file.warnings);
+        }
+        for text in [
+            "aclEnabled=true",
+            "tlsEnable=yes",
+            "inSyncReplicas=all\nbrokerRole=SYNC_MASTER",
+            "authenticationProvider=com.shop.Ldap\naclEnable=true",
+        ] {
+            assert_eq!(BrokerConfigFile::parse(text).unwrap_err().line(), 1, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_other_security_files_of_apache_are_refused() {
+        for (text, remedy) in [
+            ("{\n  \"enableACL\": true\n}", "key=value"),
+            ("{\"authenticationEnabled\":true}", "key=value"),
+            ("\"authenticationEnabled\": true,", "did you mean authenticationEnabled"),
+            ("# users\naccounts:\n  - accessKey: shop\n    secretKey: made-up", "--acl-file"),
+        ] {
+            let error = BrokerConfigFile::parse(text).unwrap_err().to_string();
+            assert!(error.contains(remedy), "{error}");
+        }
     }
 
     #[test]

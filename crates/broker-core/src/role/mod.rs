@@ -1,6 +1,7 @@
 //! The core's lifecycle: open, master or slave, closed.
 
 mod change;
+mod foreign;
 mod left_over;
 mod open;
 mod parts;

@@ -73,7 +73,7 @@ pub enum TlsError {
     #[error("{0:?} is no name a server could have")]
     ServerName(String),
     /// Certificate and key do not match, or are of a kind that is not supported.
-    #[error("the certificate of the client cannot be used: {0}")]
+    #[error("the certificate of the client cannot be used: {}", super::explain::explain_own(.0))]
     Certificate(rustls::Error),
 }
 

@@ -22,7 +22,7 @@ pub(crate) fn explain_to_server(error: &Error) -> String {
         Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
             "its client certificate is not signed by a CA in tls.server.trustCertPath".to_owned()
         }
-        Error::InvalidCertificate(error) => format!("its client certificate is invalid: {error}"),
+        Error::InvalidCertificate(error) => format!("its client certificate is invalid: {}", explain_defect(error)),
         Error::AlertReceived(alert) => {
             format!("it aborted TLS (alert {alert:?}); it may not trust this server's certificate")
         }
@@ -45,11 +45,47 @@ fn explain_certificate(error: &CertificateError) -> String {
             Some(webpki::Error::CaUsedAsEndEntity) => {
                 "it is that of an authority (to trust this very certificate, give it as the option tls.ca)".to_owned()
             }
-            Some(webpki::Error::UnsupportedCertVersion) => "it is of X.509 version 1, version 3 is needed".to_owned(),
-            _ => error.to_string(),
+            _ => explain_defect(error),
         },
+        error => explain_defect(error),
+    }
+}
+
+/// Why a client cannot use its own certificate.
+pub(crate) fn explain_own(error: &Error) -> String {
+    match error {
+        Error::InvalidCertificate(error) => explain_defect(error),
+        Error::InconsistentKeys(_) => {
+            "the option tls.key is not the key of the first certificate in tls.cert".to_owned()
+        }
         error => error.to_string(),
     }
+}
+
+/// What is wrong with a certificate itself, whoever presents it.
+fn explain_defect(error: &CertificateError) -> String {
+    let cause = match error {
+        CertificateError::Other(other) => other.0.downcast_ref::<webpki::Error>(),
+        _ => None,
+    };
+    let text = match (error, cause) {
+        (_, Some(webpki::Error::UnsupportedCertVersion)) => {
+            "it is of X.509 version 1, version 3 is needed (sign it again with an extension, as `openssl x509 -req -extfile` does)"
+        }
+        (_, Some(webpki::Error::CaUsedAsEndEntity)) => "it is that of an authority (issue one with CA:FALSE)",
+        (CertificateError::UnhandledCriticalExtension, _) | (_, Some(webpki::Error::UnsupportedCriticalExtension)) => {
+            "it has a critical extension that is not supported"
+        }
+        (CertificateError::BadEncoding, _) => "it is damaged, or not an X.509 certificate",
+        (CertificateError::BadSignature, _) => "the trusted authority of that name has not signed it",
+        (
+            CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+            | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
+            _,
+        ) => "it is signed with an algorithm that is not supported, such as SHA-1 (sign it again with SHA-256)",
+        _ => return error.to_string(),
+    };
+    text.to_owned()
 }
 
 fn explain_alert(alert: AlertDescription) -> String {
