@@ -10,6 +10,8 @@ pub const MAX_TOPIC_TABLE_BYTES: usize = 15 * 1024 * 1024;
 pub const INTERNAL_TOPIC_RESERVE_BYTES: usize = 768 * 1024;
 /// Groups and subscriptions in one heartbeat.
 pub const MAX_SUBSCRIPTIONS: usize = 65_536;
+/// Topics or groups that one request deletes. Each takes a pass over the tables.
+pub const MAX_DELETIONS: usize = 1_024;
 /// Bytes of a filter expression.
 pub const MAX_FILTER_BYTES: usize = 256 * 1024;
 /// `AND` and `OR` operators of an SQL92 expression; each is evaluated for every message.

@@ -61,8 +61,9 @@ pub const SYSTEM_TOPICS: [&str; 12] = [
     "RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC",
 ];
 
-const NOT_ALLOWED_SEND_TOPICS: [&str; 9] = [
+const NOT_ALLOWED_SEND_TOPICS: [&str; 10] = [
     CHANGE_TOPIC,
+    TIMER_TOPIC,
     RMQ_SYS_SCHEDULE_TOPIC,
     TRANS_HALF_TOPIC,
     TRANS_OP_TOPIC,
@@ -132,6 +133,11 @@ pub fn is_system_group(group: &str) -> bool {
 /// Whether clients may not send to a topic (`TopicValidator#isNotAllowedSendTopic`).
 pub fn is_not_allowed_send_topic(topic: &str) -> bool {
     NOT_ALLOWED_SEND_TOPICS.contains(&topic)
+}
+
+/// Whether it is a retry or a dead letter topic, whose messages name the topic that they failed in.
+pub fn holds_failed_messages(topic: &str) -> bool {
+    topic.starts_with(RETRY_GROUP_TOPIC_PREFIX) || topic.starts_with(DLQ_GROUP_TOPIC_PREFIX)
 }
 
 fn has_illegal_characters(name: &str) -> bool {

@@ -188,6 +188,8 @@ pub mod request_code {
     pub const AUTH_GET_ACL: i32 = 3_009;
     pub const AUTH_LIST_ACL: i32 = 3_010;
     pub const SWITCH_TIMER_ENGINE: i32 = 5_001;
+    pub const DELETE_TOPIC_IN_BROKER_LIST: i32 = 5_002;
+    pub const DELETE_SUBSCRIPTION_GROUP_LIST: i32 = 5_003;
     }
 }
 

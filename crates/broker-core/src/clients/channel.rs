@@ -10,6 +10,9 @@ use rocketmq_codec::body::MessageQueueKey;
 use rocketmq_codec::header::{CheckTransactionStateRequestHeader, ResetOffsetRequestHeader};
 use rocketmq_codec::{Refusal, response_code};
 
+/// A client with more unread bytes than this is sent nothing more for now.
+pub const CONGESTED_BYTES: usize = 4 * 1024 * 1024;
+
 /// A connection to a client. A front end downcasts it to its own connection type.
 pub trait ClientChannel: std::any::Any + Send + Sync + fmt::Debug {
     /// Unique within the process.
@@ -30,9 +33,12 @@ pub trait ClientChannel: std::any::Any + Send + Sync + fmt::Debug {
     /// rebalance.
     fn may_stay_in(&self, group: &str) -> bool;
 
+    /// Whether it acts on [`Notification::MembersChanged`].
+    fn rebalances(&self) -> bool;
+
     /// Whether the client has so much unread data that it should be sent nothing more for now.
     fn is_congested(&self) -> bool {
-        self.outbound_bytes() > 4 * 1024 * 1024
+        self.outbound_bytes() > CONGESTED_BYTES
     }
 }
 

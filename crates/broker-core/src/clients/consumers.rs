@@ -22,6 +22,8 @@ struct ConsumerGroupInfo {
     filters: Filters,
     /// The connections of the members whose heartbeats say that they pop.
     popping: HashSet<u64>,
+    /// The connections of the members that rebalance. Going through the others would make joining quadratic.
+    rebalancing: HashSet<u64>,
     has_popped: AtomicBool,
 }
 
@@ -45,12 +47,14 @@ impl ConsumerGroupInfo {
 
     /// The members that have to rebalance.
     fn rebalancing(&self) -> Vec<Arc<dyn ClientChannel>> {
-        self.channels.values().filter(|_| self.is_clustering()).map(|client| Arc::clone(&client.connection)).collect()
+        let members = self.rebalancing.iter().filter(|_| self.is_clustering()).filter_map(|id| self.channels.get(id));
+        members.map(|client| Arc::clone(&client.connection)).collect()
     }
 
     fn remove(&mut self, group: &str, connection: u64) -> Option<Change> {
         self.channels.remove(&connection)?;
         self.popping.remove(&connection);
+        self.rebalancing.remove(&connection);
         let outdated = self.filters.set(connection, &[], 0);
         Some(Change { group: group.to_owned(), rebalancing: self.rebalancing(), outdated })
     }
@@ -145,6 +149,7 @@ impl ConsumerManager {
             channels: HashMap::new(),
             filters: Filters::default(),
             popping: HashSet::new(),
+            rebalancing: HashSet::new(),
             has_popped: AtomicBool::new(false),
         });
         info.consume_type = data.consume_type;
@@ -152,6 +157,7 @@ impl ConsumerManager {
         info.consume_from_where = data.consume_from_where;
         let (id, mut outdated) = (client.connection.id(), Vec::new());
         let mut changed = info.channels.insert(id, client.clone()).is_none();
+        info.rebalancing.extend(client.connection.rebalances().then_some(id));
         if data.consume_type == Some(ConsumeType::ConsumePop) {
             info.popping.insert(id);
         } else {

@@ -33,11 +33,8 @@ impl Groups {
         released.into_iter().filter_map(|topic| self.release(group, topic)).collect()
     }
 
-    /// The topics to delete for a topic: itself, and the POP retry topics that serve no other.
-    ///
-    /// # Errors
-    /// For a retry topic in which an existing group has POP retries left.
-    pub(crate) fn release_topic(&self, topic: &str) -> Result<Vec<String>, Refusal> {
+    /// Refuses to delete a retry topic in which an existing group has POP retries left.
+    pub(crate) fn check_topic_deletion(&self, topic: &str) -> Result<(), Refusal> {
         let meta = &self.writer.meta;
         if let Some(found) = meta.topics.select(topic)
             && let Some(group) = retries::pop_owners(&found)
@@ -50,13 +47,18 @@ impl Groups {
             );
             return Err(Refusal::new(response_code::ILLEGAL_OPERATION, remark));
         }
-        let mut topics = vec![topic.to_owned()];
+        Ok(())
+    }
+
+    /// The topics to delete for a topic: itself, and the POP retry topics that serve no other.
+    pub(crate) fn release_topic(&self, topic: &str) -> Vec<String> {
+        let (meta, mut topics) = (&self.writer.meta, vec![topic.to_owned()]);
         if meta.config().clear_retry_topic_when_delete_topic {
             for group in meta.offsets.groups_of(topic) {
                 topics.extend(retries::pop_topics(meta, &group, topic).filter_map(|(of, _)| self.release(&group, &of)));
             }
         }
-        Ok(topics)
+        topics
     }
 
     /// Forgets what all groups have of a topic that has left the table.

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use rocketmq_auth::{Actions, Denied, Resource, User};
 use rocketmq_codec::Refusal;
+use rocketmq_codec::message::batch;
 
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
@@ -12,6 +13,7 @@ pub use crate::group::retries::Visit;
 use crate::names;
 use crate::pipeline::delivery::{read_record, store_error};
 use crate::pipeline::routing::destination;
+use crate::pipeline::sender_properties::claimed_origins;
 
 /// The messages of all topics wait in these, or are ended there.
 const INTERNAL_TOPICS: [&str; 5] = [
@@ -41,6 +43,14 @@ pub fn authorize(user: &User, resource: Resource<'_>, actions: Actions, address:
 /// Visits the resources whose permissions cover a topic. POP retries have those of their group and of the topic that it popped.
 pub fn visit_topic(core: &Core, topic: &str, visit: Visit<'_>) -> Result<(), Refusal> {
     retries::visit_topic(&core.meta, topic, visit)
+}
+
+/// Visits the topics that the messages of a send to a retry or dead letter topic name as their origin.
+pub fn visit_origins(properties: &str, batch_body: Option<&[u8]>, visit: Visit<'_>) -> Result<(), Refusal> {
+    let mut visit_all = |text: &str| claimed_origins(text).try_for_each(|topic| visit(Resource::topic(topic)));
+    visit_all(properties)?;
+    // A malformed batch is refused as a whole later.
+    batch::iter(batch_body.unwrap_or_default()).flatten().try_for_each(|each| visit_all(&each.properties))
 }
 
 /// Refuses records of a retry topic unless the client has the permissions of the group and the original topic of each.

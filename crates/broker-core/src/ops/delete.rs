@@ -1,5 +1,6 @@
 //! Deleting topics, groups and queues (`broker/processor/AdminBrokerProcessor.java`).
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,30 +10,32 @@ use super::background::{in_background, save_offsets};
 use super::topics::{invalid, refuse_system_topic};
 use crate::context::Core;
 use crate::meta::journal::Key;
-use crate::names;
 use crate::persist::Written;
 use crate::pipeline::confirm::Confirmation;
 use crate::services::runner::Attempt;
+use crate::{limits, names};
 
 const RESUME_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Deletes a topic with its offsets, queues, waiting messages and POP retry topics (`#deleteTopic`). Calls `then` once
-/// the name servers are updated.
-pub fn topic(core: &Arc<Core>, topic: &str, then: Written) -> Result<(), Refusal> {
-    if topic.trim().is_empty() {
-        return Err(invalid("The specified topic is blank.".to_owned()));
+/// Deletes topics with their offsets, queues, waiting messages and POP retry topics (`#deleteTopic`, `#deleteTopicList`), or none
+/// if one is refused. Calls `then` once the name servers are updated.
+pub fn topics(core: &Arc<Core>, topics: &[String], then: Written) -> Result<(), Refusal> {
+    check_names(topics, "topic")?;
+    for topic in topics {
+        refuse_system_topic(core, topic)?;
+        core.groups.check_topic_deletion(topic)?;
     }
-    refuse_system_topic(core, topic)?;
     core.writer.check_confirmable()?;
-    delete_topics(core, core.groups.release_topic(topic)?, then);
+    delete_topics(core, distinct(topics.iter().flat_map(|topic| core.groups.release_topic(topic))), then);
     Ok(())
 }
 
-/// Deletes a group, and with `clean_offsets` its offsets, messages in flight and POP retries. Calls `then` when that is on disk and
+/// Deletes groups, and with `clean_offsets` their offsets, messages in flight and POP retries. Calls `then` when that is on disk and
 /// confirmed.
-pub fn group(core: &Arc<Core>, group: &str, clean_offsets: bool, then: Written) -> Result<(), Refusal> {
+pub fn groups(core: &Arc<Core>, groups: &[String], clean_offsets: bool, then: Written) -> Result<(), Refusal> {
+    check_names(groups, "group name")?;
     core.writer.check_confirmable()?;
-    let retry_topics = core.groups.forget_group(group, clean_offsets);
+    let retry_topics = distinct(groups.iter().flat_map(|group| core.groups.forget_group(group, clean_offsets)));
     let (meta, then) = (Arc::clone(&core.meta), core.writer.confirming(then));
     let then: Written = Box::new(move |deleted| match deleted {
         Ok(()) => meta.groups.when_written(then),
@@ -44,6 +47,21 @@ pub fn group(core: &Arc<Core>, group: &str, clean_offsets: bool, then: Written) 
         delete_topics(core, retry_topics, then);
     }
     Ok(())
+}
+
+/// With Apache's remarks.
+fn check_names(names: &[String], what: &str) -> Result<(), Refusal> {
+    if names.is_empty() {
+        return Err(invalid(format!("The specified {what} list is blank.")));
+    }
+    if names.iter().any(|name| name.trim().is_empty()) {
+        return Err(invalid(format!("The specified {what} is blank.")));
+    }
+    limits::check(names.len(), limits::MAX_DELETIONS, "names in one deletion")
+}
+
+fn distinct(topics: impl Iterator<Item = String>) -> Vec<String> {
+    topics.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 fn delete_topics(core: &Arc<Core>, topics: Vec<String>, then: Written) {

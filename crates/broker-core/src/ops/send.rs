@@ -20,6 +20,7 @@ use crate::names;
 use crate::pipeline::batch::Batch;
 use crate::pipeline::delivery::store_error;
 use crate::pipeline::parsed_properties::{PRIORITY, push};
+use crate::pipeline::sender_properties::Setter;
 use crate::pipeline::writer::Ticket;
 
 /// A batch that has grown to this size should be stored before more is added.
@@ -128,7 +129,7 @@ impl SendBatch {
             return Ok((queue_id, None));
         }
         let stored = topic.queue(&core.store, queue_id).map_err(store_error).and_then(|queue| {
-            let properties = request.properties;
+            let properties = &*Setter::Producer.permitted(request.properties);
             let mut batch = Batch::default();
             let message = PutMessage { properties, ..message_to(core, &queue, request, &topic) };
             batch.records.push(&core.store, &message).map_err(|error| core.writer.put_refused(error))?;
@@ -169,7 +170,8 @@ impl SendBatch {
         let dead_letters;
         let mut topic = topic;
         let source = request.properties;
-        let mut parsed = core.broker_properties.load().edit(source, &mut self.properties);
+        let mut parsed =
+            core.broker_properties.load().edit(source, Setter::of_topic(request.topic), &mut self.properties);
         let is_retry = request.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX);
         // A consumer's copy inherits WAIT=false from an earlier send-back, and its offset moves on with the response.
         parsed.no_wait &= !is_retry;
@@ -242,7 +244,7 @@ impl SendBatch {
         start..self.uniq_keys.len()
     }
 
-    /// `SendMessageProcessor#sendBatchMessage`: each message is stored with exactly its own properties.
+    /// `SendMessageProcessor#sendBatchMessage`: the broker adds no properties to its messages.
     fn add_batch(
         &mut self,
         core: &Core,
@@ -261,8 +263,8 @@ impl SendBatch {
         if request.body.len() > core.store.limits().max_message_bytes() {
             return Err(core.writer.message_illegal());
         }
-        let outer = request.properties;
-        let parsed = core.broker_properties.load().edit(outer, &mut self.properties);
+        let (outer, sender) = (request.properties, Setter::of_topic(request.topic));
+        let parsed = core.broker_properties.load().edit(outer, sender, &mut self.properties);
         let uniq_key_start = self.uniq_keys.len();
         if let Some(value) = parsed.uniq_key.clone().and_then(|range| self.properties.get(range)) {
             self.uniq_keys.push_str(value);
@@ -278,8 +280,8 @@ impl SendBatch {
         let common = message_to(core, &queue, request, topic);
         for element in batch::iter(request.body) {
             let pushed = element.map_err(|_malformed| core.writer.message_illegal()).and_then(|element| {
-                let message =
-                    PutMessage { flag: element.flag, body: element.body, properties: &element.properties, ..common };
+                let properties = &*sender.permitted(&element.properties);
+                let message = PutMessage { flag: element.flag, body: element.body, properties, ..common };
                 let pushed = if self.batch.records.len() == first {
                     self.batch.records.push(&core.store, &message)
                 } else {

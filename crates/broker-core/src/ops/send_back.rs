@@ -44,8 +44,9 @@ pub fn send_back(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Re
     let (dlq, read_from) = (names::dlq_topic(&back.group), names::pop_origin(&message.topic, &back.group).0);
     // To another group a dead letter is a message of the dead letter topic.
     let is_foreign_letter = read_from.starts_with(names::DLQ_GROUP_TOPIC_PREFIX) && read_from != dlq;
-    let origin =
-        properties::get(&message.properties, name::RETRY_TOPIC).filter(|_| !is_foreign_letter).unwrap_or(read_from);
+    // Other brokers and earlier releases let a producer name an origin.
+    let has_origin = names::holds_failed_messages(read_from) && !is_foreign_letter;
+    let origin = properties::get(&message.properties, name::RETRY_TOPIC).filter(|_| has_origin).unwrap_or(read_from);
     // A replay sends a group's own letter back, and keeps its count.
     let used = match is_foreign_letter || core.clients.consumers.subscribes(&back.group, &dlq) {
         true => attempts::retries_used(&message.topic, message.reconsume_times),

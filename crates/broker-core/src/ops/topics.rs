@@ -91,9 +91,6 @@ fn check_topics(core: &Core, configs: &[TopicConfig]) -> Result<(), Refusal> {
         names::validate_topic(topic).map_err(invalid)?;
         refuse_system_topic(core, topic)?;
         core.meta.topics.check_not_deleting(topic)?;
-        if config.attributes.get("+message.type").is_some_and(|kind| kind == "MIXED") {
-            return Err(invalid("MIXED message type is not supported.".to_owned()));
-        }
         limits::check_queues(topic, config.read_queue_nums)?;
         limits::check_queues(topic, config.write_queue_nums)?;
         core.meta.topics.check_attributes(config).map_err(Refusal::system_error)?;

@@ -11,6 +11,7 @@ pub(crate) mod half_message;
 pub(crate) mod parsed_properties;
 pub mod replicas;
 pub(crate) mod routing;
+pub(crate) mod sender_properties;
 pub(crate) mod store_times;
 pub(crate) mod waiters;
 pub mod writer;

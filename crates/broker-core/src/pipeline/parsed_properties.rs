@@ -5,6 +5,8 @@ use std::ops::Range;
 
 use rocketmq_codec::message::properties::{NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR, name};
 
+use super::sender_properties::Setter;
+
 const LITE_TOPIC: &str = "__LITE_TOPIC";
 /// Property that picks the queue by a number.
 pub(crate) const PRIORITY: &str = "_SYS_MSG_PRIORITY_";
@@ -53,16 +55,16 @@ impl BrokerProperties {
         Self { text }
     }
 
-    /// Writes the properties as they are stored into `out`, which is emptied first: the producer's without those that only
-    /// the broker sets, then the broker's. A missing UNIQ_KEY is left to the caller.
-    pub(crate) fn edit(&self, source: &str, out: &mut String) -> ParsedProperties {
+    /// Writes the properties as they are stored into `out`, which is emptied first: the sender's without those that it may
+    /// not set, then the broker's. A missing UNIQ_KEY is left to the caller.
+    pub(crate) fn edit(&self, source: &str, sender: Setter, out: &mut String) -> ParsedProperties {
         let mut parsed = ParsedProperties::default();
         out.clear();
         out.reserve(source.len() + self.text.len() + 64);
         for entry in source.split(PROPERTY_SEPARATOR) {
             // Entries that Java's reader drops are dropped here too.
             let Some((name, value)) = entry.split_once(NAME_VALUE_SEPARATOR) else { continue };
-            if name.is_empty() || value.is_empty() {
+            if name.is_empty() || value.is_empty() || !sender.may_set(name) {
                 continue;
             }
             if parsed.note(name, value, out.len() + name.len() + 1) {
@@ -88,7 +90,6 @@ impl ParsedProperties {
     /// Records a property; false when it is not to be stored. `value_at` is where its value will be.
     fn note(&mut self, name: &str, value: &str, value_at: usize) -> bool {
         match name {
-            name::POP_CK | name::MSG_REGION | name::TRACE_SWITCH | name::CLUSTER => return false,
             name::UNIQ_KEY => self.uniq_key = Some(value_at..value_at + value.len()),
             name::WAIT => self.no_wait = !value.eq_ignore_ascii_case("true"),
             name::DELAY => self.delay_level = value.parse().unwrap_or_default(),
@@ -122,7 +123,7 @@ mod tests {
 
     fn edit(source: &str) -> (String, ParsedProperties) {
         let mut out = "left over".to_owned();
-        let parsed = BrokerProperties::new("R", true, "C").edit(source, &mut out);
+        let parsed = BrokerProperties::new("R", true, "C").edit(source, Setter::Producer, &mut out);
         (out, parsed)
     }
 

@@ -1,4 +1,4 @@
-//! Consumer groups for administrators: 200, 201, 207, 225, 352, 353, 401, 402 (`broker/processor/AdminBrokerProcessor.java`).
+//! Consumer groups for administrators: 200, 201, 207, 225, 352, 353, 401, 402, 5003 (`broker/processor/AdminBrokerProcessor.java`).
 
 use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::ops;
@@ -15,6 +15,14 @@ use super::deferred::{respond_when_written, respond_with_when_written};
 #[serde(rename_all = "camelCase")]
 pub(super) struct SubscriptionGroupList {
     pub(super) group_config_list: Vec<SubscriptionGroupConfig>,
+}
+
+/// `DeleteSubscriptionGroupListRequestBody.java`.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct DeletedGroups {
+    pub(super) group_name_list: Vec<String>,
+    clean_offset: bool,
 }
 
 /// `GroupForbidden.java`.
@@ -36,7 +44,13 @@ pub(super) fn update_and_create_subscription_group_list(Call { core, connection,
 
 pub(super) fn delete_subscription_group(Call { core, connection, request, .. }: Call<'_>) -> Handled {
     let clean_offsets = request.ext.get("cleanOffset").is_some_and(|clean| clean.eq_ignore_ascii_case("true"));
-    ops::delete::group(core, field(request, "groupName")?, clean_offsets, respond_when_written(connection, request))
+    let group = field(request, "groupName")?.to_owned();
+    ops::delete::groups(core, &[group], clean_offsets, respond_when_written(connection, request))
+}
+
+pub(super) fn delete_subscription_group_list(Call { core, connection, request, .. }: Call<'_>) -> Handled {
+    let DeletedGroups { group_name_list, clean_offset } = json_body(request)?;
+    ops::delete::groups(core, &group_name_list, clean_offset, respond_when_written(connection, request))
 }
 
 pub(super) fn get_all_subscription_group_config(Call { core, request, out, .. }: Call<'_>) -> Handled {

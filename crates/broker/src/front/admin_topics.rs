@@ -1,4 +1,4 @@
-//! Topics for administrators: 17, 18, 21, 215, 305, 306, 316, 329, 351, 513 (`broker/processor/AdminBrokerProcessor.java`).
+//! Topics for administrators: 17, 18, 21, 215, 305, 306, 316, 329, 351, 513, 5002 (`broker/processor/AdminBrokerProcessor.java`).
 
 use rocketmq_broker_core::meta::attributes;
 use rocketmq_broker_core::metrics::tables;
@@ -17,6 +17,13 @@ use super::deferred::respond_when_written;
 #[serde(rename_all = "camelCase")]
 pub(super) struct CreateTopicListRequestBody {
     pub(super) topic_config_list: Vec<TopicConfig>,
+}
+
+/// `DeleteTopicListRequestBody.java`.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct DeletedTopics {
+    pub(super) topic_list: Vec<String>,
 }
 
 /// `TopicConfigAndQueueMapping.java`.
@@ -94,7 +101,13 @@ pub(super) fn get_system_topic_list(Call { core, request, out, .. }: Call<'_>) -
 }
 
 pub(super) fn delete_topic(Call { core, connection, request, .. }: Call<'_>) -> Handled {
-    ops::delete::topic(core, request.ext.get("topic").unwrap_or_default(), respond_when_written(connection, request))
+    let topic = request.ext.get("topic").unwrap_or_default().to_owned();
+    ops::delete::topics(core, &[topic], respond_when_written(connection, request))
+}
+
+pub(super) fn delete_topic_list(Call { core, connection, request, .. }: Call<'_>) -> Handled {
+    let DeletedTopics { topic_list } = json_body(request)?;
+    ops::delete::topics(core, &topic_list, respond_when_written(connection, request))
 }
 
 pub(super) fn clean_unused_topic(Call { core, connection, request, .. }: Call<'_>) -> Handled {

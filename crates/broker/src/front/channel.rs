@@ -73,6 +73,10 @@ impl ClientChannel for RemotingChannel {
         self.connection.close(reason);
     }
 
+    fn rebalances(&self) -> bool {
+        true
+    }
+
     fn authorize(&self, resource: Resource<'_>, actions: Actions) -> Result<(), Refusal> {
         self.identity.as_ref().map_or(Ok(()), |identity| Ok(identity.authorize(resource, actions, self.peer().ip())?))
     }

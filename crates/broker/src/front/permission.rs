@@ -7,7 +7,7 @@ use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::meta::request_modes::RequestMode;
 use rocketmq_broker_core::metrics::consume_stats::topics_of;
 use rocketmq_broker_core::names;
-use rocketmq_broker_core::ops::access::{Visit, is_internal, visit_record, visit_topic};
+use rocketmq_broker_core::ops::access::{Visit, is_internal, visit_origins, visit_record, visit_topic};
 use rocketmq_codec::body::{
     BatchAckMessageRequestBody, CheckClientRequestBody, HeartbeatData, LockBatchRequestBody,
     QueryAssignmentRequestBody, SubscriptionGroupConfig,
@@ -16,8 +16,9 @@ use rocketmq_codec::message::message_id::decode_offset_id;
 use rocketmq_codec::{Command, Refusal};
 use rocketmq_remoting::reply::{Handled, field, json_body};
 
-use super::admin_groups::SubscriptionGroupList;
-use super::admin_topics::CreateTopicListRequestBody;
+use super::admin_groups::{DeletedGroups, SubscriptionGroupList};
+use super::admin_topics::{CreateTopicListRequestBody, DeletedTopics};
+use super::send::send_header;
 
 /// Where a request names a resource. A string is the name of a header field.
 pub(super) enum Target {
@@ -27,7 +28,8 @@ pub(super) enum Target {
     Group(&'static str),
     /// A group, if the field is present.
     OptionalGroup(&'static str),
-    /// A topic that is sent to. A consumer sends to its retry topic with Sub on its group.
+    /// A topic that is sent to. A consumer sends to its retry topic with Sub on its group, and must be able to use the
+    /// topic that it names as the origin.
     Destination(&'static str),
     /// A topic whose messages are returned.
     Messages(&'static str),
@@ -57,7 +59,16 @@ impl Target {
             Self::Group(key) | Self::OptionalGroup(key) => visit(Resource::group(name(key)), actions),
             Self::Destination(key) => {
                 let topic = Resource::topic(name(key));
-                visit(topic, if topic.is_group() { Actions::SUB } else { actions })
+                visit(topic, if topic.is_group() { Actions::SUB } else { actions })?;
+                if !names::holds_failed_messages(name(key)) {
+                    return Ok(());
+                }
+                let header = send_header(request)?;
+                let (text, batch) =
+                    (header.properties.as_deref(), Some(request.body).filter(|_| header.batch == Some(true)));
+                visit_origins(text.unwrap_or_default(), batch, &mut |origin| {
+                    visit(origin, Actions::SUB.or(Actions::PUB))
+                })
             }
             Self::Messages(key) => {
                 let actions = if is_internal(Resource::topic(name(key))) { Actions::SUB } else { actions };
@@ -123,6 +134,14 @@ pub(super) fn request_mode(_: &Core, request: &Command<'_>, visit: Visit<'_>) ->
 pub(super) fn topic_configs(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
     let body: CreateTopicListRequestBody = json_body(request)?;
     body.topic_config_list.iter().try_for_each(|config| visit(Resource::topic(&config.topic_name)))
+}
+
+pub(super) fn deleted_topics(core: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    json_body::<DeletedTopics>(request)?.topic_list.iter().try_for_each(|topic| visit_topic(core, topic, visit))
+}
+
+pub(super) fn deleted_groups(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    json_body::<DeletedGroups>(request)?.group_name_list.iter().try_for_each(|group| visit(Resource::group(group)))
 }
 
 pub(super) fn group_config(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {

@@ -7,8 +7,8 @@ use rocketmq_remoting::reply::Handled;
 
 use super::context::Call;
 use super::permission::{
-    Target, acked_topic, assignment, batch_acks, checked_filter, cloned_offsets, group_config, group_configs,
-    locked_queues, named_topics, request_mode, subscriptions, topic_configs,
+    Target, acked_topic, assignment, batch_acks, checked_filter, cloned_offsets, deleted_groups, deleted_topics,
+    group_config, group_configs, locked_queues, named_topics, request_mode, subscriptions, topic_configs,
 };
 use super::{
     admin_groups, admin_offsets, admin_settings, admin_stats, admin_topics, admin_users, call_consumer, clients,
@@ -127,6 +127,7 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         DELETE_TOPIC_IN_BROKER => row(Change, DELETE, &[TOPIC], admin_topics::delete_topic),
         CLEAN_UNUSED_TOPIC => row(Change, UPDATE, &[Cluster], admin_topics::clean_unused_topic),
         CLEAN_EXPIRED_CONSUMEQUEUE => row(Change, UPDATE, &[Cluster], admin_topics::clean_expired_consume_queue),
+        DELETE_TOPIC_IN_BROKER_LIST => row(Change, DELETE, &[Each(deleted_topics)], admin_topics::delete_topic_list),
         DELETE_EXPIRED_COMMITLOG => row(Change, UPDATE, &[Cluster], admin_topics::delete_expired_commit_log),
         UPDATE_AND_CREATE_SUBSCRIPTIONGROUP => {
             row(Change, CREATE, &[Each(group_config)], admin_groups::update_and_create_subscription_group)
@@ -135,6 +136,9 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
             row(Change, CREATE, &[Each(group_configs)], admin_groups::update_and_create_subscription_group_list)
         }
         DELETE_SUBSCRIPTIONGROUP => row(Change, DELETE, &[Group("groupName")], admin_groups::delete_subscription_group),
+        DELETE_SUBSCRIPTION_GROUP_LIST => {
+            row(Change, DELETE, &[Each(deleted_groups)], admin_groups::delete_subscription_group_list)
+        }
         GET_ALL_SUBSCRIPTIONGROUP_CONFIG => {
             row(Control, GET.or(LIST), &[Cluster], admin_groups::get_all_subscription_group_config)
         }

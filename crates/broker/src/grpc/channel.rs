@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use rocketmq_auth::{Actions, Resource};
-use rocketmq_broker_core::clients::channel::{ClientChannel, Notification};
+use rocketmq_broker_core::clients::channel::{CONGESTED_BYTES, ClientChannel, Notification};
 use rocketmq_codec::Refusal;
 
 use super::caller::Caller;
 use super::client::Client;
 use super::context::Call;
+use super::memory::Account;
 use super::outgoing::check_command;
 use super::proto::TelemetryCommand;
 
@@ -21,18 +22,21 @@ pub(crate) struct GrpcChannel {
     pub(super) caller: Caller,
     /// Closes the channel of a receive whose call has ended, so that it takes no messages.
     pub(super) is_cancelled: AtomicBool,
+    /// Of the connection of the call.
+    responses: Option<Arc<Account>>,
 }
 
 impl GrpcChannel {
     pub(super) fn new(call: &Call, client: &Arc<Client>) -> Arc<Self> {
         let caller = Caller { peer: call.connection.peer, identity: call.identity.clone() };
-        Arc::new(Self { client: Arc::clone(client), caller, is_cancelled: AtomicBool::new(false) })
+        let responses = Some(Arc::clone(&call.connection.responses));
+        Arc::new(Self { client: Arc::clone(client), caller, is_cancelled: AtomicBool::new(false), responses })
     }
 
     /// For removing a client from the core, which needs only its id.
     pub(super) fn anonymous(client: &Arc<Client>) -> Self {
         let caller = Caller { peer: SocketAddr::from(([0; 4], 0)), identity: None };
-        Self { client: Arc::clone(client), caller, is_cancelled: AtomicBool::new(true) }
+        Self { client: Arc::clone(client), caller, is_cancelled: AtomicBool::new(true), responses: None }
     }
 
     /// `None` for a channel of another front end.
@@ -56,6 +60,14 @@ impl ClientChannel for GrpcChannel {
 
     fn outbound_bytes(&self) -> usize {
         self.client.queued_bytes.load(Ordering::Relaxed)
+    }
+
+    fn is_congested(&self) -> bool {
+        self.outbound_bytes() > CONGESTED_BYTES || self.responses.as_ref().is_some_and(|responses| responses.is_full())
+    }
+
+    fn rebalances(&self) -> bool {
+        false
     }
 
     fn close(&self, _: &str) {

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -16,6 +16,7 @@ use rocketmq_remoting::Client as RemotingClient;
 use tokio::sync::{oneshot, watch};
 
 use super::client::{ClientKey, Clients};
+use super::memory::{Account, Pool};
 use super::proto::{self, Code, Status, name_of};
 use super::status::{Outcome, ensure};
 use crate::cluster::topic_routes::TopicRoutes;
@@ -36,6 +37,8 @@ pub(crate) struct Grpc {
     pub(super) real_time: Arc<dyn Clock>,
     /// Round-robin counters for the queues of topics, by a hash of the topic.
     pub(super) next_queues: [AtomicU32; 32],
+    pub(super) requests: Arc<Pool>,
+    pub(super) responses: Arc<Pool>,
     /// Becomes true when the connections are to end.
     pub(super) closing: watch::Sender<bool>,
 }
@@ -58,13 +61,15 @@ impl Grpc {
             has_peers: AtomicBool::new(false),
             real_time: Arc::new(SystemClock::new()),
             next_queues: Default::default(),
+            requests: Pool::for_requests(),
+            responses: Pool::for_responses(),
             closing: watch::Sender::new(false),
         })
     }
 
     /// Records a refusal in the audit log, and returns it for the client.
     pub(super) fn deny(&self, method: &str, peer: SocketAddr, denied: &Denied) -> Status {
-        let redacted = || self.access.users().redact(denied);
+        let redacted = || denied.redacted(|name| self.access.users().may_log(name));
         self.audit.record(AuditKind::Refusal, || format!("refused {method:.64} from {peer}: {}", redacted()));
         Status::new(Code::Unauthorized, denied.to_string())
     }
@@ -94,8 +99,10 @@ pub(super) struct Connection {
     pub(super) is_authenticated: Arc<AtomicBool>,
     /// Set by each request, and cleared by the check for idle connections.
     pub(super) is_active: AtomicBool,
-    /// Bytes of requests that have not arrived completely.
-    pub(super) partial_bytes: AtomicUsize,
+    /// Requests that have not arrived completely.
+    pub(super) requests: Arc<Account>,
+    /// Responses that the client has not read.
+    pub(super) responses: Arc<Account>,
     /// Reused by all sends.
     pub(super) batch: Mutex<SendBatch>,
 }
@@ -108,8 +115,8 @@ pub(super) struct Call {
     pub(super) client: ClientKey,
     /// The remoting protocol's code for the client's language.
     pub(super) language: u8,
-    /// The major and minor version of its SDK.
-    pub(super) version: Option<(u32, u32)>,
+    /// The major, minor and patch version of its SDK.
+    pub(super) version: Option<(u32, u32, u32)>,
     /// How long the client waits for the response.
     pub(super) timeout: Option<Duration>,
     /// `None` without authentication.
@@ -117,6 +124,19 @@ pub(super) struct Call {
 }
 
 impl Call {
+    /// Refuses a call whose response may be large, if the responses are far above the limit at which receives wait. Short of that,
+    /// acks and sends go on.
+    pub(super) fn check_reading(&self) -> Outcome<()> {
+        let responses = &self.connection.responses;
+        if responses.is_over_by(responses.pool.limit) { Err(self.unread_responses()) } else { Ok(()) }
+    }
+
+    pub(super) fn unread_responses(&self) -> Status {
+        let Pool { limit, connection_limit, .. } = *self.connection.responses.pool;
+        let held = format!("{connection_limit} bytes on this connection or {limit} on all");
+        Status::new(Code::TooManyRequests, format!("the unread responses exceed {held}; read them, or retry later"))
+    }
+
     /// Checks that the caller may do one of `actions` to `resource`.
     pub(super) fn authorize(&self, resource: Resource<'_>, actions: Actions) -> Outcome<()> {
         let (Some(identity), peer) = (&self.identity, self.connection.peer) else { return Ok(()) };

@@ -1,17 +1,20 @@
 //! Requests from HTTP/2 bodies, and responses to them.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::Arc;
 
-use bytes::{Buf, Bytes};
+use bytes::{Buf, BufMut, Bytes};
 use futures_util::{Stream, stream};
-use http_body_util::BodyExt;
-use hyper::body::{Body as _, Incoming};
-use hyper::header::CONTENT_TYPE;
+use http_body_util::{BodyExt, StreamBody};
+use hyper::HeaderMap;
+use hyper::body::{Body as _, Frame, Incoming};
+use hyper::header::{CONTENT_TYPE, HeaderValue};
 use tonic::body::Body;
 use tonic::codec::{BufferSettings, EncodeBody};
 use tonic::metadata::GRPC_CONTENT_TYPE;
 use tonic_prost::ProstEncoder;
 
+use super::context::{Call, Connection};
+use super::memory::Pool;
 use super::proto::{Code, Status};
 use super::status::{Outcome, ensure};
 
@@ -19,40 +22,35 @@ pub(super) type Response = hyper::Response<Body>;
 
 /// The limit of every request but a send. A list of empty entries takes forty times its size once it is decoded.
 pub(super) const MAX_REQUEST_BYTES: usize = 1024 * 1024;
-/// What the incomplete requests of one connection may hold.
-const MAX_PARTIAL_BYTES: usize = 256 * 1024 * 1024;
+/// A request or response of this size is not counted: it costs about as much as its stream, and acks must get through.
+const SMALL_BYTES: usize = 4 * 1024;
+/// A response is encoded and handed to the connection in pieces of about this size.
+const FRAME_BYTES: usize = 64 * 1024;
 /// A flag for compression, and the length.
 const PREFIX_BYTES: usize = 5;
 
-/// One request's share of [`MAX_PARTIAL_BYTES`].
-struct Share<'a> {
-    total: &'a AtomicUsize,
-    bytes: usize,
-}
-
-impl Drop for Share<'_> {
-    fn drop(&mut self) {
-        self.total.fetch_sub(self.bytes, Ordering::Relaxed);
-    }
-}
-
 /// Reads the one message of a request. Unlike tonic's reader, it takes memory only for bytes that have arrived, none for a request
 /// of one frame, and reports failures by the protocol's statuses.
-pub(super) async fn read_message(mut body: Incoming, limit: usize, partial_bytes: &AtomicUsize) -> Outcome<Bytes> {
+pub(super) async fn read_message(call: &Call, mut body: Incoming, limit: usize) -> Outcome<Bytes> {
     let (mut first, mut joined) = (Bytes::new(), Vec::new());
-    let (mut share, mut length, mut is_crowded) = (Share { total: partial_bytes, bytes: 0 }, 0usize, false);
+    let (account, mut share, mut length, mut is_crowded) = (&call.connection.requests, None, 0usize, false);
     while let Some(frame) = body.frame().await {
         let frame =
             frame.map_err(|error| Status::new(Code::BadRequest, format!("the request is cut short: {error}")))?;
         let Ok(data) = frame.into_data() else { continue };
         length = length.saturating_add(data.len());
         // The rest is discarded rather than left unread: some clients lose a response that overtakes their request.
-        if length > limit + PREFIX_BYTES || is_crowded || data.is_empty() {
+        if length > limit + PREFIX_BYTES || is_crowded {
+            (first, joined, share) = Default::default();
             continue;
         }
-        if !body.is_end_stream() {
-            share.bytes += data.len();
-            is_crowded = partial_bytes.fetch_add(data.len(), Ordering::Relaxed) > MAX_PARTIAL_BYTES;
+        if data.is_empty() {
+            continue;
+        }
+        if length > SMALL_BYTES && !body.is_end_stream() {
+            account.progressed();
+            is_crowded = account.is_full();
+            share.get_or_insert_with(|| account.share(0)).add(data.len());
         }
         if length == data.len() {
             first = data;
@@ -62,11 +60,15 @@ pub(super) async fn read_message(mut body: Incoming, limit: usize, partial_bytes
         }
     }
     ensure!(length <= limit + PREFIX_BYTES, PayloadTooLarge, "the request has {length} bytes; the limit is {limit}");
+    let Pool { limit: in_all, connection_limit, .. } = *account.pool;
     ensure!(
         !is_crowded,
         TooManyRequests,
-        "the connection has more than {MAX_PARTIAL_BYTES} bytes of requests in flight"
+        "the incomplete requests exceed {connection_limit} bytes on this connection or {in_all} on all; retry later"
     );
+    if length > SMALL_BYTES {
+        call.check_reading()?;
+    }
     let mut message = if joined.is_empty() { first } else { joined.into() };
     ensure!(message.len() >= PREFIX_BYTES, BadRequest, "the request has no message");
     ensure!(message.get_u8() == 0, Unsupported, "this broker does not accept compressed gRPC requests");
@@ -79,25 +81,68 @@ pub(super) fn decode<M: prost::Message + Default>(message: Bytes) -> Outcome<M> 
 }
 
 /// A response with one message.
-pub(super) fn unary<M: prost::Message + 'static>(message: M) -> Response {
-    let bytes = PREFIX_BYTES + message.encoded_len();
-    respond(stream::iter([Ok(message)]), bytes)
+pub(super) fn unary(connection: &Connection, message: &impl prost::Message) -> Response {
+    let mut encoded = Vec::new();
+    encode(message, &mut encoded);
+    with_pieces(connection, [encoded].into_iter())
 }
 
-/// A response with a stream of messages. The stream is polled as fast as the client reads.
+/// A response with several messages, which are encoded as fast as the client reads.
+pub(super) fn listing<M: prost::Message>(
+    connection: &Connection,
+    messages: impl Iterator<Item = M> + Send + 'static,
+) -> Response {
+    let mut messages = messages.fuse();
+    let pieces = std::iter::from_fn(move || {
+        let mut piece = Vec::new();
+        while piece.len() < FRAME_BYTES
+            && let Some(message) = messages.next()
+        {
+            encode(&message, &mut piece);
+        }
+        (!piece.is_empty()).then_some(piece)
+    });
+    with_pieces(connection, pieces)
+}
+
+fn encode(message: &impl prost::Message, out: &mut Vec<u8>) {
+    let length = message.encoded_len();
+    out.reserve(PREFIX_BYTES + length);
+    out.put_u8(0);
+    out.put_u32(length as u32);
+    // A vector has room for everything.
+    let _ = message.encode(out);
+}
+
+/// Each piece counts toward the connection's unread responses until all of it is written to the socket.
+fn with_pieces(connection: &Connection, pieces: impl Iterator<Item = Vec<u8>> + Send + 'static) -> Response {
+    let account = Arc::clone(&connection.responses);
+    let (mut pieces, mut rest) = (pieces, Bytes::new());
+    let data = std::iter::from_fn(move || {
+        if rest.is_empty() {
+            let piece = pieces.next()?;
+            rest = if piece.len() > SMALL_BYTES { account.hold(piece) } else { piece.into() };
+        }
+        if rest.len() > SMALL_BYTES {
+            account.progressed();
+        }
+        Some(if rest.len() > 2 * FRAME_BYTES { rest.split_to(FRAME_BYTES) } else { std::mem::take(&mut rest) })
+    });
+    let trailers = HeaderMap::from_iter([(tonic::Status::GRPC_STATUS, HeaderValue::from_static("0"))]);
+    let frames = data.map(Frame::data).chain([Frame::trailers(trailers)]).map(Ok::<_, tonic::Status>);
+    with_body(Body::new(StreamBody::new(stream::iter(frames))))
+}
+
+/// A response whose messages arise while it is open.
 pub(super) fn streaming<M: prost::Message + 'static>(
     messages: impl Stream<Item = Result<M, tonic::Status>> + Send + 'static,
 ) -> Response {
-    respond(messages, 2_048)
+    let encoder = ProstEncoder::new(BufferSettings::new(2_048, FRAME_BYTES));
+    with_body(Body::new(EncodeBody::new_server(encoder, messages, None, Default::default(), None)))
 }
 
-fn respond<M: prost::Message + 'static>(
-    messages: impl Stream<Item = Result<M, tonic::Status>> + Send + 'static,
-    buffer_bytes: usize,
-) -> Response {
-    let encoder = ProstEncoder::new(BufferSettings::new(buffer_bytes, 64 * 1024));
-    let body = EncodeBody::new_server(encoder, messages, None, Default::default(), None);
-    let mut response = Response::new(Body::new(body));
+fn with_body(body: Body) -> Response {
+    let mut response = Response::new(body);
     response.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
     response
 }

@@ -12,6 +12,7 @@ mod incoming;
 mod inspect;
 mod leases;
 mod membership;
+mod memory;
 mod message_types;
 mod outgoing;
 mod proto;

@@ -4,12 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::stream;
 use rocketmq_auth::Actions;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::ops::groups::find_or_create;
-use rocketmq_broker_core::ops::pop::{self, MAX_MESSAGES, PopRequest};
+use rocketmq_broker_core::ops::pop::{self, MAX_INVISIBLE_MS, MAX_MESSAGES, PopRequest};
 use rocketmq_broker_core::ops::pop_hold::{OnPopped, pop_or_hold};
 use rocketmq_broker_core::subscription::Subscription;
 use rocketmq_codec::body::SubscriptionData;
@@ -20,7 +19,7 @@ use super::batch::{Batch, Receiver};
 use super::channel::GrpcChannel;
 use super::client::Client;
 use super::context::Call;
-use super::framing::{Response, streaming};
+use super::framing::{Response, listing};
 use super::leases::{LEASE_MS, MAX_LEASES};
 use super::membership::{MAX_TOPICS, register_client, touch};
 use super::proto::{
@@ -34,8 +33,9 @@ pub(super) const MAX_WAIT: Duration = Duration::from_secs(20);
 const DEADLINE_MARGIN: Duration = Duration::from_secs(1);
 /// How much later than the core's timer the one in real time fires, which ends a wait while a virtual clock stands still.
 const TIMER_SLACK: Duration = Duration::from_millis(100);
+/// How long a receive that does not wait for messages waits for earlier responses to be read.
+const MIN_WAIT_FOR_ROOM: Duration = Duration::from_secs(1);
 const MIN_INVISIBLE_MS: i64 = 10_000;
-pub(super) const MAX_INVISIBLE_MS: i64 = 12 * 3_600_000;
 const MAX_ATTEMPT_ID_BYTES: usize = 255;
 
 pub(super) fn subscription_of(
@@ -79,10 +79,18 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
         group: group.into(),
         topic: topic.into(),
         subscription,
+        responses: Arc::clone(&call.connection.responses),
         renewed_for: request.auto_renew.then(|| Arc::clone(&channel.0)),
     });
     let ends_at = call.grpc.real_time.uptime() + wait;
     loop {
+        if receiver.responses.is_full() {
+            let patience = ends_at.saturating_sub(call.grpc.real_time.uptime()).max(MIN_WAIT_FOR_ROOM);
+            tokio::select! {
+                () = receiver.responses.room() => {}
+                () = sleep(&call.grpc.real_time, patience) => return Err(call.unread_responses()),
+            }
+        }
         let wait = ends_at.saturating_sub(call.grpc.real_time.uptime());
         let pop = PopRequest {
             channel: channel.0.clone(),
@@ -103,12 +111,12 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
             let allowed = call.topic(queue.map_or(&None, |queue| &queue.topic), Actions::SUB);
             allowed.and_then(|_| call.group(&request.group)).err().unwrap_or(status)
         })?;
-        let Some(mut batch) = popped else { return Ok(respond(core, not_found(), None)) };
-        if batch.discard_undeliverable() {
-            return Ok(respond(core, Status::ok(), Some(batch)));
+        let Some(mut batch) = popped else { return Ok(respond(call, not_found(), None)) };
+        if batch.convert() {
+            return Ok(respond(call, Status::ok(), Some(batch)));
         }
         if wait.is_zero() {
-            return Ok(respond(core, not_found(), None));
+            return Ok(respond(call, not_found(), None));
         }
         tokio::task::yield_now().await;
     }
@@ -182,9 +190,9 @@ async fn pop_batch(call: &Call, receiver: &Arc<Receiver>, request: PopRequest) -
     }
 }
 
-fn respond(core: &Core, status: Status, batch: Option<Batch>) -> Response {
+fn respond(call: &Call, status: Status, batch: Option<Batch>) -> Response {
     let messages = batch.into_iter().flatten().map(|message| Content::Message(Box::new(message)));
-    let end = Content::DeliveryTimestamp(Timestamp::from_ms(core.clock().now_ms()));
+    let end = Content::DeliveryTimestamp(Timestamp::from_ms(call.grpc.core.clock().now_ms()));
     let contents = [Content::Status(status)].into_iter().chain(messages).chain([end]);
-    streaming(stream::iter(contents.map(|content| Ok(ReceiveMessageResponse { content: Some(content) }))))
+    listing(&call.connection, contents.map(|content| ReceiveMessageResponse { content: Some(content) }))
 }

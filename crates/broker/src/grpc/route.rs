@@ -159,14 +159,16 @@ fn list_queues(
     topic: &Option<proto::Resource>,
     brokers: &[(QueueData, Broker)],
     ids_of: impl Fn(&QueueData) -> std::ops::Range<i32>,
-) -> Vec<MessageQueue> {
+) -> Outcome<Vec<MessageQueue>> {
+    call.check_reading()?;
     // Routes do not have the types. If this broker does not know them, the one that gets a message checks its type.
     let own = tables::topic(&call.grpc.core, proto::name_of(topic));
     let types = own.map_or(ALL_TYPES, |topic| accepted_types(topic.config()));
     // These SDKs reject a whole route that has a type they do not know.
     let is_strict = match call.language {
-        language_code::JAVA => call.version.is_some_and(|version| version < (5, 2)),
-        language => language == language_code::DOTNET,
+        language_code::JAVA => call.version.is_some_and(|version| version < (5, 2, 0)),
+        language_code::DOTNET => call.version.is_none_or(|version| version < (5, 2, 1)),
+        _ => false,
     };
     let is_listed = |kind: &&MessageType| !is_strict || types.len() == 1 || **kind != MessageType::Priority;
     let mut queues = Vec::new();
@@ -180,7 +182,7 @@ fn list_queues(
         }));
     }
     queues.sort_by_key(|queue| queue.id);
-    queues
+    Ok(queues)
 }
 
 fn permission(data: &QueueData, id: i32) -> Permission {
@@ -208,7 +210,7 @@ pub(super) async fn query_route(call: &Call, request: QueryRouteRequest) -> Outc
     }
     let brokers = find_brokers(call, topic, own_endpoints(grpc, access_point, leads_here).await).await?;
     let all = |data: &QueueData| 0..data.read_queue_nums.max(data.write_queue_nums);
-    let message_queues = list_queues(call, &request.topic, &brokers, all);
+    let message_queues = list_queues(call, &request.topic, &brokers, all)?;
     Ok(QueryRouteResponse { status: Some(Status::ok()), message_queues })
 }
 
@@ -232,7 +234,7 @@ pub(super) async fn query_assignment(call: &Call, request: QueryAssignmentReques
     }
     let is_fifo = tables::group(&grpc.core, group).is_some_and(|group| group.consume_message_orderly);
     let ids = |data: &QueueData| if is_fifo { 0..data.read_queue_nums } else { -1..0 };
-    let queues = list_queues(call, &request.topic, &brokers, ids).into_iter();
+    let queues = list_queues(call, &request.topic, &brokers, ids)?.into_iter();
     let assignments = queues.map(|queue| Assignment { message_queue: Some(queue) }).collect();
     Ok(QueryAssignmentResponse { status: Some(Status::ok()), assignments })
 }

@@ -14,7 +14,7 @@ use rocketmq_codec::message::java_string_hash;
 
 use super::context::Call;
 use super::framing::{MAX_REQUEST_BYTES, decode, read_message};
-use super::incoming::check;
+use super::incoming::{Checked, check};
 use super::message_types::check_type;
 use super::outgoing::transaction_id;
 use super::proto::{
@@ -27,22 +27,23 @@ use super::transaction::accept_checks;
 
 /// Messages in one request.
 const MAX_MESSAGES: usize = 4_096;
+/// The largest send whose buffer the connection reuses.
+const MAX_KEPT_BYTES: usize = 256 * 1024;
 
 pub(super) async fn send(call: &Call, body: Incoming) -> Outcome<SendMessageResponse> {
     let core = &call.grpc.core;
     let limit = core.max_message_bytes() + MAX_REQUEST_BYTES;
-    let request =
-        read_message(body, limit, &call.connection.partial_bytes).await.map_err(|status| match status.code() {
-            Code::PayloadTooLarge => Status::new(Code::MessageBodyTooLarge, status.message),
-            _ => status,
-        })?;
+    let request = read_message(call, body, limit).await.map_err(|status| match status.code() {
+        Code::PayloadTooLarge => Status::new(Code::MessageBodyTooLarge, status.message),
+        _ => status,
+    })?;
     check_structure(&request)?;
     let SendMessageRequest { messages } = decode(request)?;
     let Some(first) = messages.first() else { return Err(Status::new(Code::MessageCorrupted, "there is no message")) };
     let topic = call.topic(&first.topic, Actions::PUB)?;
     let has_one_topic = messages.iter().all(|message| name_of(&message.topic) == topic);
     ensure!(has_one_topic, MessageCorrupted, "the messages of one request must have the same topic");
-    let (entries, ticket) = store(call, topic, &messages)?;
+    let (entries, ticket) = store(call, topic, &messages, limit)?;
     drop(messages);
     call.grpc.acknowledged(ticket).await?;
     Ok(SendMessageResponse { status: Some(Status::of_entries(entries.iter().map(|entry| &entry.status))), entries })
@@ -82,10 +83,16 @@ fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
 }
 
 /// Stores the valid messages with one append, and returns an entry for each message.
-fn store(call: &Call, topic: &str, messages: &[Message]) -> Outcome<(Vec<SendResultEntry>, Ticket)> {
-    let mut batch = call.connection.batch.lock();
-    batch.clear();
-    let added: Vec<_> = messages.iter().map(|message| add(call, &mut batch, topic, message)).collect();
+fn store(call: &Call, topic: &str, messages: &[Message], limit: usize) -> Outcome<(Vec<SendResultEntry>, Ticket)> {
+    // It goes back only if it has stayed small, so that an idle connection holds little.
+    let mut batch = std::mem::take(&mut *call.connection.batch.lock());
+    let (mut added, mut bytes) = (Vec::with_capacity(messages.len()), 0);
+    for message in messages {
+        let checked = check(&call.grpc.core, message);
+        bytes += checked.as_ref().map_or(0, |checked| checked.body.len());
+        ensure!(bytes <= limit, MessageBodyTooLarge, "the bodies of a send may have {limit} bytes when uncompressed");
+        added.push(checked.and_then(|checked| add(call, &mut batch, topic, &checked)));
+    }
     let stored = if added.iter().any(Result::is_ok) { batch.store(&call.grpc.core)? } else { Ticket::default() };
     let ticket = added.iter().flatten().map(|(send, _)| send.ticket(stored)).max().unwrap_or_default();
     let entries = messages.iter().zip(added).map(|(message, added)| {
@@ -105,15 +112,15 @@ fn store(call: &Call, topic: &str, messages: &[Message]) -> Outcome<(Vec<SendRes
         }
     });
     let entries = entries.collect();
-    batch.clear();
+    if bytes <= MAX_KEPT_BYTES {
+        batch.clear();
+        *call.connection.batch.lock() = batch;
+    }
     Ok((entries, ticket))
 }
 
-fn add(call: &Call, batch: &mut SendBatch, topic: &str, message: &Message) -> Outcome<(AddedSend, MessageType)> {
+fn add(call: &Call, batch: &mut SendBatch, topic: &str, checked: &Checked<'_>) -> Outcome<(AddedSend, MessageType)> {
     let core = &call.grpc.core;
-    // Reached by bodies that were compressed.
-    ensure!(!batch.is_full(), MessageBodyTooLarge, "the messages of the request are too large together");
-    let checked = check(core, message)?;
     let own = own_topic(core, topic, true)?;
     let config = own.config();
     check_type(config, checked.message_type)?;

@@ -106,7 +106,8 @@ async fn run_connection(socket: TcpStream, peer: SocketAddr, grpc: Arc<Grpc>, ad
         is_closed: Arc::default(),
         is_authenticated: Arc::default(),
         is_active: AtomicBool::new(false),
-        partial_bytes: Default::default(),
+        requests: grpc.requests.account(),
+        responses: grpc.responses.account(),
         batch: Default::default(),
     });
     traffic::connected(&grpc.core);
@@ -118,6 +119,7 @@ async fn run_connection(socket: TcpStream, peer: SocketAddr, grpc: Arc<Grpc>, ad
         let mut closing = grpc.closing.subscribe();
         is_idle = tokio::select! {
             () = idle(&grpc, &connection) => true,
+            () = stalled(&grpc, &connection) => false,
             _ = closing.wait_for(|closing| *closing) => false,
         };
         ending.send_replace(true);
@@ -131,6 +133,14 @@ async fn run_connection(socket: TcpStream, peer: SocketAddr, grpc: Arc<Grpc>, ad
     tracing::debug!(%peer, ?error, is_idle, "gRPC connection closed");
     connection.is_closed.store(true, Ordering::Release);
     traffic::disconnected(&grpc.core, is_idle, error.is_some());
+}
+
+async fn stalled(grpc: &Grpc, connection: &Connection) {
+    let cause = tokio::select! {
+        () = connection.requests.stalled(&grpc.real_time) => "does not complete its requests",
+        () = connection.responses.stalled(&grpc.real_time) => "does not read its responses",
+    };
+    tracing::warn!(peer = %connection.peer, "closing a gRPC connection that {cause}, because others need the memory");
 }
 
 async fn idle(grpc: &Grpc, connection: &Connection) {

@@ -35,12 +35,16 @@ type Handler = fn(Call, Incoming) -> BoxFuture<'static, Outcome<Response>>;
 /// A handler for a function from a request message to a response message.
 macro_rules! unary {
     ($function:path) => {
-        |call, body| async move { Ok(unary($function(&call, read(&call, body).await?).await?)) }.boxed()
+        |call, body| {
+            async move { Ok(unary(&call.connection, &$function(&call, read(&call, body).await?).await?)) }.boxed()
+        }
     };
 }
 
 const METHODS: &[(&str, Class, Handler)] = &[
-    ("SendMessage", Class::Data, |call, body| async move { Ok(unary(send::send(&call, body).await?)) }.boxed()),
+    ("SendMessage", Class::Data, |call, body| {
+        async move { Ok(unary(&call.connection, &send::send(&call, body).await?)) }.boxed()
+    }),
     ("AckMessage", Class::Data, unary!(ack::ack)),
     ("ReceiveMessage", Class::Data, |call, body| {
         async move { receive::receive(&call, read(&call, body).await?).await }.boxed()
@@ -58,7 +62,7 @@ const METHODS: &[(&str, Class, Handler)] = &[
 ];
 
 async fn read<M: prost::Message + Default>(call: &Call, body: Incoming) -> Outcome<M> {
-    decode(read_message(body, MAX_REQUEST_BYTES, &call.connection.partial_bytes).await?)
+    decode(read_message(call, body, MAX_REQUEST_BYTES).await?)
 }
 
 /// The headers are checked at once, so that no message of an unauthenticated client is read.
@@ -72,15 +76,15 @@ pub(super) fn serve(
     let handled = METHODS.iter().find(|(method, ..)| Some(*method) == name).map(|&(method, class, handler)| {
         (method, admit(grpc, connection, method, class, &head.headers).map(|call| handler(call, body)))
     });
-    let peer = connection.peer;
+    let connection = Arc::clone(connection);
     async move {
         // Apache's proxy does the same for PullMessage and the three methods about offsets.
         let Some((method, handled)) = handled else {
             return tonic::Status::unimplemented("this broker does not have this method").into_http();
         };
         async { handled?.await }.await.unwrap_or_else(|status| {
-            tracing::debug!(method, %peer, code = status.code, "call refused");
-            unary(StatusResponse { status: Some(status) })
+            tracing::debug!(method, peer = %connection.peer, code = status.code, "call refused");
+            unary(&connection, &StatusResponse { status: Some(status) })
         })
     }
 }
@@ -137,9 +141,9 @@ fn credentials(authorization: &str) -> (Option<&str>, &str) {
     (access_key, field("Signature=").unwrap_or_default())
 }
 
-fn parse_version(text: &str) -> Option<(u32, u32)> {
-    let mut numbers = text.split('.').map(|number| number.parse().ok());
-    Some((numbers.next()??, numbers.next()??))
+fn parse_version(text: &str) -> Option<(u32, u32, u32)> {
+    let mut numbers = text.split(['.', '-', '+']).map(|number| number.parse().ok());
+    Some((numbers.next()??, numbers.next()??, numbers.next().flatten().unwrap_or(0)))
 }
 
 fn parse_timeout(text: &str) -> Option<Duration> {

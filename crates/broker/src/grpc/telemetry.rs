@@ -23,7 +23,7 @@ use super::context::Call;
 use super::framing::{MAX_REQUEST_BYTES, Response, streaming};
 use super::membership::{MAX_TOPICS, register_client, touch};
 use super::proto::{
-    ClientType, Command, CustomizedBackoff, Duration, ExponentialBackoff, Language, Metric, PubSub, Publishing,
+    ClientType, Code, Command, CustomizedBackoff, Duration, ExponentialBackoff, Language, Metric, PubSub, Publishing,
     Resource, RetryPolicy, Settings, Status, Strategy, Subscription, TelemetryCommand,
 };
 use super::receive::{MAX_WAIT, subscription_of};
@@ -40,13 +40,15 @@ struct Telemetry {
     sender: mpsc::Sender<TelemetryCommand>,
     /// Known once the client has sent its settings.
     client: Option<Arc<Client>>,
+    /// Why the stream ends after its next command.
+    refusal: Option<tonic::Status>,
 }
 
 pub(super) fn open(call: Call, body: Incoming) -> Outcome<Response> {
     let decoder = ProstDecoder::new(BufferSettings::new(1_024, 1_024));
     let requests = Streaming::new_request(decoder, body, None, Some(MAX_REQUEST_BYTES));
     let (sender, commands) = mpsc::channel(MAX_QUEUED_COMMANDS);
-    let telemetry = Telemetry { call, requests, commands, sender, client: None };
+    let telemetry = Telemetry { call, requests, commands, sender, client: None, refusal: None };
     Ok(streaming(stream::unfold(telemetry, |mut telemetry| async {
         Some((telemetry.next().await.transpose()?, telemetry))
     })))
@@ -55,6 +57,9 @@ pub(super) fn open(call: Call, body: Incoming) -> Outcome<Response> {
 impl Telemetry {
     /// The next command to the client; `None` at the end of the stream.
     async fn next(&mut self) -> Result<Option<TelemetryCommand>, tonic::Status> {
+        if let Some(refusal) = self.refusal.take() {
+            return Err(refusal);
+        }
         let mut closing = self.call.grpc.closing.subscribe();
         loop {
             let request = tokio::select! {
@@ -71,10 +76,15 @@ impl Telemetry {
                     return Err(tonic::Status::invalid_argument("the settings have no publishing or subscription"));
                 }
                 Some(Command::Settings(settings)) => {
+                    let is_first = self.client.is_none();
                     // Python ignores settings that come without the status OK.
                     let (status, command) = match self.apply(settings) {
                         Ok(settings) => (Status::ok(), Some(Command::Settings(settings))),
-                        Err(status) => (status, None),
+                        Err(status) => {
+                            // Go's start waits for settings or for the end. A client that has started still needs its stream.
+                            self.refusal = is_first.then(|| end_of_stream(&status));
+                            (status, None)
+                        }
                     };
                     return Ok(Some(TelemetryCommand { status: Some(status), command }));
                 }
@@ -138,6 +148,14 @@ impl Drop for Telemetry {
         self.commands.close();
         self.detach();
     }
+}
+
+fn end_of_stream(refusal: &Status) -> tonic::Status {
+    let code = match refusal.code() {
+        Code::Unauthorized | Code::Forbidden => tonic::Code::PermissionDenied,
+        _ => tonic::Code::FailedPrecondition,
+    };
+    tonic::Status::new(code, &*refusal.message)
 }
 
 fn join_as_producer(call: &Call, publishing: &mut Publishing) -> Outcome<(Arc<Client>, RetryPolicy)> {

@@ -1,0 +1,63 @@
+//! Who may set the properties that the broker or a tool acts on. `docs/security.md` lists them, and a test sends each.
+//!
+//! One that its sender may not set is left out rather than refused: an application that forwards a received message sends
+//! them all.
+
+use std::borrow::Cow;
+
+use rocketmq_codec::message::properties::{self, name};
+
+use crate::names;
+
+/// In descending trust.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Setter {
+    Broker,
+    /// Whoever sends a failed message to a retry or dead letter topic.
+    Consumer,
+    Producer,
+}
+
+impl Setter {
+    /// As whom a client sends to a topic.
+    pub(crate) fn of_topic(topic: &str) -> Self {
+        if names::holds_failed_messages(topic) { Self::Consumer } else { Self::Producer }
+    }
+
+    pub(crate) fn may_set(self, property: &str) -> bool {
+        let least_trusted = match property {
+            name::CLUSTER
+            | name::MSG_REGION
+            | name::TRACE_SWITCH
+            | name::POP_CK
+            | name::ORIGIN_GROUP
+            | name::REAL_TOPIC
+            | name::REAL_QUEUE_ID
+            | name::TRANSACTION_PREPARED_QUEUE_OFFSET
+            | name::TRANSACTION_CHECK_TIMES
+            | name::TIMER_ROLL_TIMES
+            | "INNER_MULTI_QUEUE_OFFSET" => Self::Broker,
+            name::RETRY_TOPIC | name::DLQ_ORIGIN_TOPIC | name::DLQ_ORIGIN_MESSAGE_ID => Self::Consumer,
+            _ => Self::Producer,
+        };
+        self <= least_trusted
+    }
+
+    /// The properties without those that it may not set.
+    pub(crate) fn permitted(self, text: &str) -> Cow<'_, str> {
+        if properties::iter(text).all(|(name, _)| self.may_set(name)) {
+            return text.into();
+        }
+        let mut kept = String::with_capacity(text.len());
+        for (name, value) in properties::iter(text).filter(|(name, _)| self.may_set(name)) {
+            properties::append(&mut kept, name, value);
+        }
+        kept.into()
+    }
+}
+
+/// The topics that a failed message claims to come from. A replay sends it there.
+pub(crate) fn claimed_origins(text: &str) -> impl Iterator<Item = &str> {
+    let is_origin = |(name, _): &(&str, &str)| [name::RETRY_TOPIC, name::DLQ_ORIGIN_TOPIC].contains(name);
+    properties::iter(text).filter(is_origin).map(|(_, topic)| topic)
+}
