@@ -82,3 +82,16 @@ fn damaged_access_files_are_refused_or_mean_the_same_after_a_restart() {
         });
     }
 }
+
+#[test]
+fn damaged_grpc_requests_get_a_status() {
+    run_seeds("grpc", |seed| {
+        run_random(100, 6, |edits| {
+            let mut bytes = seed.to_vec();
+            for [at, byte] in edits.as_chunks().0 {
+                bytes[usize::from(*at) % seed.len()] = *byte;
+            }
+            fuzz::grpc(&bytes);
+        });
+    });
+}

@@ -4,6 +4,7 @@
 
 mod derived;
 mod frame;
+mod grpc;
 mod receipt_handle;
 mod record;
 mod recovery;
@@ -15,6 +16,7 @@ use rocketmq_env::{Fs, OpenMode};
 
 pub use derived::derived;
 pub use frame::frame;
+pub use grpc::grpc;
 pub use receipt_handle::receipt_handle;
 pub use record::record;
 pub use recovery::recovery;
