@@ -238,6 +238,8 @@ export class GroupMember {
     const isChanged = this.subscriptions.current.get(topic)?.subString !== subscription.subString
     const outdated = isChanged ? this.assignment.readers.filter(reader => reader.messageQueue.topic === topic) : []
     this.subscriptions.current.set(topic, subscription)
+    // A held pop with the old filter would skip what is sent from now on.
+    if (isChanged) this.popping?.update()
     this.#findTopic(topic)
       .then(() => this.#checkFilter(subscription))
       .then(() => this.#sendHeartbeat())

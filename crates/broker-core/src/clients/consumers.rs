@@ -1,5 +1,6 @@
 //! Consumer groups that are connected (`broker/client/ConsumerManager.java`, `ConsumerGroupInfo.java`).
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -135,6 +136,9 @@ pub struct GroupView {
 #[derive(Debug, Default)]
 pub struct ConsumerManager {
     groups: RwLock<HashMap<String, ConsumerGroupInfo>>,
+    /// By group, the filters that were current before a restart and whose members have not returned. Their version is the time
+    /// until which they are expected, which also makes it the newest.
+    expected: RwLock<HashMap<String, Vec<Arc<Subscription>>>>,
 }
 
 impl ConsumerManager {
@@ -165,10 +169,56 @@ impl ConsumerManager {
         }
         if !without_sub {
             changed |= info.update_subscriptions(&data.subscription_data_set, client.last_update_ms);
-            outdated = info.filters.set(id, &data.subscription_data_set, client.last_update_ms);
+            outdated = info.filters.set(id, &self.with_expected_versions(data), client.last_update_ms);
         }
         let rebalancing = if changed { info.rebalancing() } else { Vec::new() };
         Change { group: data.group_name.clone(), rebalancing, outdated }
+    }
+
+    /// A member that returns with an expected filter takes its place.
+    fn with_expected_versions<'a>(&self, data: &'a ConsumerData) -> Cow<'a, [SubscriptionData]> {
+        let mut own = Cow::from(&data.subscription_data_set);
+        if let Some(expected) = self.expected.write().get_mut(&data.group_name) {
+            for own in own.to_mut() {
+                let is_same = |each: &mut Arc<Subscription>| each.data.topic == own.topic && each.has_filter_of(own);
+                let returned = expected.extract_if(.., is_same).next();
+                own.sub_version = returned.map_or(own.sub_version, |returned| returned.data.sub_version);
+            }
+        }
+        own
+    }
+
+    /// Makes filters current until their members return, or until `until_ms`.
+    pub(crate) fn expect_filters(&self, by_group: &BTreeMap<String, Vec<SubscriptionData>>, until_ms: i64) {
+        let expected = |data: &SubscriptionData| {
+            Arc::new(Subscription::new(SubscriptionData { sub_version: until_ms, ..data.clone() }))
+        };
+        self.expected
+            .write()
+            .extend(by_group.iter().map(|(group, of)| (group.clone(), of.iter().map(expected).collect())));
+    }
+
+    /// Forgets the expected filters whose time has passed, and returns their groups.
+    pub(crate) fn stop_expecting(&self, now_ms: i64) -> Vec<String> {
+        let is_over =
+            |_: &String, of: &mut Vec<Arc<Subscription>>| of.iter().all(|each| each.data.sub_version <= now_ms);
+        self.expected.write().extract_if(is_over).map(|(group, _)| group).collect()
+    }
+
+    /// By group, the expected filters, and the current ones that some popping member may not have.
+    pub(crate) fn contested_filters(&self) -> BTreeMap<String, Vec<SubscriptionData>> {
+        let (groups, mut contested) = (self.groups.read(), BTreeMap::<_, BTreeMap<_, _>>::new());
+        let expected = self.expected.read();
+        let popping = groups.iter().filter(|(_, info)| info.has_popped.load(Ordering::Relaxed));
+        let of_members = popping.flat_map(|(group, info)| info.filters.contested().map(move |data| (group, data)));
+        let of_absent = expected.iter().flat_map(|(group, of)| of.iter().map(move |each| (group, &each.data)));
+        for (group, data) in of_members.chain(of_absent) {
+            contested
+                .entry(group)
+                .or_default()
+                .insert(&data.topic, SubscriptionData { sub_version: 0, ..data.clone() });
+        }
+        contested.into_iter().map(|(group, of)| (group.clone(), of.into_values().collect())).collect()
     }
 
     /// Removes a consumer that unregistered (`#unregisterConsumer`); `None` if it was no member.
@@ -194,11 +244,11 @@ impl ConsumerManager {
 
     /// Notes a pop, and returns the group's current filter if the pop has another.
     pub(crate) fn popping(&self, group: &str, own: &Subscription) -> Option<Arc<Subscription>> {
-        let groups = self.groups.read();
-        let info = groups.get(group)?;
-        info.has_popped.store(true, Ordering::Relaxed);
+        let (groups, expected, topic) = (self.groups.read(), self.expected.read(), &own.data.topic);
+        let info = groups.get(group).inspect(|info| info.has_popped.store(true, Ordering::Relaxed));
+        let expected = expected.get(group).and_then(|of| of.iter().find(|each| each.data.topic == *topic));
         // No pop with an invalid expression would ever take the messages that wait for it.
-        let current = info.filters.current(&own.data.topic).filter(|current| current.filter.is_ok());
+        let current = expected.or_else(|| info?.filters.current(topic)).filter(|current| current.filter.is_ok());
         current.filter(|current| !current.has_filter_of(&own.data)).cloned()
     }
 

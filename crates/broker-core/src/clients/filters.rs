@@ -34,6 +34,15 @@ impl Filters {
         self.current.keys()
     }
 
+    /// The current filters that some member does not have.
+    pub(super) fn contested(&self) -> impl Iterator<Item = &SubscriptionData> {
+        let differs = |current: &&SubscriptionData| {
+            let mut of_members = self.members.values().filter_map(|own| own.get(&current.topic));
+            of_members.any(|own| !own.subscription.has_filter_of(current))
+        };
+        self.current.values().map(|current| &current.subscription.data).filter(differs)
+    }
+
     /// Sets the subscriptions of a member. Returns the topics on which it had another filter before.
     pub(super) fn set(&mut self, member: u64, wanted: &[SubscriptionData], now_ms: i64) -> Vec<String> {
         let (mut before, mut own) = (self.members.remove(&member).unwrap_or_default(), ByTopic::new());

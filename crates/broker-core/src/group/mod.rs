@@ -6,6 +6,7 @@
 mod access;
 pub(crate) mod attempts;
 pub(crate) mod checkpoints;
+pub(crate) mod contested;
 mod deletion;
 mod filter;
 mod members;
@@ -18,9 +19,11 @@ pub(crate) mod stranded;
 use std::sync::Arc;
 
 use crate::clients::Clients;
+use crate::persist::config_file::ConfigFile;
 use crate::pipeline::writer::Writer;
 pub(crate) use access::{Reader, forbidden_type, no_permission};
 use checkpoints::Checkpoints;
+use contested::ContestedFilters;
 pub(crate) use filter::ReadFilter;
 use pop_locks::PopLocks;
 pub(crate) use progress::{Moved, QueueOf};
@@ -32,16 +35,19 @@ pub(crate) struct Groups {
     writer: Arc<Writer>,
     clients: Arc<Clients>,
     pub(crate) checkpoints: Arc<Checkpoints>,
+    contested: ContestedFilters,
     pub(crate) pop_locks: PopLocks,
     pub(crate) returns: Returns,
 }
 
 impl Groups {
-    pub(crate) fn new(writer: &Arc<Writer>, clients: &Arc<Clients>) -> Self {
+    pub(crate) fn new(writer: &Arc<Writer>, clients: &Arc<Clients>, filters: ConfigFile) -> Self {
+        let expiry_ms = writer.meta.config().channel_expired_timeout;
         Self {
             writer: Arc::clone(writer),
             clients: Arc::clone(clients),
             checkpoints: Arc::new(Checkpoints::new(Arc::clone(writer))),
+            contested: ContestedFilters::load(filters, clients, writer.clock.now_ms().saturating_add(expiry_ms)),
             pop_locks: PopLocks::default(),
             returns: Returns::default(),
         }

@@ -23,7 +23,7 @@ use crate::config::BrokerConfig;
 use crate::context::Core;
 use crate::error::BrokerError;
 use crate::group::checkpoints::Reviver;
-use crate::group::{retries, stranded};
+use crate::group::{contested, retries, stranded};
 use crate::meta::WritePolicy;
 use crate::meta::routes::RouteUpdates;
 use crate::ops::{delete, pop_ack};
@@ -119,6 +119,13 @@ impl Runtime {
                 core.upgrade().filter(|_| !last).map_or(Ok(Duration::MAX), |core| stranded::round(&core.groups))
             };
             writing.push(start_service("retries", Parker::new(clock), stats, round)?);
+            let core = Arc::downgrade(&self.core);
+            let round = move |last: bool| {
+                // The members leave because the broker does.
+                let running = core.upgrade().filter(|core| !last && !core.is_stopping());
+                running.map_or(Ok(Duration::MAX), |core| contested::round(&core.groups))
+            };
+            writing.push(start_service("filters", Parker::new(clock), stats, round)?);
             writing.push(start_service("delays", Parker::new(clock), stats, delay_levels::service(writer.clone()))?);
             let mut check = TransactionCheck::new(writer.clone(), clients.clone());
             writing.push(start_service("transactions", Parker::new(clock), stats, move |last| check.round(last))?);

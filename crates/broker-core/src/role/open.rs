@@ -120,7 +120,8 @@ fn assemble(
     let timers = config.timer_wheel_enable.then(|| Timers::load(Arc::clone(&writer), fs)).transpose()?;
     let timers = timers.map(|timers| Arc::new(Mutex::new(timers)));
     let clients = Arc::default();
-    let groups = Groups::new(&writer, &clients);
+    let filters = ConfigFile::new(fs, &clock, &config.events, &config.store.root, "currentFilters.json");
+    let groups = Groups::new(&writer, &clients, filters);
     guard_waiting_messages(&writer, timers.as_ref(), &groups.checkpoints);
     reconcile_offsets(&store, &meta, started_ms)?;
     left_over::report(&store, &**fs, &config);
