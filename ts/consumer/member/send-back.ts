@@ -8,6 +8,7 @@ import { MAX_PROPERTIES_BYTES, MessageConst, checkPropertiesLength, encodeProper
 import { createUniqueId } from '../../message/message-id.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { COMPRESSION_FLAGS } from '../../message/sys-flag.js'
+import { deadLetterTopicOf } from '../../message/topics.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { isLogical } from '../../route/logical-queues.js'
 import type { MemberConfig } from '../config/options.js'
@@ -164,11 +165,11 @@ function cannotBeDelayed(error: unknown): boolean {
  *
  * @throws what `InnerProducer.send` throws
  */
-async function sendCopy(
-  { instance, config, retryTopic }: SendBackContext,
-  message: MessageExt,
-  retry: Retry
-): Promise<void> {
+async function sendCopy(context: SendBackContext, message: MessageExt, retry: Retry): Promise<void> {
+  const { instance, config, retryTopic } = context
+  // A group that reads its own dead letters would copy this one forever.
+  const isOwnLetter = wireTopic(config, message) === deadLetterTopicOf(config.consumerGroup)
+  if (isOwnLetter && (await isLastAttempt(context, message, retry))) return
   const fields = {
     // Keeps the compression type, and the flag of a body that could not be decompressed.
     sysFlag: message.sysFlag & COMPRESSION_FLAGS,

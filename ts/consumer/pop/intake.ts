@@ -3,7 +3,6 @@ import { failedMessage } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { isReadable } from '../../message/sys-flag.js'
-import { deadLetterTopicOf } from '../../message/topics.js'
 import { hasAttempt } from '../config/attempts.js'
 import type { GroupMember } from '../member/group-member.js'
 import type { ReadingOptions } from '../member/typed-arrivals.js'
@@ -66,10 +65,6 @@ export class Intake {
   }
 
   #deadLetter(message: MessageExt, error: Error): void {
-    // A group that reads its own dead letters would copy this one forever.
-    if (this.#leases.checkpointOf(message)?.topic === deadLetterTopicOf(this.#member.config.consumerGroup)) {
-      return this.#leases.finish([message])
-    }
     const sent: Promise<void> = this.#retries
       .sendBack(message, { error, delayLevel: DEAD_LETTER })
       .catch((thrown: unknown) => {

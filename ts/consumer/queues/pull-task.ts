@@ -392,7 +392,7 @@ export class PullTask implements QueueReader {
     this.error = error
     this.continuity.doubt()
     this.#brokerId = MASTER_ID
-    if (this.#mq.topic !== retryTopic) {
+    if (this.#mq.topic !== retryTopic || code === ResponseCode.NO_PERMISSION) {
       const isUnknown = code === ResponseCode.SUBSCRIPTION_NOT_EXIST || code === ResponseCode.SUBSCRIPTION_NOT_LATEST
       if (isUnknown) this.#context.subscriptionRefused(this.#mq, error)
       else report(error, `pulling ${this.#mq.toString()}`)

@@ -10,6 +10,7 @@ use rocketmq_codec::message::{MessageRecord, RetryKind};
 use super::{Groups, retries};
 use crate::clients::consumers::Reading;
 use crate::event::BrokerEvent;
+use crate::meta::journal::Key;
 use crate::meta::topic::Topic;
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
@@ -67,7 +68,7 @@ fn move_retries(groups: &Groups, Reading { group, topics, declares_pop, has_popp
             // Java's push consumer declares the same type for both, and pops only if the broker says so.
             let pops =
                 *has_popped && meta.request_modes.get(&meta.config(), group, topic).mode == MessageRequestMode::Pop;
-            if !pops && !meta.groups.is_read_forbidden(group, topic) {
+            if !pops && groups.check_read(group, topic, None).is_ok() {
                 has_more |= move_from(groups, group, &popped, &to_pulls)?;
             }
         }
@@ -107,6 +108,8 @@ fn move_from(groups: &Groups, group: &str, source: &Topic, destination: Destinat
         let _no_pops = groups.pop_locks.lock(group, topic);
         if meta.offsets.query(group, topic, queue_id) == committed && meta.offsets.commit(group, topic, queue_id, next)
         {
+            // No client would repeat this commit at the next master.
+            meta.journal.note(|| Key::Offset { group: group.to_owned(), topic: topic.to_owned(), queue_id });
             meta.order_infos.lock().remove(group, topic, queue_id);
             if let Some(count) = committed.map(|offset| min - offset).filter(|count| *count > 0) {
                 let (topic, group) = (topic.to_owned(), group.to_owned());

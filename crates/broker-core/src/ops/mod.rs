@@ -6,6 +6,7 @@ pub mod assignment;
 mod background;
 mod backlog;
 pub mod delete;
+mod forbidden_retries;
 pub mod groups;
 pub mod heartbeat;
 pub mod locks;

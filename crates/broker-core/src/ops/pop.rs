@@ -10,6 +10,7 @@ use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::{GetResult, GetStatus};
 
 use super::access::authorize_retries;
+use super::forbidden_retries::screen;
 use super::offsets::starts_in_memory;
 use super::pop_check::{CheckedPop, PopTopic, check_pop};
 pub use super::pop_check::{PopRequest, lite_topics_unsupported};
@@ -329,8 +330,14 @@ impl<'a> Reading<'a> {
             self.records.truncate(at);
             return Ok(offset);
         }
-        if topic.retry == RetryKind::None {
+        if topic.retry == RetryKind::None && !self.moves_offsets {
             authorize_retries(self.core, &**channel, name, &self.records[at..], Actions::SUB)?;
+        } else if topic.retry == RetryKind::None {
+            screen(self.core, &**channel, (group, name), (self.records, at), &mut result)?;
+            if result.count == 0 {
+                meta.offsets.commit(group, name, queue_id, result.next_begin_offset);
+                return Ok(result.next_begin_offset);
+            }
         }
         while at < self.records.len() {
             let (record, size) = decode_record(&self.records[at..], false).map_err(Refusal::system_error)?;

@@ -6,12 +6,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rocketmq_codec::header::ConsumerSendMsgBackRequestHeader;
 use rocketmq_codec::message::{ReceiptHandle, RetryKind};
 use rocketmq_codec::{Refusal, response_code};
 
 use super::pop::check_invisible_time;
-use super::send_back::send_back;
+use super::send_back::to_dead_letters;
 use super::send_check::no_such_group;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
@@ -171,10 +170,6 @@ fn change<'a>(
 
 /// Copies a message to the group's dead letter topic, and then acknowledges it.
 pub fn dead_letter(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle<'_>) -> Result<Ticket, Refusal> {
-    // It is there already, and the group would read each copy again.
-    if topic == names::dlq_topic(group) {
-        return ack(core, group, topic, &[*handle]);
-    }
     let (source, (min, max)) = locate(core, group, topic, handle)?;
     check_offset(&source, handle, min..max)?;
     // The commit log offset in a handle is untrusted client input, and could name a message of any topic.
@@ -190,17 +185,7 @@ pub fn dead_letter(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle
         let remark = format!("group {group} has no message at offset {} of {}", handle.queue_offset, source.topic);
         return Err(Refusal::new(response_code::NO_MESSAGE, remark));
     }
-    let back = ConsumerSendMsgBackRequestHeader {
-        offset: position,
-        group: group.into(),
-        delay_level: -1,
-        origin_msg_id: None,
-        origin_topic: None,
-        unit_mode: false,
-        max_reconsume_times: None,
-        failure: None,
-    };
-    let copied = send_back(core, &back)?;
+    let copied = to_dead_letters(core, group, position)?;
     Ok(copied.and(ack(core, group, topic, &[*handle])?))
 }
 

@@ -3,13 +3,12 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use rocketmq_auth::Actions;
 use rocketmq_codec::body::MASTER_ID;
 use rocketmq_codec::header::{PullMessageRequestHeader, PullMessageResponseHeader, pull_sys_flag};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::{GetResult, GetStatus};
 
-use super::access::authorize_retries;
+use super::forbidden_retries::screen;
 use super::pull_check::{Permitted, check_pull};
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
@@ -147,7 +146,7 @@ pub(super) fn read_queue(
         result.next_begin_offset = reset.offset;
         (response_code::PULL_OFFSET_MOVED, "OFFSET_RESET")
     } else {
-        authorize_retries(core, &*pull.channel, topic, records, Actions::SUB)?;
+        screen(core, &*pull.channel, (group, topic), (records, 0), &mut result)?;
         // A pull of at most one byte is a consumer's probe for resets and consumes nothing.
         if asked.max_msg_bytes != Some(1) {
             core.stats.got(permitted.topic.stats(), group, queue_id, &result, began_ms);

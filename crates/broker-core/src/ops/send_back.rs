@@ -42,13 +42,14 @@ pub fn send_back(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Re
         return Err(Refusal::system_error(format_args!("look message by offset failed, {}", back.offset)));
     };
     let (dlq, read_from) = (names::dlq_topic(&back.group), names::pop_origin(&message.topic, &back.group).0);
-    // To another group a dead letter is a message of the dead letter topic.
-    let is_foreign_letter = read_from.starts_with(names::DLQ_GROUP_TOPIC_PREFIX) && read_from != dlq;
+    // To a group that reads them, dead letters are messages of the dead letter topic. A replay sends a group's own letter
+    // back, and keeps its origin and its count.
+    let is_read_letter = read_from.starts_with(names::DLQ_GROUP_TOPIC_PREFIX)
+        && (read_from != dlq || back.delay_level < 0 || core.clients.consumers.subscribes(&back.group, &dlq));
     // Other brokers and earlier releases let a producer name an origin.
-    let has_origin = names::holds_failed_messages(read_from) && !is_foreign_letter;
+    let has_origin = names::holds_failed_messages(read_from) && !is_read_letter;
     let origin = properties::get(&message.properties, name::RETRY_TOPIC).filter(|_| has_origin).unwrap_or(read_from);
-    // A replay sends a group's own letter back, and keeps its count.
-    let used = match is_foreign_letter || core.clients.consumers.subscribes(&back.group, &dlq) {
+    let used = match is_read_letter {
         true => attempts::retries_used(&message.topic, message.reconsume_times),
         false => message.reconsume_times,
     };
@@ -87,6 +88,10 @@ pub fn send_back(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Re
             Err(NotAdded::Transient(refusal)) => return Err(refusal),
             added => added.is_ok(),
         };
+    // It is there already, and the group would read each copy again.
+    if !is_retried && origin == dlq {
+        return Ok(Ticket::default());
+    }
     let topic =
         if is_retried { Arc::clone(&retry_topic) } else { meta.topics.ensure(&dlq, names::DLQ_QUEUES, false, 0)? };
     if !is_retried && delivery.add(copy(&dlq, 0, 0)).is_err() {
@@ -97,6 +102,21 @@ pub fn send_back(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Re
     let ticket = delivery.commit()?;
     count_send_back(core, &back.group, origin, if is_retried { level } else { 0 }, delivery.batch.records.byte_len());
     Ok(ticket)
+}
+
+/// Makes the message at a commit log offset a dead letter of a group.
+pub(super) fn to_dead_letters(core: &Core, group: &str, offset: i64) -> Result<Ticket, Refusal> {
+    let back = ConsumerSendMsgBackRequestHeader {
+        offset,
+        group: group.into(),
+        delay_level: -1,
+        origin_msg_id: None,
+        origin_topic: None,
+        unit_mode: false,
+        max_reconsume_times: None,
+        failure: None,
+    };
+    send_back(core, &back)
 }
 
 /// Counts a message that a group sent back to a delay level or as a dead letter. The delay queue's counter is updated
