@@ -1,5 +1,7 @@
 /** An attempt is used only when an application had the message, and no filter skips what the current one wants. */
 import assert from 'node:assert/strict'
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { VirtualClock, startServer } from '../../ts/index.js'
 import { RequestCode, ResponseCode } from '../../ts/remoting/request-code.js'
@@ -23,6 +25,26 @@ describe('the filter of a POP group', { concurrency: true }, () => {
     )
     await setup.producer.send({ topic: 'T', tags: 'refunded', body: 'a' })
     await member.untilReceived(1)
+  })
+
+  it('stays current across a restart, until its member is back', async () => {
+    using directory = new TemporaryDirectory()
+    const dataDir = directory.path
+    {
+      await using setup = await setUp(['T'], { dataDir })
+      await using _older = await setup.join('g', 'T', 'a')
+      await using newer = await setup.join('g', 'T', 'c')
+      newer.subscribe('T', 'b')
+      const file = join(dataDir, 'config/currentFilters.json')
+      await until('it is saved', () => existsSync(file) && readFileSync(file, 'utf8').includes('"b"'))
+      await setup.producer.send({ topic: 'T', tags: 'b', body: 'b' })
+      await setup.server.shutdown()
+    }
+    await using setup = await setUp([], { dataDir })
+    await using older = await setup.join('g', 'T', 'a')
+    assert.deepEqual(await older.receive({ waitMs: 0 }), [])
+    await using newer = await setup.join('g', 'T', 'b')
+    assert.equal((await next(newer)).tags, 'b')
   })
 
   it('stops an older member at a message that the newest wants, for as long as that one stays', async () => {
@@ -196,3 +218,21 @@ it('a forbidden topic is refused to a pull that brings its own filter', async ()
   })
   await until('it is refused', () => errors.some(({ message }) => message.includes('is forbidden for topic[T]')))
 })
+
+for (const consumeMode of ['PULL', 'POP'] as const) {
+  it(`a ${consumeMode} group that fails its own dead letter does not copy it`, async () => {
+    await using setup = await setUp(['%DLQ%g'])
+    await setup.producer.send({ topic: '%DLQ%g', body: 'x' })
+    let calls = 0
+    const listener = () => {
+      calls++
+      throw new Error('fails')
+    }
+    const options = { ...QUIET, consumeMode, consumerGroup: 'g', topic: '%DLQ%g', retry: { attempts: 1 }, listener }
+    await using member = await TestConsumer.start(setup.server, options)
+    await until('it has failed', () => calls > 0)
+    await member.consumer.shutdown()
+    const { queues } = await setup.admin.topics.stats('%DLQ%g')
+    assert.deepEqual([calls, queues[0]!.maxOffset.toNumber(), await setup.lagOf('g')], [1, 1, 0])
+  })
+}

@@ -9,6 +9,7 @@ import { until } from '../interop/helpers/until.js'
 import { TestConsumer } from './helpers/clients.js'
 import { QUIET, next, setUp } from './helpers/group-setup.js'
 import { GrpcClient } from './helpers/grpc.js'
+import { keyOf, setUpSecured } from './helpers/secured-setup.js'
 
 const WAIT = { longPollingTimeout: { seconds: 15 } }
 
@@ -157,3 +158,19 @@ it('retries have the permissions of their group and of their topic', async () =>
   await allow('Topic:Payroll')
   assert.equal(await read(), 'salary')
 })
+
+for (const consumeMode of ['PULL', 'POP'] as const) {
+  it(`a retry of a topic that a ${consumeMode} group has left and may not read holds up no other`, async () => {
+    await using setup = await setUpSecured(['Left', 'Kept', '%RETRY%g'])
+    await setup.addUser('app', 'Allow Sub Group:g', 'Allow Sub Topic:Kept')
+    for (const [index, origin] of ['Kept', 'Left', 'Kept'].entries()) {
+      const header = { a: 'p', b: '%RETRY%g', c: 'TBW102', d: 1, e: 0, f: 0, g: Date.now(), h: 0 }
+      await setup.signed('root', 310, { ...header, i: `RETRY_TOPIC\u0001${origin}` }, `${index}`)
+    }
+    const options = { consumeMode, consumerGroup: 'g', topic: 'Kept', credentials: keyOf('app') }
+    await using member = await TestConsumer.start(setup.server, options)
+    await member.untilReceived(2)
+    assert.deepEqual(member.bodies.toSorted(), ['0', '2'])
+    assert.equal(String((await setup.admin.messages.read('%DLQ%g').next()).value?.body), '1')
+  })
+}

@@ -22,6 +22,7 @@ export interface GrpcOptions {
   accessKey?: string
   secretKey?: string
   tls?: ChannelCredentials
+  metadata?: Record<string, string>
 }
 
 export const message = (topic: string, body: string | Buffer, system: object = {}, userProperties: object = {}) => ({
@@ -31,13 +32,21 @@ export const message = (topic: string, body: string | Buffer, system: object = {
   systemProperties: { messageId: randomUUID(), ...system }
 })
 
+/** A request as it is in the body of a call. */
+export function framed(method: string, request: object): Buffer {
+  const encoded = SERVICE[method]!.requestSerialize(request)
+  const prefix = Buffer.alloc(5)
+  prefix.writeUInt32BE(encoded.length, 1)
+  return Buffer.concat([prefix, encoded])
+}
+
 export class GrpcClient implements Disposable {
   readonly #client: Client
   readonly #metadata = new Metadata()
 
   constructor(
     readonly address: string,
-    { clientId = randomUUID(), accessKey, secretKey = '', tls }: GrpcOptions = {}
+    { clientId = randomUUID(), accessKey, secretKey = '', tls, metadata = {} }: GrpcOptions = {}
   ) {
     this.#client = new Client(address, tls ?? credentials.createInsecure(), {
       'grpc.max_receive_message_length': -1,
@@ -49,6 +58,7 @@ export class GrpcClient implements Disposable {
     const signature = createHmac('sha1', secretKey).update(date).digest('hex')
     if (clientId !== '') this.#metadata.set('x-mq-client-id', clientId)
     this.#metadata.set('x-mq-date-time', date)
+    for (const [name, value] of Object.entries(metadata)) this.#metadata.set(name, value)
     if (accessKey === undefined) return
     const fields = `Credential=${accessKey}, SignedHeaders=x-mq-date-time, Signature=${signature}`
     this.#metadata.set('authorization', `MQv2-HMAC-SHA1 ${fields}`)

@@ -20,7 +20,7 @@ async function receive(consumer: SimpleConsumer, count: number, invisibleTimeMs?
 }
 
 /** POP consumers, on our broker and on Apache's. Each group has its topic's name. */
-export function popConsumers(server: () => Pick<Server, 'nameServerAddress'>, storesRetryReasons: boolean): void {
+export function popConsumers(server: () => Pick<Server, 'nameServerAddress'>, isOurs: boolean): void {
   let producer: Producer
   let admin: Admin
   before(async () => {
@@ -30,7 +30,7 @@ export function popConsumers(server: () => Pick<Server, 'nameServerAddress'>, st
   })
   after(() => Promise.all([producer.shutdown(), admin.shutdown()]))
 
-  const onRetry = (reason: string) => (storesRetryReasons ? reason : undefined)
+  const onRetry = (reason: string) => (isOurs ? reason : undefined)
   const common = (consumerGroup: string) =>
     ({
       namesrvAddr: server().nameServerAddress,
@@ -139,10 +139,10 @@ export function popConsumers(server: () => Pick<Server, 'nameServerAddress'>, st
     assert.deepEqual((await receive(consumer, 2)).map(textOf), ['a', 'b'])
     await assert.rejects(consumer.receive({ signal: AbortSignal.timeout(50) }), { code: 'RMQ_ABORTED' })
     for await (const message of consumer.messages({ signal: AbortSignal.timeout(50) })) assert.fail(textOf(message))
-    // The abandoned long poll takes this one, and must hand it back without using up an attempt.
+    // On our broker the long poll has ended. On Apache's it takes this one, and must hand it back without using up an attempt.
     await producer.send({ topic: 'PopLate', body: 'c' })
     const held = async () => (await consumer.health()).queues.reduce((sum, queue) => sum + queue.heldMessages, 0)
-    await until('the long poll has returned', async () => (await consumer.health()).lag === 0)
+    if (!isOurs) await until('the long poll has returned', async () => (await consumer.health()).lag === 0)
     await until('it is handed back', async () => (await held()) === 0)
     const [last] = await receive(consumer, 1)
     assert.deepEqual([textOf(last!), last!.reconsumeTimes], ['c', 0])
