@@ -6,7 +6,7 @@ import { ConfigError } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { ConsumerQueries } from './consumer-queries.js'
-import type { Received } from './config/deserializer.js'
+import type { InferredDeserializer, Received } from './config/deserializer.js'
 import type { ConsumerKind, GroupMember, SendBackOptions } from './member/group-member.js'
 import { Membership } from './member/membership.js'
 import type { ConsumeMessageHook, FilterMessageHook } from './member/hooks.js'
@@ -15,7 +15,7 @@ import type { AnyListener, OrderlyOptions } from './listener/listeners.js'
 import { Listeners } from './listener/listeners.js'
 import { popKind } from './pop/push-kind.js'
 import type { MessageSelector } from './subscription/message-selector.js'
-import type { PushConsumerConfig, PushConsumerOptions } from './config/options.js'
+import type { OptionsWith, PushConsumerConfig, PushConsumerOptions } from './config/options.js'
 import { readPushConsumerOptions } from './config/options.js'
 import type { ConsumeOrderlyContext, MessageListenerOrderly, OrderlyListenerResult } from './listener/orderly-types.js'
 import { SUB_ALL, subscriptionTo } from './subscription/subscription.js'
@@ -23,7 +23,11 @@ import type { ConsumeConcurrentlyContext, ListenerResult, MessageListenerConcurr
 import { deadLetterTopicOf } from '../message/topics.js'
 import type { CheckedResult } from './listener/results.js'
 
-type Expression = string | null | MessageSelector
+type Expression = string | null | MessageSelector | undefined
+type Handler<Value, Context, Result, Status> = ((message: Received<Value>, context: Context) => Result) &
+  CheckedResult<Result, Status>
+type Concurrent<Value, Result> = Handler<Value, ConsumeConcurrentlyContext, Result, ListenerResult>
+type Orderly<Value, Result> = Handler<Value, ConsumeOrderlyContext, Result, OrderlyListenerResult>
 
 /**
  * Receives messages as a member of a consumer group, and passes them to a listener
@@ -52,8 +56,8 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
    * @param registry where client instances live; for tests
    * @throws ConfigError if an option is unknown or invalid
    */
-  constructor(options: PushConsumerOptions<Value>, registry: ClientRegistry = clientRegistry) {
-    const config = readPushConsumerOptions(options)
+  constructor(options: OptionsWith<InferredDeserializer<Value>>, registry: ClientRegistry = clientRegistry) {
+    const config = readPushConsumerOptions(options as PushConsumerOptions)
     const steps = { config: () => config, kind: () => this.#kind() }
     const membership = new Membership('push consumer', config, registry, steps)
     super(membership)
@@ -104,18 +108,24 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     handler: (message: Received<Value>, context: ConsumeOrderlyContext) => Promised<OrderlyListenerResult>,
     options: OrderlyOptions<Received<Value>>
   ): void
+  subscribe<const Result>(topic: string, expression: Expression, handler: Concurrent<Value, Result>): void
   subscribe<const Result>(
     topic: string,
     expression: Expression,
-    handler: ((message: Received<Value>, context: ConsumeConcurrentlyContext) => Result) &
-      CheckedResult<Result, ListenerResult>
-  ): void
-  subscribe<const Result>(
-    topic: string,
-    expression: Expression,
-    handler: ((message: Received<Value>, context: ConsumeOrderlyContext) => Result) &
-      CheckedResult<Result, OrderlyListenerResult>,
+    handler: Orderly<Value, Result>,
     options: OrderlyOptions<Received<Value>>
+  ): void
+  // `Parameters<>`, `call()` and `apply()` see only the last overload, so it has every form.
+  subscribe<const Result>(
+    ...given:
+      | [topic: string, expression?: Expression]
+      | [topic: string, expression: Expression, handler: Concurrent<Value, Result>]
+      | [
+          topic: string,
+          expression: Expression,
+          handler: Orderly<Value, Result>,
+          options: OrderlyOptions<Received<Value>>
+        ]
   ): void
   subscribe(
     topic: string,
@@ -205,15 +215,8 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     ) => OrderlyListenerResult | Promise<OrderlyListenerResult>,
     options: OrderlyOptions<Received<Value>>
   ): void
-  eachMessage<const Result>(
-    listener: ((message: Received<Value>, context: ConsumeConcurrentlyContext) => Result) &
-      CheckedResult<Result, ListenerResult>
-  ): void
-  eachMessage<const Result>(
-    listener: ((message: Received<Value>, context: ConsumeOrderlyContext) => Result) &
-      CheckedResult<Result, OrderlyListenerResult>,
-    options: OrderlyOptions<Received<Value>>
-  ): void
+  eachMessage<const Result>(listener: Concurrent<Value, Result>): void
+  eachMessage<const Result>(listener: Orderly<Value, Result>, options: OrderlyOptions<Received<Value>>): void
   eachMessage(listener: AnyListener, options?: OrderlyOptions<never>): void {
     this.#setListener(listener, options, false)
   }

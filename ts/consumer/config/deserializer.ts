@@ -13,14 +13,29 @@ export type TypedMessage<Value> = MessageExt & {
 /** What listeners and loops receive: a message, with a `value` if the consumer has a deserializer. */
 export type Received<Value> = unknown extends Value ? MessageExt : TypedMessage<Value>
 
+type Typed<Value> = Deserializer<Value> | StandardSchema<Value>
+/**
+ * Marks the deserializer of options without a value type. In `{ deserializer, ...base }`, TypeScript would otherwise
+ * merge both types into that of `base`, and infer `unknown`.
+ */
+type Untyped<Given> = Given & { readonly '~untyped'?: never }
+
+/** The type of the `deserializer` option. */
+export type DeserializerOf<Value> = unknown extends Value
+  ? Untyped<Deserializer<unknown>> | Untyped<StandardSchema<unknown>>
+  : Typed<Value>
+/** What a constructor accepts. Only the marker is in common with an untyped one, so nothing is inferred from that. */
+export type InferredDeserializer<Value> =
+  DeserializerOf<Value> | Typed<Value> | Untyped<{ readonly '~untyped'?: never }>
+
 /** The `deserializer` option, from which a consumer infers the type of its values. */
-export interface DeserializerOption<Value> {
+export interface DeserializerOption<Value, Given = Typed<Value>> {
   /**
    * Parses each body into `message.value`. Pass `jsonSerializer<Order>()`, or a Standard Schema (zod, valibot,
    * arktype), which also validates it.
    * @default none
    */
-  deserializer?: Deserializer<Value> | StandardSchema<Value> | undefined
+  deserializer?: Given | undefined
 }
 
 /** @throws ConfigError when it is neither a deserializer nor a validator */

@@ -10,7 +10,7 @@ import type { MessageQueue } from '../../message/message-queue.js'
 import type { Deserializer } from '../../message/serializer.js'
 import { TRACE_OPTIONS } from '../../trace/options.js'
 import type { StandardSchema } from '../../message/schema.js'
-import type { DeserializerOption } from './deserializer.js'
+import type { DeserializerOf, DeserializerOption } from './deserializer.js'
 import { parseDeserializer } from './deserializer.js'
 import type { OffsetStorage } from './offset-storage.js'
 import { allocateMessageQueueAveragely } from '../allocation/averagely.js'
@@ -114,6 +114,11 @@ const OWN_OPTIONS = {
    * @default 'deadLetter'
    */
   whenUnreadable: oneOf(['deadLetter', 'skip', 'fail'], 'deadLetter'),
+  /**
+   * Whether only a success status or nothing acknowledges a message. Any other return value of a listener, such as `false`
+   * or `null`, is then reported and counts as a failure. @default false
+   */
+  strictListenerResult: bool(false),
   /** The maximum number of concurrent listener calls. @default 20 */
   consumeThreadMax: int(20, 1, 1_000),
   /**
@@ -198,8 +203,10 @@ export const PUSH_CONSUMER_OPTIONS: typeof CLIENT_OPTIONS & typeof TRACE_OPTIONS
 }
 
 /** The options of a `PushConsumer`. @interface */
-export type PushConsumerOptions<Value = unknown> = Omit<OptionsInput<typeof PUSH_CONSUMER_OPTIONS>, 'deserializer'> &
-  DeserializerOption<Value> & { consumerGroup: string }
+export type PushConsumerOptions<Value = unknown> = OptionsWith<DeserializerOf<Value>>
+/** The options of a `PushConsumer` whose `deserializer` has this type. */
+export type OptionsWith<Given> = Omit<OptionsInput<typeof PUSH_CONSUMER_OPTIONS>, 'deserializer'> &
+  DeserializerOption<unknown, Given> & { consumerGroup: string }
 /** An alias of {@link PushConsumerOptions}. */
 export type PushConsumerInit<Value = unknown> = PushConsumerOptions<Value>
 
@@ -217,6 +224,7 @@ type ListenerOption =
   | 'consumeThreadMax'
   | 'consumeMessageBatchMaxSize'
   | 'suspendCurrentQueueTimeMillis'
+  | 'strictListenerResult'
   | 'retry'
   | 'rateLimit'
   | 'deserializer'

@@ -92,7 +92,7 @@ export class ConsumeConcurrentlyService
     const context = new ConsumeConcurrentlyContext(queueOf(message))
     const consumed = await consumeDirectly(
       () => this.#options.listener([message], context),
-      result => (acknowledgedBy(result, context, 1) === 1 ? 'CR_SUCCESS' : 'CR_LATER')
+      result => (acknowledgedBy(this.statusOf(result), context, 1) === 1 ? 'CR_SUCCESS' : 'CR_LATER')
     )
     return { order: false, autoCommit: true, ...consumed }
   }
@@ -129,14 +129,8 @@ export class ConsumeConcurrentlyService
   }
 
   /** Handles the result of a listener call (`ConsumeMessageConcurrentlyService.java#processConsumeResult`). */
-  returned(worker: Worker, context: ConsumeConcurrentlyContext, result: unknown): void {
-    let acknowledged: number
-    try {
-      acknowledged = acknowledgedBy(result, context, worker.messages.length)
-    } catch (error) {
-      this.threw(worker, context, error)
-      return
-    }
+  returned(worker: Worker, context: ConsumeConcurrentlyContext, status: string): void {
+    const acknowledged = acknowledgedBy(status, context, worker.messages.length)
     this.#settle(worker, acknowledged, context.delayLevelWhenNextConsume, undefined)
   }
 

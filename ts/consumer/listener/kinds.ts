@@ -15,16 +15,10 @@ import { queueOf } from './consume-directly.js'
 import { delayLevels, levelFor } from './delay-levels.js'
 import type { ListenerServiceOptions } from './listener-service.js'
 import type { Listeners, Ordering } from './listeners.js'
-import type { ListenerStatuses } from './observed.js'
 import { observed } from './observed.js'
 import { ConsumeOrderlyService } from './orderly-service.js'
-
-const CONCURRENT_STATUSES: ListenerStatuses = { success: 'CONSUME_SUCCESS', later: 'RECONSUME_LATER', others: [] }
-const ORDERLY_STATUSES: ListenerStatuses = {
-  success: 'SUCCESS',
-  later: 'SUSPEND_CURRENT_QUEUE_A_MOMENT',
-  others: ['COMMIT', 'ROLLBACK']
-}
+import type { ListenerStatuses } from './results.js'
+import { CONCURRENT_STATUSES, ORDERLY_STATUSES, statusReader } from './results.js'
 
 /** The listeners of a push consumer, and how they are called. */
 export interface ListenerSetup {
@@ -90,8 +84,17 @@ function serviceOptions(
 ): ListenerServiceOptions<{ readonly messageQueue: MessageQueue }> {
   const { consumerGroup, namespace } = config
   const timeoutMs = config.consumeTimeout * 60_000
+  const statusOf = statusReader(statuses, config.strictListenerResult, report)
   return {
-    listener: observed(listeners.dispatch, statuses, { clientId, consumerGroup, namespace, timeoutMs, hooks }),
+    listener: observed(listeners.dispatch, statuses, {
+      clientId,
+      consumerGroup,
+      namespace,
+      timeoutMs,
+      hooks,
+      statusOf
+    }),
+    statusOf,
     concurrency: config.consumeThreadMax,
     batchMaxSize,
     rateLimit: config.rateLimit,

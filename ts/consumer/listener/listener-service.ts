@@ -9,6 +9,7 @@ import type { HeldMessages } from '../queues/arrivals.js'
 import type { Frame } from '../queues/call-stack.js'
 import { InFlight } from '../queues/in-flight.js'
 import { RateLimiter } from './rate-limiter.js'
+import type { StatusOf } from './results.js'
 import { isShutdownAbort } from './types.js'
 import type { Source } from './worker.js'
 import { ListenerWorker } from './worker.js'
@@ -16,6 +17,7 @@ import { ListenerWorker } from './worker.js'
 /** What every listener service needs of its consumer. */
 export interface ListenerServiceOptions<Context> {
   readonly listener: (messages: readonly MessageExt[], context: Context) => unknown
+  readonly statusOf: StatusOf
   /** The maximum number of concurrent listener calls. */
   readonly concurrency: number
   /** The maximum number of messages per call. */
@@ -36,6 +38,7 @@ export interface ListenerServiceOptions<Context> {
 export abstract class ListenerService<From extends Source, Context extends { readonly signal: AbortSignal }> {
   readonly concurrency: number
   readonly maxSpan: number
+  readonly statusOf: StatusOf
   protected readonly inFlight = new InFlight()
   /** See `InFlight.frameName`. */
   readonly frameName = this.inFlight.frameName
@@ -52,6 +55,7 @@ export abstract class ListenerService<From extends Source, Context extends { rea
     this.#options = options
     this.concurrency = options.concurrency
     this.maxSpan = options.maxSpan
+    this.statusOf = options.statusOf
     this.workers = Array.from({ length: options.concurrency }, () => new ListenerWorker(this, options.listener))
     this.idle = [...this.workers]
     const onPermit = (): void => {
@@ -65,7 +69,7 @@ export abstract class ListenerService<From extends Source, Context extends { rea
   abstract next(worker: ListenerWorker<From, Context>): boolean
   abstract newContext(mq: MessageQueue): Context
   /** The listener returned, or its promise was fulfilled. */
-  abstract returned(worker: ListenerWorker<From, Context>, context: Context, result: unknown): void
+  abstract returned(worker: ListenerWorker<From, Context>, context: Context, status: string): void
   protected abstract failed(worker: ListenerWorker<From, Context>, context: Context, error: Error): void
   /** Called once for a call that exceeds `timeoutMs`. It may replace the worker in {@link workers}. */
   protected abstract timedOut(worker: ListenerWorker<From, Context>, heldMs: number): void

@@ -5,18 +5,11 @@ import { consumeContext } from '../member/hooks.js'
 import type { ProcessEvent } from './process-event.js'
 import { processTracing } from './process-event.js'
 import { timers } from '../../timers.js'
-import { looksLikeStatus } from './results.js'
+import type { ListenerStatuses, StatusOf } from './results.js'
 import { isThenable } from './worker.js'
 
 /** A listener of either kind. */
 type Listener<Context, Result> = (messages: readonly MessageExt[], context: Context) => Result
-
-/** The statuses of a kind of listener. The first applies when it returns nothing, the second when it fails. */
-export interface ListenerStatuses {
-  readonly success: string
-  readonly later: string
-  readonly others: readonly string[]
-}
 
 /** The consumer of the observed calls. */
 export interface ObservedConsumer {
@@ -26,6 +19,7 @@ export interface ObservedConsumer {
   /** How long a call may take, in milliseconds. */
   readonly timeoutMs: number
   readonly hooks: ConsumerHooks
+  readonly statusOf: StatusOf
 }
 
 /** Reports each listener call to hooks and the tracing channel. Without subscribers the overhead is negligible. */
@@ -64,9 +58,8 @@ export function observed<Context extends { readonly messageQueue: MessageQueue }
 
 /** One call (`impl/consumer/ConsumeMessageConcurrentlyService.java#ConsumeRequest`, and that of the orderly service). */
 class ObservedCall {
-  readonly #hooks: ConsumerHooks
   readonly #statuses: ListenerStatuses
-  readonly #timeoutMs: number
+  readonly #consumer: ObservedConsumer
   readonly #startMs = timers.now()
   readonly #context: ConsumeMessageContext
   readonly #event: ProcessEvent
@@ -75,11 +68,11 @@ class ObservedCall {
     messages: readonly MessageExt[],
     mq: MessageQueue,
     statuses: ListenerStatuses,
-    { consumerGroup: group, namespace, clientId, timeoutMs, hooks }: ObservedConsumer
+    consumer: ObservedConsumer
   ) {
-    this.#hooks = hooks
+    const { consumerGroup: group, namespace, clientId } = consumer
+    this.#consumer = consumer
     this.#statuses = statuses
-    this.#timeoutMs = timeoutMs
     this.#context = consumeContext(messages, mq, group, namespace)
     const { consumerGroup } = this.#context
     // A retried message has its original topic, while its queue belongs to the retry topic.
@@ -88,33 +81,38 @@ class ObservedCall {
   }
 
   make<T>(call: () => T): T {
-    this.#hooks.before(this.#context)
+    this.#consumer.hooks.before(this.#context)
     const event = this.#event
     return processTracing.run(event, () => (event.within === undefined ? call() : event.within(call)))
   }
 
   returned(result: unknown): void {
-    const { success, later, others } = this.#statuses
-    const known = [success, later, ...others].find(word => word === result)
-    const status = known ?? (looksLikeStatus(result) ? later : success)
+    const later = this.#statuses[1]
+    let status = later
+    try {
+      status = this.#consumer.statusOf(result)
+    } catch (error) {
+      if (error === result) return this.threw(error)
+      this.#event.error = error
+    }
     const returnType = status === later ? 'FAILED' : 'SUCCESS'
     this.#ended(status, this.#tookTooLong ? 'TIME_OUT' : returnType)
   }
 
   threw(error: unknown): void {
     this.#event.error = error
-    this.#ended(this.#statuses.later, 'EXCEPTION')
+    this.#ended(this.#statuses[1], 'EXCEPTION')
   }
 
   get #tookTooLong(): boolean {
-    return timers.now() - this.#startMs >= this.#timeoutMs
+    return timers.now() - this.#startMs >= this.#consumer.timeoutMs
   }
 
   #ended(status: string, returnType: ConsumeReturnType): void {
-    const success = status === this.#statuses.success || status === 'COMMIT'
+    const success = status === this.#statuses[0] || status === 'COMMIT'
     Object.assign(this.#context, { success, status, returnType })
     this.#event.success = success
-    this.#hooks.after(this.#context)
+    this.#consumer.hooks.after(this.#context)
     processTracing.ended(this.#event)
   }
 }

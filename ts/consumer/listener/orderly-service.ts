@@ -10,7 +10,7 @@ import { Lane } from './lane.js'
 import type { ListenerServiceOptions } from './listener-service.js'
 import { ListenerService } from './listener-service.js'
 import type { ListenerWorker } from './worker.js'
-import { ConsumeOrderlyContext, ConsumeOrderlyStatus, orderlyStatusOf } from './orderly-types.js'
+import { ConsumeOrderlyContext, ConsumeOrderlyStatus } from './orderly-types.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
 import { statusError } from './types.js'
 import { ConsumeTimeoutError } from './timeout-error.js'
@@ -84,7 +84,7 @@ export class ConsumeOrderlyService extends ListenerService<Lane, ConsumeOrderlyC
     const context = new ConsumeOrderlyContext(queueOf(message))
     const consumed = await consumeDirectly(
       () => this.#options.listener([message], context),
-      result => DIRECTLY[orderlyStatusOf(result)]
+      result => DIRECTLY[this.statusOf(result) as ConsumeOrderlyStatus]
     )
     return { order: true, autoCommit: context.autoCommit, ...consumed }
   }
@@ -114,14 +114,7 @@ export class ConsumeOrderlyService extends ListenerService<Lane, ConsumeOrderlyC
     return new ConsumeOrderlyContext(mq, this.inFlight.signal)
   }
 
-  returned(worker: Worker, context: ConsumeOrderlyContext, result: unknown): void {
-    let status: ConsumeOrderlyStatus
-    try {
-      status = orderlyStatusOf(result)
-    } catch (error) {
-      this.threw(worker, context, error)
-      return
-    }
+  returned(worker: Worker, context: ConsumeOrderlyContext, status: ConsumeOrderlyStatus): void {
     this.#settle(worker, context, status)
   }
 

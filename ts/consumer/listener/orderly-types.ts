@@ -1,7 +1,6 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { NEVER, invalid } from './types.js'
-import { looksLikeStatus } from './results.js'
 
 /** The result of an orderly listener (`client/consumer/listener/ConsumeOrderlyStatus.java`). */
 export const ConsumeOrderlyStatus = {
@@ -59,20 +58,9 @@ export type OrderlyListenerResult = ConsumeOrderlyStatus | undefined | void
 /**
  * Processes messages in order (`listener/MessageListenerOrderly.java`). The next call for a queue or key starts after
  * this one has finished. Returning or resolving acknowledges the messages; throwing or rejecting retries them after a
- * delay. Return values other than a status are ignored, but a misspelt status is reported and counts as a failure.
+ * delay. A returned `Error` or misspelt status fails too. Other values are ignored, unless `strictListenerResult` is set.
  */
 export type MessageListenerOrderly<Message extends MessageExt = MessageExt> = (
   messages: readonly Message[],
   context: ConsumeOrderlyContext
 ) => OrderlyListenerResult | Promise<OrderlyListenerResult>
-
-/** @throws InvalidArgumentError if the listener returned a misspelt status */
-export function orderlyStatusOf(result: unknown): ConsumeOrderlyStatus {
-  if (result === undefined) return ConsumeOrderlyStatus.SUCCESS
-  const status = STATUSES.find(each => each === result)
-  if (status !== undefined) return status
-  if (!looksLikeStatus(result)) return ConsumeOrderlyStatus.SUCCESS
-  throw invalid('what an orderly listener returns', `nothing or one of ${STATUSES.join(', ')}`, result)
-}
-
-const STATUSES = Object.values(ConsumeOrderlyStatus)

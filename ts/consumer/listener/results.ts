@@ -1,4 +1,37 @@
+import type { ErrorReporter } from '../../diagnostics.js'
+import { InvalidArgumentError } from '../../errors.js'
 import { editDistance } from '../../options.js'
+import { isError } from '../../realm.js'
+import { invalid } from './types.js'
+
+/** The statuses of a kind of listener. The first applies when it returns nothing, the second when it fails. */
+export type ListenerStatuses = readonly [success: string, later: string, ...others: string[]]
+
+export const CONCURRENT_STATUSES: ListenerStatuses = ['CONSUME_SUCCESS', 'RECONSUME_LATER']
+export const ORDERLY_STATUSES: ListenerStatuses = ['SUCCESS', 'SUSPEND_CURRENT_QUEUE_A_MOMENT', 'COMMIT', 'ROLLBACK']
+
+/** The status that a listener's return value stands for. @throws the returned error, or one for an invalid value */
+export type StatusOf = (result: unknown) => string
+
+/** @param strict see the option `strictListenerResult` */
+export function statusReader(statuses: ListenerStatuses, strict: boolean, report: ErrorReporter): StatusOf {
+  const expected = `${['nothing', ...statuses.slice(0, -1)].join(', ')} or ${statuses.at(-1)}`
+  let hasReportedFalse = false
+  return result => {
+    if (result === undefined) return statuses[0]
+    if (typeof result === 'string' && statuses.includes(result)) return result
+    if (isError(result)) throw result
+    if (strict || looksLikeStatus(result)) throw invalid('what a listener returns', expected, result)
+    // It may mean a failure, but `message => stream.write(message.body)` returns it too.
+    if (result === false && !hasReportedFalse) {
+      hasReportedFalse = true
+      const text =
+        'a listener returned false, which acknowledges its messages: throw to retry them, or set strictListenerResult'
+      report(new InvalidArgumentError(text), 'consuming')
+    }
+    return statuses[0]
+  }
+}
 
 /** The statuses of both kinds of listener, and the words that other clients and people use for them. */
 const STATUS_WORDS = [
@@ -32,7 +65,7 @@ const LETTERS_PER_TYPO = 6
  * Whether a listener seems to have meant its return value as a status. Ignoring a misspelt `RECONSUME_LATER` would lose the
  * message. All other values, such as the row that a database returned, are ignored.
  */
-export function looksLikeStatus(result: unknown): boolean {
+function looksLikeStatus(result: unknown): boolean {
   if (typeof result !== 'string' || !/^[a-z _-]{5,40}$/i.test(result)) return false
   const letters = result.toUpperCase().replaceAll(/[ _-]/g, '')
   return WORDS.some(word => editDistance(letters, word) <= word.length / LETTERS_PER_TYPO)

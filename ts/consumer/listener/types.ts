@@ -3,7 +3,6 @@ import { InvalidArgumentError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { isError } from '../../realm.js'
-import { looksLikeStatus } from './results.js'
 
 /** The result of a listener (`client/consumer/listener/ConsumeConcurrentlyStatus.java`). */
 export const ConsumeConcurrentlyStatus = {
@@ -64,8 +63,8 @@ export class ConsumeConcurrentlyContext {
 }
 
 /**
- * Processes messages. Returning or resolving acknowledges them; throwing or rejecting retries them later. Return
- * values other than a status are ignored, but a misspelt status is reported and counts as a failure. Up to
+ * Processes messages. Returning or resolving acknowledges them; throwing or rejecting retries them later. A returned
+ * `Error` or misspelt status is a failure too. Other values are ignored, unless `strictListenerResult` is set. Up to
  * `consumeThreadMax` calls run concurrently, each with up to `consumeMessageBatchMaxSize` messages of one queue.
  */
 export type MessageListenerConcurrently<Message extends MessageExt = MessageExt> = (
@@ -76,17 +75,9 @@ export type MessageListenerConcurrently<Message extends MessageExt = MessageExt>
 /** What a listener may return. */
 export type ListenerResult = ConsumeConcurrentlyStatus | undefined | void
 
-/**
- * How many messages a listener call acknowledged, counted from the first.
- *
- * @throws InvalidArgumentError if it returned a misspelt status
- */
-export function acknowledgedBy(result: unknown, context: ConsumeConcurrentlyContext, count: number): number {
-  if (result === ConsumeConcurrentlyStatus.CONSUME_SUCCESS || !looksLikeStatus(result)) {
-    return Math.min(context.ackIndex + 1, count)
-  }
-  if (result === ConsumeConcurrentlyStatus.RECONSUME_LATER) return 0
-  throw invalid('what a listener returns', 'nothing, CONSUME_SUCCESS or RECONSUME_LATER', result)
+/** How many messages a listener call acknowledged, counted from the first. */
+export function acknowledgedBy(status: string, context: ConsumeConcurrentlyContext, count: number): number {
+  return status === ConsumeConcurrentlyStatus.CONSUME_SUCCESS ? Math.min(context.ackIndex + 1, count) : 0
 }
 
 /** Whether the listener was aborted by its consumer's shutdown, which is not reported. */

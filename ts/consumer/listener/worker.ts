@@ -49,20 +49,21 @@ export class ListenerWorker<From extends Source, Context extends { readonly sign
       }
       this.#count++
       const context = this.#service.newContext(userQueue)
-      let result: unknown
+      let status: string
       try {
-        result = this.#listener(this.messages, context)
+        let result = this.#listener(this.messages, context)
         if (isThenable(result)) {
           this.waitsSinceMs = this.#count === 1 ? this.#startMs : timers.now()
           result = await result
           this.#recordCalls()
         }
+        status = this.#service.statusOf(result)
       } catch (error) {
         this.#recordCalls()
         this.#service.threw(this, context, error)
         continue
       }
-      this.#service.returned(this, context, result)
+      this.#service.returned(this, context, status)
     }
     if (this.#count > 0) this.#recordCalls()
     this.#stats = undefined

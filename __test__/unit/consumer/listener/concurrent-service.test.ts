@@ -5,6 +5,7 @@ import { ConsumeTimeoutError } from '../../../../ts/consumer/listener/timeout-er
 import { ConsumeStats } from '../../../../ts/consumer/queues/consume-stats.js'
 import type { ConsumeServiceOptions } from '../../../../ts/consumer/listener/concurrent-service.js'
 import { ConsumeConcurrentlyService } from '../../../../ts/consumer/listener/concurrent-service.js'
+import { CONCURRENT_STATUSES, statusReader } from '../../../../ts/consumer/listener/results.js'
 import { ProcessQueue } from '../../../../ts/consumer/queues/process-queue.js'
 import type { MessageExt } from '../../../../ts/message/message-ext.js'
 import { viewRecords } from '../../../../ts/message/message-ext.js'
@@ -31,6 +32,7 @@ function setUp(options: Partial<ConsumeServiceOptions>): Fixture {
   const queue = new ProcessQueue(new MessageQueue('T', 'a', 0), new ConsumeStats())
   const service = new ConsumeConcurrentlyService({
     listener: () => undefined,
+    statusOf: statusReader(CONCURRENT_STATUSES, false, () => undefined),
     concurrency: 20,
     batchMaxSize: 1,
     timeoutMs: 900_000,

@@ -5,6 +5,7 @@ import { ConsumeStats } from '../../../../ts/consumer/queues/consume-stats.js'
 import type { OrderlyServiceOptions } from '../../../../ts/consumer/listener/orderly-service.js'
 import { ConsumeOrderlyService } from '../../../../ts/consumer/listener/orderly-service.js'
 import type { ConsumeOrderlyContext, OrderlyListenerResult } from '../../../../ts/consumer/listener/orderly-types.js'
+import { ORDERLY_STATUSES, statusReader } from '../../../../ts/consumer/listener/results.js'
 import { ProcessQueue } from '../../../../ts/consumer/queues/process-queue.js'
 import type { MessageExt } from '../../../../ts/message/message-ext.js'
 import { viewRecords } from '../../../../ts/message/message-ext.js'
@@ -44,6 +45,7 @@ class Fixture {
           }
           this.calls.push({ offsets: messages.map(message => message.queueOffsetNumber), context, end })
         }),
+      statusOf: statusReader(ORDERLY_STATUSES, false, () => undefined),
       keyOf: undefined,
       maxSpan: Infinity,
       concurrency: 20,

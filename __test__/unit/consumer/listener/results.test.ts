@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict'
+import type { TestContext } from 'node:test'
+import { describe, it } from 'node:test'
+import { runInNewContext } from 'node:vm'
+import type { PushConsumerOptions } from '../../../../ts/index.js'
+import { ScriptedQueue } from '../../helpers/scripted-queue.js'
+
+for (const orderly of [false, true]) {
+  /** Delivers a message for each result, and returns what hooks saw of the calls and what was reported. */
+  async function consume(t: TestContext, results: unknown[], options: Partial<PushConsumerOptions> = {}) {
+    await using queue = new ScriptedQueue(t, options)
+    const outcomes: unknown[] = []
+    queue.consumer.registerConsumeMessageHook({
+      hookName: 'outcomes',
+      consumeMessageBefore: () => undefined,
+      consumeMessageAfter: ({ returnType }) => void outcomes.push(returnType)
+    })
+    await queue.start(async message => results[message.queueOffsetNumber - 10], orderly)
+    await queue.deliver(results.map((_, at) => 10 + at))
+    return { outcomes, errors: [...queue.errors] }
+  }
+
+  describe(`the return value of a listener (orderly: ${orderly})`, () => {
+    for (const [what, error] of [
+      ['an Error', new Error('no stock')],
+      ['an Error of another realm', runInNewContext('new Error("no stock")')]
+    ]) {
+      it(`is a failure if it is ${what}`, async t => {
+        const { outcomes, errors } = await consume(t, [error])
+        assert.deepEqual([outcomes, errors[0]?.message], [['EXCEPTION'], 'no stock'])
+      })
+    }
+
+    it('acknowledges if it is false, which is reported once', async t => {
+      const { outcomes, errors } = await consume(t, [false, null, { id: 1 }, false])
+      assert.deepEqual([outcomes, errors.length], [Array(4).fill('SUCCESS'), 1])
+      assert.match(errors[0]!.message, /returned false.*strictListenerResult/)
+    })
+
+    for (const result of [false, null, true, 0, 'done', { id: 1 }]) {
+      it(`is a failure under strictListenerResult if it is ${JSON.stringify(result)}`, async t => {
+        const { outcomes, errors } = await consume(t, [result], { strictListenerResult: true })
+        assert.deepEqual(outcomes, ['FAILED'])
+        assert.match(errors[0]!.message, /must be nothing, .*count as failed/)
+      })
+    }
+
+    it('acknowledges under strictListenerResult if it is nothing or the success status', async t => {
+      const results = [undefined, orderly ? 'SUCCESS' : 'CONSUME_SUCCESS']
+      assert.deepEqual(await consume(t, results, { strictListenerResult: true }), {
+        outcomes: ['SUCCESS', 'SUCCESS'],
+        errors: []
+      })
+    })
+  })
+}
