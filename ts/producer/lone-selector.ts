@@ -1,6 +1,7 @@
 /**
  * Distinguishes `send(message, selector)` from `send(message, callback)`. Both forms are public, and the function must
- * not be called to find out, so its source decides. If in doubt, it is a callback.
+ * not be called to find out, so its source decides. If in doubt, it is a selector with three parameters, and a
+ * callback with fewer.
  *
  * @packageDocumentation
  */
@@ -8,6 +9,7 @@
 /** Comments, strings and template literals. */
 const NOT_CODE = /\/\/.*|\/\*[^]*?\*\/|(['"])(?:\\.|(?!\1)[^\\\n])*\1|`(?:\\[^]|[^\\`])*`/g
 const PARAMETERS = /^(?:(?:function\b\s*)?#?[\w$]*\s*\(\s*)?(\[|[\w$]+)(?:\s*,\s*([\w$]+))?/
+const RETURNS_VALUE = /\breturn\b\s*[^\s;}]/
 const ERROR_NAME = /^_*(?:err|fail|exc|reason|problem)|Err(?:or)?$/
 const RESULT_NAME = /^_*(?:res|result|sendResult|response|reply)$/
 const LIST_MEMBERS =
@@ -53,25 +55,37 @@ function cachedVerdict(source: string, hasThirdParameter: boolean): boolean {
   if (source.endsWith('{ [native code] }')) return hasThirdParameter
   let isSelector = verdicts.get(source)
   if (isSelector === undefined) {
-    isSelector = picksQueue(
-      source.replace(NOT_CODE, text => (text.startsWith('/') ? ' ' : "''")),
-      hasThirdParameter
-    )
+    const code = source.replace(NOT_CODE, text => (text.startsWith('/') ? ' ' : "''"))
+    isSelector = hasThirdParameter ? !cannotSelect(code, source) : picksQueue(code)
     if (verdicts.size === MAX_VERDICTS) verdicts.clear()
     verdicts.set(source, isSelector)
   }
   return isSelector
 }
 
-function picksQueue(code: string, hasThirdParameter: boolean): boolean {
+/** A callback gets only two arguments, so a function with three is a selector unless it cannot work as one. */
+function cannotSelect(code: string, source: string): boolean {
+  if (/^class\b/.test(code)) return false
+  const [head = '', first = ''] = PARAMETERS.exec(code) ?? []
+  // A quote in a regular expression can hide a `return` from `code`.
+  const returnsNothing = bodyOf(code, head).startsWith('{') && !RETURNS_VALUE.test(source)
+  return returnsNothing || /^async\b/.test(code) || /^_*err(?:or)?$/.test(first)
+}
+
+/** @param head the start of the code, up to the second parameter */
+function bodyOf(code: string, head: string): string {
+  return code.slice(head.length).replace(/^[^]*?(?:=>\s*|\)\s*(?=\{))/, '')
+}
+
+function picksQueue(code: string): boolean {
   // A class cannot be called back; as a selector it rejects the send instead of ending the process.
   if (/^class\b/.test(code)) return true
   if (/^async\b/.test(code)) return false
   const [head = '', first, second = ''] = PARAMETERS.exec(code) ?? []
   if (first === undefined || first === '[') return first === '['
   if (ERROR_NAME.test(first) || RESULT_NAME.test(second)) return false
-  const whole = code.slice(head.length).replace(/^[^]*?(?:=>\s*|\)\s*(?=\{))/, '')
-  if (whole.startsWith('{') && !/\breturn\b\s*[^\s;}]/.test(whole)) return false
+  const whole = bodyOf(code, head)
+  if (whole.startsWith('{') && !RETURNS_VALUE.test(whole)) return false
   // Nested functions may have parameters of the same names.
   const [body = ''] = whole.split(/=>|\bfunction\b/, 1)
   const has = (...patterns: string[]): boolean => new RegExp(patterns.join('|')).test(body)
@@ -83,7 +97,6 @@ function picksQueue(code: string, hasThirdParameter: boolean): boolean {
     const returnsElement = has(`(?:^|\\breturn|[?:]|&&)\\s*${name}(?:\\[|\\.(?:at|find)\\()`)
     return returnsElement && has(`${name}(?:\\[\\d|\\??\\.(?:${LIST_MEMBERS})\\b)`)
   }
-  if (hasThirdParameter) return true
   if (has(`${name}\\s*=(?!=)`)) return false
   return has(`${name}(?:\\[(?!')|\\s*\\.(?:${LIST_MEMBERS})\\b)`, `\\bof\\s+${name}\\s*\\)`)
 }

@@ -168,8 +168,8 @@ export class Producer<Body = MessageBody> {
    * the last argument it returns nothing, and retries only connection failures, like Java's asynchronous sends. While
    * no broker is available, a send waits for one until its timeout.
    *
-   * A single function after the message is a callback, unless its source clearly selects a queue. That selector form is
-   * deprecated: pass the selector's argument, or `undefined` if it needs none.
+   * A single function after the message is a callback, unless it has three parameters or its source clearly selects a
+   * queue. That selector form is deprecated: pass the selector's argument, or `undefined` if it needs none.
    *
    * First attempts to a queue are sent in call order, whether or not you await them. Retries may arrive out of order,
    * and a broker with several send threads (Apache's default) may reorder concurrent sends. Await each send where order

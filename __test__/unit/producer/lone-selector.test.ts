@@ -110,7 +110,12 @@ describe('a function alone behind a message', () => {
       '(q, { keys }) => q[keys.length % q.length]',
       'q => { if (!q || q.length === 0) throw new Error("no q.message"); return q[0] }',
       'q => { /* a function => a queue */ return q.at(-1) }',
-      '(queues, message, arg) => pick(queues, message, arg)'
+      '(queues, message, arg) => pick(queues, message, arg)',
+      '(queues, message, arg) => { if (!queues) throw new Error("none"); return pick(queues) }',
+      '(e, t, n) => e ? pick(e) : fallback',
+      '(failoverQueues, res, arg) => pick(failoverQueues)',
+      '(q, m, arg) => pick(q, q.name, m.msgId)',
+      `function (q, m, arg) { const key = m.keys.replace(/'/, ""); return pick(q, key, '') }`
     )
     for (const selector of [...selectors, selectMessageQueueByRandom, selectMessageQueueByMachineRoom(['a'])]) {
       assert.ok(isLoneSelector(selector), String(selector))
