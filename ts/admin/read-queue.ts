@@ -19,7 +19,8 @@ export async function* readQueue(
   queue: MessageQueue,
   from: Long,
   to: Long,
-  options: AdminCallOptions
+  options: AdminCallOptions,
+  filter = { subscription: '*', expressionType: 'TAG' }
 ): AsyncGenerator<MessageExt, void, void> {
   const { topic, brokerName, queueId } = queue
   const address = await requests.masterAddress(queue, options)
@@ -33,9 +34,8 @@ export async function* readQueue(
       sysFlag: SUBSCRIPTION_FLAG,
       commitOffset: 0,
       suspendTimeoutMillis: 0,
-      subscription: '*',
       subVersion: 0,
-      expressionType: 'TAG',
+      ...filter,
       bname: brokerName
     }
     const batch = await pullOnce(requests.instance.remoting, address, fields, requests.limits(options))
@@ -70,6 +70,44 @@ export async function readMessage(
 ): Promise<MessageExt | undefined> {
   for await (const message of readQueue(requests, queue, offset, offset.add(1), options)) return message
   return undefined
+}
+
+/**
+ * The offset of the first message stored at or after a time, or `max`. A broker before 5.0 only gets `near` it: it returns the
+ * nearest message, which may be an earlier one, or any of those from the same millisecond
+ * (`store/ConsumeQueue.java#getOffsetInQueueByTime`).
+ */
+export async function firstStoredSince(
+  requests: AdminRequests,
+  queue: MessageQueue,
+  timestampMs: number,
+  { min, near, max }: { readonly min: Long; readonly near: Long; readonly max: Long },
+  options: AdminCallOptions
+): Promise<Long> {
+  let from = near
+  while (from.gt(min)) {
+    const message = await readMessage(requests, queue, from, options)
+    if (message !== undefined && message.storeTimestamp < timestampMs) break
+    from = from.sub(PULL_MESSAGES)
+  }
+  for await (const message of readQueue(requests, queue, from.lt(min) ? min : from, max, options)) {
+    if (message.storeTimestamp >= timestampMs) return message.queueOffset
+  }
+  return max
+}
+
+/** Whether the broker delivers a message under an SQL92 expression; undefined if the message is no longer stored. */
+export async function matchesSql(
+  requests: AdminRequests,
+  message: MessageExt,
+  subscription: string,
+  options: AdminCallOptions
+): Promise<boolean | undefined> {
+  const { queueOffset } = message
+  const queue = queueOf(message)
+  const filter = { subscription, expressionType: 'SQL92' }
+  for await (const _ of readQueue(requests, queue, queueOffset, queueOffset.add(1), options, filter)) return true
+  return (await readMessage(requests, queue, queueOffset, options)) === undefined ? undefined : false
 }
 
 /** The queue in which a message is stored. */

@@ -6,7 +6,7 @@ import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { DeadLetterQueue } from './dead-letter-queue.js'
 import type { GroupMembers } from './group-members.js'
 import type { GroupAdmin } from './groups.js'
-import { queueOf } from './read-queue.js'
+import { matchesSql, queueOf } from './read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
 import { hasResponseCode } from './requests.js'
 
@@ -14,7 +14,7 @@ import { hasResponseCode } from './requests.js'
 export type TrackType =
   /** Consumed, or older than the group's starting offset. */
   | 'CONSUMED'
-  /** Skipped by the group's tag filter. */
+  /** Skipped by the group's tag or SQL92 filter. */
   | 'CONSUMED_BUT_FILTERED'
   /** Not consumed yet. */
   | 'NOT_CONSUME_YET'
@@ -92,26 +92,34 @@ export async function trackMessage(
 
   if (members === undefined) return { trackType: 'NOT_ONLINE' }
   if (members.consumeType === 'CONSUME_ACTIVELY') return { trackType: 'PULL' }
-  if (members.consumeType === 'CONSUME_POP') {
-    if (!(await isCommitted(message))) return { trackType: 'NOT_CONSUME_YET' }
-    return { trackType: 'UNKNOWN', detail: 'delivered by POP; brokers do not report acknowledgements' }
-  }
-  if (members.consumeType !== 'CONSUME_PASSIVELY') return { trackType: 'UNKNOWN' }
-  if (members.messageModel === 'BROADCASTING') return { trackType: 'CONSUME_BROADCASTING' }
+  const isPop = members.consumeType === 'CONSUME_POP'
+  if (!isPop && members.consumeType !== 'CONSUME_PASSIVELY') return { trackType: 'UNKNOWN' }
+  if (!isPop && members.messageModel === 'BROADCASTING') return { trackType: 'CONSUME_BROADCASTING' }
   if (!(await isCommitted(message))) return { trackType: 'NOT_CONSUME_YET' }
-  return committedState(members, message, (await copiesIn(message.topic)).length > 0)
+  const matches = await matchesFilter(requests, members, message, options)
+  if (matches === undefined)
+    return { trackType: 'UNKNOWN', detail: 'the message has expired, so the SQL92 filter cannot be applied' }
+  if (!matches) return { trackType: 'CONSUMED_BUT_FILTERED' }
+  if (isPop) return { trackType: 'UNKNOWN', detail: 'delivered by POP; brokers do not report acknowledgements' }
+  if ((await copiesIn(message.topic)).length > 0) return { trackType: 'CONSUMED' }
+  return { trackType: 'CONSUMED', detail: 'or failed: the broker has no index to find its retries' }
 }
 
 function afterFailures(trackType: TrackType, { reconsumeTimes, failure }: MessageExt): State {
   return { trackType, detail: `attempt ${reconsumeTimes + 1}`, ...(failure && { failure }) }
 }
 
-function committedState({ subscriptions }: GroupMembers, { topic, tags = '' }: MessageExt, isIndexed: boolean): State {
-  const { tagsSet = [], expressionType } = subscriptions.find(each => each.topic === topic) ?? {}
-  if (tagsSet.length > 0 && !tagsSet.includes('*') && !tagsSet.includes(tags))
-    return { trackType: 'CONSUMED_BUT_FILTERED' }
-  if (!isIndexed) return { trackType: 'CONSUMED', detail: 'or failed: the broker has no index to find its retries' }
-  return { trackType: 'CONSUMED', ...(expressionType === 'SQL92' && { detail: 'or skipped by the SQL92 filter' }) }
+/** Whether the group's current filter selects the message. The broker evaluates SQL92, because its rules are the ones that applied. */
+async function matchesFilter(
+  requests: AdminRequests,
+  { subscriptions }: GroupMembers,
+  message: MessageExt,
+  options: AdminCallOptions
+): Promise<boolean | undefined> {
+  const subscription = subscriptions.find(each => each.topic === message.topic)
+  if (subscription?.expressionType === 'SQL92') return matchesSql(requests, message, subscription.subString, options)
+  const tags = subscription?.tagsSet ?? []
+  return tags.length === 0 || tags.includes('*') || tags.includes(message.tags ?? '')
 }
 
 /** The messages of a topic with this unique id, the latest attempt first. Every broker has to respond. */

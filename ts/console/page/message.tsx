@@ -13,7 +13,7 @@ import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
 /** Descriptions of the delivery states (`tools/admin/api/TrackType.java`). */
 const STATES: Readonly<Record<string, string>> = {
   CONSUMED: "consumed, or older than the group's starting offset",
-  CONSUMED_BUT_FILTERED: "skipped by the group's tag filter",
+  CONSUMED_BUT_FILTERED: "skipped by the group's filter",
   NOT_CONSUME_YET: 'not consumed yet',
   RETRYING: 'failed, and will be retried',
   DEAD_LETTER: 'failed, and became a dead letter',
