@@ -14,6 +14,7 @@ import type { GroupMembers } from './group-members.js'
 import { readMembers } from './group-members.js'
 import type { GroupAdmin } from './groups.js'
 import { readConsumedTopics } from './lag.js'
+import { firstStoredSince } from './read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
 import { hasResponseCode } from './requests.js'
 import type { TopicAdmin } from './topics.js'
@@ -69,7 +70,17 @@ export class OffsetAdmin {
   async search(queue: MessageQueue, time: Date | number, options: AdminCallOptions = {}): Promise<Long> {
     const timestamp = toTimestamp(time)
     const address = await this.#requests.masterAddress(checkQueue(queue), options)
-    return this.#requests.instance.brokerApi.searchOffset(address, queue, timestamp, this.#requests.limits(options))
+    const { brokerApi } = this.#requests.instance
+    const { offset, isExact } = await brokerApi.searchNearest(address, queue, timestamp, this.#requests.limits(options))
+    if (isExact) return offset
+    const [min, max] = await Promise.all([this.min(queue, options), this.max(queue, options)])
+    try {
+      return await firstStoredSince(this.#requests, queue, timestamp, { min, near: offset, max }, options)
+    } catch (error) {
+      // The right to search a queue or reset a group does not include the right to read messages.
+      if (hasResponseCode(error, ResponseCode.NO_PERMISSION)) return offset
+      throw error
+    }
   }
 
   /** The store time of a queue's oldest message, in milliseconds since the epoch; −1 if the queue is empty. */

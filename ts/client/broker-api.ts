@@ -5,6 +5,7 @@ import { MessageQueue } from '../message/message-queue.js'
 import type { LongLike } from '../message/record.js'
 import type { ExtField, RemotingCommand } from '../remoting/types.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
+import { isBefore5 } from '../remoting/version.js'
 import { PermName } from '../route/topic-route-data.js'
 import { parseFastJson } from '../route/fast-json.js'
 import { timers } from '../timers.js'
@@ -125,9 +126,20 @@ export class BrokerApi {
   }
 
   /** SEARCH_OFFSET_BY_TIMESTAMP (29): the first offset stored at or after that time. */
-  searchOffset(address: string, mq: MessageQueue, timestampMs: number, options: WaitOptions): Promise<Long> {
-    const fields = { ...queueFields(mq), timestamp: timestampMs }
-    return this.#offset(address, RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, fields, options)
+  async searchOffset(address: string, mq: MessageQueue, timestampMs: number, options: WaitOptions): Promise<Long> {
+    return (await this.searchNearest(address, mq, timestampMs, options)).offset
+  }
+
+  /** As {@link searchOffset}, and whether the broker is one before 5.0, which returns the nearest message instead. */
+  async searchNearest(
+    address: string,
+    mq: MessageQueue,
+    timestampMs: number,
+    options: WaitOptions
+  ): Promise<{ offset: Long; isExact: boolean }> {
+    const code = RequestCode.SEARCH_OFFSET_BY_TIMESTAMP
+    const response = await this.invoke(address, code, { ...queueFields(mq), timestamp: timestampMs }, options)
+    return { offset: offsetOf(response, address, code), isExact: !isBefore5(response.version) }
   }
 
   /** GET_MAX_OFFSET (30): the offset the next message will get. */

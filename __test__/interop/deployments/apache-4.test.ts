@@ -70,6 +70,26 @@ describe('Apache RocketMQ 4.9', { concurrency: true }, () => {
     await topics.delete(topic)
   })
 
+  it('finds the first message at or after a time, not the nearest', async () => {
+    const topic = await createTopic(at, 'Times')
+    await using producer = await startProducer(at, { producerGroup: topic, sendMsgTimeout: 20_000 })
+    // The messages of a batch have one store time.
+    const batch = Array.from({ length: 80 }, () => ({ topic, body: 'x' }))
+    const { messageQueue } = await producer.send(batch)
+    const sentMs = Date.now()
+    await until('the next batch is clearly later', () => Date.now() > sentMs + 5)
+    await producer.send(batch)
+    await untilDispatched({ brokerPort: broker.port, topic, queues: 1 }, 160)
+    const times: number[] = []
+    for await (const { storeTimestamp } of at.admin.messages.read(topic)) times.push(storeTimestamp)
+    for (const begin of [times[0]!, times[79]! + 1, times[80]!, times[159]! + 1]) {
+      let count = 0
+      for await (const _ of at.admin.messages.read(topic, { begin })) count++
+      const earlier = times.filter(time => time < begin).length
+      assert.deepEqual([Number(await at.admin.offsets.search(messageQueue, begin)), count], [earlier, 160 - earlier])
+    }
+  })
+
   it('resets a new group and a running one, and clones offsets', async () => {
     const { offsets, groups } = at.admin
     const topic = await createTopic(at, 'Resets')
