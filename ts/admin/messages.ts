@@ -237,7 +237,8 @@ export class MessageAdmin {
    *
    * @returns how many were sent
    * @throws InvalidArgumentError while another replay works on the group, and with `onlyGroup` when the connected members do not
-   *   read their retry topic (pull consumers, broadcasting groups)
+   *   read their retry topic (pull consumers, broadcasting groups). Also at the end, if letters were skipped because they cannot be
+   *   sent, such as one without an original topic; these stay pending
    */
   async replay(group: string, options: ReplayOptions & ReplaySelection = {}): Promise<number> {
     options.letters?.forEach(checkMessage)

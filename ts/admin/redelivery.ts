@@ -1,6 +1,7 @@
 import { checkedSignal } from '../abort-listeners.js'
 import { abortable } from '../client/abortable.js'
 import { findMessage } from '../client/stored-messages.js'
+import { checkSendTopic } from '../client/validators.js'
 import {
   AbortedError,
   BrokerError,
@@ -11,7 +12,8 @@ import {
 } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { createUniqueId } from '../message/message-id.js'
-import { Message } from '../message/message.js'
+import type { Message } from '../message/message.js'
+import { messageFromStored } from '../message/message.js'
 import { MessageConst, encodeProperty } from '../message/properties.js'
 import { COMPRESSION_FLAGS } from '../message/sys-flag.js'
 import { deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
@@ -64,15 +66,21 @@ export function sendCopy(
 ): Promise<SentIds> {
   const { body, tags, keys, flag, orderingKey, msgId } = message
   const properties = { [ORIGINAL_MSG_ID]: msgId, ...userProperties(message.properties) }
-  const copy = new Message({ topic, body, tags, keys, flag, orderingKey, properties })
+  const copy = messageFromStored({ topic, body, tags, keys, flag, orderingKey, properties })
   // Keeps the compression type, and the flag of a body that could not be decompressed.
   const sysFlag = message.sysFlag & COMPRESSION_FLAGS
   return sendMessage(requests, copy, options, { sysFlag, properties: systemProperties })
 }
 
 /** Sends a copy of a dead letter to its original topic. */
-export function republish(requests: AdminRequests, letter: MessageExt, options: AdminCallOptions): Promise<SentIds> {
-  return sendCopy(requests, letter, requireOrigin(letter), '', options)
+export async function republish(
+  requests: AdminRequests,
+  letter: MessageExt,
+  options: AdminCallOptions
+): Promise<SentIds> {
+  const origin = requireOrigin(letter)
+  checkSendTopic(origin)
+  return sendCopy(requests, letter, origin, '', options)
 }
 
 /**

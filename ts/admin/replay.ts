@@ -1,14 +1,17 @@
 import { abortable } from '../client/abortable.js'
-import { InvalidArgumentError } from '../errors.js'
+import { InvalidArgumentError, toError } from '../errors.js'
+import { counted } from '../format.js'
 import type { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { deadLetterTopicOf } from '../message/topics.js'
+import { ResponseCode } from '../remoting/request-code.js'
 import type { ClientAdmin } from './clients.js'
 import { DeadLetterQueue, deadLetterQueuesOf } from './dead-letter-queue.js'
 import { queueOf } from './read-queue.js'
 import { GroupRedelivery, republish } from './redelivery.js'
 import { lockForReplay } from './replay-lock.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
+import { hasResponseCode } from './requests.js'
 
 /** Where a dead letter is replayed to. */
 export interface ReplayOptions extends AdminCallOptions {
@@ -53,10 +56,12 @@ export async function replayDeadLetters(
       : undefined
   const passes: Pass[] = queues.map(queue => ({ ...options, queue }))
   let sent = 0
+  let skipped = 0
+  let firstSkipped: { readonly msgId: string; readonly error: Error } | undefined
   for (const { queue, all = false, filter, letters } of passes) {
     const given = letters?.filter(letter => queueOf(letter.withTopic(letter.storedTopic)).key === queue.key)
     if (given?.length === 0) continue
-    const isSelective = filter !== undefined || letters !== undefined
+    let isSelective = filter !== undefined || letters !== undefined
     await using lock = await lockForReplay(requests, await requests.masterAddress(queue, options), queue)
     const stored = await DeadLetterQueue.load(requests, queue, options)
     try {
@@ -65,9 +70,19 @@ export async function replayDeadLetters(
         await abortable('replaying dead letters', lock.hold(), options.signal)
         if (!(all || stored.isPending(offset)) || (filter !== undefined && !filter(letter))) continue
         if (isSelective) await stored.prepare(offset)
-        // No signal from here on: a copy in flight arrives anyway, and unless that is recorded the next call sends it again.
-        const diverted = (await redelivery?.send(letter.withTopic(letter.storedTopic), {}))?.diverted
-        if (redelivery === undefined) await republish(requests, letter, {})
+        let diverted: MessageExt | undefined
+        try {
+          // No signal from here on: a copy in flight arrives anyway, and unless that is recorded the next call sends it again.
+          diverted = (await redelivery?.send(letter.withTopic(letter.storedTopic), {}))?.diverted
+          if (redelivery === undefined) await republish(requests, letter, {})
+        } catch (error) {
+          if (!isFaultOfLetter(error)) throw error
+          skipped++
+          firstSkipped ??= { msgId: letter.msgId, error: toError(error) }
+          // The letter stays pending, so the later ones are recorded one by one.
+          isSelective = true
+          continue
+        }
         await (isSelective ? stored.markReplayed(offset) : stored.markReplayedUpTo(offset))
         if (diverted === undefined) {
           options.onSent?.(letter)
@@ -80,5 +95,15 @@ export async function replayDeadLetters(
       await stored.save()
     }
   }
-  return sent
+  if (firstSkipped === undefined) return sent
+  const { msgId, error } = firstSkipped
+  throw new InvalidArgumentError(
+    `replayed ${sent}, and skipped ${counted(skipped, 'dead letter')} that cannot be sent; the first is ${msgId}: ${error.message}`,
+    { cause: error }
+  )
+}
+
+/** Whether the letter itself is the cause, so that it would stop every replay. */
+function isFaultOfLetter(error: unknown): boolean {
+  return error instanceof InvalidArgumentError || hasResponseCode(error, ResponseCode.MESSAGE_ILLEGAL)
 }

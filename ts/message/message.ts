@@ -6,6 +6,8 @@ import { bodyBytes } from './serializer.js'
 import {
   KEY_SEPARATOR,
   MessageConst,
+  NAME_VALUE_SEPARATOR,
+  PROPERTY_SEPARATOR,
   RESERVED_PROPERTIES,
   checkPropertiesLength,
   checkPropertyText,
@@ -85,6 +87,7 @@ const DELAYS = [
 
 /** Set by the class, whose private fields it needs. */
 let copyWith: (message: Message, properties: Readonly<Record<string, string | undefined>>) => Message
+let putUnchecked: (message: Message, name: string, value: string) => void
 
 /** A message to be sent (`common/message/Message.java`). */
 export class Message {
@@ -338,6 +341,11 @@ export class Message {
   }
 
   static {
+    putUnchecked = (message, name, value) => {
+      if (name === MessageConst.TAGS) message.#tags = value
+      else if (name === MessageConst.KEYS) message.#keys = value
+      else message.#put(name, value)
+    }
     copyWith = (message, properties) => {
       const { topic, flag, waitStoreMsgOK } = message
       const copy = new Message({ topic, body: message.#body, flag, waitStoreMsgOK })
@@ -370,6 +378,33 @@ function checkNumber(what: string, value: number): void {
  */
 export function withProperties(message: Message, properties: Readonly<Record<string, string | undefined>>): Message {
   return copyWith(message, properties)
+}
+
+/**
+ * A message with the content of a stored one. Other clients send what the constructor refuses, such as blank properties, and a copy
+ * must keep it.
+ *
+ * @throws InvalidArgumentError as the constructor, for what no stored message can have
+ */
+export function messageFromStored({ tags, keys, orderingKey, properties = {}, ...init }: MessageInit): Message {
+  const message = new Message(init)
+  if (isStorable(tags)) putUnchecked(message, MessageConst.TAGS, tags)
+  else message.tags = tags
+  if (isStorable(keys)) putUnchecked(message, MessageConst.KEYS, keys)
+  else if (keys !== undefined) message.setKeys(keys)
+  if (isStorable(orderingKey)) putUnchecked(message, MessageConst.SHARDING_KEY, orderingKey)
+  else message.orderingKey = orderingKey
+  for (const [name, value] of isMap(properties) ? properties : Object.entries(properties)) {
+    const isUserName = isStorable(name) && !name.includes(NAME_VALUE_SEPARATOR) && !RESERVED_PROPERTIES.has(name)
+    if (isUserName && isStorable(value)) putUnchecked(message, name, value)
+    else message.putUserProperty(name, value)
+  }
+  return message
+}
+
+/** Whether a property's value is decoded as it was encoded. */
+function isStorable(value: unknown): value is string {
+  return typeof value === 'string' && value !== '' && !value.includes(PROPERTY_SEPARATOR)
 }
 
 /** The head of every message's encoded properties. Similar messages share it, except for the id. */

@@ -4,7 +4,7 @@ import { addAbortSignal } from 'node:stream'
 import type { Command } from 'commander'
 import { toError } from '../../errors.js'
 import { counted, grouped } from '../../format.js'
-import { Message } from '../../message/message.js'
+import { messageFromStored } from '../../message/message.js'
 import type { Producer } from '../../producer/producer.js'
 import { encoding, whole } from '../arguments.js'
 import { connectionOf } from '../connection.js'
@@ -117,7 +117,7 @@ async function* parseLines(
     let parsed: ImportLine
     try {
       const { content, source } = parseMessageLine(line)
-      const message = new Message({ ...content, topic })
+      const message = messageFromStored({ ...content, topic })
       const { length } = message.body
       if (length === 0 || length > maxMessageSize)
         throw new Error(`the body has ${length} bytes; it must have 1 to ${maxMessageSize}`)
