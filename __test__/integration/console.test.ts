@@ -2,12 +2,13 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import type { Console } from '../../ts/console/console.js'
-import type { GroupPage } from '../../ts/console/types.js'
+import type { GroupPage, SearchStep } from '../../ts/console/types.js'
 import { Admin, type Server, startServer } from '../../ts/index.js'
 import { ask, describeConsole, startConsole, tokenOf } from '../interop/helpers/console.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
+import { sendTexts, startProducer } from './helpers/clients.js'
 import { FakeServer, knows, reply } from './helpers/fake-server.js'
 import { writeManyNames } from './helpers/many-names.js'
 
@@ -28,6 +29,34 @@ describe('the console', () => {
   })
 
   describeConsole('on our name server and broker', () => server.nameServerAddress)
+
+  describe('searches bodies', () => {
+    const search = (text: string) =>
+      ask(`${page.url}/api/messages/search?${new URLSearchParams({ topic: 'Texts', text })}`)
+    const previews = async (text: string) =>
+      (JSON.parse((await search(text)).text) as SearchStep).rows.map(row => row.preview)
+
+    before(async () => {
+      await using producer = await startProducer(server)
+      await sendTexts(producer, 'Texts', [`${'a'.repeat(4_000_000)}b`, `${'İ'.repeat(500)} ΟΔΟΣΗΜΑ (1+1)`])
+      await until('they are found', async () => (await previews('ab')).length + (await previews('1+1')).length === 2)
+    })
+
+    it('for a text up to the limit that almost matches everywhere', async () => {
+      assert.equal((await previews(`${'A'.repeat(249)}B`)).length, 1)
+      assert.equal((await previews(`${'a'.repeat(124)}c${'a'.repeat(125)}`)).length, 0)
+    })
+
+    it('ignoring case in any script, and shows the text around the match', async () => {
+      assert.match((await previews('οδος'))[0]!, /^…İ+ ΟΔΟΣΗΜΑ \(1\+1\)$/)
+    })
+
+    it('and refuses a longer text with the limit', async () => {
+      const { status, text } = await search('a'.repeat(251))
+      assert.equal(status, 400)
+      assert.match(text, /has 251 characters; the limit is 250/)
+    })
+  })
 
   it('shows the groups of its last look while a broker does not answer', async () => {
     await using admin = new Admin({ namesrvAddr: server.nameServerAddress })

@@ -1,5 +1,6 @@
 import type { Admin } from '../admin/admin.js'
 import type { AdminCallOptions } from '../admin/requests.js'
+import { InvalidArgumentError } from '../errors.js'
 import { endOf, positionsAt } from './cursor.js'
 import { rowOf } from './messages.js'
 import { PAGE_ROWS } from './page-rows.js'
@@ -12,12 +13,14 @@ const STEP_BYTES = 32 * 1024 * 1024
 const STEP_MS = 1_000
 /** Messages that are read from one queue before the next queue is chosen. */
 const SLICE = 32
+/** V8 searches in linear time only for about this many characters. */
+const MAX_TEXT_LENGTH = 250
 const CONTEXT_BEFORE = 40
 const EXCERPT_LENGTH = 160
 
 /** One step of a case-insensitive search in message bodies, from the newest message backwards. */
 export async function search(admin: Admin, query: Query, options: AdminCallOptions): Promise<SearchStep> {
-  const pattern = new RegExp(query.text('text').replaceAll(/[\\^$.*+?()[\]{}|/]/g, '\\$&'), 'iu')
+  const wanted = foldCase(searchText(query))
   const positions = await positionsAt(admin, query.text('topic'), endOf(query), options)
   // `reached` is the store time of the oldest message that was read from the queue.
   const queues = positions.map(position => ({ ...position, reached: Infinity }))
@@ -32,7 +35,7 @@ export async function search(admin: Admin, query: Query, options: AdminCallOptio
       next.reached = Math.min(next.reached, message.storeTimestamp)
       bytes += message.bodyLength
       const text = message.body.toString()
-      const at = text.search(pattern)
+      const at = foldCase(text).indexOf(wanted)
       if (at >= 0) rows.push({ ...rowOf(message), preview: excerpt(text, at) })
     }
     scanned += next.offset - from
@@ -40,6 +43,20 @@ export async function search(admin: Admin, query: Query, options: AdminCallOptio
   } while (rows.length < PAGE_ROWS && scanned < STEP_MESSAGES && bytes < STEP_BYTES && performance.now() < deadlineMs)
   const remaining = queues.reduce((sum, { offset, min }) => sum + offset - min, 0)
   return { rows, scanned, remaining, cursor: JSON.stringify(queues.map(({ name, offset }) => [name, offset])) }
+}
+
+/** @throws InvalidArgumentError if it is missing or too long */
+function searchText(query: Query): string {
+  const text = query.text('text')
+  if (text.length <= MAX_TEXT_LENGTH) return text
+  throw new InvalidArgumentError(
+    `the search text has ${text.length} characters; the limit is ${MAX_TEXT_LENGTH}: search for a part of it`
+  )
+}
+
+/** Lower case with the same length, so that positions stay valid: only İ would grow. The form of Σ depends on its place in a word. */
+function foldCase(text: string): string {
+  return text.replaceAll('İ', 'i').toLowerCase().replaceAll('ς', 'σ')
 }
 
 /** The text around a match, on one line. */
