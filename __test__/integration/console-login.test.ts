@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { createPrivateKey } from 'node:crypto'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { request } from 'node:https'
+import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { startConsole } from '../../ts/cli/console.js'
 import { Console } from '../../ts/console/console.js'
 import { type Server, startServer } from '../../ts/index.js'
+import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { tlsFixture } from '../interop/helpers/secured-flags.js'
 import { Cli } from './helpers/cli.js'
 
@@ -60,3 +63,27 @@ describe('the login of the console', () => {
     assert.match(String(write.mock.calls[0]?.arguments[0]), /reachable from the network without a login/)
   })
 })
+
+for (const mode of ['permissive', 'enforcing']) {
+  it(`a broker and its console share an encrypted key (TLS ${mode})`, async () => {
+    using directory = new TemporaryDirectory()
+    const [cert, key, passphrase] = [tlsFixture('server.pem'), join(directory.path, 'server.key'), 'the passphrase']
+    const plain = createPrivateKey(readFileSync(tlsFixture('server.key')))
+    writeFileSync(key, plain.export({ type: 'pkcs8', format: 'pem', cipher: 'aes-256-cbc', passphrase }))
+    const flags = {
+      port: '0',
+      'name-server-port': '0',
+      data: join(directory.path, 'data'),
+      'tls-mode': mode,
+      'tls-cert': cert,
+      'tls-key': key,
+      'console-port': '0',
+      'console-cert': cert,
+      'console-key': key
+    }
+    const words = Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value])
+    await using broker = new Cli(['broker', ...words], { ROCKETMQ_TLS_PASSPHRASE: passphrase })
+    await broker.untilServing()
+    assert.equal(await statusOf(`${/https:\S+/.exec(broker.stdout)![0]}/api/topics`), 200)
+  })
+}

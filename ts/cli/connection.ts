@@ -64,11 +64,13 @@ export function connectionOf(flags: Partial<ConnectionFlags>, env: NodeJS.Proces
   const enabled = variable('TLS')?.toLowerCase() ?? 'false'
   // A typo must not mean plain text.
   if (!['true', '1', 'false', '0'].includes(enabled)) throw new Error('ROCKETMQ_TLS must be true or false')
+  const key = flags.tlsKey ?? variable('TLS_KEY')
   const tls = {
     ca: flags.tlsCa ?? variable('TLS_CA'),
     cert: flags.tlsCert ?? variable('TLS_CERT'),
-    key: flags.tlsKey ?? variable('TLS_KEY'),
-    passphrase: variable('TLS_PASSPHRASE'),
+    key,
+    // Without a key of the client, it is for that of a server in this environment, and must not turn TLS on.
+    passphrase: key === undefined ? undefined : variable('TLS_PASSPHRASE'),
     servername: flags.tlsServerName ?? variable('TLS_SERVER_NAME'),
     rejectUnauthorized: flags.tlsInsecure ? false : undefined
   }

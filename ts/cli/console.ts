@@ -43,7 +43,7 @@ export function addConsoleOptions(command: Command, portText: string): Command {
     .option('--console-write', 'allow replay, publishing and offset resets')
     .option('--console-login <user>', 'require this user, and the password in ROCKETMQ_CONSOLE_PASSWORD')
     .option('--console-cert <file>', 'serve the console over HTTPS with this certificate')
-    .option('--console-key <file>', 'its private key')
+    .option('--console-key <file>', 'its private key (passphrase: ROCKETMQ_TLS_PASSPHRASE)')
 }
 
 /**
@@ -89,7 +89,8 @@ async function httpsOf({ consoleCert, consoleKey }: ConsoleCommandOptions): Prom
     throw new Error('--console-cert and --console-key take file names')
   const { createSecureContext } = await import('node:tls')
   try {
-    const pair = { cert: readFileSync(consoleCert), key: readFileSync(consoleKey) }
+    const passphrase = process.env['ROCKETMQ_TLS_PASSPHRASE'] || undefined
+    const pair = { cert: readFileSync(consoleCert), key: readFileSync(consoleKey), passphrase }
     createSecureContext(pair)
     return pair
   } catch (error) {

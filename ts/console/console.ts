@@ -29,7 +29,7 @@ export interface ConsoleOptions {
   /** Required of every request, by HTTP Basic authentication. @default none */
   readonly login?: { readonly username: string; readonly password: string } | undefined
   /** Certificate and private key in PEM. @default plain HTTP */
-  readonly https?: { readonly cert: Buffer; readonly key: Buffer } | undefined
+  readonly https?: { readonly cert: Buffer; readonly key: Buffer; readonly passphrase?: string | undefined } | undefined
 }
 
 /** The HTTP server of the web console. */

@@ -27,3 +27,9 @@ it('only loopback addresses count as unreachable from the network', () => {
   assert.ok(['127.0.0.1', '127.1.2.3:80', 'localhost:1', '::1', '[::1]:1'].every(isLoopback))
   assert.ok(!['0.0.0.0', '::', '10.0.0.7:1', '127.example.com:1', '::1:2'].some(isLoopback))
 })
+
+it('a passphrase applies only to a key of the client', () => {
+  const env = { ROCKETMQ_TLS_PASSPHRASE: 'secret' }
+  assert.equal(connectionOf({}, env).tls, undefined)
+  assert.match(JSON.stringify(connectionOf({ tlsKey: 'client.key' }, env).tls), /"passphrase":"secret"/)
+})
