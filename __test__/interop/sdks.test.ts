@@ -61,7 +61,7 @@ for (const language of SDK_LANGUAGES) {
         const { connections } = (await admin.groups.members('shopNormal'))!
         assert.deepEqual(
           connections.map(member => member.language),
-          [language.replace('.', '_').toUpperCase()]
+          [language === 'Go' ? 'GO' : language.replace('.', '_').toUpperCase()]
         )
         assert.ok((await admin.groups.lag('shopNormal')).lag.isZero())
         await consumer.close()
@@ -130,14 +130,35 @@ for (const language of SDK_LANGUAGES) {
           [{ secretKey: 'wrong' }, /wrong signature/],
           [{ topic: 'Payroll' }, /no permission to access Topic:Payroll/]
         ] as const) {
-          // Python reports it at the first send; only Java passes the cause on.
+          // Python reports it at the first send; only Java and Go pass the cause on.
           const sent = sdk.producer({ ...on('WarmUp'), ...options }).then(producer => producer.send({ body: 'x' }))
-          await assert.rejects(sent, language === 'Java' ? cause : /failed to fetch topic/i)
+          await assert.rejects(sent, language === 'Java' || language === 'Go' ? cause : /failed to fetch topic/i)
         }
       })
     })
   })
 }
+
+it("Start() of Apache's SDK for Go returns an error when its settings are refused", async () => {
+  await using server = await startServer({ grpcPort: 0, auth: { admin: ROOT } })
+  await using admin = new Admin({ namesrvAddr: server.nameServerAddress, credentials: ROOT })
+  await admin.start()
+  await admin.topics.create('Orders')
+  await admin.access.createUser('shop', { password: SHOP.secretKey })
+  // The route is allowed, and the group in the settings is not.
+  await admin.access.allow('User:shop', [{ resource: 'Topic:Orders', actions: ['Sub'], decision: 'Allow' }])
+  await using sdk = await Sdk.start('Go')
+  const options = { ...SHOP, endpoints: server.grpcAddress!, topic: 'Orders', group: 'billing' }
+  const outcomes: string[] = []
+  for (const started of [sdk.simpleConsumer(options), sdk.pushConsumer(options)]) {
+    started.then(
+      () => outcomes.push('started'),
+      (error: Error) => outcomes.push(error.message)
+    )
+  }
+  await until('Start() returns', () => outcomes.length === 2)
+  for (const outcome of outcomes) assert.match(outcome, /failed to sync settings/)
+})
 
 it('mqadmin lists a gRPC consumer, shows its threads, and has it consume a message', async () => {
   await using server = await startServer({ grpcPort: 0 })

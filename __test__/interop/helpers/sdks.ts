@@ -12,7 +12,7 @@ import { until } from './until.js'
 const PYTHON_SDK = 'rocketmq-python-client==5.1.2'
 const drivers = join(repositoryRoot, '__test__', 'interop', 'sdks')
 
-export const SDK_LANGUAGES = ['Java', 'Python', 'Node.js'] as const
+export const SDK_LANGUAGES = ['Java', 'Python', 'Node.js', 'Go'] as const
 export type SdkLanguage = (typeof SDK_LANGUAGES)[number]
 
 /** The class path of the SDK for Java and the programs that use it; Maven fetches it on first use. */
@@ -32,6 +32,13 @@ export async function pythonSdkPath(): Promise<string> {
     rmSync(partial, { recursive: true, force: true })
   }
   return directory
+}
+
+/** The driver of the SDK for Go. Go fetches the modules on first use, and rebuilds it only after a change. */
+export async function goSdkDriver(): Promise<string> {
+  const program = join(repositoryRoot, '.cache', `go-sdk-driver${process.platform === 'win32' ? '.exe' : ''}`)
+  await promisify(execFile)('go', ['build', '-buildvcs=false', '-o', program, '.'], { cwd: join(drivers, 'go-sdk') })
+  return program
 }
 
 export interface SdkMessage {
@@ -87,6 +94,8 @@ export class Sdk implements AsyncDisposable {
     } else if (language === 'Python') {
       env['PYTHONPATH'] = await pythonSdkPath()
       command = ['python3', join(drivers, 'driver.py')]
+    } else if (language === 'Go') {
+      command = [await goSdkDriver()]
     }
     const onEvent = (event: object) => {
       const { name, message } = event as { name: string; message: Received }
