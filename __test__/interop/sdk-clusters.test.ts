@@ -46,8 +46,10 @@ async function followsFailover(sdk: Sdk, language: SdkLanguage): Promise<void> {
   const config = { controllerHeartBeatTimeoutMills: 10_000, haMaxTimeSlaveNotCatchup: 10_000 }
   await using cluster = await startCluster({ grpcPort: 0, config })
   const master = await cluster.master()
-  // The SDK for Node.js takes only one address, which has to outlive the master.
-  const endpoints = (language === 'Node.js' ? cluster.nodes.find(node => node !== master)! : cluster).grpcAddress!
+  // The SDK for Node.js takes only one address, which has to outlive the master. The one for Go sends a list of
+  // addresses as the TLS server name, which rustls refuses.
+  const takesOne = language === 'Node.js' || language === 'Go'
+  const endpoints = (takesOne ? cluster.nodes.find(node => node !== master)! : cluster).grpcAddress!
   const options = { endpoints, topic: 'Orders', group: 'billing' }
   const producer = await sdk.producer(options)
   await producer.send({ body: 'before' })
@@ -55,8 +57,9 @@ async function followsFailover(sdk: Sdk, language: SdkLanguage): Promise<void> {
   await until('the first message is consumed', () => pushed.length > 0)
   await master.stop()
   await cluster.ready()
-  // A producer of the SDK for Node.js keeps its first route for ever.
-  const sender = language === 'Node.js' ? await sdk.producer(options) : producer
+  // A producer of the SDK for Node.js keeps its first route for ever. One for Go does while it retries, because
+  // each dial of the old master holds a lock until the route request has timed out.
+  const sender = language === 'Node.js' || language === 'Go' ? await sdk.producer(options) : producer
   await until('a send reaches the new master', () => sender.send({ body: 'after' }), REROUTED)
   await until('the consumer follows', () => pushed.some(({ body }) => body === 'after'), REROUTED)
 }
