@@ -30,9 +30,10 @@ describe('the console', () => {
 
   describeConsole('on our name server and broker', () => server.nameServerAddress)
 
+  const search = (text: string) =>
+    ask(`${page.url}/api/messages/search?${new URLSearchParams({ topic: 'Texts', text })}`)
+
   describe('searches bodies', () => {
-    const search = (text: string) =>
-      ask(`${page.url}/api/messages/search?${new URLSearchParams({ topic: 'Texts', text })}`)
     const previews = async (text: string) =>
       (JSON.parse((await search(text)).text) as SearchStep).rows.map(row => row.preview)
 

@@ -14,14 +14,14 @@ interface Order {
 type Subscription = Parameters<PushConsumer['subscribe']>
 
 /** `subscribe` as a value has its short forms, and the longest. */
-export function subscribeAsValue(consumer: PushConsumer, given: Subscription): void {
+export function subscribeAsValue(consumer: PushConsumer, other: PushConsumer, given: Subscription): void {
   const subscriptions: Subscription[] = [['T'], ['T', 'a || b'], ['T', '*', () => 1, { orderly: true }]]
   for (const each of subscriptions) consumer.subscribe(...each)
   const [topic, expression] = given
   consumer.subscribe(topic, expression)
-  consumer.subscribe.call(consumer, 'T')
-  consumer.subscribe.call(consumer, 'T', 'a')
-  consumer.subscribe.call(consumer, 'T', '*', () => 1, { orderly: true })
+  consumer.subscribe.call(other, 'T')
+  consumer.subscribe.call(other, 'T', 'a')
+  consumer.subscribe.call(other, 'T', '*', () => 1, { orderly: true })
   consumer.subscribe.apply(consumer, given)
   consumer.subscribe.bind(consumer)('T')
   // @ts-expect-error a status of the other kind of listener
