@@ -59,7 +59,7 @@ describe('a held pop', { concurrency: true }, () => {
   it('takes nothing after the shutdown of its member, whose connection stays', async () => {
     await using setup = await setUp(['T', 'U'])
     const shared = { instanceName: 'shared' }
-    await using _other = await setup.join('other', 'U', '*', shared)
+    await using _ = await setup.join('other', 'U', '*', shared)
     const worker = await TestConsumer.start(setup.server, { ...POP, ...shared, mqClientApiTimeout: LONG_MS })
     await setup.untilHeld('g', 'T', 1)
     await worker.consumer.shutdown()
@@ -71,7 +71,7 @@ describe('a held pop', { concurrency: true }, () => {
 it('a pop that waits for a replica longer than its caller is handed back', async () => {
   const config = { brokerName: 'a', brokerRole: 'SYNC_MASTER', flushDiskType: 'SYNC_FLUSH' } as const
   await using setup = await setUp(['T'], { config })
-  await using _slave = await startServer({
+  await using _ = await startServer({
     nameServers: [setup.server.nameServerAddress],
     config: { brokerName: 'a', brokerRole: 'SLAVE', brokerId: 1 }
   })
@@ -103,18 +103,18 @@ it('a message that was in flight at a stop is redelivered once', async () => {
   assert.equal(received.length, 1)
 })
 
-describe('a dead letter', { concurrency: true }, () => {
-  async function withLetter() {
-    const setup = await setUp(['T'], { grpcPort: 0 })
-    await setup.producer.send({ topic: 'T', body: 'a' })
-    await using failing = await setup.join('g', 'T', '*', { retry: { attempts: 3, backoff: 1 } })
-    for (let attempt = 0; attempt < 3; attempt++) await failing.nack(await next(failing))
-    await setup.admin.groups.create('support', { retryMaxTimes: 1 })
-    await setup.admin.groups.update('g', { retryMaxTimes: 1 })
-    await until('it has a route', async () => (await setup.admin.messages.countDeadLetters('g')) === 1)
-    return setup
-  }
+async function withLetter() {
+  const setup = await setUp(['T'], { grpcPort: 0 })
+  await setup.producer.send({ topic: 'T', body: 'a' })
+  await using failing = await setup.join('g', 'T', '*', { retry: { attempts: 3, backoff: 1 } })
+  for (let attempt = 0; attempt < 3; attempt++) await failing.nack(await next(failing))
+  await setup.admin.groups.create('support', { retryMaxTimes: 1 })
+  await setup.admin.groups.update('g', { retryMaxTimes: 1 })
+  await until('it has a route', async () => (await setup.admin.messages.countDeadLetters('g')) === 1)
+  return setup
+}
 
+describe('a dead letter', { concurrency: true }, () => {
   for (const group of ['g', 'support']) {
     it(`reaches group ${group} over gRPC as its first attempt`, async () => {
       await using setup = await withLetter()
@@ -144,7 +144,7 @@ describe('an acknowledgement that comes too late', { concurrency: true }, () => 
     await setup.producer.send({ topic: 'T', body: 'a' })
     const errors: Error[] = []
     let runs = 0
-    await using _worker = await TestConsumer.start(setup.server, {
+    await using _ = await TestConsumer.start(setup.server, {
       ...POP,
       invisibleTimeMs: 1_000,
       onError: error => void errors.push(error),
@@ -190,7 +190,7 @@ it('a forbidden topic is refused to a pull that brings its own filter', async ()
   await setup.admin.groups.create('g')
   await setup.admin.groups.readable('g', 'T', false)
   const errors: Error[] = []
-  await using _consumer = await startPullConsumer(setup.server, 'T', {
+  await using _ = await startPullConsumer(setup.server, 'T', {
     consumerGroup: 'g',
     onError: error => void errors.push(error)
   })

@@ -16,7 +16,7 @@ const QUEUE = { consumerGroup: 'g', topic: 'T', queueId: '0' }
 function memberAt(port: number) {
   const query = (more = {}) => rawCommand(port, RequestCode.QUERY_CONSUMER_OFFSET, { ...QUEUE, ...more })
   return {
-    take: async () => (await query({ take: 'true' })).extFields?.['generation']!,
+    take: async () => (await query({ take: 'true' })).extFields!['generation']!,
     stored: async () => Number((await query()).extFields?.['offset']),
     commit: (offset: number, generation?: string) =>
       rawCommand(port, RequestCode.UPDATE_CONSUMER_OFFSET, {
@@ -64,7 +64,7 @@ describe('a generation', { concurrency: true }, () => {
     await broker.commit(7, before)
     const { remark, extFields } = await broker.pull(7, before)
     assert.deepEqual([remark, extFields?.['nextBeginOffset'], await broker.stored()], ['OFFSET_RESET', '1', 1])
-    assert.equal((await broker.pull(1, extFields?.['generation']!)).code, ResponseCode.SUCCESS)
+    assert.equal((await broker.pull(1, extFields!['generation']!)).code, ResponseCode.SUCCESS)
   })
 
   it('survives a restart', async () => {
