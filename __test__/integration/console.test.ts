@@ -33,10 +33,10 @@ describe('the console', () => {
   const search = (text: string) =>
     ask(`${page.url}/api/messages/search?${new URLSearchParams({ topic: 'Texts', text })}`)
 
-  describe('searches bodies', () => {
-    const previews = async (text: string) =>
-      (JSON.parse((await search(text)).text) as SearchStep).rows.map(row => row.preview)
+  const previews = async (text: string) =>
+    (JSON.parse((await search(text)).text) as SearchStep).rows.map(row => row.preview)
 
+  describe('searches bodies', () => {
     before(async () => {
       await using producer = await startProducer(server)
       await sendTexts(producer, 'Texts', [`${'a'.repeat(4_000_000)}b`, `${'İ'.repeat(500)} ΟΔΟΣΗΜΑ (1+1)`])
