@@ -124,7 +124,9 @@ export class PopReceiver implements Popping {
 
   update(): void {
     if (this.#state !== 'running') return
+    const before = this.#sources.all
     this.#sources.update()
+    this.cancel(before.filter(source => !this.#sources.all.includes(source)))
     this.wake()
   }
 
@@ -151,8 +153,8 @@ export class PopReceiver implements Popping {
   }
 
   /** Ends the long polls, so that they take nothing that another member could process. */
-  cancel(): void {
-    for (const source of this.#sources.all) if (source.isHeld) this.#request(source, 0, 0, this.#sink.demand())
+  cancel(sources = this.#sources.all): void {
+    for (const source of sources) if (source.isHeld) this.#request(source, 0, 0, this.#sink.demand())
   }
 
   stop(): void {
