@@ -121,20 +121,3 @@ it('a MIXED topic lists priority messages for the SDKs for C# that know them', a
     assert.deepEqual([acceptMessageTypes.includes('FIFO'), acceptMessageTypes.includes('PRIORITY')], [true, isListed])
   }
 })
-
-it('a pop of any protocol is invisible for at most 12 hours', async () => {
-  await using setup = await setUp(['T'])
-  const pop = (invisibleTime: number) =>
-    setup.raw(200_050, {
-      consumerGroup: 'g',
-      topic: 'T',
-      queueId: -1,
-      maxMsgNums: 1,
-      invisibleTime,
-      pollTime: 0,
-      bornTime: Date.now(),
-      initMode: 0
-    })
-  assert.match((await pop(43_200_001)).remark!, /12 hours/)
-  assert.doesNotMatch((await pop(43_200_000)).remark ?? '', /12 hours/)
-})

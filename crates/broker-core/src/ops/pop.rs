@@ -27,8 +27,9 @@ use crate::subscription::Subscription;
 
 /// Messages of one pop; a checkpoint has a bit for each.
 pub const MAX_MESSAGES: usize = 32;
-/// The longest invisible time, in milliseconds. A message in flight holds back the offset of its queue.
-pub const MAX_INVISIBLE_MS: i64 = 12 * 3_600_000;
+/// The longest invisible time, in milliseconds: the default limit of the timers by which Apache's broker redelivers. A message in
+/// flight holds back the offset of its queue.
+const MAX_INVISIBLE_MS: i64 = 3 * 24 * 3_600_000;
 /// Bytes of one pop, unless its first message is larger.
 const MAX_BYTES: usize = 4 * 1024 * 1024;
 /// Reads of one pop that may find nothing but messages that the filter skips. A held pop continues in the background.
@@ -165,9 +166,8 @@ pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>)
 
 pub(super) fn check_invisible_time(invisible_time: i64) -> Result<(), Refusal> {
     if !(0..=MAX_INVISIBLE_MS).contains(&invisible_time) {
-        let remark = format!(
-            "the invisible time must be from 0 to {MAX_INVISIBLE_MS} ms (12 hours), but is {invisible_time} ms"
-        );
+        let remark =
+            format!("the invisible time must be from 0 to {MAX_INVISIBLE_MS} ms (3 days), but is {invisible_time} ms");
         return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
     }
     Ok(())

@@ -2,7 +2,6 @@
 
 use rocketmq_auth::Actions;
 use rocketmq_broker_core::context::Core;
-use rocketmq_broker_core::ops::pop::MAX_INVISIBLE_MS;
 use rocketmq_broker_core::ops::pop_ack;
 use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_codec::message::ReceiptHandle;
@@ -15,6 +14,7 @@ use super::proto::{
     AckMessageRequest, AckMessageResponse, AckMessageResultEntry, ChangeInvisibleDurationRequest,
     ChangeInvisibleDurationResponse, Code, ForwardMessageToDeadLetterQueueRequest, Status, StatusResponse,
 };
+use super::receive::MAX_INVISIBLE_MS;
 use super::status::{Outcome, ensure};
 
 const MAX_ENTRIES: usize = 4_096;

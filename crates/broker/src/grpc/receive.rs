@@ -8,7 +8,7 @@ use rocketmq_auth::Actions;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::ops::groups::find_or_create;
-use rocketmq_broker_core::ops::pop::{self, MAX_INVISIBLE_MS, MAX_MESSAGES, PopRequest};
+use rocketmq_broker_core::ops::pop::{self, MAX_MESSAGES, PopRequest};
 use rocketmq_broker_core::ops::pop_hold::{OnPopped, pop_or_hold};
 use rocketmq_broker_core::subscription::Subscription;
 use rocketmq_codec::body::SubscriptionData;
@@ -36,6 +36,7 @@ const TIMER_SLACK: Duration = Duration::from_millis(100);
 /// How long a receive that does not wait for messages waits for earlier responses to be read.
 const MIN_WAIT_FOR_ROOM: Duration = Duration::from_secs(1);
 const MIN_INVISIBLE_MS: i64 = 10_000;
+pub(super) const MAX_INVISIBLE_MS: i64 = 12 * 3_600_000;
 const MAX_ATTEMPT_ID_BYTES: usize = 255;
 
 pub(super) fn subscription_of(

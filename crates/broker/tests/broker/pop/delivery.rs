@@ -159,9 +159,10 @@ fn metrics_count_messages_in_flight_as_lag() {
 fn invalid_requests_are_refused_and_take_nothing() {
     let mut scene = Scene::start("");
     scene.send(&["a"]);
-    let refusals: [(Fields<'_>, i32); 6] = [
+    let refusals: [(Fields<'_>, i32); 7] = [
         (&[("maxMsgNums", "33")], INVALID_PARAMETER),
         (&[("invisibleTime", "-1")], INVALID_PARAMETER),
+        (&[("invisibleTime", "259200001")], INVALID_PARAMETER),
         (&[("queueId", "4")], INVALID_PARAMETER),
         (&[("topic", "Missing")], TOPIC_NOT_EXIST),
         (&[("exp", "||")], SUBSCRIPTION_PARSE_FAILED),
@@ -170,7 +171,7 @@ fn invalid_requests_are_refused_and_take_nothing() {
     for (changes, code) in refusals {
         assert_eq!(scene.peer.call(POP_MESSAGE, &pop_fields(changes), &[]).code, code, "{changes:?}");
     }
-    let job = scene.peer.pop(&[("invisibleTime", &i64::MAX.to_string())]).remove(0);
+    let job = scene.peer.pop(&[("invisibleTime", "259200000")]).remove(0);
     for (field, value, code) in [(7, "9", NO_MESSAGE), (6, "9", MESSAGE_ILLEGAL), (1, "x", INVALID_PARAMETER)] {
         let mut forged = job.clone();
         forged.handle[field] = value.to_owned();

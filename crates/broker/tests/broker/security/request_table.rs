@@ -30,8 +30,8 @@ const RIGHTS: &[(&str, &[&str], &[i32])] = &[
     ("Get", CLUSTER, &[26, 28, 60, 61, 204, 315, 317, 328, 907, 1007, 3004, 3005, 3009, 3010, 21010]),
     ("Get,List", CLUSTER, &[21, 43, 45, 201, 305, 402]),
     ("Update", CLUSTER, &[25, 306, 316, 329, 906, 908, 1008, 3001, 3002, 3003, 3006, 3007, 3008]),
-    ("Delete", GROUP, &[207]),
-    ("Delete", TOPIC, &[215]),
+    ("Delete", GROUP, &[207, 5003]),
+    ("Delete", TOPIC, &[215, 5002]),
 ];
 
 /// The codes that an open broker serves.
@@ -53,6 +53,7 @@ fn request(peer: &mut Peer, code: i32, (id, offset): &(String, String)) -> Recei
         "topic": "T", "group": "CG", "consumerGroup": "CG", "groupName": "CG", "mode": "PULL",
         "subscriptionData": {"topic": "T"}, "mqSet": [{"topic": "T"}],
         "topicConfigList": [{"topicName": "T"}], "groupConfigList": [{"groupName": "CG"}],
+        "topicList": ["T"], "groupNameList": ["CG"],
         "acks": [{"c": "CG", "t": "T"}],
         "consumerDataSet": [{"groupName": "CG", "subscriptionDataSet": [{"topic": "T"}]}],
     });
