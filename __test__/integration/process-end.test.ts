@@ -47,7 +47,7 @@ describe('a process ends by itself', () => {
        console.log(server.dataDir)
        process.exit()`
     )
-    assert.match(printed, /rocketmq-native-/)
+    assert.match(printed, /^.*rocketmq-native-[\da-f-]+\r?\n$/, 'it prints the path and no error')
     assert.equal(existsSync(printed.trim()), false)
   })
 

@@ -32,6 +32,9 @@ const PRIVATE_V4 = /^(?:10|192\.168|172\.(?:1[6-9]|2\d|3[01]))\./
 const LOCAL_V6 = /^fe[89a-f]/i
 
 const IFF_POINTOPOINT = 0x10
+/** Their usual names, for macOS, Windows and sandboxes, which have no /sys. */
+const BRIDGE_OR_TUNNEL =
+  /^(?:docker|br-|(?:u?tun|ppp|ipsec|wg|bridge|virbr|vmnet)\d|tailscale|vEthernet \((?:WSL|Default Switch))|vpn|wireguard/i
 
 /** Caches {@link isBridgeOrTunnel}: some services create a client per job, and an interface's kind does not change. */
 const bridgesAndTunnels = new Map<string, boolean>()
@@ -43,8 +46,7 @@ function knownBridgeOrTunnel(name: string): boolean {
 }
 
 function isBridgeOrTunnel(name: string): boolean {
-  // Docker's are also matched by name, because some systems and sandboxes have no /sys.
-  if (/^(?:docker|br-)/.test(name) || existsSync(`/sys/class/net/${name}/bridge`)) return true
+  if (BRIDGE_OR_TUNNEL.test(name) || existsSync(`/sys/class/net/${name}/bridge`)) return true
   try {
     return (Number(readFileSync(`/sys/class/net/${name}/flags`, 'utf8')) & IFF_POINTOPOINT) !== 0
   } catch {

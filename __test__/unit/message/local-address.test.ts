@@ -36,5 +36,11 @@ describe('the address of this machine', () => {
     it(what, () => assert.equal(localAddress(table(interfaces), isLeftOut), chosen))
   }
 
+  it('is not that of a tunnel or bridge that only its name gives away', () => {
+    for (const name of ['utun3', 'ppp0', 'bridge100', 'OpenVPN Wintun', 'vEthernet (WSL)']) {
+      assert.equal(localAddress(table({ [name]: ['100.64.0.7'], en0: ['192.168.1.5'] })), '192.168.1.5', name)
+    }
+  })
+
   it('is found on this machine', () => assert.match(localAddress(), /^[\d.]+$|:/))
 })

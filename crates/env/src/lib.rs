@@ -9,6 +9,7 @@ mod clock;
 mod fault_fs;
 mod file_pool;
 mod fs;
+mod host;
 mod open_files;
 mod os_fs;
 #[cfg(target_os = "linux")]
@@ -27,6 +28,7 @@ pub use clock::{Clock, Sleep, sleep, sleep_until};
 pub use fault_fs::{Fault, FaultFs, Operation};
 pub use file_pool::FilePool;
 pub use fs::{DirEntry, DiskSpace, File, Fs, Map, Metadata, OpenMode, WriteMap, is_out_of_space};
+pub use host::{host_name, physical_memory_bytes};
 pub use open_files::{explain_open, open_file_limit, open_files_of_pool, takes_a_file};
 pub use os_fs::OsFs;
 pub use overlay_fs::OverlayFs;

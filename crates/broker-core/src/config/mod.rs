@@ -298,11 +298,7 @@ fn local_address() -> IpAddr {
 
 /// The host's name, as `BrokerConfig.java` does; `DEFAULT_BROKER` if it cannot be determined.
 fn host_name() -> String {
-    let from_environment = || std::env::var("HOSTNAME").or_else(|_| std::env::var("COMPUTERNAME")).ok();
-    std::fs::read_to_string("/proc/sys/kernel/hostname")
-        .ok()
-        .or_else(from_environment)
-        .map(|name| name.trim().to_owned())
+    rocketmq_env::host_name()
         .filter(|name| crate::names::validate_own(name).is_ok())
         .unwrap_or_else(|| "DEFAULT_BROKER".to_owned())
 }

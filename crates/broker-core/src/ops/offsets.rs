@@ -15,7 +15,8 @@ use crate::persist::Written;
 use crate::pipeline::delivery::store_error;
 
 /// The newest messages count as being in memory up to 40 % of it (`accessMessageInMemoryMaxRatio`); all of them if its size is unknown.
-static MEMORY_FOR_MESSAGES: LazyLock<Option<i64>> = LazyLock::new(|| physical_bytes().map(|bytes| bytes / 5 * 2));
+static MEMORY_FOR_MESSAGES: LazyLock<Option<i64>> =
+    LazyLock::new(|| i64::try_from(rocketmq_env::physical_memory_bytes()? / 5 * 2).ok());
 
 /// Where a group continues in a queue. Without an offset the consumer decides, unless the queue is empty or young.
 pub fn query(core: &Core, asked: &QueryConsumerOffsetRequestHeader<'_>) -> Result<i64, Refusal> {
@@ -155,11 +156,4 @@ pub fn clone_group(
     }
     core.writer.confirming(then)(Ok(()));
     Ok(())
-}
-
-/// Bytes of physical memory; `None` if unknown.
-fn physical_bytes() -> Option<i64> {
-    let text = std::fs::read_to_string("/proc/meminfo").ok()?;
-    let line = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-    line.trim().strip_suffix(" kB")?.trim().parse::<i64>().ok()?.checked_mul(1024)
 }
