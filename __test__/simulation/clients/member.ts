@@ -1,5 +1,11 @@
 import { join } from 'node:path'
-import { type MessageQueue, MessagesExpiredError } from '../../../ts/index.js'
+import {
+  BrokerError,
+  ConnectionError,
+  type MessageQueue,
+  MessagesExpiredError,
+  TimeoutError
+} from '../../../ts/index.js'
 import { PULL_KINDS, type Subscriber } from '../model/subscriber.js'
 import type { Instant } from '../model/time.js'
 import type { World } from '../world.js'
@@ -8,6 +14,8 @@ import { Listener } from './listener.js'
 import { clientOptions } from './options.js'
 import { pullClient } from './pull.js'
 import { pushClient } from './push.js'
+
+const REQUEST_ERRORS = [ConnectionError, TimeoutError, BrokerError]
 
 /** A member of a group, which may join and leave many times. */
 export class Member {
@@ -28,6 +36,7 @@ export class Member {
       ...common,
       onError: (error: Error) => {
         common.onError(error)
+        if (REQUEST_ERRORS.some(type => error instanceof type)) subscriber.popLostAt = world.model.next()
         if (!(error instanceof MessagesExpiredError)) return
         subscriber.expiryReports.add(`${error.messageQueue.topic}:${error.messageQueue.queueId}`)
       },

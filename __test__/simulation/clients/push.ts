@@ -3,11 +3,15 @@ import { TOPICS } from '../model/model.js'
 import { type ConsumerClient, EXPRESSIONS } from './consumer-client.js'
 import type { Member } from './member.js'
 
+/** Short, because the messages of a lost response stay away for so long in real time. */
+const INVISIBLE_MS = 2000
+
 export function pushClient({ subscriber, options, listener }: Member): ConsumerClient {
   const { kind, attempts, filter } = subscriber.spec
   const consumer = new PushConsumer({
     ...options,
     ...(subscriber.isBroadcast ? { messageModel: 'BROADCASTING' } : { maxReconsumeTimes: attempts - 1 }),
+    ...(subscriber.isPop && { consumeMode: 'POP', invisibleTimeMs: INVISIBLE_MS }),
     consumeMessageBatchMaxSize: kind === 'batch' ? 3 : 1,
     suspendCurrentQueueTimeMillis: 20
   })

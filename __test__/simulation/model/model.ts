@@ -55,10 +55,11 @@ export class Model {
     for (const message of this.messages.values()) message.brokerRestarted()
     const own = this.subscribers.flatMap(({ retries, deadLetters }) => [retries, deadLetters])
     for (const topic of [...this.topics.values(), ...own]) topic.markStale()
-    // The latest offsets may not have reached the disk, or the new master.
-    for (const { storedOffsets, expired } of this.subscribers) {
-      storedOffsets.clear()
-      expired.clear()
+    // The latest offsets and releases may not have reached the disk, or the new master.
+    for (const subscriber of this.subscribers) {
+      subscriber.storedOffsets.clear()
+      subscriber.expired.clear()
+      subscriber.popLostAt = this.next()
     }
   }
 

@@ -1,7 +1,7 @@
 import type { SentMessage } from './message.js'
 import { type Entry, type QueueLog, Topic, keyOf } from './topic.js'
 
-export const PUSH_KINDS = ['concurrent', 'batch', 'orderly', 'keyed', 'broadcast'] as const
+export const PUSH_KINDS = ['concurrent', 'batch', 'orderly', 'keyed', 'broadcast', 'pop'] as const
 export const PULL_KINDS = ['poll', 'loop', 'stream', 'manual', 'assign'] as const
 
 export interface GroupSpec {
@@ -13,6 +13,7 @@ export interface GroupSpec {
 
 /** What a subscriber did with a message. Times are numbers of the model's sequence, 0 for never. */
 class Progress {
+  deliveries = 0
   failures = 0
   succeeded = false
   /** When it succeeded, or failed in a way that hands it to the broker. */
@@ -37,6 +38,8 @@ export class Subscriber {
   readonly expiryReports = new Set<string>()
   readonly retries: Topic
   readonly deadLetters: Topic
+  /** When a response to a pop, or a release of its messages, may last have been lost. */
+  popLostAt = 0
   /** By the key of an entry: it must be handled after this time, or need not be at all. */
   readonly #moves = new Map<string, number | 'skipped'>()
 
@@ -56,12 +59,21 @@ export class Subscriber {
     return this.spec.kind === 'broadcast'
   }
 
+  get isPop(): boolean {
+    return this.spec.kind === 'pop'
+  }
+
   get canRetry(): boolean {
     return !this.isBroadcast && this.spec.kind !== 'assign'
   }
 
   wants(message: SentMessage): boolean {
     return this.spec.filter === 'none' || !message.spec.filtered
+  }
+
+  /** Then the broker keeps track of it, and the group's offset is past it from its first delivery. */
+  mayHavePopped(_message: SentMessage): boolean {
+    return this.isPop
   }
 
   of(message: SentMessage): Progress {
@@ -80,14 +92,19 @@ export class Subscriber {
   /** The entries that the stored offset must not pass. */
   unfinished(queue: QueueLog): Entry[] {
     return queue.live.filter(entry => {
+      const { message } = entry
       const after = this.#moves.get(keyOf(entry)) ?? 0
-      return this.wants(entry.message) && after !== 'skipped' && this.of(entry.message).lastHandledAt <= after
+      if (!this.wants(message) || after === 'skipped' || this.of(message).lastHandledAt > after) return false
+      // An invisible time that ends uses an attempt too, so a message can be a dead letter without an outcome.
+      return !this.mayHavePopped(message) || !this.deadLetters.messages.includes(message)
     })
   }
 
   expire(queue: QueueLog, entry: Entry): void {
+    // The broker reports what a pop skips, and the audit does not follow the expiry of POP retries.
+    if (this.mayHavePopped(entry.message)) this.of(entry.message).retryExcused = true
     // Without an offset the group counts as new, and a new group misses nothing.
-    if (this.storedOffsets.get(queue) && this.unfinished(queue).includes(entry)) {
+    else if (this.storedOffsets.get(queue) && this.unfinished(queue).includes(entry)) {
       this.expired.set(queue, [...(this.expired.get(queue) ?? []), entry])
     }
     this.#skip(queue, entry, entry.message.id)

@@ -53,9 +53,10 @@ function checkNoneResurrected(topic: Topic): void {
 function checkOffset(subscriber: Subscriber, queue: QueueLog, stored: number): void {
   subscriber.storedOffsets.set(queue, stored)
   const reset = subscriber.resetOffsets.get(queue) ?? 0
-  if (stored < reset)
+  // The offset that is reported for POP is less by the messages in flight.
+  if (stored < reset && !subscriber.isPop)
     throw new Violation('confirmed', `${subscriber} is at ${stored} in ${queue} after a reset to ${reset}`)
-  const [first] = subscriber.unfinished(queue)
+  const first = subscriber.unfinished(queue).find(({ message }) => !subscriber.mayHavePopped(message))
   if (first === undefined || first.offset >= stored) return
   throw new Violation('offset', `${subscriber} is at ${stored} in ${queue}, past ${first.message} at ${first.offset}`)
 }
@@ -76,8 +77,11 @@ function checkOrder(subscriber: Subscriber, queue: QueueLog): void {
 
 function checkDeadLetters(subscriber: Subscriber): void {
   for (const message of subscriber.deadLetters.messages) {
-    const { failures } = subscriber.of(message)
-    if (failures >= subscriber.spec.attempts) continue
-    throw new Violation('attempts', `${message} is a dead letter of ${subscriber} after ${failures} failures`)
+    const { failures, deliveries } = subscriber.of(message)
+    // With POP every delivery uses an attempt, also one that the network has lost.
+    const used = subscriber.mayHavePopped(message) ? deliveries : failures
+    if (used >= subscriber.spec.attempts) continue
+    if (subscriber.mayHavePopped(message) && message.id < subscriber.popLostAt) continue
+    throw new Violation('attempts', `${message} is a dead letter of ${subscriber} after ${used} attempts`)
   }
 }

@@ -10,7 +10,7 @@ const RULES = {
   lock: 'one orderly member consumes a queue at a time',
   offset: 'no stored offset passes an unfinished message',
   commit: 'commits, seeks and resets do what they name',
-  attempts: 'only a real failure uses up an attempt',
+  attempts: 'only a real failure uses up an attempt, or with POP a delivery',
   pause: 'a pause holds until resume()',
   lag: "reported lag equals the model's",
   confirmed: 'a confirmed change holds after a failover',
