@@ -80,6 +80,10 @@ export class World {
     await first.join()
   }
 
+  membersOf(group: string): Member[] {
+    return this.members.filter(({ subscriber }) => subscriber.group === group)
+  }
+
   /** Starts a client that is shut down with the run at the latest. */
   start<C extends Client>(create: () => C): Promise<C> {
     return this.wait.retry('starting a client', async () => {

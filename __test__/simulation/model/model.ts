@@ -1,7 +1,7 @@
 import { type MessageSpec, SentMessage } from './message.js'
 import type { Subscriber } from './subscriber.js'
 import { Timeline } from './time.js'
-import type { Topic } from './topic.js'
+import { Topic } from './topic.js'
 
 /** Every group subscribes to both. */
 export const TOPICS = ['A', 'B'] as const
@@ -74,11 +74,18 @@ export class Model {
     }
   }
 
-  offsetsDeleted(subscriber: Subscriber): void {
+  /** @param withTopics whether its retry topic and its dead letters went with its offsets */
+  groupDeleted(subscriber: Subscriber, withTopics: boolean): void {
     const at = this.next()
     for (const { queues } of this.topics.values()) for (const queue of queues) subscriber.reset(queue, 0, at)
     subscriber.storedOffsets.clear()
     subscriber.resetOffsets.clear()
+    for (const [message, progress] of subscriber.progress) {
+      if (withTopics || subscriber.mayHavePopped(message)) progress.retryExcused = true
+    }
+    if (!withTopics) return
+    subscriber.retries = new Topic(subscriber.retries.name)
+    subscriber.deadLetters = new Topic(subscriber.deadLetters.name)
   }
 
   /** A message may have arrived in a queue between the last look at it and its removal. */

@@ -36,16 +36,18 @@ export class Subscriber {
   /** Entries that expired ahead of a stored offset, and the queues for which a member has reported that. */
   readonly expired = new Map<QueueLog, Entry[]>()
   readonly expiryReports = new Set<string>()
-  readonly retries: Topic
-  readonly deadLetters: Topic
+  retries: Topic
+  deadLetters: Topic
   /** When a response to a pop, or a release of its messages, may last have been lost. */
   popLostAt = 0
   /** By the key of an entry: it must be handled after this time, or need not be at all. */
   readonly #moves = new Map<string, number | 'skipped'>()
+  #widenedAt = 0
+  #leftPopAt = 0
 
   constructor(
     readonly group: string,
-    readonly spec: GroupSpec
+    public spec: GroupSpec
   ) {
     this.retries = new Topic(`%RETRY%${group}`)
     this.deadLetters = new Topic(`%DLQ%${group}`)
@@ -67,13 +69,32 @@ export class Subscriber {
     return !this.isBroadcast && this.spec.kind !== 'assign'
   }
 
-  wants(message: SentMessage): boolean {
+  /** Whether it may get the message. */
+  accepts(message: SentMessage): boolean {
     return this.spec.filter === 'none' || !message.spec.filtered
   }
 
+  /** Whether it must get the message. */
+  wants(message: SentMessage): boolean {
+    return !message.spec.filtered || (this.spec.filter === 'none' && message.id > this.#widenedAt)
+  }
+
+  /** @param at no message is sent after this until the broker has the new filter */
+  removeFilter(at: number): void {
+    this.spec = { ...this.spec, filter: 'none' }
+    this.#widenedAt = at
+  }
+
+  changeKind(kind: GroupSpec['kind'], at: number): void {
+    if (this.isPop) this.#leftPopAt = at
+    this.spec = { ...this.spec, kind }
+    // Only pull members report them.
+    this.expired.clear()
+  }
+
   /** Then the broker keeps track of it, and the group's offset is past it from its first delivery. */
-  mayHavePopped(_message: SentMessage): boolean {
-    return this.isPop
+  mayHavePopped(message: SentMessage): boolean {
+    return this.isPop || message.id < this.#leftPopAt
   }
 
   of(message: SentMessage): Progress {

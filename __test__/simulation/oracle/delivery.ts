@@ -16,7 +16,7 @@ export interface Delivery extends Entry {
 export function checkDelivery(member: Member, received: MessageExt): Delivery {
   const delivery = { ...checkArrival(member.world.model, received), isRetry: received.properties.has('RETRY_TOPIC') }
   const { message } = delivery
-  if (received.topic !== message.spec.topic || !member.subscriber.wants(message)) {
+  if (received.topic !== message.spec.topic || !member.subscriber.accepts(message)) {
     throw new Violation('intact', `${member.name} got ${message} from topic ${received.topic}`)
   }
   if (isPaused(member, delivery)) throw new Violation('pause', `${member.name} got ${message}`)

@@ -6,7 +6,7 @@ import type { Mode, World } from '../world.js'
 import type { StepDefinition } from './define.js'
 import { DISTURBANCES } from './disturbances.js'
 import { FAILOVER_STEPS } from './failovers.js'
-import { GROUP_STEPS } from './groups.js'
+import { GROUP_STEPS, changeGroup } from './groups.js'
 import { MEMBER_STEPS } from './members.js'
 import { OFFSET_STEPS } from './offsets.js'
 import { POP_STEPS } from './pop.js'
@@ -14,14 +14,22 @@ import { SEND_STEPS } from './sends.js'
 import { TOPIC_STEPS } from './topics.js'
 import { WAITING_STEPS } from './waiting.js'
 
-const WORK = { ...SEND_STEPS, ...WAITING_STEPS, ...MEMBER_STEPS, ...OFFSET_STEPS, ...POP_STEPS, ...TOPIC_STEPS }
+const WORK = {
+  ...SEND_STEPS,
+  ...WAITING_STEPS,
+  ...MEMBER_STEPS,
+  ...OFFSET_STEPS,
+  ...POP_STEPS,
+  ...GROUP_STEPS,
+  ...TOPIC_STEPS
+}
 const { passTime, stepClock, retention, hangNameServer, dropConnections } = DISTURBANCES
 
 export const STEPS = {
   single: { ...WORK, ...DISTURBANCES },
   replicated: {
     ...WORK,
-    ...GROUP_STEPS,
+    changeGroup,
     passTime,
     stepClock,
     retention,

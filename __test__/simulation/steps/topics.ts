@@ -11,7 +11,7 @@ import { confirm, drain, repairDisk } from './recovery.js'
 export const TOPIC = fc.constantFrom<string>(TOPICS[0], TOPICS[0], ...TOPICS)
 const QUEUES = fc.constantFrom(1, 2, 2, 3, 4)
 
-async function brokerHas({ admin }: World, name: string): Promise<boolean> {
+export async function brokerHas({ admin }: World, name: string): Promise<boolean> {
   for await (const { topic } of admin.topics.configs('broker')) if (topic === name) return true
   return false
 }
