@@ -1,16 +1,25 @@
 import * as fc from 'fast-check'
-import { PULL_KINDS, PUSH_KINDS } from './model/subscriber.js'
+import { TOPICS } from './model/model.js'
+import { type GroupSpec, PULL_KINDS, PUSH_KINDS } from './model/subscriber.js'
 import type { Scenario } from './scenario.js'
 import { FAILOVER_STEPS } from './steps/failovers.js'
 import { STEPS, anyStep } from './steps/index.js'
 import { SETTINGS } from './system/settings.js'
 import type { Mode } from './world.js'
 
-const GROUP = fc.record({
+const GROUP: fc.Arbitrary<GroupSpec> = fc.record({
   kind: fc.constantFrom(...PUSH_KINDS, ...PULL_KINDS),
   attempts: fc.constantFrom(3, 1),
   filter: fc.constantFrom('none', 'none', 'tag', 'sql')
 })
+
+/** The POP retries of the first group and all retries of the second share the topic `%RETRY%x_A`. */
+const COLLIDING_GROUPS = fc
+  .tuple(GROUP, GROUP, fc.constantFrom('pop', 'concurrent', 'poll'))
+  .map(([first, second, kind]): GroupSpec[] => [
+    { ...first, name: 'x', kind: 'pop' },
+    { ...second, name: `x_${TOPICS[0]}`, kind }
+  ])
 
 /** A step takes longer with replicas. */
 const LENGTHS = { single: { min: 20, max: 60 }, replicated: { min: 15, max: 40 } }
@@ -18,7 +27,7 @@ const LENGTHS = { single: { min: 20, max: 60 }, replicated: { min: 15, max: 40 }
 const ingredients = (mode: Mode) =>
   fc.record({
     settings: fc.record(SETTINGS),
-    groups: fc.array(GROUP, { minLength: 1, maxLength: 3 }),
+    groups: fc.oneof({ weight: 4, arbitrary: fc.array(GROUP, { minLength: 1, maxLength: 3 }) }, COLLIDING_GROUPS),
     steps: fc.array(anyStep(mode), { minLength: 400, maxLength: 400 }),
     length: fc.integer(LENGTHS[mode]),
     // Swarm testing: the fewer kinds of steps a scenario has, the more often they meet.
@@ -50,7 +59,7 @@ export class Scenarios extends fc.Arbitrary<Scenario> {
     if (!kinds.some(name => name in FAILOVER_STEPS && name !== 'bringBack')) kinds.push('outage')
     const chosen = steps.filter(([name]) => (name === 'send' || kinds.includes(name)) && !this.without.includes(name))
     const taken = chosen.slice(0, length)
-    if (taken.some(([name]) => name === 'joinAfterFailover')) setup.groups[0]!.kind = 'orderly'
+    if (taken.some(([name]) => name === 'joinAfterFailover')) setup.groups[0] = { ...setup.groups[0]!, kind: 'orderly' }
     return new fc.Value({ mode: this.mode, ...setup, steps: taken }, undefined)
   }
 

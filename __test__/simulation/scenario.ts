@@ -47,7 +47,7 @@ export async function run(scenario: Scenario, patienceMs = PATIENCE_MS): Promise
     if (world.mode === 'replicated') await makeWhole(world)
     await createTopic(world, FILLER_TOPIC, 1)
     for (const topic of TOPICS) await ensureTopic(world, topic)
-    for (const [at, spec] of scenario.groups.entries()) await world.addGroup(`${spec.kind}${at}`, spec)
+    for (const [at, spec] of scenario.groups.entries()) await world.addGroup(spec.name ?? `${spec.kind}${at}`, spec)
     await fc.asyncModelRun(() => ({ model: world.model, real: world }), commands)
     await finish(world)
     return outcome

@@ -26,13 +26,16 @@ describe('the simulation', { concurrency: 4 }, () => {
       })
     }
 
-    it(`covers every step and every kind of consumer with the ${mode} seeds`, () => {
+    it(`covers every step, every kind of consumer and colliding names with the ${mode} seeds`, () => {
       const scenarios = SEEDS[mode].flatMap(seed => fc.sample(new Scenarios(mode, []), { seed, numRuns: 1 }))
       const covered = scenarios.flatMap(({ steps, groups }) => [
         ...steps.map(([name]) => name),
-        ...groups.map(({ kind }) => kind)
+        ...groups.flatMap(({ kind, name }) => (name ? [kind, 'collision'] : kind))
       ])
-      assert.deepEqual(new Set(covered), new Set([...Object.keys(STEPS[mode]), ...PUSH_KINDS, ...PULL_KINDS]))
+      assert.deepEqual(
+        new Set(covered),
+        new Set([...Object.keys(STEPS[mode]), ...PUSH_KINDS, ...PULL_KINDS, 'collision'])
+      )
     })
   }
 

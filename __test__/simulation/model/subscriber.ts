@@ -5,6 +5,8 @@ export const PUSH_KINDS = ['concurrent', 'batch', 'orderly', 'keyed', 'broadcast
 export const PULL_KINDS = ['poll', 'loop', 'stream', 'manual', 'assign'] as const
 
 export interface GroupSpec {
+  /** By default its kind and its index. */
+  readonly name?: string
   readonly kind: (typeof PUSH_KINDS | typeof PULL_KINDS)[number]
   /** After so many failures a message is a dead letter. */
   readonly attempts: number

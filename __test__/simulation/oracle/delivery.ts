@@ -19,6 +19,10 @@ export function checkDelivery(member: Member, received: MessageExt): Delivery {
   if (received.topic !== message.spec.topic || !member.subscriber.accepts(message)) {
     throw new Violation('intact', `${member.name} got ${message} from topic ${received.topic}`)
   }
+  const origin = received.properties.get('ORIGIN_GROUP') ?? member.subscriber.group
+  if (origin !== member.subscriber.group) {
+    throw new Violation('intact', `${member.name} got a retry of ${message} that belongs to group ${origin}`)
+  }
   if (isPaused(member, delivery)) throw new Violation('pause', `${member.name} got ${message}`)
   const holder = member.subscriber.isOrderly && member.peers.find(peer => holdsLock(peer, delivery))
   if (holder) throw new Violation('lock', `${member.name} got ${message} while ${holder.name} works on its queue`)
