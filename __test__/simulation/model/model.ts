@@ -21,6 +21,7 @@ export class Model {
   unblockedAt = 0
   /** When a member last joined or left, or a topic changed. */
   rebalancedAt = 0
+  masterChangedAt = 0
   brokerStart = { at: 0, time: this.time.now }
   #sequence = 0
 
@@ -52,6 +53,7 @@ export class Model {
 
   /** Unlike the restart of a single broker, a failover keeps the locks. */
   masterChanged(): void {
+    this.masterChangedAt = this.next()
     for (const message of this.messages.values()) message.brokerRestarted()
     const own = this.subscribers.flatMap(({ retries, deadLetters }) => [retries, deadLetters])
     for (const topic of [...this.topics.values(), ...own]) topic.markStale()
@@ -59,7 +61,7 @@ export class Model {
     for (const subscriber of this.subscribers) {
       subscriber.storedOffsets.clear()
       subscriber.expired.clear()
-      subscriber.popLostAt = this.next()
+      subscriber.popLostAt = this.masterChangedAt
     }
   }
 

@@ -67,6 +67,10 @@ export class Subscriber {
     return this.spec.kind === 'pop'
   }
 
+  get hasPopped(): boolean {
+    return this.isPop || this.#leftPopAt > 0
+  }
+
   get canRetry(): boolean {
     return !this.isBroadcast && this.spec.kind !== 'assign'
   }

@@ -54,7 +54,7 @@ function checkOffset(subscriber: Subscriber, queue: QueueLog, stored: number): v
   subscriber.storedOffsets.set(queue, stored)
   const reset = subscriber.resetOffsets.get(queue) ?? 0
   // The offset that is reported for POP is less by the messages in flight.
-  if (stored < reset && !subscriber.isPop)
+  if (stored < reset && !subscriber.hasPopped)
     throw new Violation('confirmed', `${subscriber} is at ${stored} in ${queue} after a reset to ${reset}`)
   const first = subscriber.unfinished(queue).find(({ message }) => !subscriber.mayHavePopped(message))
   if (first === undefined || first.offset >= stored) return

@@ -9,6 +9,7 @@ const RULES = {
   order: 'order holds where it is promised',
   lock: 'one orderly member consumes a queue at a time',
   offset: 'no stored offset passes an unfinished message',
+  fenced: 'a member that has lost a queue does not move its offset back',
   commit: 'commits, seeks and resets do what they name',
   attempts: 'only a real failure uses up an attempt, or with POP a delivery',
   pause: 'a pause holds until resume()',

@@ -11,6 +11,7 @@ import { MEMBER_STEPS } from './members.js'
 import { OFFSET_STEPS } from './offsets.js'
 import { POP_STEPS } from './pop.js'
 import { SEND_STEPS } from './sends.js'
+import { STALL_STEPS } from './stalls.js'
 import { TOPIC_STEPS } from './topics.js'
 import { WAITING_STEPS } from './waiting.js'
 
@@ -21,6 +22,7 @@ const WORK = {
   ...OFFSET_STEPS,
   ...POP_STEPS,
   ...GROUP_STEPS,
+  ...STALL_STEPS,
   ...TOPIC_STEPS
 }
 const { passTime, stepClock, retention, hangNameServer, dropConnections } = DISTURBANCES

@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 
 const HOST = '127.0.0.1'
+const HEARTBEAT = /"clientID":"[^"@]*@([^"@]+)/
 
 /** Names the two ends of a link's connections, so that the network between them can be cut. */
 export interface Wiring {
@@ -46,6 +47,7 @@ export class Link {
   readonly #connections = new Set<Connection>()
   #target: number | undefined
   #hangs = false
+  #stalledClient: string | undefined
 
   constructor(private readonly wiring?: Wiring) {}
 
@@ -90,6 +92,12 @@ export class Link {
     this.release()
   }
 
+  /** Like {@link hang}, for the connections of one client, from their first heartbeat on. `undefined` ends it. */
+  stall(instanceName: string | undefined): void {
+    this.#stalledClient = instanceName
+    this.release()
+  }
+
   /** Delivers what is no longer blocked. */
   release(): void {
     for (const { flows } of this.#connections) for (const flow of flows) flow.release()
@@ -107,9 +115,12 @@ export class Link {
     let firstBytes: Buffer | undefined
     let name: string | undefined
     socket.once('data', (bytes: Buffer) => (firstBytes = bytes))
+    let instanceName: string | undefined
+    socket.on('data', (bytes: Buffer) => (instanceName ??= HEARTBEAT.exec(bytes.toString('latin1'))?.[1]))
+    const isStalled = (): boolean => instanceName !== undefined && instanceName === this.#stalledClient
     const client = (): string | undefined => (name ??= firstBytes && wiring?.clientOf(firstBytes))
     const isBlocked = (from?: string, to?: string): boolean =>
-      this.#hangs || (from !== undefined && to !== undefined && wiring!.isCut(from, to))
+      this.#hangs || isStalled() || (from !== undefined && to !== undefined && wiring!.isCut(from, to))
     const flows = [
       new Flow(socket, server, () => isBlocked(client(), wiring?.server)),
       new Flow(server, socket, () => isBlocked(wiring?.server, client()))
