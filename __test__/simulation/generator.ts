@@ -8,7 +8,7 @@ import { SETTINGS } from './system/settings.js'
 import type { Mode } from './world.js'
 
 const GROUP: fc.Arbitrary<GroupSpec> = fc.record({
-  kind: fc.constantFrom(...PUSH_KINDS, ...PULL_KINDS),
+  kind: fc.constantFrom(...PUSH_KINDS, ...PULL_KINDS, 'pop'),
   attempts: fc.constantFrom(3, 1),
   filter: fc.constantFrom('none', 'none', 'tag', 'sql')
 })

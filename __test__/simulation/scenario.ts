@@ -11,6 +11,7 @@ import {
   retriesAreOver
 } from './oracle/convergence.js'
 import { replicasAgree } from './oracle/replicas.js'
+import { drainReader } from './steps/grpc.js'
 import { type Step, StepCommand } from './steps/index.js'
 import { bringAllBack, makeWhole } from './steps/outages.js'
 import { drainWorker } from './steps/pop.js'
@@ -91,6 +92,7 @@ async function finish(world: World): Promise<void> {
   })
   await lagMatches(world, model.subscribers)
   await drainWorker(world)
+  await drainReader(world)
   if (world.mode === 'single') return
   await bringAllBack(world)
   await replicasAgree(world)

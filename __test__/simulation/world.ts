@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Admin } from '../../ts/index.js'
 import { RemotingClient } from '../../ts/remoting/remoting-client.js'
+import { GrpcReader } from './clients/grpc-reader.js'
 import { Member } from './clients/member.js'
 import { clientOptions } from './clients/options.js'
 import { PopWorker } from './clients/pop-worker.js'
@@ -33,6 +34,7 @@ export class World {
   readonly directory = mkdtempSync(join(tmpdir(), 'rocketmq-simulation-'))
   readonly producers = new Producers(this)
   readonly worker = new PopWorker(this)
+  readonly reader = new GrpcReader(this)
   readonly members: Member[] = []
   /** For the requests that `Admin` has no call for. */
   readonly remoting = new RemotingClient()

@@ -7,6 +7,7 @@ import type { StepDefinition } from './define.js'
 import { DISTURBANCES } from './disturbances.js'
 import { FAILOVER_STEPS } from './failovers.js'
 import { GROUP_STEPS, changeGroup } from './groups.js'
+import { GRPC_STEPS } from './grpc.js'
 import { MEMBER_STEPS } from './members.js'
 import { OFFSET_STEPS } from './offsets.js'
 import { POP_STEPS } from './pop.js'
@@ -21,6 +22,7 @@ const WORK = {
   ...MEMBER_STEPS,
   ...OFFSET_STEPS,
   ...POP_STEPS,
+  ...GRPC_STEPS,
   ...GROUP_STEPS,
   ...STALL_STEPS,
   ...TOPIC_STEPS

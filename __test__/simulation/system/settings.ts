@@ -37,6 +37,7 @@ export function brokerConf({ delayLevels, ...settings }: Settings, ofMachine: ob
     ...ofMachine,
     brokerName: 'broker',
     messageDelayLevel: DELAY_LEVELS[delayLevels].map(seconds => `${seconds}s`).join(' '),
+    grpcPort: 0,
     autoCreateTopicEnable: false,
     recallMessageEnable: true,
     enablePropertyFilter: true,
