@@ -54,8 +54,10 @@ export class GrpcReader {
     const { model, trace, wait } = this.world
     using client = new GrpcClient(await wait.retry('finding the gRPC port', () => this.#address()), { clientId: GROUP })
     const fields = { batchSize, invisibleDuration: { seconds: GRPC_INVISIBLE_MS / SECOND } }
-    const failed = (error: Error) => ({ code: error.message, messages: [] })
-    const { code, messages } = await wait.during('a receive', client.receive(topic.name, GROUP, fields).catch(failed))
+    const { code, messages } = await wait.during(
+      'a receive',
+      client.receive(topic.name, GROUP, fields).catch((error: Error) => ({ code: error.message, messages: [] }))
+    )
     if (code !== 'OK' && code !== 'MESSAGE_NOT_FOUND') {
       this.#failedReceives++
       trace.log(`the reader cannot receive: ${code}`)

@@ -4,6 +4,7 @@ import {
   ConnectionError,
   type MessageQueue,
   MessagesExpiredError,
+  Producer,
   TimeoutError
 } from '../../../ts/index.js'
 import { PULL_KINDS, type Subscriber } from '../model/subscriber.js'
@@ -24,6 +25,8 @@ export class Member {
   client: ConsumerClient | undefined
   joinedAt: Instant
   paused: { at: number; stableSince: number; queues: readonly MessageQueue[] | undefined } | undefined
+  readonly #common
+  #producer: Producer | undefined
 
   constructor(
     readonly world: World,
@@ -31,7 +34,7 @@ export class Member {
     readonly name: string
   ) {
     this.joinedAt = world.model.time.now
-    const common = clientOptions(world.cluster, world.trace, name)
+    const common = (this.#common = clientOptions(world.cluster, world.trace, name))
     this.options = {
       ...common,
       onError: (error: Error) => {
@@ -63,6 +66,10 @@ export class Member {
     if (this.isRunning) return
     const { model } = this.world
     const create = PULL_KINDS.some(kind => kind === this.subscriber.spec.kind) ? pullClient : pushClient
+    // It keeps the connection open when the consumer leaves, so the broker has to end the held pops itself.
+    if (this.subscriber.isPop && this.peers.length === 0) {
+      this.#producer ??= await this.world.start(() => new Producer({ ...this.#common, producerGroup: this.name }))
+    }
     model.rebalancedAt = model.next()
     this.joinedAt = model.time.reached
     this.client = await this.world.start(() => create(this))

@@ -35,8 +35,8 @@ function pickGroup({ model }: World, index: number, applies: (each: Subscriber) 
 
 /** A topic stays if it is also the retry topic of a group. */
 function popRetriesAreGone(world: World, group: string): Promise<void> {
-  const shared = world.model.subscribers.map(({ retries }) => retries.name)
-  const own = TOPICS.map(topic => `%RETRY%${group}_${topic}`).filter(name => !shared.includes(name))
+  const shared = new Set(world.model.subscribers.map(({ retries }) => retries.name))
+  const own = TOPICS.map(topic => `%RETRY%${group}_${topic}`).filter(name => !shared.has(name))
   return world.wait.until('cancelled', 100, async () => {
     for (const name of own) if (await brokerHas(world, name)) return `${name} outlives its group`
     return ''
