@@ -1,6 +1,7 @@
 import type { ClientEvent, ErrorReporter } from '../diagnostics.js'
 import { toError } from '../errors.js'
 import { javaStringHash } from '../message/java-hash.js'
+import { Backoff } from './backoff.js'
 import type { BrokerApi } from './broker-api.js'
 import type { ConsumerData } from './heartbeat.js'
 import { encodeHeartbeat } from './heartbeat.js'
@@ -55,7 +56,7 @@ export class HeartbeatService {
   readonly #reconnectTimers = new Set<NodeJS.Timeout>()
   /** The data that each broker with heartbeat V2 already has, by address. */
   readonly #known = new Map<string, string>()
-  #firstPauseMs = FIRST_RECONNECT_MS
+  readonly #firstPause = new Backoff(FIRST_RECONNECT_MS, RECONNECT_INTERVAL_MS)
   #lastLossMs = -Infinity
   #round: Promise<boolean> = Promise.resolve(false)
   #waitingRound: Promise<boolean> | undefined
@@ -98,13 +99,22 @@ export class HeartbeatService {
     if ((await this.#to(address)) && this.#context.isRunning()) this.#context.reconnected()
   }
 
+  /**
+   * Unregisters from the brokers that are no longer in use. They would list the consumers until their heartbeats expire,
+   * and other members would leave queues to them.
+   */
+  leaveUnused(): void {
+    const used = new Set(this.#context.routes.addresses(false))
+    for (const address of this.#connected) if (!used.has(address)) void this.#leave(address)
+  }
+
   /** A connection has closed, so its broker has unregistered this client. */
   closed(address: string, reason: string): void {
     this.#known.delete(address)
     if (this.#connected.delete(address)) this.#context.emit({ type: 'disconnect', peer: 'broker', address, reason })
     if (!this.#context.isRunning() || this.#lost.has(address) || !this.#wanted().includes(address)) return
-    const wasQuiet = timers.now() - this.#lastLossMs > 2 * RECONNECT_INTERVAL_MS
-    this.#firstPauseMs = wasQuiet ? FIRST_RECONNECT_MS : Math.min(2 * this.#firstPauseMs, RECONNECT_INTERVAL_MS)
+    if (timers.now() - this.#lastLossMs > 2 * RECONNECT_INTERVAL_MS) this.#firstPause.reset()
+    else this.#firstPause.grow()
     this.#lastLossMs = timers.now()
     this.#reconnectLater(address, 0)
   }
@@ -155,6 +165,22 @@ export class HeartbeatService {
     }
   }
 
+  async #leave(address: string): Promise<void> {
+    const { clientId, brokerApi, consumers, producerGroups, waitOptions, isRunning } = this.#context
+    this.#connected.delete(address)
+    this.#known.delete(address)
+    const groups = [
+      ...consumers().map(({ groupName }) => ({ consumerGroup: groupName })),
+      ...producerGroups().map(producerGroup => ({ producerGroup }))
+    ]
+    // An unreachable broker notices when the connection closes.
+    await Promise.allSettled(groups.map(group => brokerApi.unregisterClient(address, clientId, group, waitOptions())))
+    if (!isRunning() || !this.#wanted().includes(address)) return
+    // It is in use again, and may have handled the new heartbeat before these requests.
+    this.#known.delete(address)
+    await this.promoted(address)
+  }
+
   #reconnectLater(address: string, tries: number): void {
     this.#lost.set(address, tries)
     const timer = timers
@@ -163,7 +189,7 @@ export class HeartbeatService {
           this.#reconnectTimers.delete(timer)
           void this.#reconnect(address, tries)
         },
-        tries === 0 ? this.#firstPauseMs : RECONNECT_INTERVAL_MS
+        tries === 0 ? this.#firstPause.ms : RECONNECT_INTERVAL_MS
       )
       .unref()
     this.#reconnectTimers.add(timer)

@@ -3,6 +3,8 @@ import { failedMessage } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { isReadable } from '../../message/sys-flag.js'
+import { deadLetterTopicOf } from '../../message/topics.js'
+import { hasAttempt } from '../member/attempts.js'
 import type { GroupMember } from '../member/group-member.js'
 import type { ReadingOptions } from '../member/typed-arrivals.js'
 import { decompressionError, readValue } from '../member/typed-arrivals.js'
@@ -49,7 +51,7 @@ export class Intake {
   #isDeliverable(message: MessageExt, queue: PoppedMessages, retryLimit: number): boolean {
     const { report } = this.#member
     let error: Error | undefined
-    if (message.reconsumeTimes > retryLimit || !isReadable(message)) {
+    if (!hasAttempt(message, retryLimit, 'current') || !isReadable(message)) {
       error = isReadable(message) ? deliveryLimitError(message) : decompressionError()
       report(error, 'moving a message to the dead letters', failedMessage([message]))
       this.#deadLetter(message, error)
@@ -64,6 +66,10 @@ export class Intake {
   }
 
   #deadLetter(message: MessageExt, error: Error): void {
+    // A group that reads its own dead letters would copy this one forever.
+    if (this.#leases.checkpointOf(message)?.topic === deadLetterTopicOf(this.#member.config.consumerGroup)) {
+      return this.#leases.finish([message])
+    }
     const sent: Promise<void> = this.#retries
       .sendBack(message, { error, delayLevel: DEAD_LETTER })
       .catch((thrown: unknown) => {

@@ -9,7 +9,7 @@ import { PopReceiver } from './receiver.js'
 
 /** A push consumer in POP mode. It requests only as many messages as it has idle workers. */
 export function popKind(setup: ListenerSetup): ConsumerKind {
-  const { config, hooks, ordering, batchMaxSize } = setup
+  const { config, ordering, batchMaxSize } = setup
   if (ordering !== 'none') {
     throw new ConfigError("an orderly listener needs consumeMode 'PULL'; POP mode does not preserve order")
   }
@@ -18,6 +18,7 @@ export function popKind(setup: ListenerSetup): ConsumerKind {
   let service: ConsumeConcurrentlyService
   let receiver: PopReceiver
   const sink: PopSink = {
+    renews: true,
     demand: () => ({
       count: Math.min(service.capacity, maxHeld - receiver.leases.heldCount),
       invisibleTimeMs: config.invisibleTimeMs,
@@ -29,7 +30,6 @@ export function popKind(setup: ListenerSetup): ConsumerKind {
   return {
     consumeType: 'CONSUME_POP',
     orderly: false,
-    hooks,
     createArrivals(member) {
       service = new ConsumeConcurrentlyService({
         ...concurrentOptions(member, setup),
