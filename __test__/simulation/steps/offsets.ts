@@ -4,7 +4,6 @@ import type { Member } from '../clients/member.js'
 import { audit } from '../oracle/audit.js'
 import { queuesAreConsumed } from '../oracle/convergence.js'
 import { readTopic } from '../oracle/read-topic.js'
-import { Violation } from '../oracle/violation.js'
 import { INDEX, pick, step } from './define.js'
 import { drain, repairDisk } from './recovery.js'
 import { TOPIC, ensureTopic } from './topics.js'
@@ -43,16 +42,18 @@ export const OFFSET_STEPS = {
         return [offset]
       })
       world.trace.log(`group ${group} is reset to ${offsets.join()}`)
-      await wait.retry('reading the topic', () => readTopic(world, topic, model.subscribers))
-      for (const queue of to === 'middle' ? topic.queues.slice(0, 1) : topic.queues) {
-        const offset = offsets[queue.id]
-        if (
-          offset === undefined ||
-          (to === 'begin' && offset > queue.min) ||
-          (to === 'end' && offset < ends[queue.id]!)
-        ) {
-          throw new Violation('commit', `a reset to the ${to} of ${queue} went to offset ${offset}`)
-        }
+      const queues = to === 'middle' ? topic.queues.slice(0, 1) : topic.queues
+      // Retention deletes a log file before it raises the minimum offsets of the queues.
+      await wait.until('commit', 100, async () => {
+        await readTopic(world, topic, model.subscribers)
+        const wrong = queues.find(({ id, min }) => {
+          const offset = offsets[id]
+          return offset === undefined || (to === 'begin' && offset > min) || (to === 'end' && offset < ends[id]!)
+        })
+        return wrong ? `a reset to the ${to} of ${wrong} went to offset ${offsets[wrong.id]}` : ''
+      })
+      for (const queue of queues) {
+        const offset = offsets[queue.id]!
         for (const subscriber of subscribers) subscriber.reset(queue, offset, at)
         // A commit of a running member may be in flight, and a single broker saves offsets only periodically.
         if (world.mode === 'replicated' && !isBroadcast && !world.members.some(isRunning))
