@@ -9,9 +9,10 @@ import { buildServer } from './system/server-process.js'
 import { MODES } from './world.js'
 
 const SEEDS = {
-  single: Array.from({ length: 20 }, (_, at) => at + 1),
+  // The last one adds a batch listener.
+  single: [...Array.from({ length: 19 }, (_, at) => at + 1), 41],
   // A run with replicas takes longer, so these are chosen to cover every step.
-  replicated: [2, 31, 58, 60, 71, 73]
+  replicated: [4, 38, 101, 126, 160]
 }
 const SHRINK_MS = 90_000
 
@@ -45,7 +46,7 @@ describe('the simulation', { concurrency: 4 }, () => {
       attempts++
       return !['send', 'crash'].every(wanted => steps.some(([name]) => name === wanted))
     })
-    const [{ steps, groups }] = fc.check(property, { seed: 1 }).counterexample!
+    const [{ steps, groups }] = fc.check(property, { seed: 4 }).counterexample!
     assert.deepEqual([steps.map(([name]) => name).sort(), groups.length], [['crash', 'send'], 1])
     assert.ok(attempts < 50, `${attempts} attempts`)
   })

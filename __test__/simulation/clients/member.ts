@@ -26,7 +26,7 @@ export class Member {
   joinedAt: Instant
   paused: { at: number; stableSince: number; queues: readonly MessageQueue[] | undefined } | undefined
   readonly #common
-  #producer: Producer | undefined
+  #hasProducer = false
 
   constructor(
     readonly world: World,
@@ -67,8 +67,9 @@ export class Member {
     const { model } = this.world
     const create = PULL_KINDS.some(kind => kind === this.subscriber.spec.kind) ? pullClient : pushClient
     // It keeps the connection open when the consumer leaves, so the broker has to end the held pops itself.
-    if (this.subscriber.isPop && this.peers.length === 0) {
-      this.#producer ??= await this.world.start(() => new Producer({ ...this.#common, producerGroup: this.name }))
+    if (this.subscriber.isPop && this.peers.length === 0 && !this.#hasProducer) {
+      this.#hasProducer = true
+      await this.world.start(() => new Producer({ ...this.#common, producerGroup: this.name }))
     }
     model.rebalancedAt = model.next()
     this.joinedAt = model.time.reached
