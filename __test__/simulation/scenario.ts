@@ -11,6 +11,7 @@ import {
   retriesAreOver
 } from './oracle/convergence.js'
 import { replicasAgree } from './oracle/replicas.js'
+import { drainReader } from './steps/grpc.js'
 import { type Step, StepCommand } from './steps/index.js'
 import { bringAllBack, makeWhole } from './steps/outages.js'
 import { drainWorker } from './steps/pop.js'
@@ -47,7 +48,7 @@ export async function run(scenario: Scenario, patienceMs = PATIENCE_MS): Promise
     if (world.mode === 'replicated') await makeWhole(world)
     await createTopic(world, FILLER_TOPIC, 1)
     for (const topic of TOPICS) await ensureTopic(world, topic)
-    for (const [at, spec] of scenario.groups.entries()) await world.addGroup(`${spec.kind}${at}`, spec)
+    for (const [at, spec] of scenario.groups.entries()) await world.addGroup(spec.name ?? `${spec.kind}${at}`, spec)
     await fc.asyncModelRun(() => ({ model: world.model, real: world }), commands)
     await finish(world)
     return outcome
@@ -91,6 +92,7 @@ async function finish(world: World): Promise<void> {
   })
   await lagMatches(world, model.subscribers)
   await drainWorker(world)
+  await drainReader(world)
   if (world.mode === 'single') return
   await bringAllBack(world)
   await replicasAgree(world)

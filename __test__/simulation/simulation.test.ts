@@ -9,9 +9,10 @@ import { buildServer } from './system/server-process.js'
 import { MODES } from './world.js'
 
 const SEEDS = {
-  single: Array.from({ length: 20 }, (_, at) => at + 1),
+  // The last one adds a batch listener.
+  single: [...Array.from({ length: 19 }, (_, at) => at + 1), 41],
   // A run with replicas takes longer, so these are chosen to cover every step.
-  replicated: [2, 31, 58, 60, 71, 73]
+  replicated: [4, 38, 101, 126, 160]
 }
 const SHRINK_MS = 90_000
 
@@ -26,13 +27,16 @@ describe('the simulation', { concurrency: 4 }, () => {
       })
     }
 
-    it(`covers every step and every kind of consumer with the ${mode} seeds`, () => {
+    it(`covers every step, every kind of consumer and colliding names with the ${mode} seeds`, () => {
       const scenarios = SEEDS[mode].flatMap(seed => fc.sample(new Scenarios(mode, []), { seed, numRuns: 1 }))
       const covered = scenarios.flatMap(({ steps, groups }) => [
         ...steps.map(([name]) => name),
-        ...groups.map(({ kind }) => kind)
+        ...groups.flatMap(({ kind, name }) => (name ? [kind, 'collision'] : kind))
       ])
-      assert.deepEqual(new Set(covered), new Set([...Object.keys(STEPS[mode]), ...PUSH_KINDS, ...PULL_KINDS]))
+      assert.deepEqual(
+        new Set(covered),
+        new Set([...Object.keys(STEPS[mode]), ...PUSH_KINDS, ...PULL_KINDS, 'collision'])
+      )
     })
   }
 
@@ -42,7 +46,7 @@ describe('the simulation', { concurrency: 4 }, () => {
       attempts++
       return !['send', 'crash'].every(wanted => steps.some(([name]) => name === wanted))
     })
-    const [{ steps, groups }] = fc.check(property, { seed: 1 }).counterexample!
+    const [{ steps, groups }] = fc.check(property, { seed: 4 }).counterexample!
     assert.deepEqual([steps.map(([name]) => name).sort(), groups.length], [['crash', 'send'], 1])
     assert.ok(attempts < 50, `${attempts} attempts`)
   })

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Admin } from '../../ts/index.js'
 import { RemotingClient } from '../../ts/remoting/remoting-client.js'
+import { GrpcReader } from './clients/grpc-reader.js'
 import { Member } from './clients/member.js'
 import { clientOptions } from './clients/options.js'
 import { PopWorker } from './clients/pop-worker.js'
@@ -33,6 +34,7 @@ export class World {
   readonly directory = mkdtempSync(join(tmpdir(), 'rocketmq-simulation-'))
   readonly producers = new Producers(this)
   readonly worker = new PopWorker(this)
+  readonly reader = new GrpcReader(this)
   readonly members: Member[] = []
   /** For the requests that `Admin` has no call for. */
   readonly remoting = new RemotingClient()
@@ -78,6 +80,10 @@ export class World {
     this.members.push(first, ...(spec.kind === 'assign' ? [] : [second]))
     this.model.subscribers.push(...new Set([shared, second.subscriber]))
     await first.join()
+  }
+
+  membersOf(group: string): Member[] {
+    return this.members.filter(({ subscriber }) => subscriber.group === group)
   }
 
   /** Starts a client that is shut down with the run at the latest. */

@@ -1,5 +1,12 @@
 import { join } from 'node:path'
-import { type MessageQueue, MessagesExpiredError } from '../../../ts/index.js'
+import {
+  BrokerError,
+  ConnectionError,
+  type MessageQueue,
+  MessagesExpiredError,
+  Producer,
+  TimeoutError
+} from '../../../ts/index.js'
 import { PULL_KINDS, type Subscriber } from '../model/subscriber.js'
 import type { Instant } from '../model/time.js'
 import type { World } from '../world.js'
@@ -9,6 +16,8 @@ import { clientOptions } from './options.js'
 import { pullClient } from './pull.js'
 import { pushClient } from './push.js'
 
+const REQUEST_ERRORS = [ConnectionError, TimeoutError, BrokerError]
+
 /** A member of a group, which may join and leave many times. */
 export class Member {
   readonly listener = new Listener(this)
@@ -16,6 +25,8 @@ export class Member {
   client: ConsumerClient | undefined
   joinedAt: Instant
   paused: { at: number; stableSince: number; queues: readonly MessageQueue[] | undefined } | undefined
+  readonly #common
+  #hasProducer = false
 
   constructor(
     readonly world: World,
@@ -23,11 +34,12 @@ export class Member {
     readonly name: string
   ) {
     this.joinedAt = world.model.time.now
-    const common = clientOptions(world.cluster, world.trace, name)
+    const common = (this.#common = clientOptions(world.cluster, world.trace, name))
     this.options = {
       ...common,
       onError: (error: Error) => {
         common.onError(error)
+        if (REQUEST_ERRORS.some(type => error instanceof type)) subscriber.popLostAt = world.model.next()
         if (!(error instanceof MessagesExpiredError)) return
         subscriber.expiryReports.add(`${error.messageQueue.topic}:${error.messageQueue.queueId}`)
       },
@@ -54,6 +66,11 @@ export class Member {
     if (this.isRunning) return
     const { model } = this.world
     const create = PULL_KINDS.some(kind => kind === this.subscriber.spec.kind) ? pullClient : pushClient
+    // It keeps the connection open when the consumer leaves, so the broker has to end the held pops itself.
+    if (this.subscriber.isPop && this.peers.length === 0 && !this.#hasProducer) {
+      this.#hasProducer = true
+      await this.world.start(() => new Producer({ ...this.#common, producerGroup: this.name }))
+    }
     model.rebalancedAt = model.next()
     this.joinedAt = model.time.reached
     this.client = await this.world.start(() => create(this))

@@ -1,7 +1,7 @@
 import { type MessageSpec, SentMessage } from './message.js'
 import type { Subscriber } from './subscriber.js'
 import { Timeline } from './time.js'
-import type { Topic } from './topic.js'
+import { Topic } from './topic.js'
 
 /** Every group subscribes to both. */
 export const TOPICS = ['A', 'B'] as const
@@ -21,6 +21,7 @@ export class Model {
   unblockedAt = 0
   /** When a member last joined or left, or a topic changed. */
   rebalancedAt = 0
+  masterChangedAt = 0
   brokerStart = { at: 0, time: this.time.now }
   #sequence = 0
 
@@ -52,13 +53,15 @@ export class Model {
 
   /** Unlike the restart of a single broker, a failover keeps the locks. */
   masterChanged(): void {
+    this.masterChangedAt = this.next()
     for (const message of this.messages.values()) message.brokerRestarted()
     const own = this.subscribers.flatMap(({ retries, deadLetters }) => [retries, deadLetters])
     for (const topic of [...this.topics.values(), ...own]) topic.markStale()
-    // The latest offsets may not have reached the disk, or the new master.
-    for (const { storedOffsets, expired } of this.subscribers) {
-      storedOffsets.clear()
-      expired.clear()
+    // The latest offsets and releases may not have reached the disk, or the new master.
+    for (const subscriber of this.subscribers) {
+      subscriber.storedOffsets.clear()
+      subscriber.expired.clear()
+      subscriber.popLostAt = this.masterChangedAt
     }
   }
 
@@ -73,11 +76,18 @@ export class Model {
     }
   }
 
-  offsetsDeleted(subscriber: Subscriber): void {
+  /** @param withTopics whether its retry topic and its dead letters went with its offsets */
+  groupDeleted(subscriber: Subscriber, withTopics: boolean): void {
     const at = this.next()
     for (const { queues } of this.topics.values()) for (const queue of queues) subscriber.reset(queue, 0, at)
     subscriber.storedOffsets.clear()
     subscriber.resetOffsets.clear()
+    for (const [message, progress] of subscriber.progress) {
+      if (withTopics || subscriber.mayHavePopped(message)) progress.retryExcused = true
+    }
+    if (!withTopics) return
+    subscriber.retries = new Topic(subscriber.retries.name)
+    subscriber.deadLetters = new Topic(subscriber.deadLetters.name)
   }
 
   /** A message may have arrived in a queue between the last look at it and its removal. */

@@ -1,10 +1,12 @@
 import type { SentMessage } from './message.js'
 import { type Entry, type QueueLog, Topic, keyOf } from './topic.js'
 
-export const PUSH_KINDS = ['concurrent', 'batch', 'orderly', 'keyed', 'broadcast'] as const
+export const PUSH_KINDS = ['concurrent', 'batch', 'orderly', 'keyed', 'broadcast', 'pop'] as const
 export const PULL_KINDS = ['poll', 'loop', 'stream', 'manual', 'assign'] as const
 
 export interface GroupSpec {
+  /** By default its kind and its index. */
+  readonly name?: string
   readonly kind: (typeof PUSH_KINDS | typeof PULL_KINDS)[number]
   /** After so many failures a message is a dead letter. */
   readonly attempts: number
@@ -13,6 +15,7 @@ export interface GroupSpec {
 
 /** What a subscriber did with a message. Times are numbers of the model's sequence, 0 for never. */
 class Progress {
+  deliveries = 0
   failures = 0
   succeeded = false
   /** When it succeeded, or failed in a way that hands it to the broker. */
@@ -35,14 +38,18 @@ export class Subscriber {
   /** Entries that expired ahead of a stored offset, and the queues for which a member has reported that. */
   readonly expired = new Map<QueueLog, Entry[]>()
   readonly expiryReports = new Set<string>()
-  readonly retries: Topic
-  readonly deadLetters: Topic
+  retries: Topic
+  deadLetters: Topic
+  /** When a response to a pop, or a release of its messages, may last have been lost. */
+  popLostAt = 0
   /** By the key of an entry: it must be handled after this time, or need not be at all. */
   readonly #moves = new Map<string, number | 'skipped'>()
+  #widenedAt = 0
+  #leftPopAt = 0
 
   constructor(
     readonly group: string,
-    readonly spec: GroupSpec
+    public spec: GroupSpec
   ) {
     this.retries = new Topic(`%RETRY%${group}`)
     this.deadLetters = new Topic(`%DLQ%${group}`)
@@ -56,12 +63,44 @@ export class Subscriber {
     return this.spec.kind === 'broadcast'
   }
 
+  get isPop(): boolean {
+    return this.spec.kind === 'pop'
+  }
+
+  get hasPopped(): boolean {
+    return this.isPop || this.#leftPopAt > 0
+  }
+
   get canRetry(): boolean {
     return !this.isBroadcast && this.spec.kind !== 'assign'
   }
 
-  wants(message: SentMessage): boolean {
+  /** Whether it may get the message. */
+  accepts(message: SentMessage): boolean {
     return this.spec.filter === 'none' || !message.spec.filtered
+  }
+
+  /** Whether it must get the message. */
+  wants(message: SentMessage): boolean {
+    return !message.spec.filtered || (this.spec.filter === 'none' && message.id > this.#widenedAt)
+  }
+
+  /** @param at no message is sent after this until the broker has the new filter */
+  removeFilter(at: number): void {
+    this.spec = { ...this.spec, filter: 'none' }
+    this.#widenedAt = at
+  }
+
+  changeKind(kind: GroupSpec['kind'], at: number): void {
+    if (this.isPop) this.#leftPopAt = at
+    this.spec = { ...this.spec, kind }
+    // Only pull members report them.
+    this.expired.clear()
+  }
+
+  /** Then the broker keeps track of it, and the group's offset is past it from its first delivery. */
+  mayHavePopped(message: SentMessage): boolean {
+    return this.isPop || message.id < this.#leftPopAt
   }
 
   of(message: SentMessage): Progress {
@@ -80,14 +119,19 @@ export class Subscriber {
   /** The entries that the stored offset must not pass. */
   unfinished(queue: QueueLog): Entry[] {
     return queue.live.filter(entry => {
+      const { message } = entry
       const after = this.#moves.get(keyOf(entry)) ?? 0
-      return this.wants(entry.message) && after !== 'skipped' && this.of(entry.message).lastHandledAt <= after
+      if (!this.wants(message) || after === 'skipped' || this.of(message).lastHandledAt > after) return false
+      // An invisible time that ends uses an attempt too, so a message can be a dead letter without an outcome.
+      return !this.mayHavePopped(message) || !this.deadLetters.messages.includes(message)
     })
   }
 
   expire(queue: QueueLog, entry: Entry): void {
+    // The broker reports what a pop skips, and the audit does not follow the expiry of POP retries.
+    if (this.mayHavePopped(entry.message)) this.of(entry.message).retryExcused = true
     // Without an offset the group counts as new, and a new group misses nothing.
-    if (this.storedOffsets.get(queue) && this.unfinished(queue).includes(entry)) {
+    else if (this.storedOffsets.get(queue) && this.unfinished(queue).includes(entry)) {
       this.expired.set(queue, [...(this.expired.get(queue) ?? []), entry])
     }
     this.#skip(queue, entry, entry.message.id)

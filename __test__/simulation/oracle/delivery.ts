@@ -16,8 +16,12 @@ export interface Delivery extends Entry {
 export function checkDelivery(member: Member, received: MessageExt): Delivery {
   const delivery = { ...checkArrival(member.world.model, received), isRetry: received.properties.has('RETRY_TOPIC') }
   const { message } = delivery
-  if (received.topic !== message.spec.topic || !member.subscriber.wants(message)) {
+  if (received.topic !== message.spec.topic || !member.subscriber.accepts(message)) {
     throw new Violation('intact', `${member.name} got ${message} from topic ${received.topic}`)
+  }
+  const origin = received.properties.get('ORIGIN_GROUP') ?? member.subscriber.group
+  if (origin !== member.subscriber.group) {
+    throw new Violation('intact', `${member.name} got a retry of ${message} that belongs to group ${origin}`)
   }
   if (isPaused(member, delivery)) throw new Violation('pause', `${member.name} got ${message}`)
   const holder = member.subscriber.isOrderly && member.peers.find(peer => holdsLock(peer, delivery))
