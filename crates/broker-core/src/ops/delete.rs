@@ -41,10 +41,13 @@ pub fn groups(core: &Arc<Core>, groups: &[String], clean_offsets: bool, then: Wr
         Ok(()) => meta.groups.when_written(then),
         failed => then(failed),
     });
-    if retry_topics.is_empty() {
-        then(Ok(()));
-    } else {
+    if !retry_topics.is_empty() {
         delete_topics(core, retry_topics, then);
+    } else if clean_offsets {
+        // After a crash, old offsets would skip the first messages of a new group of this name.
+        in_background(core, save_offsets, then);
+    } else {
+        then(Ok(()));
     }
     Ok(())
 }
