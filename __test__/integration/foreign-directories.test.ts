@@ -51,6 +51,23 @@ describe("a directory of Apache's broker", { concurrency: true }, () => {
     })
   }
 
+  it('whose log is elsewhere is refused and left unchanged', async () => {
+    using directory = new TemporaryDirectory()
+    await fill(directory.path)
+    rmSync(join(directory.path, 'commitlog'), { recursive: true })
+    const before = listing(directory.path)
+    await assert.rejects(startServer({ dataDir: directory.path, config }), /storePathCommitLog/)
+    assert.deepEqual(listing(directory.path), before)
+  })
+
+  it('with an old lmqConsumerOffset.json keeps its newer offsets', async () => {
+    using directory = new TemporaryDirectory()
+    await fill(directory.path)
+    write(directory.path, 'config/lmqConsumerOffset.json', '{"offsetTable":{"T@g":{0:0}}}', -60)
+    await using setup = await setUp([], { dataDir: directory.path, config })
+    assert.equal(await setup.lagOf('g'), 2)
+  })
+
   it('opens with a RocksDB database that is older than its export, and with other unknown files', async () => {
     using directory = new TemporaryDirectory()
     await fill(directory.path)
@@ -67,10 +84,10 @@ describe("a directory of Apache's broker", { concurrency: true }, () => {
     rmSync(join(dataDir, 'config/consumerOffset.json'))
     const text = '{"lmqOffsetTable":{"%LMQ%a@%LMQ%b":4},"offsetTable":{"T@g":{0:2}}}'
     write(dataDir, 'config/lmqConsumerOffset.json', text, -3_600)
-    for (const expected of ['2', '3']) {
+    for (const expected of ['2', '0']) {
       await using setup = await setUp([], { dataDir, config })
       assert.equal((await setup.raw(14, QUEUE)).extFields?.['offset'], expected)
-      await setup.raw(15, { ...QUEUE, commitOffset: 3 })
+      await setup.raw(15, { ...QUEUE, commitOffset: 0 })
     }
     assert.equal(readFileSync(join(dataDir, 'config/lmqConsumerOffset.json'), 'utf8'), text)
   })

@@ -84,6 +84,14 @@ it('a message above 4 MiB has a response of its own, and costs its neighbours no
   assert.deepEqual(responses.toSorted(), ['5#1', '6#1', `${8 * MIB}#1`])
 })
 
+it('compressed messages reach a client that reads, without being stored again', async () => {
+  await using setup = await setUp(['T'], { grpcPort: 0 })
+  for (let sent = 0; sent < 40; sent++) await setup.producer.send({ topic: 'T', body: Buffer.alloc(2 * MIB) })
+  using client = new GrpcClient(setup.server.grpcAddress!)
+  const responses = await Promise.all([client.receive('T', 'g', WAIT), client.receive('T', 'g', WAIT)])
+  assert.deepEqual(responses.map(({ messages }) => messages.length).toSorted(), [32, 8])
+})
+
 it('a send is stored whole up to its limit, and not at all above it', async () => {
   await using setup = await setUp(['T'], { grpcPort: 0 })
   using client = new GrpcClient(setup.server.grpcAddress!)

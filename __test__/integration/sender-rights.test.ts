@@ -73,6 +73,14 @@ describe('the properties of a send', { concurrency: true }, () => {
   })
 })
 
+it("a retry from Java's orderly consumer gets the namespace that its origin lacks", async () => {
+  await using setup = await setUpSecured(['shop%Orders', 'Orders', '%RETRY%shop%g'])
+  await setup.addUser('shop', 'Allow Sub Group:shop%g', 'Allow Sub Topic:shop%Orders')
+  assert.equal((await send(setup, 'shop', SEND, '%RETRY%shop%g', { RETRY_TOPIC: 'Orders' })).code, 0)
+  const { value: stored } = await setup.admin.messages.read('%RETRY%shop%g').next()
+  assert.equal(stored!.getProperty('RETRY_TOPIC'), 'shop%Orders')
+})
+
 it('denying one action denies no other', async () => {
   await using setup = await setUpSecured(['Orders'], { grpcPort: 0 })
   await setup.addUser('app', 'Allow All *', 'Deny Pub,Update,Get Topic:Orders')

@@ -42,7 +42,7 @@ pub enum BrokerError {
         #[source]
         source: io::Error,
     },
-    /// Apache's broker has kept the log or the tables of the directory in a form that this one cannot read.
+    /// The log or the tables of the directory are elsewhere, or in a form that this broker cannot read.
     #[error("cannot use {}, which is left unchanged: {cause}", root.display())]
     ForeignDirectory {
         /// The directory.

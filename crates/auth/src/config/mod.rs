@@ -30,13 +30,15 @@ impl SecurityConfig {
             if key.starts_with('{') {
                 return Err("this is JSON, such as rmq-proxy.json: write each setting as a line key=value".to_owned());
             }
-            if ["accounts", "globalWhiteRemoteAddresses"].contains(&key) {
+            let lower = key.trim_matches(['"', '\'']).to_ascii_lowercase();
+            if ["accounts", "globalwhiteremoteaddresses"].contains(&&*lower) {
                 return Err(
                     "this is a plain_acl.yml, which the flag --acl-file or the setting plainAclFile takes".to_owned()
                 );
             }
-            let lower = key.trim_matches(['"', '\'']).to_ascii_lowercase();
-            let is_off = ["", "false", "disabled", "none"].iter().any(|off| value.trim().eq_ignore_ascii_case(off));
+            let word = value.split('#').next().unwrap_or_default().trim().trim_matches(['"', '\'']);
+            let is_off =
+                ["", "0", "disabled", "false", "no", "none", "off"].iter().any(|off| word.eq_ignore_ascii_case(off));
             let is_security = ["tls", "auth", "aclen", "namesrvcred"].iter().any(|prefix| lower.starts_with(prefix));
             return match (is_security && !is_off).then(|| nearest(key, Self::keys())).flatten() {
                 Some(meant) => Err(format!("{key}: no such setting; did you mean {meant}?")),

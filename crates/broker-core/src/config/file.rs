@@ -344,7 +344,7 @@ mod tests {
 
     #[test]
     fn a_line_that_an_earlier_release_ignored_is_a_warning_unless_it_guards_something() {
-        let harmless = "aclEnabled=false tlsEnable=False defaultMessageRequestMode=pull brokerIP2= inSyncReplicas=all \
+        let harmless = "aclEnabled=false tlsEnable=False tlsEnable=off defaultMessageRequestMode=pull brokerIP2= inSyncReplicas=all \
             authenticationProvider=com.shop.Ldap";
         for line in harmless.split(' ') {
             let file = BrokerConfigFile::parse(line).unwrap();

@@ -33,11 +33,12 @@ impl Groups {
         released.into_iter().filter_map(|topic| self.release(group, topic)).collect()
     }
 
-    /// Refuses to delete a retry topic in which an existing group has POP retries left.
-    pub(crate) fn check_topic_deletion(&self, topic: &str) -> Result<(), Refusal> {
+    /// Refuses to delete a retry topic in which an existing group has POP retries left, unless their topic is among `all` that go.
+    pub(crate) fn check_topic_deletion(&self, topic: &str, all: &[String]) -> Result<(), Refusal> {
         let meta = &self.writer.meta;
         if let Some(found) = meta.topics.select(topic)
             && let Some(group) = retries::pop_owners(&found)
+                .filter(|group| all.iter().all(|other| other != names::pop_origin(topic, group).0))
                 .find(|group| meta.groups.get(group).is_some() && self.unfinished(group, &found) > 0)
         {
             let origin = names::pop_origin(topic, group).0;

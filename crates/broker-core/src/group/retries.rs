@@ -130,6 +130,12 @@ pub(crate) fn mark_as_sent(message_properties: &mut String, topic: &Topic) -> bo
     properties::remove(message_properties, name::ORIGIN_GROUP) || is_ambiguous
 }
 
+/// The topic that a send to a retry topic means by its origin, if that is another. Java's orderly consumer leaves out its namespace.
+pub(crate) fn origin_in_namespace(meta: &Meta, retry_topic: &str, origin: &str) -> Option<String> {
+    let (namespace, _) = names::pull_owner(retry_topic)?.split_once('%')?;
+    Some(format!("{namespace}%{origin}")).filter(|topic| meta.topics.contains(topic))
+}
+
 /// Visits the resources that stand for a topic: for POP retries their groups and the topics that those popped.
 pub(crate) fn visit_topic(meta: &Meta, topic: &str, visit: Visit<'_>) -> Result<(), Refusal> {
     // The members of a group of that name must not need the permissions of another. They do not get its messages.

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use rocketmq_auth::{Actions, Denied, Resource, User};
 use rocketmq_codec::Refusal;
 use rocketmq_codec::message::batch;
+use rocketmq_codec::message::properties::name;
 
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
@@ -46,8 +47,20 @@ pub fn visit_topic(core: &Core, topic: &str, visit: Visit<'_>) -> Result<(), Ref
 }
 
 /// Visits the topics that the messages of a send to a retry or dead letter topic name as their origin.
-pub fn visit_origins(properties: &str, batch_body: Option<&[u8]>, visit: Visit<'_>) -> Result<(), Refusal> {
-    let mut visit_all = |text: &str| claimed_origins(text).try_for_each(|topic| visit(Resource::topic(topic)));
+pub fn visit_origins(
+    core: &Core,
+    topic: &str,
+    properties: &str,
+    batch_body: Option<&[u8]>,
+    visit: Visit<'_>,
+) -> Result<(), Refusal> {
+    let mut visit_all = |text: &str| {
+        claimed_origins(text).try_for_each(|(property, origin)| {
+            let meant =
+                retries::origin_in_namespace(&core.meta, topic, origin).filter(|_| property == name::RETRY_TOPIC);
+            visit(Resource::topic(meant.as_deref().unwrap_or(origin)))
+        })
+    };
     visit_all(properties)?;
     // A malformed batch is refused as a whole later.
     batch::iter(batch_body.unwrap_or_default()).flatten().try_for_each(|each| visit_all(&each.properties))

@@ -15,6 +15,7 @@ use crate::pipeline::confirm::Confirmation;
 use crate::services::runner::Attempt;
 use crate::{limits, names};
 
+const TOPICS_AT_ONCE: usize = 8;
 const RESUME_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Deletes topics with their offsets, queues, waiting messages and POP retry topics (`#deleteTopic`, `#deleteTopicList`), or none
@@ -23,7 +24,7 @@ pub fn topics(core: &Arc<Core>, topics: &[String], then: Written) -> Result<(), 
     check_names(topics, "topic")?;
     for topic in topics {
         refuse_system_topic(core, topic)?;
-        core.groups.check_topic_deletion(topic)?;
+        core.groups.check_topic_deletion(topic, topics)?;
     }
     core.writer.check_confirmable()?;
     delete_topics(core, distinct(topics.iter().flat_map(|topic| core.groups.release_topic(topic))), then);
@@ -135,7 +136,10 @@ fn delete_when_confirmed(
     let (weak, fenced, role) = (Arc::downgrade(core), topics.clone(), removal.clone());
     let delete = move |core: &Core| {
         prepare(core)?;
-        core.writer.in_same_role(&role, || delete_queues(core, &topics))?
+        // Sends wait meanwhile, so they get a turn between a few topics.
+        topics
+            .chunks(TOPICS_AT_ONCE)
+            .try_for_each(|some| core.writer.in_same_role(&role, || delete_queues(core, some))?)
     };
     let confirmed = move |outcome: Result<(), String>| {
         let Some(core) = weak.upgrade() else { return };

@@ -175,9 +175,15 @@ impl SendBatch {
         let is_retry = request.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX);
         // A consumer's copy inherits WAIT=false from an earlier send-back, and its offset moves on with the response.
         parsed.no_wait &= !is_retry;
+        if let Some(origin) = is_retry.then(|| properties::get(source, properties::name::RETRY_TOPIC)).flatten()
+            && let Some(meant) = retries::origin_in_namespace(&core.meta, request.topic, origin)
+        {
+            properties::set(&mut self.properties, properties::name::RETRY_TOPIC, &meant);
+            parsed.uniq_key = None;
+        }
         if is_retry && let Some(found) = dead_letter_topic(core, topic, request)? {
             let group = request.topic.trim_start_matches(names::RETRY_GROUP_TOPIC_PREFIX);
-            if let Some(origin) = properties::get(source, properties::name::RETRY_TOPIC)
+            if let Some(origin) = properties::get(&self.properties, properties::name::RETRY_TOPIC)
                 .and_then(|origin| core.meta.topics.select(origin))
             {
                 origin.stats().count_group(group, |group| group.dead_letters.add(1, 1, 0));

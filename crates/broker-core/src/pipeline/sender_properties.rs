@@ -56,8 +56,7 @@ impl Setter {
     }
 }
 
-/// The topics that a failed message claims to come from. A replay sends it there.
-pub(crate) fn claimed_origins(text: &str) -> impl Iterator<Item = &str> {
-    let is_origin = |(name, _): &(&str, &str)| [name::RETRY_TOPIC, name::DLQ_ORIGIN_TOPIC].contains(name);
-    properties::iter(text).filter(is_origin).map(|(_, topic)| topic)
+/// The properties in which a failed message names the topic that it comes from. A replay sends it there.
+pub(crate) fn claimed_origins(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    properties::iter(text).filter(|(name, _)| [name::RETRY_TOPIC, name::DLQ_ORIGIN_TOPIC].contains(name))
 }

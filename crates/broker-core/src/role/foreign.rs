@@ -2,14 +2,16 @@
 //! clear its queues and offsets.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::path::Path;
 
 use rocketmq_codec::json;
 use rocketmq_env::Fs;
 use serde::{Deserialize, Serialize};
 
+use crate::config::{BrokerConfig, BrokerRole};
 use crate::error::BrokerError;
+use crate::meta::Meta;
+use crate::persist::Table;
 use crate::persist::config_file::ConfigFile;
 
 const OFFSETS: &str = "consumerOffset.json";
@@ -25,7 +27,8 @@ const DATABASES: [(&str, &[&str]); 5] = [
 ];
 
 /// Refuses a directory whose log, topics, groups or offsets this broker cannot read. It changes nothing.
-pub(super) fn check(fs: &dyn Fs, root: &Path) -> Result<(), BrokerError> {
+pub(super) fn check(fs: &dyn Fs, settings: &BrokerConfig) -> Result<(), BrokerError> {
+    let (root, log, replication) = (&*settings.store.root, &settings.store.commit_log_dir, &settings.replication);
     let refuse = |cause| Err(BrokerError::ForeignDirectory { root: root.to_owned(), cause });
     // A directory that cannot be listed is reported by the store.
     for entry in fs.read_dir(root).unwrap_or_default() {
@@ -37,6 +40,18 @@ pub(super) fn check(fs: &dyn Fs, root: &Path) -> Result<(), BrokerError> {
                  this one on a new directory"
             ));
         }
+    }
+    // A replica gets its log from the master again.
+    let is_replica = replication.controller_mode || replication.broker_role == Some(BrokerRole::Slave);
+    if !is_replica
+        && last_change_ms(fs, &root.join("consumequeue")).is_some()
+        && fs.exists(log).is_ok_and(|exists| !exists)
+    {
+        return refuse(format!(
+            "it has queues, but their log {} is missing. Mount its disk or set storePathCommitLog; to start without the \
+             messages, create that directory",
+            log.display()
+        ));
     }
     let config = root.join("config");
     for (database, tables) in DATABASES {
@@ -63,25 +78,38 @@ fn last_change_ms(fs: &dyn Fs, directory: &Path) -> Option<i64> {
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct Offsets {
+    /// By `topic@group`.
     offset_table: BTreeMap<String, BTreeMap<i32, i64>>,
+    data_version: Option<Version>,
 }
 
-/// With `enableLmq` Apache's broker keeps the offsets of all groups in another file (`LmqConsumerOffsetManager.java`). They
-/// replace older ones. A copy of them records that, because the times of files do not survive every backup.
-pub(super) fn adopt_light_offsets(
-    fs: &dyn Fs,
-    root: &Path,
-    file: impl Fn(&'static str) -> ConfigFile,
-) -> Result<(), BrokerError> {
-    let (path, adopted) = (|name| root.join("config").join(name), file("lmqConsumerOffset.adopted.json"));
-    let Some(offsets) = file(LIGHT_OFFSETS).load::<Offsets>()? else { return Ok(()) };
-    if adopted.load_or_reset::<Offsets>() == offsets {
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+struct Version {
+    timestamp: i64,
+}
+
+/// With `enableLmq` Apache's broker keeps the offsets of all groups in another file (`LmqConsumerOffsetManager.java`). Unless that
+/// says it is the older one, its offsets move the groups forward. A copy records this, so that they do not undo a later reset.
+pub(super) fn adopt_light_offsets(meta: &Meta, file: impl Fn(&'static str) -> ConfigFile) -> Result<(), BrokerError> {
+    let adopted = file("lmqConsumerOffset.adopted.json");
+    let Some(light) = file(LIGHT_OFFSETS).load::<Offsets>()?.filter(|light| *light != adopted.load_or_reset()) else {
         return Ok(());
+    };
+    let other = file(OFFSETS).load::<Offsets>()?.and_then(|other| other.data_version);
+    let is_older =
+        light.data_version.as_ref().zip(other).is_some_and(|(light, other)| light.timestamp < other.timestamp);
+    for (key, offsets) in light.offset_table.iter().filter(|_| !is_older) {
+        let Some((topic, group)) = key.split_once('@') else { continue };
+        for (&queue_id, &offset) in offsets {
+            if meta.offsets.query(group, topic, queue_id) < Some(offset) {
+                meta.offsets.commit(group, topic, queue_id, offset);
+            }
+        }
     }
-    let bytes = json::to_vec(&offsets);
-    let is_current = modified_ms(fs, &path(LIGHT_OFFSETS)) >= modified_ms(fs, &path(OFFSETS));
-    let written = if is_current { file(OFFSETS).persist(&bytes) } else { Ok(()) };
-    written
-        .and_then(|()| adopted.persist(&bytes))
-        .map_err(|cause| BrokerError::ConfigFile { path: path(LIGHT_OFFSETS), source: io::Error::other(cause) })
+    // A failed write is reported, and the next start adopts them again.
+    if meta.offsets.persist() {
+        let _reported = adopted.persist(&json::to_vec(&light));
+    }
+    Ok(())
 }

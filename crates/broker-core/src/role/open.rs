@@ -51,7 +51,7 @@ pub(super) fn open_core(
         return Err(BrokerError::Replication(conflict.to_owned()));
     }
     let (events, root) = (config.events.clone(), config.store.root.clone());
-    foreign::check(&**fs, &root)?;
+    foreign::check(&**fs, &config)?;
     let file = |name| ConfigFile::new(fs, clock, &events, &root, name);
     let live_config = LiveConfig::load(config, TableFile::new(file("updatedSettings.json"), table_writer.clone()))?;
     let runs = live_config
@@ -79,8 +79,8 @@ pub(super) fn open_core(
         events.emit(BrokerEvent::StrayFiles { files: store.stray_files().to_owned() });
     }
     let stats = BrokerStats::load(&live_config.get(), clock, file);
-    foreign::adopt_light_offsets(&**fs, &root, file)
-        .and_then(|()| Meta::load(live_config, &store, clock, file, table_writer, routes))
+    Meta::load(live_config, &store, clock, file, table_writer, routes)
+        .and_then(|meta| foreign::adopt_light_offsets(&meta, file).map(|()| meta))
         .and_then(|meta| assemble(fs, Arc::clone(clock), Arc::clone(&store), Arc::new(meta), Arc::new(stats), runs))
         .inspect_err(|_| {
             // The first error is the one to report; what the store cannot write now it recovers from its log.

@@ -66,7 +66,7 @@ impl Target {
                 let header = send_header(request)?;
                 let (text, batch) =
                     (header.properties.as_deref(), Some(request.body).filter(|_| header.batch == Some(true)));
-                visit_origins(text.unwrap_or_default(), batch, &mut |origin| {
+                visit_origins(core, name(key), text.unwrap_or_default(), batch, &mut |origin| {
                     visit(origin, Actions::SUB.or(Actions::PUB))
                 })
             }

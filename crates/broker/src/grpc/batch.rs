@@ -11,7 +11,7 @@ use rocketmq_broker_core::ops::pop::{Popped, PoppedMessage};
 use rocketmq_broker_core::ops::pop_ack::hand_back;
 use rocketmq_broker_core::ops::pop_discard::{discard_as_dead_letter, discard_if_undeliverable};
 use rocketmq_broker_core::subscription::Subscription;
-use rocketmq_codec::message::{MessageRecord, ReceiptHandle, decode_record};
+use rocketmq_codec::message::{MessageRecord, ReceiptHandle, decode_record, sys_flag};
 use smol_str::SmolStr;
 
 use super::channel::GrpcChannel;
@@ -21,8 +21,6 @@ use super::proto::{Duration, Message};
 
 /// Most SDKs fail a whole receive that has a message above 4 MiB. This leaves room for what encloses it.
 const MAX_COMMON_MESSAGE_BYTES: usize = 4 * 1024 * 1024 - 16;
-/// A response takes no further message once it has this many bytes, which only compressed bodies reach.
-const MAX_RESPONSE_BYTES: usize = 16 * 1024 * 1024;
 
 /// The receiving client and its subscription.
 pub(super) struct Receiver {
@@ -30,21 +28,20 @@ pub(super) struct Receiver {
     pub(super) group: SmolStr,
     pub(super) topic: SmolStr,
     pub(super) subscription: Arc<Subscription>,
-    pub(super) responses: Arc<Account>,
+    pub(super) popped: Arc<Account>,
     /// The client, if it has asked for auto-renew.
     pub(super) renewed_for: Option<Arc<GrpcChannel>>,
 }
 
-/// The messages of a pop, which it yields once they are converted. Dropping it releases the rest.
+/// Converts its messages one by one, so that only one decompressed body is in memory. Dropping it releases the rest.
 pub(super) struct Batch {
     receiver: Arc<Receiver>,
     broker_name: SmolStr,
     records: Bytes,
-    /// The records and the decompressed bodies.
-    share: Share,
-    /// Both with handles that lack the broker's name.
-    popped: VecDeque<(PoppedMessage, ReceiptHandle<'static>)>,
-    converted: VecDeque<(Message, ReceiptHandle<'static>)>,
+    _share: Share,
+    /// With handles that lack the broker's name.
+    messages: VecDeque<(PoppedMessage, ReceiptHandle<'static>)>,
+    has_delivered: bool,
 }
 
 impl Batch {
@@ -54,43 +51,38 @@ impl Batch {
             let handle = popped.handle(&message, "");
             (message, handle)
         });
-        let popped: VecDeque<_> = messages.collect();
-        (!popped.is_empty()).then(|| Self {
+        let messages: VecDeque<_> = messages.collect();
+        (!messages.is_empty()).then(|| Self {
             broker_name: receiver.core.config().broker_name.as_str().into(),
-            share: receiver.responses.share(records.capacity()),
+            _share: receiver.popped.share(records.capacity()),
             records: records.into(),
-            converted: VecDeque::with_capacity(popped.len()),
-            popped,
+            messages,
+            has_delivered: false,
             receiver,
         })
     }
 
-    /// Converts the messages that one response can take, and releases the others. Returns whether there is any to deliver.
-    pub(super) fn convert(&mut self) -> bool {
-        let Receiver { core, group, topic, subscription, responses, .. } = &*self.receiver;
-        let mut bytes = 0;
-        // Many receives can be waiting when small records arrive that decompress to large bodies.
-        let has_room = |bytes| bytes < MAX_RESPONSE_BYTES && !responses.is_over_by(MAX_RESPONSE_BYTES);
-        while let Some((popped, short_handle)) = self.popped.front().filter(|_| has_room(bytes)) {
-            let handle = ReceiptHandle { broker_name: &self.broker_name, ..*short_handle };
-            if !discard_if_undeliverable(core, group, topic, subscription, popped, &self.records, &handle)
-                && let Some(message) = self.message_of(popped, &handle)
-            {
-                let length = message.encoded_len();
-                let travels_alone = length > MAX_COMMON_MESSAGE_BYTES;
-                if travels_alone && !self.converted.is_empty() {
-                    break;
-                }
-                bytes = if travels_alone { MAX_RESPONSE_BYTES } else { bytes + length };
-                if !self.records.as_ptr_range().contains(&message.body.as_ptr()) {
-                    self.share.add(message.body.len());
-                }
-                self.converted.push_back((message, *short_handle));
-            }
-            self.popped.pop_front();
+    /// Removes the messages that the client must not get. Returns whether any is left.
+    pub(super) fn discard_undeliverable(&mut self) -> bool {
+        let Receiver { core, group, topic, subscription, .. } = &*self.receiver;
+        self.messages.retain(|(message, handle)| {
+            let handle = ReceiptHandle { broker_name: &self.broker_name, ..*handle };
+            !discard_if_undeliverable(core, group, topic, subscription, message, &self.records, &handle)
+        });
+        !self.messages.is_empty()
+    }
+
+    /// Whether its messages may take far more memory than its records.
+    pub(super) fn is_compressed(&self) -> bool {
+        let is_compressed = |record: MessageRecord<'_>| record.sys_flag & sys_flag::COMPRESSED != 0;
+        self.messages.iter().any(|(message, _)| record_of(&self.records, message).is_ok_and(is_compressed))
+    }
+
+    fn release_rest(&mut self) {
+        let Receiver { core, group, topic, .. } = &*self.receiver;
+        if !self.messages.is_empty() {
+            hand_back(core, group, topic, self.messages.drain(..).map(|(_, handle)| handle).collect());
         }
-        self.receiver.release(self.popped.drain(..).map(|(_, handle)| handle));
-        !self.converted.is_empty()
     }
 
     /// `None` for a message that cannot be read, which becomes a dead letter.
@@ -114,15 +106,6 @@ impl Batch {
     }
 }
 
-impl Receiver {
-    fn release(&self, handles: impl Iterator<Item = ReceiptHandle<'static>>) {
-        let handles: Vec<_> = handles.collect();
-        if !handles.is_empty() {
-            hand_back(&self.core, &self.group, &self.topic, handles);
-        }
-    }
-}
-
 fn record_of<'a>(records: &'a [u8], message: &PoppedMessage) -> Result<MessageRecord<'a>, String> {
     let bytes = records.get(message.record.clone()).unwrap_or_default();
     decode_record(bytes, false).map(|(record, _)| record).map_err(|error| error.to_string())
@@ -132,19 +115,35 @@ impl Iterator for Batch {
     type Item = Message;
 
     fn next(&mut self) -> Option<Message> {
-        let Receiver { group, topic, renewed_for, .. } = &*self.receiver;
-        let (message, handle) = self.converted.pop_front()?;
-        if let Some(channel) = renewed_for {
-            let handle = ReceiptHandle { broker_name: &self.broker_name, ..handle };
-            channel.client.leases.lock().add(group, topic, &handle, &channel.caller);
+        loop {
+            let (popped, handle) = self.messages.front()?;
+            let handle = ReceiptHandle { broker_name: &self.broker_name, ..*handle };
+            let Some(message) = self.message_of(popped, &handle) else {
+                self.messages.pop_front();
+                continue;
+            };
+            // The properties are far smaller than half of that.
+            let travels_alone =
+                message.body.len() > MAX_COMMON_MESSAGE_BYTES / 2 && message.encoded_len() > MAX_COMMON_MESSAGE_BYTES;
+            let is_delivered = !(travels_alone && self.has_delivered);
+            if is_delivered {
+                let Receiver { group, topic, renewed_for, .. } = &*self.receiver;
+                if let Some(channel) = renewed_for {
+                    channel.client.leases.lock().add(group, topic, &handle, &channel.caller);
+                }
+                self.messages.pop_front();
+                self.has_delivered = true;
+            }
+            if travels_alone {
+                self.release_rest();
+            }
+            return is_delivered.then_some(message);
         }
-        Some(message)
     }
 }
 
 impl Drop for Batch {
     fn drop(&mut self) {
-        let converted = self.converted.drain(..).map(|(_, handle)| handle);
-        self.receiver.release(converted.chain(self.popped.drain(..).map(|(_, handle)| handle)));
+        self.release_rest();
     }
 }

@@ -1,8 +1,8 @@
 //! A gRPC client as the core sees it (`proxy/grpc/v2/channel/GrpcClientChannel.java`).
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 
 use rocketmq_auth::{Actions, Resource};
 use rocketmq_broker_core::clients::channel::{CONGESTED_BYTES, ClientChannel, Notification};
@@ -10,8 +10,7 @@ use rocketmq_codec::Refusal;
 
 use super::caller::Caller;
 use super::client::Client;
-use super::context::Call;
-use super::memory::Account;
+use super::context::{Call, Connection};
 use super::outgoing::check_command;
 use super::proto::TelemetryCommand;
 
@@ -22,21 +21,21 @@ pub(crate) struct GrpcChannel {
     pub(super) caller: Caller,
     /// Closes the channel of a receive whose call has ended, so that it takes no messages.
     pub(super) is_cancelled: AtomicBool,
-    /// Of the connection of the call.
-    responses: Option<Arc<Account>>,
+    /// That of the call.
+    connection: Weak<Connection>,
 }
 
 impl GrpcChannel {
     pub(super) fn new(call: &Call, client: &Arc<Client>) -> Arc<Self> {
         let caller = Caller { peer: call.connection.peer, identity: call.identity.clone() };
-        let responses = Some(Arc::clone(&call.connection.responses));
-        Arc::new(Self { client: Arc::clone(client), caller, is_cancelled: AtomicBool::new(false), responses })
+        let connection = Arc::downgrade(&call.connection);
+        Arc::new(Self { client: Arc::clone(client), caller, is_cancelled: AtomicBool::new(false), connection })
     }
 
     /// For removing a client from the core, which needs only its id.
     pub(super) fn anonymous(client: &Arc<Client>) -> Self {
         let caller = Caller { peer: SocketAddr::from(([0; 4], 0)), identity: None };
-        Self { client: Arc::clone(client), caller, is_cancelled: AtomicBool::new(true), responses: None }
+        Self { client: Arc::clone(client), caller, is_cancelled: AtomicBool::new(true), connection: Weak::new() }
     }
 
     /// `None` for a channel of another front end.
@@ -63,7 +62,8 @@ impl ClientChannel for GrpcChannel {
     }
 
     fn is_congested(&self) -> bool {
-        self.outbound_bytes() > CONGESTED_BYTES || self.responses.as_ref().is_some_and(|responses| responses.is_full())
+        self.outbound_bytes() > CONGESTED_BYTES
+            || self.connection.upgrade().is_some_and(|connection| connection.is_congested())
     }
 
     fn rebalances(&self) -> bool {

@@ -38,6 +38,7 @@ pub(crate) struct Grpc {
     /// Round-robin counters for the queues of topics, by a hash of the topic.
     pub(super) next_queues: [AtomicU32; 32],
     pub(super) requests: Arc<Pool>,
+    pub(super) popped: Arc<Pool>,
     pub(super) responses: Arc<Pool>,
     /// Becomes true when the connections are to end.
     pub(super) closing: watch::Sender<bool>,
@@ -62,6 +63,7 @@ impl Grpc {
             real_time: Arc::new(SystemClock::new()),
             next_queues: Default::default(),
             requests: Pool::for_requests(),
+            popped: Pool::for_popped_messages(),
             responses: Pool::for_responses(),
             closing: watch::Sender::new(false),
         })
@@ -101,10 +103,19 @@ pub(super) struct Connection {
     pub(super) is_active: AtomicBool,
     /// Requests that have not arrived completely.
     pub(super) requests: Arc<Account>,
+    /// Records that wait to become responses. They count apart, because reading frees them only after it has taken more.
+    pub(super) popped: Arc<Account>,
     /// Responses that the client has not read.
     pub(super) responses: Arc<Account>,
     /// Reused by all sends.
     pub(super) batch: Mutex<SendBatch>,
+}
+
+impl Connection {
+    /// Whether it must not pop now.
+    pub(super) fn is_congested(&self) -> bool {
+        self.popped.is_full() || self.responses.is_full()
+    }
 }
 
 /// One call that has been authenticated.

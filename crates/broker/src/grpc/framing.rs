@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes};
-use futures_util::{Stream, stream};
+use futures_util::{Stream, StreamExt, stream};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::HeaderMap;
 use hyper::body::{Body as _, Frame, Incoming};
@@ -84,12 +84,14 @@ pub(super) fn decode<M: prost::Message + Default>(message: Bytes) -> Outcome<M> 
 pub(super) fn unary(connection: &Connection, message: &impl prost::Message) -> Response {
     let mut encoded = Vec::new();
     encode(message, &mut encoded);
-    with_pieces(connection, [encoded].into_iter())
+    with_pieces(connection, false, [encoded].into_iter())
 }
 
-/// A response with several messages, which are encoded as fast as the client reads.
+/// A response with several messages, which are encoded as fast as the client reads. If they `may_inflate`, they also wait while
+/// other responses are unread.
 pub(super) fn listing<M: prost::Message>(
     connection: &Connection,
+    may_inflate: bool,
     messages: impl Iterator<Item = M> + Send + 'static,
 ) -> Response {
     let mut messages = messages.fuse();
@@ -102,7 +104,7 @@ pub(super) fn listing<M: prost::Message>(
         }
         (!piece.is_empty()).then_some(piece)
     });
-    with_pieces(connection, pieces)
+    with_pieces(connection, may_inflate, pieces)
 }
 
 fn encode(message: &impl prost::Message, out: &mut Vec<u8>) {
@@ -115,22 +117,29 @@ fn encode(message: &impl prost::Message, out: &mut Vec<u8>) {
 }
 
 /// Each piece counts toward the connection's unread responses until all of it is written to the socket.
-fn with_pieces(connection: &Connection, pieces: impl Iterator<Item = Vec<u8>> + Send + 'static) -> Response {
-    let account = Arc::clone(&connection.responses);
-    let (mut pieces, mut rest) = (pieces, Bytes::new());
-    let data = std::iter::from_fn(move || {
+fn with_pieces(
+    connection: &Connection,
+    needs_room: bool,
+    pieces: impl Iterator<Item = Vec<u8>> + Send + 'static,
+) -> Response {
+    let state = (Arc::clone(&connection.responses), pieces, Bytes::new());
+    let data = stream::unfold(state, move |(account, mut pieces, mut rest)| async move {
         if rest.is_empty() {
+            if needs_room {
+                account.room().await;
+            }
             let piece = pieces.next()?;
             rest = if piece.len() > SMALL_BYTES { account.hold(piece) } else { piece.into() };
         }
         if rest.len() > SMALL_BYTES {
             account.progressed();
         }
-        Some(if rest.len() > 2 * FRAME_BYTES { rest.split_to(FRAME_BYTES) } else { std::mem::take(&mut rest) })
+        let frame = if rest.len() > 2 * FRAME_BYTES { rest.split_to(FRAME_BYTES) } else { std::mem::take(&mut rest) };
+        Some((Frame::data(frame), (account, pieces, rest)))
     });
     let trailers = HeaderMap::from_iter([(tonic::Status::GRPC_STATUS, HeaderValue::from_static("0"))]);
-    let frames = data.map(Frame::data).chain([Frame::trailers(trailers)]).map(Ok::<_, tonic::Status>);
-    with_body(Body::new(StreamBody::new(stream::iter(frames))))
+    let frames = StreamExt::map(data.chain(stream::iter([Frame::trailers(trailers)])), Ok::<_, tonic::Status>);
+    with_body(Body::new(StreamBody::new(frames)))
 }
 
 /// A response whose messages arise while it is open.

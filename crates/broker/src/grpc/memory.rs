@@ -1,4 +1,4 @@
-//! Bounds the bytes of incomplete requests and of unread responses, for each connection and for all together.
+//! Bounds the bytes of incomplete requests, of popped messages and of unread responses, for each connection and for all together.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -29,6 +29,10 @@ impl Pool {
     }
 
     pub(super) fn for_responses() -> Arc<Self> {
+        Self::new(256 * MIB, 64 * MIB)
+    }
+
+    pub(super) fn for_popped_messages() -> Arc<Self> {
         Self::new(256 * MIB, 64 * MIB)
     }
 
@@ -92,9 +96,14 @@ impl Account {
         self.frames.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Completes when the connection keeps memory from the others without using it.
-    pub(super) async fn stalled(&self, clock: &Arc<dyn Clock>) {
-        let state = || (self.bytes.load(Ordering::SeqCst) > 0).then(|| self.frames.load(Ordering::Relaxed));
+    /// How often it has progressed.
+    pub(super) fn frames(&self) -> u64 {
+        self.frames.load(Ordering::Relaxed)
+    }
+
+    /// Completes when the connection keeps memory from the others without using it, which would show as progress of `user`.
+    pub(super) async fn stalled(&self, user: &Self, clock: &Arc<dyn Clock>) {
+        let state = || (self.bytes.load(Ordering::SeqCst) > 0).then(|| user.frames());
         loop {
             let filled = self.pool.filled.notified();
             if !self.pool.is_full() {

@@ -80,17 +80,13 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
         group: group.into(),
         topic: topic.into(),
         subscription,
-        responses: Arc::clone(&call.connection.responses),
+        popped: Arc::clone(&call.connection.popped),
         renewed_for: request.auto_renew.then(|| Arc::clone(&channel.0)),
     });
     let ends_at = call.grpc.real_time.uptime() + wait;
     loop {
-        if receiver.responses.is_full() {
-            let patience = ends_at.saturating_sub(call.grpc.real_time.uptime()).max(MIN_WAIT_FOR_ROOM);
-            tokio::select! {
-                () = receiver.responses.room() => {}
-                () = sleep(&call.grpc.real_time, patience) => return Err(call.unread_responses()),
-            }
+        if call.connection.is_congested() && !wait_for_room(call, ends_at).await? {
+            return Ok(respond(call, not_found(), None));
         }
         let wait = ends_at.saturating_sub(call.grpc.real_time.uptime());
         let pop = PopRequest {
@@ -113,13 +109,34 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
             allowed.and_then(|_| call.group(&request.group)).err().unwrap_or(status)
         })?;
         let Some(mut batch) = popped else { return Ok(respond(call, not_found(), None)) };
-        if batch.convert() {
+        if batch.discard_undeliverable() {
             return Ok(respond(call, Status::ok(), Some(batch)));
         }
         if wait.is_zero() {
             return Ok(respond(call, not_found(), None));
         }
         tokio::task::yield_now().await;
+    }
+}
+
+/// Waits until earlier responses have been read. Returns false if the receive ends first.
+///
+/// # Errors
+/// If the client has read nothing meanwhile.
+async fn wait_for_room(call: &Call, ends_at: Duration) -> Outcome<bool> {
+    let (connection, clock) = (&call.connection, &call.grpc.real_time);
+    let (read_before, patience) = (connection.responses.frames(), ends_at.saturating_sub(clock.uptime()));
+    let room = async {
+        while connection.is_congested() {
+            connection.popped.room().await;
+            connection.responses.room().await;
+        }
+    };
+    tokio::select! {
+        () = room => Ok(true),
+        () = sleep(clock, patience.max(MIN_WAIT_FOR_ROOM)) => {
+            if connection.responses.frames() == read_before { Err(call.unread_responses()) } else { Ok(false) }
+        }
     }
 }
 
@@ -192,8 +209,9 @@ async fn pop_batch(call: &Call, receiver: &Arc<Receiver>, request: PopRequest) -
 }
 
 fn respond(call: &Call, status: Status, batch: Option<Batch>) -> Response {
+    let may_inflate = batch.as_ref().is_some_and(Batch::is_compressed);
     let messages = batch.into_iter().flatten().map(|message| Content::Message(Box::new(message)));
     let end = Content::DeliveryTimestamp(Timestamp::from_ms(call.grpc.core.clock().now_ms()));
     let contents = [Content::Status(status)].into_iter().chain(messages).chain([end]);
-    listing(&call.connection, contents.map(|content| ReceiveMessageResponse { content: Some(content) }))
+    listing(&call.connection, may_inflate, contents.map(|content| ReceiveMessageResponse { content: Some(content) }))
 }

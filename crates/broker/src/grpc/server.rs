@@ -107,6 +107,7 @@ async fn run_connection(socket: TcpStream, peer: SocketAddr, grpc: Arc<Grpc>, ad
         is_authenticated: Arc::default(),
         is_active: AtomicBool::new(false),
         requests: grpc.requests.account(),
+        popped: grpc.popped.account(),
         responses: grpc.responses.account(),
         batch: Default::default(),
     });
@@ -136,9 +137,11 @@ async fn run_connection(socket: TcpStream, peer: SocketAddr, grpc: Arc<Grpc>, ad
 }
 
 async fn stalled(grpc: &Grpc, connection: &Connection) {
+    let (Connection { requests, popped, responses, .. }, clock) = (connection, &grpc.real_time);
     let cause = tokio::select! {
-        () = connection.requests.stalled(&grpc.real_time) => "does not complete its requests",
-        () = connection.responses.stalled(&grpc.real_time) => "does not read its responses",
+        () = requests.stalled(requests, clock) => "does not complete its requests",
+        () = popped.stalled(responses, clock) => "does not read its messages",
+        () = responses.stalled(responses, clock) => "does not read its responses",
     };
     tracing::warn!(peer = %connection.peer, "closing a gRPC connection that {cause}, because others need the memory");
 }
