@@ -103,7 +103,7 @@ export async function replayDeadLetters(
   )
 }
 
-/** Whether the letter or its topic is the cause, so that it would stop every replay. */
+/** Whether the letter itself is the cause, so that it would stop every replay. */
 function isFaultOfLetter(error: unknown): boolean {
   return error instanceof InvalidArgumentError || hasResponseCode(error, ResponseCode.MESSAGE_ILLEGAL)
 }

@@ -15,7 +15,6 @@ use crate::pipeline::confirm::Confirmation;
 use crate::services::runner::Attempt;
 use crate::{limits, names};
 
-const TOPICS_AT_ONCE: usize = 8;
 const RESUME_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Deletes topics with their offsets, queues, waiting messages and POP retry topics (`#deleteTopic`, `#deleteTopicList`), or none
@@ -136,10 +135,7 @@ fn delete_when_confirmed(
     let (weak, fenced, role) = (Arc::downgrade(core), topics.clone(), removal.clone());
     let delete = move |core: &Core| {
         prepare(core)?;
-        // Sends wait meanwhile, so they get a turn between a few topics.
-        topics
-            .chunks(TOPICS_AT_ONCE)
-            .try_for_each(|some| core.writer.in_same_role(&role, || delete_queues(core, some))?)
+        core.writer.in_same_role(&role, || delete_queues(core, &topics))?
     };
     let confirmed = move |outcome: Result<(), String>| {
         let Some(core) = weak.upgrade() else { return };
