@@ -32,12 +32,14 @@ describe('the filter of a POP group', { concurrency: true }, () => {
     const dataDir = directory.path
     {
       await using setup = await setUp(['T'], { dataDir })
-      await using _older = await setup.join('g', 'T', 'a')
+      await using older = await setup.join('g', 'T', 'a')
       await using newer = await setup.join('g', 'T', 'c')
       newer.subscribe('T', 'b')
+      await older.receive({ waitMs: 0 })
       const file = join(dataDir, 'config/currentFilters.json')
       await until('it is saved', () => existsSync(file) && readFileSync(file, 'utf8').includes('"b"'))
       await setup.producer.send({ topic: 'T', tags: 'b', body: 'b' })
+      assert.deepEqual(await older.receive({ waitMs: 0 }), [])
       await setup.server.shutdown()
     }
     await using setup = await setUp([], { dataDir })
