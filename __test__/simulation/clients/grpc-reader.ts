@@ -7,6 +7,7 @@ import { SECOND } from '../model/time.js'
 import { type QueueLog, Topic } from '../model/topic.js'
 import { checkBody } from '../oracle/arrival.js'
 import { readTopic } from '../oracle/read-topic.js'
+import { followElections } from '../oracle/replicas.js'
 import { Violation } from '../oracle/violation.js'
 import type { World } from '../world.js'
 import { FILLER_TOPIC } from './producers.js'
@@ -98,7 +99,8 @@ export class GrpcReader {
 
   /** The master has another port after each start, which it registers as its filter server. */
   async #address(): Promise<string> {
-    const { remoting, cluster } = this.world
+    const { remoting, cluster, mode } = this.world
+    if (mode === 'replicated') await followElections(this.world)
     const request = { code: RequestCode.GET_ROUTEINFO_BY_TOPIC, extFields: { topic: FILLER_TOPIC } }
     const { body } = await remoting.invoke(cluster.nameServers[0].address, request, { timeoutMs: 10_000 })
     const [url] = ResponseBody.parse('the route', body).object('filterServerTable').texts(cluster.master.link.address)

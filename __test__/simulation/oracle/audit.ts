@@ -1,5 +1,6 @@
 import type { Subscriber } from '../model/subscriber.js'
 import { type QueueLog, type Topic, keyOf } from '../model/topic.js'
+import { RETENTION_MS } from '../system/settings.js'
 import type { World } from '../world.js'
 import { readTopic } from './read-topic.js'
 import { checkConfirmedChanges } from './replicas.js'
@@ -17,7 +18,10 @@ export function audit(world: World): Promise<void> {
       await readTopic(world, topic, subscribers)
       checkNoneResurrected(topic)
       for (const [at, subscriber] of subscribers.entries()) {
-        for (const [queue, offset] of offsets[at]!) checkOffset(subscriber, queue, offset)
+        for (const [queue, offset] of offsets[at]!) {
+          if (world.mode === 'replicated') excuseReportedExpiry(world, subscriber, queue, offset)
+          checkOffset(subscriber, queue, offset)
+        }
         if (subscriber.isOrderly) for (const queue of topic.queues) checkOrder(subscriber, queue)
       }
     }
@@ -48,6 +52,14 @@ async function readOffsets({ admin }: World, subscriber: Subscriber, topic: Topi
 function checkNoneResurrected(topic: Topic): void {
   const message = topic.messages.find(({ fate }) => fate === 'deleted')
   if (message !== undefined) throw new Violation('cancelled', `${message} is back after its topic was deleted`)
+}
+
+/** Each replica deletes its files itself, so the master may still have what an earlier one has reported as expired. */
+function excuseReportedExpiry({ model }: World, subscriber: Subscriber, queue: QueueLog, stored: number): void {
+  if (!subscriber.expiryReports.has(`${queue}`)) return
+  for (const entry of subscriber.unfinished(queue).filter(({ offset }) => offset < stored)) {
+    if (model.time.mostSince(entry.message.sentAt) >= RETENTION_MS) subscriber.expire(queue, entry)
+  }
 }
 
 function checkOffset(subscriber: Subscriber, queue: QueueLog, stored: number): void {
