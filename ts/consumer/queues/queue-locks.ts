@@ -56,6 +56,8 @@ export class QueueLocks {
   readonly #onLost: (lock: QueueLock) => void
   readonly #held = new Map<string, QueueLock>()
   readonly #refused = new Set<string>()
+  /** Queues whose last lock request failed, and may have taken effect. */
+  readonly #unsure = new Map<string, MessageQueue>()
   /** Unlock requests in flight. A lock request that overtook one would be undone by it. */
   readonly #unlocking = new Map<string, Promise<void>>()
   /** Queues to be locked together at the end of this event loop iteration. */
@@ -78,6 +80,8 @@ export class QueueLocks {
     const { mqs, response } = this.#batch
     mqs.push(mq)
     const address = (await response).get(mq.key)
+    if (address === undefined) this.#unsure.set(mq.key, mq)
+    else this.#unsure.delete(mq.key)
     if (address === false) this.#refused.add(mq.key)
     if (typeof address !== 'string') return false
     this.#held.set(mq.key, new QueueLock(mq, address, this.#refused.delete(mq.key), sentMs))
@@ -124,7 +128,7 @@ export class QueueLocks {
     timers.clearTimeout(this.#timer)
     const mqs = [...this.#held.values()].map(lock => lock.mq)
     this.#held.clear()
-    await this.#unlock(mqs)
+    await this.#unlock([...mqs, ...this.#unsure.values()])
   }
 
   #startBatch(): Batch {
@@ -172,11 +176,7 @@ export class QueueLocks {
     )
   }
 
-  #lockSet(mqSet: readonly MessageQueue[]): {
-    consumerGroup: string
-    clientId: string
-    mqSet: readonly MessageQueue[]
-  } {
+  #lockSet(mqSet: readonly MessageQueue[]): Parameters<ClientInstance['brokerApi']['lockBatchMQ']>[1] {
     return { consumerGroup: this.#group, clientId: this.#instance.clientId, mqSet }
   }
 

@@ -101,6 +101,15 @@ describe('an orderly member', () => {
     assert.deepEqual(JSON.parse(remoting.requestsOf(RequestCode.UNLOCK_BATCH_MQ)[0]!.body.toString()), renewal)
   })
 
+  it('unlocks a queue at the end whose lock request failed, because the broker may have granted it', async t => {
+    const fixture = new Fixture(t)
+    const { remoting, consumer } = fixture
+    remoting.answers.set(RequestCode.LOCK_BATCH_MQ, ({ address }) => new ConnectionError('gone', address))
+    await fixture.started()
+    await consumer.shutdown()
+    assert.match(remoting.requestsOf(RequestCode.UNLOCK_BATCH_MQ)[0]!.body.toString(), /"queueId":0/)
+  })
+
   it('leaves a queue that another member has locked, and goes on where that one ended', async t => {
     const fixture = new Fixture(t)
     const { remoting, consumer } = fixture
