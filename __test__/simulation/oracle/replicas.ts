@@ -41,7 +41,10 @@ export async function checkConfirmedChanges(world: World): Promise<void> {
   await followElections(world)
   const { address } = replicas.master.link
   const [broker] = await admin.brokers.list()
-  if (broker?.brokerAddrs.get(0) !== address) throw new Error(`the routes do not name ${replicas.master} as the master`)
+  if (broker?.brokerAddrs.get(0) !== address) {
+    const named = [...(broker?.brokerAddrs ?? [])].join(' ')
+    throw new Error(`the routes do not name ${replicas.master} at ${address} as the master: ${named}`)
+  }
   const found = new Map<string, string>()
   for await (const { topic, readQueueNums, writeQueueNums } of admin.topics.configs(address)) {
     found.set(`topic ${topic}`, JSON.stringify({ readQueueNums, writeQueueNums }))

@@ -175,7 +175,9 @@ impl Consensus {
 
     /// Whether this node was recently part of a majority, or followed one.
     pub(crate) fn has_quorum(&self) -> bool {
-        self.majority_responds() == Some(true)
+        // A single controller sends no heartbeats, so its last acknowledgement ages while it is idle.
+        self.peers.addresses.len() == 1 && self.believes_it_leads()
+            || self.majority_responds() == Some(true)
             || self.leader_heard.lock().is_some_and(|at| at.elapsed() < QUORUM_TIMEOUT)
     }
 

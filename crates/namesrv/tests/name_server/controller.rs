@@ -170,3 +170,16 @@ fn a_leader_without_a_majority_refuses_reads() {
     let response = call(&mut cluster.connect(leader).unwrap(), request_code::CONTROLLER_GET_REPLICA_INFO, &[], "");
     assert_eq!(response.code, response_code::CONTROLLER_NOT_LEADER);
 }
+
+#[test]
+fn a_single_controller_keeps_its_quorum_while_it_is_idle() {
+    let mut cluster = Cluster::new();
+    (0..3).for_each(|index| cluster.stop(index));
+    (cluster.directory, cluster.peers) = (tempfile::tempdir().unwrap(), cluster.peers[..1].to_vec());
+    cluster.start(0);
+    cluster.until_status(0, r#""hasQuorum":true"#);
+    // Longer than a quorum lasts without an acknowledgement, on the real clock of Raft.
+    std::thread::sleep(Duration::from_millis(2_500));
+    let status = cluster.connect(0).unwrap().call(request_code::CONTROLLER_GET_STATUS, &[], &[]).body;
+    assert!(String::from_utf8_lossy(&status).contains(r#""hasQuorum":true"#));
+}
