@@ -102,6 +102,7 @@ export const GROUP_STEPS = {
       const members = world.membersOf(subscriber.group)
       await repairDisk(world)
       await send(world, 'plain', 1, { topic, fails: 1 })
+      // Nothing has to happen here: the pause only makes it likely that a retry waits during the switch.
       await sleep(100)
       for (const member of members) await member.leave()
       await passTime(world, downMs, 3)

@@ -29,6 +29,7 @@ export const STALL_STEPS = {
     member.resume()
     await drain(world, [subscriber])
     for (let sent = 0; sent < 3; sent++) await send(world, 'plain', 1, { topic: args.topic, blocks: true })
+    // Nothing has to happen here: the pause only makes it likely that the member holds messages when it stalls.
     await sleep(100)
 
     const { masterChangedAt } = model
@@ -43,6 +44,7 @@ export const STALL_STEPS = {
       await passTime(world, EXPIRY_MS, 6)
       await queuesAreConsumed(world, [subscriber])
     }
+    // Clients commit by real time. Any offset reached by then will do as the one that must not move back.
     await sleep(args.expires ? 300 : SECOND)
     await audit(world)
     const reached = new Map(subscriber.storedOffsets)

@@ -11,6 +11,7 @@ it('the client agrees with the table of attempts, as the broker does', () => {
   assert.ok(rows.length > 0)
   for (const { topic, count, maxRetries, ...expected } of rows) {
     const stored = { storedTopic: topic, reconsumeTimes: count, redeliveries: 0, getProperty: () => undefined }
+    // A real message needs a stored record, and `hasAttempt` reads only these members.
     const has = (delivery: 'current' | 'next') => hasAttempt(stored as unknown as MessageExt, maxRetries, delivery)
     assert.deepEqual(
       { isDelivered: has('current'), isRetried: has('next') },
