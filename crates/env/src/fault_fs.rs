@@ -7,6 +7,9 @@
 //! A failed sync behaves as on Linux: the dirty data stays readable but is never written, later syncs succeed, and the
 //! next sync on each other handle of the file fails too.
 //!
+//! With a [drive cache](FaultFs::set_drive_cache), what was sent to the drive survives by chance like anything unsynced,
+//! until any file is synced.
+//!
 //! Writes through a mapping are like any others: the pages are dirty until the file is synced. A mapped write to
 //! unreserved space panics, because a real process would get SIGBUS on a full disk.
 
@@ -49,6 +52,8 @@ pub enum Operation {
     Sync,
     /// As [`Operation::Sync`], but what was written back is not durable.
     WriteBack,
+    /// Of a file or a directory.
+    SendToDrive,
     SyncDir,
     CreateDir,
     Remove,
@@ -142,6 +147,11 @@ impl FaultFs {
         self.world.lock().whole_sectors = enabled;
     }
 
+    /// Whether [`File::send_to_drive`] is supported, as on macOS.
+    pub fn set_drive_cache(&self, enabled: bool) {
+        self.world.lock().has_drive_cache = enabled;
+    }
+
     /// How many bytes of new sectors may still be written or reserved before the disk is full (`None` = unlimited).
     /// Holes and removed files free them. A write that does not fit is short; if nothing fits, it fails with ENOSPC. So
     /// does a reservation that does not fit entirely, and the part that fits stays reserved (as on ext4 and XFS).
@@ -228,6 +238,10 @@ impl Fs for FaultFs {
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         self.world()?.sync_dir(path)
+    }
+
+    fn send_dir_to_drive(&self, path: &Path) -> io::Result<()> {
+        self.world()?.send_dir_to_drive(path)
     }
 
     fn metadata(&self, path: &Path) -> io::Result<Metadata> {

@@ -12,7 +12,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
-use crate::fs::{DirEntry, DiskSpace, File, Fs, Map, Metadata, OpenMode};
+use crate::fs::{DirEntry, DiskSpace, DriveId, File, Fs, Map, Metadata, OpenMode};
 
 /// A file system that keeps at most a number of its files open, those used last (second chance).
 ///
@@ -48,6 +48,10 @@ impl FilePool {
     pub fn new(fs: Arc<dyn Fs>, root: PathBuf, capacity: usize) -> Self {
         let shared = Shared { fs, capacity, open: Mutex::default() };
         Self { shared: Arc::new(shared), root, synced: Mutex::default() }
+    }
+
+    fn parents_of<'p>(&self, path: &'p Path) -> impl Iterator<Item = &'p Path> {
+        path.ancestors().skip(1).take_while(|ancestor| ancestor.starts_with(&self.root))
     }
 }
 
@@ -118,6 +122,10 @@ impl File for PooledFile {
 
     fn sync_all(&self) -> io::Result<()> {
         self.file()?.sync_all()
+    }
+
+    fn send_to_drive(&self) -> io::Result<Option<DriveId>> {
+        self.file()?.send_to_drive()
     }
 
     fn map(&self) -> io::Result<Option<Map>> {
@@ -197,7 +205,7 @@ impl Fs for FilePool {
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         self.shared.fs.sync_dir(path)?;
-        for ancestor in path.ancestors().skip(1).take_while(|ancestor| ancestor.starts_with(&self.root)) {
+        for ancestor in self.parents_of(path) {
             // Before the sync, so that an entry created concurrently marks it unsynced again.
             let is_new = self.synced.lock().insert(ancestor.to_owned());
             if is_new && let Err(error) = self.shared.fs.sync_dir(ancestor) {
@@ -206,6 +214,13 @@ impl Fs for FilePool {
             }
         }
         Ok(())
+    }
+
+    /// The parents do not count as synced afterwards, because the pool does not learn when they become durable.
+    fn send_dir_to_drive(&self, path: &Path) -> io::Result<()> {
+        self.shared.fs.send_dir_to_drive(path)?;
+        let mut unsynced = self.parents_of(path).filter(|parent| !self.synced.lock().contains(*parent));
+        unsynced.try_for_each(|parent| self.shared.fs.send_dir_to_drive(parent))
     }
 
     fn metadata(&self, path: &Path) -> io::Result<Metadata> {

@@ -50,6 +50,11 @@ pub trait Fs: Send + Sync + Debug {
     /// synced (Windows).
     fn sync_dir(&self, path: &Path) -> io::Result<()>;
 
+    /// As [`File::send_to_drive`], for the directory's entries. Where that is not supported, it syncs them.
+    fn send_dir_to_drive(&self, path: &Path) -> io::Result<()> {
+        self.sync_dir(path)
+    }
+
     /// Size, time and kind of a file.
     fn metadata(&self, path: &Path) -> io::Result<Metadata>;
 
@@ -165,6 +170,10 @@ pub struct DiskSpace {
     pub available_bytes: u64,
 }
 
+/// The result of [`File::send_to_drive`]. Files with equal ids are on the same drive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DriveId(pub(crate) u64);
+
 /// An open file with positioned reads and writes; may be used by several threads at once.
 #[expect(clippy::len_without_is_empty, reason = "a file's length is an I/O call, emptiness is no idea of its own")]
 pub trait File: Send + Sync + Debug {
@@ -185,6 +194,12 @@ pub trait File: Send + Sync + Debug {
 
     /// Makes content and metadata durable (fsync).
     fn sync_all(&self) -> io::Result<()>;
+
+    /// Hands content and metadata to the drive, and does not wait until they have left its cache. They are durable after
+    /// the next sync of any file on the drive that is returned. `None`, and no effect, where that is not supported.
+    fn send_to_drive(&self) -> io::Result<Option<DriveId>> {
+        Ok(None)
+    }
 
     /// Starts writeback of `range`, so that a sync has less to do, and waits for it if `wait`. The data is durable only
     /// after a sync, which may no longer report an error that was returned here. A no-op where unsupported.
@@ -208,7 +223,8 @@ pub trait File: Send + Sync + Debug {
         Ok(None)
     }
 
-    /// Whether there may be non-zero bytes at or after `offset`; true if only reading could tell.
+    /// Whether there may be non-zero bytes at or after `offset`; true if only reading could tell. Outside Linux, the
+    /// answer false costs a sync.
     fn may_have_data(&self, _offset: u64) -> io::Result<bool> {
         Ok(true)
     }

@@ -15,9 +15,14 @@ mod os_fs;
 #[cfg(target_os = "linux")]
 mod os_linux;
 mod os_lock;
+#[cfg(target_os = "macos")]
+mod os_macos;
+#[cfg(windows)]
+mod os_windows;
 mod overlay_fs;
 mod parker;
 mod prefetch;
+mod sharing_violation;
 mod system_clock;
 mod timers;
 mod virtual_clock;
@@ -27,7 +32,7 @@ pub use clock::{Clock, Sleep, sleep, sleep_until};
 #[cfg(any(test, feature = "fault-fs"))]
 pub use fault_fs::{Fault, FaultFs, Operation};
 pub use file_pool::FilePool;
-pub use fs::{DirEntry, DiskSpace, File, Fs, Map, Metadata, OpenMode, WriteMap, is_out_of_space};
+pub use fs::{DirEntry, DiskSpace, DriveId, File, Fs, Map, Metadata, OpenMode, WriteMap, is_out_of_space};
 pub use host::{host_name, physical_memory_bytes};
 pub use open_files::{explain_open, open_file_limit, open_files_of_pool, takes_a_file};
 pub use os_fs::OsFs;

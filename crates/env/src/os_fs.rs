@@ -8,13 +8,20 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
+#[cfg(target_os = "macos")]
+use crate::fs::DriveId;
 #[cfg(target_os = "linux")]
 use crate::fs::WriteMap;
 use crate::fs::{DirEntry, DiskSpace, File, Fs, Map, Metadata, OpenMode};
 use crate::open_files::explain_open;
 #[cfg(target_os = "linux")]
-use crate::os_linux;
+use crate::os_linux as os;
 use crate::os_lock::{LockedFile, is_locked, try_lock};
+#[cfg(target_os = "macos")]
+use crate::os_macos as os;
+#[cfg(windows)]
+use crate::os_windows as os;
+use crate::sharing_violation::retrying;
 
 /// The real file system.
 #[derive(Debug, Clone, Copy, Default)]
@@ -64,19 +71,24 @@ impl Fs for OsFs {
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        fs::remove_file(path)
+        retrying(|| fs::remove_file(path))
     }
 
     fn remove_dir(&self, path: &Path) -> io::Result<()> {
-        fs::remove_dir(path)
+        retrying(|| fs::remove_dir(path))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        fs::rename(from, to)
+        retrying(|| fs::rename(from, to))
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         if cfg!(unix) { fs::File::open(path).map_err(explain_open)?.sync_all() } else { Ok(()) }
+    }
+
+    #[cfg(target_os = "macos")]
+    fn send_dir_to_drive(&self, path: &Path) -> io::Result<()> {
+        os::send_to_drive(&fs::File::open(path).map_err(explain_open)?).map(drop)
     }
 
     fn metadata(&self, path: &Path) -> io::Result<Metadata> {
@@ -124,6 +136,10 @@ impl File for fs::File {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
+        #[cfg(windows)]
+        if len > File::len(self)? {
+            os::mark_sparse(self)?;
+        }
         fs::File::set_len(self, len)
     }
 
@@ -135,14 +151,19 @@ impl File for fs::File {
         fs::File::sync_all(self)
     }
 
+    #[cfg(target_os = "macos")]
+    fn send_to_drive(&self) -> io::Result<Option<DriveId>> {
+        os::send_to_drive(self).map(Some)
+    }
+
     #[cfg(target_os = "linux")]
     fn write_back(&self, range: Range<u64>, wait: bool) -> io::Result<()> {
-        os_linux::write_back(self, range, wait)
+        os::write_back(self, range, wait)
     }
 
     fn map(&self) -> io::Result<Option<Map>> {
         #[cfg(target_os = "linux")]
-        if os_linux::holes_take_space(self)? {
+        if os::holes_take_space(self)? {
             return Ok(None);
         }
         // Windows may refuse to delete a mapped file, and retention deletes files that readers still hold.
@@ -154,7 +175,7 @@ impl File for fs::File {
 
     #[cfg(target_os = "linux")]
     fn allocate(&self, offset: u64, len: u64) -> io::Result<bool> {
-        os_linux::fallocate(self, 0, offset, len)
+        os::fallocate(self, 0, offset, len)
     }
 
     /// Disables readahead, which would clear many pages at once and is much slower if they must first come from a
@@ -166,28 +187,24 @@ impl File for fs::File {
         Ok(Some(WriteMap::new(raw)))
     }
 
-    #[cfg(target_os = "linux")]
+    #[cfg(any(target_os = "linux", target_os = "macos", windows))]
     fn may_have_data(&self, offset: u64) -> io::Result<bool> {
-        os_linux::may_have_data(self, offset)
+        os::may_have_data(self, offset)
     }
 
     #[cfg(target_os = "linux")]
     fn expect_random_reads(&self, random: bool) -> io::Result<()> {
-        os_linux::expect_random_reads(self, random)
+        os::expect_random_reads(self, random)
     }
 
     #[cfg(target_os = "linux")]
     fn sync_file_system(&self) -> io::Result<bool> {
-        os_linux::sync_file_system(self)
+        os::sync_file_system(self)
     }
 
-    #[cfg(target_os = "linux")]
+    #[cfg(any(target_os = "linux", target_os = "macos", windows))]
     fn zero_range(&self, offset: u64, len: u64) -> io::Result<()> {
-        if os_linux::fallocate(self, os_linux::PUNCH_HOLE, offset, len)? {
-            Ok(())
-        } else {
-            self.overwrite_nonzero(offset, len)
-        }
+        if os::punch_hole(self, offset, len)? { Ok(()) } else { self.overwrite_nonzero(offset, len) }
     }
 }
 
@@ -317,6 +334,7 @@ mod tests {
         file.set_len(10 << 20).unwrap();
         file.write_all_at(b"data", 3 << 20).unwrap();
         assert!(file.may_have_data(0).unwrap() && file.may_have_data(3 << 20).unwrap());
+        assert!(file.may_have_data((3 << 20) + 2).unwrap());
         // Only where the file system reports holes. One megabyte further is past any of its blocks.
         if cfg!(target_os = "linux") {
             assert!(!file.may_have_data(4 << 20).unwrap());

@@ -1,5 +1,6 @@
-//! File system calls that only Linux has. Other platforms use the default methods of [`File`](crate::File).
+//! The file system calls of Linux that the standard library lacks.
 
+use std::ffi::CStr;
 use std::fs;
 use std::io;
 use std::ops::Range;
@@ -74,12 +75,22 @@ pub(crate) fn sync_file_system(file: &fs::File) -> io::Result<bool> {
 }
 
 fn kernel_release() -> Option<(u32, u32)> {
-    let text = fs::read_to_string("/proc/sys/kernel/osrelease").ok()?;
+    // SAFETY: utsname is a plain C struct for which all zeros is a valid value.
+    let mut names: libc::utsname = unsafe { std::mem::zeroed() };
+    // SAFETY: the call writes to nothing but `names`.
+    if unsafe { libc::uname(&raw mut names) } != 0 {
+        return None;
+    }
+    // SAFETY: the kernel ends the text with a zero, within the array.
+    let text = unsafe { CStr::from_ptr(names.release.as_ptr()) }.to_string_lossy();
     let mut numbers = text.split(|byte: char| !byte.is_ascii_digit());
     Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
 }
 
-pub(crate) const PUNCH_HOLE: i32 = libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE;
+/// False where the file system has no holes.
+pub(crate) fn punch_hole(file: &fs::File, offset: u64, len: u64) -> io::Result<bool> {
+    fallocate(file, libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE, offset, len)
+}
 
 /// False where the file system does not support the mode.
 pub(crate) fn fallocate(file: &fs::File, mode: i32, offset: u64, len: u64) -> io::Result<bool> {
@@ -96,5 +107,13 @@ pub(crate) fn fallocate(file: &fs::File, mode: i32, offset: u64, len: u64) -> io
     match error.raw_os_error() {
         Some(libc::EOPNOTSUPP | libc::ENOSYS) => Ok(false),
         _ => Err(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_release_of_the_kernel_is_known() {
+        assert!(super::kernel_release().is_some_and(|release| release >= (3, 2)));
     }
 }

@@ -19,6 +19,7 @@ mod log_reader;
 mod segment;
 mod segments;
 mod space_ahead;
+mod sync_batch;
 
 pub use appender::{Appender, Space};
 pub use error::{LogError, io_failed, sync_failed, with_causes};
@@ -28,3 +29,4 @@ pub use log_reader::{Cursor, LogReader};
 pub use segment::Segment;
 pub use segments::Segments;
 pub use space_ahead::SpaceAhead;
+pub use sync_batch::SyncBatch;

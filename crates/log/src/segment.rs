@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use rocketmq_env::{File, Fs, Map, OpenMode};
+use rocketmq_env::{DriveId, File, Fs, Map, OpenMode};
 
 use crate::append_window::{OpenWindow, Prepared, Target, Windows};
 use crate::{LogError, io_failed, sync_failed};
@@ -250,8 +250,29 @@ impl Segment {
         if let Some(directory) = self.path.parent() {
             fs.sync_dir(directory).map_err(sync_failed(directory))?;
         }
-        self.entry_synced.store(true, Ordering::Release);
+        self.set_entry_synced();
         Ok(())
+    }
+
+    pub(crate) fn set_entry_synced(&self) {
+        self.entry_synced.store(true, Ordering::Release);
+    }
+
+    /// Sends to the drive what [`sync`](Segment::sync) makes durable: see [`File::send_to_drive`].
+    pub(crate) fn send_to_drive(&self, fs: &dyn Fs) -> Result<Option<DriveId>, LogError> {
+        let drive = self.file.send_to_drive().map_err(sync_failed(&self.path))?;
+        if drive.is_some()
+            && !self.entry_synced.load(Ordering::Acquire)
+            && let Some(directory) = self.path.parent()
+        {
+            fs.send_dir_to_drive(directory).map_err(sync_failed(directory))?;
+        }
+        Ok(drive)
+    }
+
+    /// Makes everything durable that was sent to the drive of this file.
+    pub(crate) fn flush_drive(&self) -> io::Result<()> {
+        self.file.sync_all()
     }
 
     /// Runs `read` on `len` bytes at `offset` of this file, straight from the mapping where there is one.

@@ -258,10 +258,20 @@ impl Segments {
 
     /// Makes `from..to` durable. An empty range syncs its file, to persist a truncation there.
     pub fn sync(&self, from: u64, to: u64) -> Result<(), LogError> {
+        self.for_each_between(from, to, |segment| self.sync_part(segment, from, to))
+    }
+
+    /// Runs `work` on the files of `from..to`. It may fail on one that was removed meanwhile.
+    pub(crate) fn for_each_between(
+        &self,
+        from: u64,
+        to: u64,
+        mut work: impl FnMut(&Arc<Segment>) -> Result<(), LogError>,
+    ) -> Result<(), LogError> {
         for segment in self.segments() {
             if segment.base() < to
                 && segment.base() + self.segment_bytes > from
-                && let Err(error) = self.sync_part(&segment, from, to)
+                && let Err(error) = work(&segment)
                 && self.holds(&segment)
             {
                 return Err(error);
@@ -270,7 +280,7 @@ impl Segments {
         Ok(())
     }
 
-    fn sync_part(&self, segment: &Segment, from: u64, to: u64) -> Result<(), LogError> {
+    pub(crate) fn sync_part(&self, segment: &Segment, from: u64, to: u64) -> Result<(), LogError> {
         let (from, to) = (from.saturating_sub(segment.base()), (to - segment.base()).min(self.segment_bytes));
         if to.saturating_sub(from) > WRITTEN_BACK_BYTES {
             segment.write_back(from, to)?;

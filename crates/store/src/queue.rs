@@ -15,7 +15,7 @@ use std::sync::atomic::AtomicBool;
 
 use parking_lot::{Mutex, MutexGuard};
 use rocketmq_env::prefetch;
-use rocketmq_log::{LogError, Segments};
+use rocketmq_log::{LogError, Segments, SyncBatch};
 use smol_str::SmolStr;
 
 use buffered::BufferedSegments;
@@ -284,16 +284,13 @@ impl Queue {
     }
 
     fn sync_locked(&self, _guard: &MutexGuard<'_, ()>) -> Result<(), LogError> {
-        let unsynced =
-            |units: &BufferedSegments| (Arc::clone(&units.files), units.synced_position, units.tail_position);
         let (ext, own) = {
             let state = self.state.lock();
-            (state.ext.as_ref().map(|ext| unsynced(&ext.units)), unsynced(&state.units))
+            (state.ext.as_ref().map(|ext| ext.units.unsynced()), state.units.unsynced())
         };
         // Sync the ext data before the units that point to it.
-        for (files, from, to) in ext.iter().chain([&own]) {
-            // A truncation at the start of a file must be synced too, although the file is empty.
-            files.sync(*from as u64, (from + 1).max(*to) as u64)?;
+        for (files, range, _) in ext.iter().chain([&own]) {
+            files.sync(range.start, range.end)?;
         }
         let mut state = self.state.lock();
         if let (Some(files), Some((_, _, to))) = (&mut state.ext, ext) {
@@ -301,6 +298,14 @@ impl Queue {
         }
         state.units.synced(own.2);
         Ok(())
+    }
+
+    /// Adds the files of the units, not the ext files, to a batch. Returns the position up to which it makes them durable.
+    pub(crate) fn sync_with(&self, batch: &mut SyncBatch) -> Result<i64, LogError> {
+        let _one_at_a_time = self.syncing.lock();
+        let (files, range, written) = self.state.lock().units.unsynced();
+        batch.add(&files, range.start, range.end)?;
+        Ok(written)
     }
 
     /// Releases the files, which are no longer used.

@@ -9,7 +9,7 @@ use std::thread;
 
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use rocketmq_env::{File, FilePool, Fs, OpenMode, Unparker, open_files_of_pool};
-use rocketmq_log::{LogError, Segments, sync_failed, with_causes};
+use rocketmq_log::{LogError, Segments, SyncBatch, sync_failed, with_causes};
 use smol_str::SmolStr;
 
 use crate::checkpoint::QueueTotals;
@@ -346,11 +346,22 @@ impl Queues {
         let queues = std::mem::take(&mut *self.unsynced.lock());
         // What is written from here on puts the queue on the list again.
         queues.iter().for_each(|queue| queue.is_unsynced.store(false, Ordering::Release));
-        // Ext files may be on another file system.
-        let at_once = queues.len() > MANY_QUEUES && self.folders.ext.is_none();
-        let synced = if at_once { self.sync_at_once(&queues) } else { Ok(false) };
-        let each = |is_synced| if is_synced { Ok(()) } else { queues.iter().try_for_each(|queue| queue.sync()) };
-        Ok(synced.and_then(each).inspect_err(|error| self.health.require_recovery(error))?)
+        Ok(self.sync_all_of(&queues).inspect_err(|error| self.health.require_recovery(error))?)
+    }
+
+    fn sync_all_of(&self, queues: &[Arc<Queue>]) -> Result<(), LogError> {
+        // Ext files are synced before their units, and may be on another file system.
+        if self.folders.ext.is_some() {
+            return queues.iter().try_for_each(|queue| queue.sync());
+        }
+        if queues.len() > MANY_QUEUES && self.sync_at_once(queues)? {
+            return Ok(());
+        }
+        let mut batch = SyncBatch::default();
+        let written = queues.iter().map(|queue| queue.sync_with(&mut batch)).collect::<Result<Vec<_>, _>>()?;
+        batch.finish()?;
+        queues.iter().zip(written).for_each(|(queue, written)| queue.synced(written));
+        Ok(())
     }
 
     /// Syncs the whole file system. Returns false if that is unsupported.

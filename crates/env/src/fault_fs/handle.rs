@@ -10,7 +10,7 @@ use std::sync::atomic::AtomicU64;
 use parking_lot::Mutex;
 
 use super::world::World;
-use crate::fs::{File, Map, WriteMap};
+use crate::fs::{DriveId, File, Map, WriteMap};
 
 pub(super) struct Handle {
     pub(super) world: Arc<Mutex<World>>,
@@ -60,6 +60,10 @@ impl File for Handle {
 
     fn sync_all(&self) -> io::Result<()> {
         self.sync_data()
+    }
+
+    fn send_to_drive(&self) -> io::Result<Option<DriveId>> {
+        self.world.lock().send_to_drive(self)
     }
 
     fn write_back(&self, _range: Range<u64>, _wait: bool) -> io::Result<()> {

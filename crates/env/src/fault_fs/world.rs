@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 use super::handle::Handle;
 use super::{Fault, Operation};
 use crate::Clock;
-use crate::fs::{DirEntry, DiskSpace, Metadata, OpenMode, WriteMap};
+use crate::fs::{DirEntry, DiskSpace, DriveId, Metadata, OpenMode, WriteMap};
 
 const SECTOR: usize = 512;
 const EIO: i32 = 5;
@@ -37,6 +37,7 @@ pub(super) struct World {
     pub(super) power_off_in: Option<(Operation, String, u64)>,
     pub(super) one_byte: bool,
     pub(super) whole_sectors: bool,
+    pub(super) has_drive_cache: bool,
     pub(super) free_bytes: Option<u64>,
     pub(super) disk_space: Option<DiskSpace>,
     pub(super) clock: Option<Arc<dyn Clock>>,
@@ -53,6 +54,7 @@ enum Entry {
 struct Change {
     directory: PathBuf,
     steps: Vec<(PathBuf, Option<Entry>)>,
+    is_in_drive: bool,
 }
 
 /// The outcome of a call that is allowed to proceed.
@@ -79,6 +81,8 @@ struct Inode {
     durable: Vec<u8>,
     /// Sectors that differ from the durable ones.
     dirty: BTreeSet<usize>,
+    /// The content when it was sent to the drive, and the sectors that were dirty then.
+    in_drive: Option<(Vec<u8>, BTreeSet<usize>)>,
     /// Sectors that have their space on disk.
     allocated: BTreeSet<usize>,
     /// Sectors whose allocation a power cut undoes.
@@ -121,6 +125,7 @@ impl Default for World {
             power_off_in: None,
             one_byte: false,
             whole_sectors: false,
+            has_drive_cache: false,
             free_bytes: None,
             disk_space: None,
             clock: None,
@@ -201,7 +206,7 @@ impl World {
         for (path, entry) in &steps {
             apply(&mut self.entries, path, *entry);
         }
-        self.unsynced.push(Change { directory, steps });
+        self.unsynced.push(Change { directory, steps, is_in_drive: false });
     }
 
     pub(super) fn open(&mut self, path: &Path, mode: OpenMode) -> io::Result<(u64, u64)> {
@@ -294,14 +299,26 @@ impl World {
 
     pub(super) fn sync_dir(&mut self, path: &Path) -> io::Result<()> {
         self.enter(Operation::SyncDir, path, true)?.done(())?;
-        let (synced, rest) =
-            std::mem::take(&mut self.unsynced).into_iter().partition(|change| change.directory == path);
+        self.make_durable(|change| change.directory == path);
+        Ok(())
+    }
+
+    pub(super) fn send_dir_to_drive(&mut self, path: &Path) -> io::Result<()> {
+        if !self.has_drive_cache {
+            return self.sync_dir(path);
+        }
+        self.enter(Operation::SendToDrive, path, true)?.done(())?;
+        self.unsynced.iter_mut().for_each(|change| change.is_in_drive |= change.directory == path);
+        Ok(())
+    }
+
+    fn make_durable(&mut self, is_chosen: impl Fn(&Change) -> bool) {
+        let (synced, rest) = std::mem::take(&mut self.unsynced).into_iter().partition(is_chosen);
         self.unsynced = rest;
         let synced: Vec<Change> = synced;
         for (path, entry) in synced.into_iter().flat_map(|change| change.steps) {
             apply(&mut self.durable_entries, &path, entry);
         }
-        Ok(())
     }
 
     pub(super) fn metadata(&mut self, path: &Path) -> io::Result<Metadata> {
@@ -505,7 +522,25 @@ impl World {
         let call = self.enter(Operation::Sync, &handle.path, true);
         self.write_everything(handle, call)?.done(())?;
         self.inode(handle)?.sync();
+        if self.has_drive_cache {
+            self.inodes.values_mut().for_each(Inode::leave_drive_cache);
+            self.make_durable(|change| change.is_in_drive);
+        }
         Ok(())
+    }
+
+    pub(super) fn send_to_drive(&mut self, handle: &Handle) -> io::Result<Option<DriveId>> {
+        self.inode(handle)?;
+        if !self.has_drive_cache {
+            return Ok(None);
+        }
+        let call = self.enter(Operation::SendToDrive, &handle.path, true);
+        self.write_everything(handle, call)?.done(())?;
+        let inode = self.inode(handle)?;
+        let mut sectors = inode.in_drive.take().unwrap_or_default().1;
+        sectors.extend(&inode.dirty);
+        inode.in_drive = Some((inode.live.clone(), sectors));
+        Ok(Some(DriveId(0)))
     }
 
     pub(super) fn write_back(&mut self, handle: &Handle) -> io::Result<()> {
@@ -622,12 +657,15 @@ impl fmt::Debug for Inode {
 
 impl Inode {
     fn sync(&mut self) {
-        set_len(&mut self.durable, self.live.len());
+        self.leave_drive_cache();
         self.allocated_since_sync.clear();
-        for sector in std::mem::take(&mut self.dirty) {
-            let from = (sector * SECTOR).min(self.live.len());
-            let end = (from + SECTOR).min(self.live.len());
-            self.durable[from..end].copy_from_slice(&self.live[from..end]);
+        copy_sectors(&self.live, std::mem::take(&mut self.dirty), &mut self.durable);
+    }
+
+    fn leave_drive_cache(&mut self) {
+        if let Some((content, sectors)) = self.in_drive.take() {
+            self.allocated_since_sync.retain(|sector| !sectors.contains(sector));
+            copy_sectors(&content, sectors, &mut self.durable);
         }
     }
 
@@ -656,6 +694,7 @@ impl Inode {
     }
 
     fn power_cut(&mut self, random: &mut Random, whole_sectors: bool) {
+        self.in_drive = None;
         for sector in std::mem::take(&mut self.allocated_since_sync) {
             self.allocated.remove(&sector);
         }
@@ -676,6 +715,15 @@ impl Inode {
             self.durable[from..from + survives].copy_from_slice(&self.live[from..from + survives]);
         }
         self.live.clone_from(&self.durable);
+    }
+}
+
+fn copy_sectors(content: &[u8], sectors: BTreeSet<usize>, durable: &mut Vec<u8>) {
+    set_len(durable, content.len());
+    for sector in sectors {
+        let from = (sector * SECTOR).min(content.len());
+        let end = (from + SECTOR).min(content.len());
+        durable[from..end].copy_from_slice(&content[from..end]);
     }
 }
 

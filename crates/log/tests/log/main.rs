@@ -3,4 +3,5 @@
 
 mod common;
 mod reserved;
+mod sync_batch;
 mod threads;

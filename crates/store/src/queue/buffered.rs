@@ -1,6 +1,7 @@
 //! Files with an in-memory tail that buffers the newest bytes until they are written. Used for a queue's units and its
 //! ext data.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use rocketmq_log::{LogError, Segments};
@@ -65,6 +66,13 @@ impl BufferedSegments {
             self.tail = Vec::new();
         }
         self.tail_position += part.bytes.len() as i64;
+    }
+
+    /// The files, the range of them to sync, and the position up to which they are on disk after that.
+    pub(super) fn unsynced(&self) -> (Arc<Segments>, Range<u64>, i64) {
+        let (from, to) = (self.synced_position, self.tail_position);
+        // A truncation at the start of a file must be synced too, although the file is empty.
+        (Arc::clone(&self.files), from as u64..(from + 1).max(to) as u64, to)
     }
 
     /// The files are on disk up to `position`.

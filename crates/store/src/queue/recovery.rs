@@ -319,7 +319,9 @@ fn search_file(files: &Segments, first: u64, accepted: impl Fn(Unit) -> bool) ->
     while low < high {
         let middle = low + (high - low) / 2;
         let position = middle * unit_bytes;
-        let unit = if files.may_have_data(position)? { read_unit(files, position)? } else { None };
+        // Elsewhere the question costs more than the read.
+        let is_hole = cfg!(target_os = "linux") && !files.may_have_data(position)?;
+        let unit = if is_hole { None } else { read_unit(files, position)? };
         match unit.filter(|unit| accepted(*unit)) {
             Some(unit) => {
                 end.last = Some(unit);

@@ -146,6 +146,7 @@ impl Run {
             config.retention.max_log_bytes = Some((1 + random.below(3)) * commit_log_segment_bytes);
         }
         fs.set_whole_sectors(!torn);
+        fs.set_drive_cache(seed.is_multiple_of(2));
         Self {
             random,
             fs,
