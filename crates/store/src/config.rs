@@ -105,6 +105,9 @@ pub struct RetentionConfig {
     /// `commitLogMaxBytes`: files are deleted regardless of age while the commit log is larger than this. It can exceed
     /// the limit between checks (`cleanResourceInterval`). Not an Apache setting. Default: none.
     pub max_log_bytes: Option<u64>,
+    /// `commitLogMinBytes`: no file is deleted because of its age or the disk usage while the commit log is no larger
+    /// than this. Not an Apache setting. Default: none.
+    pub min_log_bytes: Option<u64>,
     /// `cleanResourceInterval`: the interval of retention checks, in milliseconds. Nothing is deleted in the first
     /// minute after startup. Default: `10000`.
     pub clean_resource_interval: Duration,
@@ -127,6 +130,7 @@ impl Default for RetentionConfig {
             clean_file_forcibly_enable: true,
             min_free_bytes: None,
             max_log_bytes: None,
+            min_log_bytes: None,
             clean_resource_interval: Duration::from_secs(10),
             delete_commit_log_files_interval: Duration::from_millis(100),
             delete_file_batch_max: 10,

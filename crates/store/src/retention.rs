@@ -207,7 +207,7 @@ fn reason_to_delete_first(
     let is_too_large = config.max_log_bytes.is_some_and(|max| log_bytes > max);
     if is_too_large || config.min_free_bytes.is_some_and(|min| usage.available_bytes < min) {
         return Ok(Some(Reason::Bytes));
-    } else if files_left == 0 {
+    } else if files_left == 0 || config.min_log_bytes.is_some_and(|min| log_bytes <= min) {
         return Ok(None);
     } else if config.clean_file_forcibly_enable && store.disk.is_to_clean_forcibly(usage) {
         return Ok(Some(Reason::AgeOrUse));

@@ -108,6 +108,9 @@ pub struct BrokerConfig {
     pub timer_congest_num_each_slot: i32,
     /// `mappedFileSizeTimerLog`: the size of a timer log file, in bytes. Default: `104857600`.
     pub mapped_file_size_timer_log: u64,
+    /// `timerWheelFileEnable`: stores the timer wheel in a file of 37 MiB. If disabled, each start rebuilds the wheel from
+    /// the commit log. Not an Apache setting. Default: `true`.
+    pub timer_wheel_file_enable: bool,
     /// `appendTopicForTimerDeleteKey`: includes the topic in the key by which a timer message is recalled. Default:
     /// `false`.
     pub append_topic_for_timer_delete_key: bool,
@@ -239,6 +242,7 @@ impl BrokerConfig {
             timer_roll_window_slot: 2 * 24 * 3_600,
             timer_congest_num_each_slot: i32::MAX,
             mapped_file_size_timer_log: 100 * 1024 * 1024,
+            timer_wheel_file_enable: true,
             append_topic_for_timer_delete_key: false,
             recall_message_enable: false,
             start_accept_send_request_timestamp: 0,

@@ -49,7 +49,8 @@ macro_rules! setting {
     };
 }
 
-/// All of them. `diskFullRatio`, `commitLogMaxBytes` and `diskMinFreeBytes` are not Apache's.
+/// All of them. `diskFullRatio`, `commitLogMaxBytes`, `commitLogMinBytes`, `diskMinFreeBytes` and `timerWheelFileEnable`
+/// are not Apache's.
 pub(crate) const SETTINGS: &[Setting] = &[
     setting!("brokerClusterName", broker_cluster_name),
     setting!("brokerName", broker_name),
@@ -126,6 +127,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     },
     setting!("timerCongestNumEachSlot", timer_congest_num_each_slot, while running),
     setting!("mappedFileSizeTimerLog", mapped_file_size_timer_log),
+    setting!("timerWheelFileEnable", timer_wheel_file_enable),
     setting!("appendTopicForTimerDeleteKey", append_topic_for_timer_delete_key, while running),
     setting!("recallMessageEnable", recall_message_enable, while running),
     setting!("startAcceptSendRequestTimeStamp", start_accept_send_request_timestamp, while running),
@@ -243,6 +245,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     setting!("deleteCommitLogFilesInterval", store.retention.delete_commit_log_files_interval, while running),
     setting!("deleteFileBatchMax", store.retention.delete_file_batch_max, while running),
     setting!("commitLogMaxBytes", store.retention.max_log_bytes, while running),
+    setting!("commitLogMinBytes", store.retention.min_log_bytes, while running),
     setting!("diskMinFreeBytes", store.retention.min_free_bytes, while running),
 ];
 

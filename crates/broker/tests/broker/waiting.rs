@@ -145,6 +145,18 @@ fn a_level_of_zero_seconds_does_not_wait() {
 }
 
 #[test]
+fn timers_survive_restarts_without_a_wheel_file() {
+    let scene = Scene::start(|_| {});
+    let due_ms = scene.send_each_kind();
+    let scene = scene.restart(|_, _| {}, |config| config.timer_wheel_file_enable = false);
+    scene.send_each_kind();
+    let has_no_wheel = |root: &Path, _: &VirtualClock| assert!(!root.join("timerwheel").exists());
+    let scene = scene.restart(has_no_wheel, |config| config.timer_wheel_file_enable = false);
+    scene.expect(4, due_ms);
+    assert!(!scene.has_event("were restored"), "{:?}", scene.events);
+}
+
+#[test]
 fn damaged_timer_files_are_rebuilt_from_the_commit_log() {
     const LOG: &str = "timerlog/00000000000000000000";
     let damages: [fn(&Path, &VirtualClock); 8] = [

@@ -164,6 +164,19 @@ fn without_force_nothing_goes_before_its_time() {
 }
 
 #[test]
+fn neither_age_nor_a_full_disk_shrinks_the_log_below_its_least_bytes() {
+    let world = World::new();
+    let min_log_bytes = Some(3 * SEGMENT_BYTES as u64);
+    let store = world.open(RetentionConfig { min_log_bytes, ..RetentionConfig::default() });
+    fill(&store, 5);
+    world.clock.advance(100 * HOUR);
+    world.fill_disk(89);
+    world.pass_until("three files are left", || file_count(&store) == 3);
+    world.pass(30);
+    assert_eq!(file_count(&store), 3);
+}
+
+#[test]
 fn a_full_disk_refuses_puts_and_not_reads_until_there_is_room_again() {
     let world = World::new();
     let store = world.open(RetentionConfig { clean_file_forcibly_enable: false, ..RetentionConfig::default() });

@@ -73,8 +73,12 @@ impl Timers {
         let checkpoint = checkpoint_file.load().map_err(failed(checkpoint_file.path.clone()))?;
         let precision_ms = config.timer_precision_ms;
         let path = root.join("timerwheel");
-        let wheel =
-            Wheel::load(Arc::clone(fs), path.clone(), checkpoint.read_ms / precision_ms).map_err(failed(path))?;
+        let wheel = if config.timer_wheel_file_enable {
+            Wheel::load(Arc::clone(fs), path.clone(), checkpoint.read_ms / precision_ms)
+        } else {
+            Wheel::in_memory(Arc::clone(fs), path.clone())
+        };
+        let wheel = wheel.map_err(failed(path))?;
         let log = TimerLog::open(Arc::clone(fs), root.join("timerlog"), file_bytes);
         let mut timers = Self {
             precision_ms,

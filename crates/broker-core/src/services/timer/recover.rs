@@ -17,6 +17,8 @@ use crate::pipeline::delivery::{CHUNK, Delivery};
 use crate::services::runner::Attempt;
 use crate::stats::timers::Counts;
 
+/// The one cause of a rebuild that is no repair.
+const IN_MEMORY: &str = "the wheel has no file";
 const OTHER_PRECISION: &str = "timerPrecisionMs has changed, or the wheel is damaged";
 
 impl Timers {
@@ -37,7 +39,8 @@ impl Timers {
         let start = self.checkpoint.log_end;
         if !self.wheel.has_file() || !(self.log.start()..=self.log.end()).contains(&start) || self.queue_offset == 0 {
             let is_unused = max_offset == 0 && self.log.end() == 0 && self.wheel.newest.is_none();
-            return Ok((!is_unused).then_some("a file is missing or has another size"));
+            let cause = if self.wheel.is_in_memory { IN_MEMORY } else { "a file is missing or has another size" };
+            return Ok((!is_unused).then_some(cause));
         }
         let unread = store.entries(names::TIMER_TOPIC, 0, self.queue_offset, 1)?;
         let unread = unread.first().map_or(store.max_physical_offset(), |entry| entry.physical_offset);
@@ -149,7 +152,7 @@ impl Timers {
 
         writer.stats.timers.metrics.lock().timing_count.clear();
         writer.stats.timers.add(counts, now_ms);
-        if had_timers {
+        if had_timers && cause != IN_MEMORY {
             writer.meta.config().events.emit(BrokerEvent::Repaired { files: "timerwheel and timerlog", cause: report });
         }
         delivery.commit()?;

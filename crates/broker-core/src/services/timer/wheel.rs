@@ -36,6 +36,7 @@ pub(super) struct Wheel {
     fs: Arc<dyn Fs>,
     path: PathBuf,
     file: Option<Arc<dyn File>>,
+    pub(super) is_in_memory: bool,
     slots: BTreeMap<i64, Slot>,
     changed: BTreeSet<i64>,
     /// The slot that was written last before the start, delivered or not. It shows which precision the file has.
@@ -69,7 +70,17 @@ impl Wheel {
                 }
             }
         }
-        Ok(Self { fs, path, file, slots, newest, changed: BTreeSet::new() })
+        Ok(Self { fs, path, file, is_in_memory: false, slots, newest, changed: BTreeSet::new() })
+    }
+
+    /// A wheel that is never written. Removes the file of an earlier run, which would be out of date in a later one.
+    pub(super) fn in_memory(fs: Arc<dyn Fs>, path: PathBuf) -> io::Result<Self> {
+        let (slots, changed) = (BTreeMap::new(), BTreeSet::new());
+        let mut wheel = Self { fs, path, file: None, is_in_memory: true, slots, changed, newest: None };
+        if wheel.fs.exists(&wheel.path)? {
+            wheel.clear()?;
+        }
+        Ok(wheel)
     }
 
     /// Whether there was a file.
@@ -152,6 +163,7 @@ impl Wheel {
         match &self.file {
             Some(_) if self.changed.is_empty() => {}
             Some(file) => self.write_changes(&**file)?,
+            None if self.is_in_memory => {}
             None => {
                 // The file gets its name only when it is complete.
                 let temporary = self.path.with_extension("tmp");
