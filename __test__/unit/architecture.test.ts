@@ -19,7 +19,16 @@ const LAYERS = [
   ['native']
 ]
 /** May be imported from anywhere. */
-const EVERYWHERE = new Set(['errors', 'options', 'diagnostics', 'abort-listeners', 'timers', 'realm', 'format'])
+const EVERYWHERE = new Set([
+  'errors',
+  'options',
+  'diagnostics',
+  'abort-listeners',
+  'timers',
+  'realm',
+  'format',
+  'rename'
+])
 
 /** Crates from the top down. */
 const CRATE_LAYERS = [

@@ -1,9 +1,10 @@
 import type { FileHandle } from 'node:fs/promises'
-import { mkdir, open, readFile, rename } from 'node:fs/promises'
+import { mkdir, open, readFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { ProtocolError, toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
+import { renameFile } from '../../rename.js'
 import { parseOffsetTable } from '../../route/queue-table.js'
 import { OffsetStore } from './store.js'
 
@@ -80,10 +81,10 @@ export class LocalFileOffsetStore extends OffsetStore {
     const directory = dirname(this.#path)
     await mkdir(directory, { recursive: true })
     await synced(`${this.#path}.tmp`, 'w', file => file.writeFile(text))
-    await rename(this.#path, `${this.#path}.bak`).catch((error: NodeJS.ErrnoException) => {
+    await renameFile(this.#path, `${this.#path}.bak`).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'ENOENT') throw error
     })
-    await rename(`${this.#path}.tmp`, this.#path)
+    await renameFile(`${this.#path}.tmp`, this.#path)
     // Windows cannot open directories (`common/MixAll.java#fsyncDirectory`).
     if (process.platform !== 'win32') await synced(directory, 'r')
     this.#written = text
@@ -99,7 +100,7 @@ export function offsetDirectory(root: string, clientId: string, group: string, p
 
 /** Renames an unreadable file, and returns a description of the file and the error. */
 async function setAside(path: string, { message }: Error): Promise<string> {
-  const kept = await rename(path, `${path}.damaged`).then(
+  const kept = await renameFile(path, `${path}.damaged`).then(
     () => `is kept as ${path}.damaged`,
     () => 'stays there'
   )
