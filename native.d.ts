@@ -27,6 +27,8 @@ export declare class NativeBroker {
   get warnings(): Array<string>
   /** Ends it in good order. */
   shutdown(): Promise<NativeShutdownSummary>
+  /** Ends it and closes its files before this returns, for a process that exits. Throws after five seconds. */
+  abandon(): void
 }
 
 /** The channels of one client. */
@@ -115,6 +117,8 @@ export declare class NativeNameServer {
   get warnings(): Array<string>
   /** Ends it; resolves to the number of connections closed. */
   shutdown(): Promise<number>
+  /** Ends it and closes its files before this returns, for a process that exits. Throws after five seconds. */
+  abandon(): void
 }
 
 /** Compresses a body; `kind` is `ZLIB`, `LZ4` or `ZSTD`. */
@@ -160,6 +164,14 @@ export interface NativeBrokerConf {
   namesrvAddrs: Array<string>
   /** Whether it names a certificate or a `tls.properties`. */
   hasTlsFiles: boolean
+  /** Whether the commit log is inside that directory. */
+  hasLogInRoot: boolean
+  /** `mappedFileSizeCommitLog`. */
+  commitLogFileBytes: number
+  /** `maxMessageSize`. */
+  maxMessageBytes: number
+  /** Whether it may have slaves or a master. */
+  isReplicated: boolean
 }
 
 /** A certificate and its private key, in PEM. */

@@ -1,6 +1,7 @@
 import { ConfigError, quoted } from '../errors.js'
 import {
   type NativeBroker,
+  type NativeBrokerConf,
   type NativeNameServer,
   type NativeShutdownSummary,
   readBrokerConf,
@@ -70,6 +71,11 @@ export class Broker {
     }
   }
 
+  /** @internal */
+  get native(): NativeBroker {
+    return this.#native
+  }
+
   /** `host:port` of the broker, with the actual port if 0 was requested. */
   get address(): string {
     return this.#native.address
@@ -121,6 +127,15 @@ function checkSecrets(conf: string): void {
   const wrong = readBrokerConf(conf).namesrvAddrs.find(address => address.includes('@'))
   if (wrong === undefined) return
   throw new ConfigError(`the setting namesrvAddr must name servers as host:port, not ${quoted(wrong)}`)
+}
+
+/** What must be known of a broker.conf before the start. @throws ServerError if a setting is invalid */
+export function readConf(configText: string): NativeBrokerConf {
+  try {
+    return readBrokerConf(configText)
+  } catch (error) {
+    throw serverError(error)
+  }
 }
 
 /** Settings as lines of a broker.conf; those that are undefined are left out. */

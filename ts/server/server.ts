@@ -2,15 +2,14 @@ import { randomUUID } from 'node:crypto'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { ClientStateError } from '../errors.js'
-import { type NativeBrokerConf, readBrokerConf } from '../native.js'
 import { type OptionsOf, readOptions } from '../options.js'
-import { Broker, type ServerSecurity, type ShutdownSummary, brokerConf } from './broker.js'
+import { Broker, type ServerSecurity, type ShutdownSummary, brokerConf, readConf } from './broker.js'
 import { asClusterNode } from './cluster-node.js'
 import { NameServer } from './name-server.js'
 import { SERVER_OPTIONS, type ServerOptions } from './options.js'
-import { serverError } from './server-error.js'
+import { smallFiles } from './small-files.js'
 import type { VirtualClock } from './virtual-clock.js'
-import { makeTemporaryDirectory, removeTemporaryDirectory } from './temporary-directory.js'
+import { makeTemporaryDirectory, removeTemporaryDirectory, stopBeforeRemoval } from './temporary-directory.js'
 
 /**
  * A name server and a broker in this process, ready for clients.
@@ -67,9 +66,10 @@ export class Server {
     const options = await asClusterNode(readOptions('startServer', SERVER_OPTIONS, given))
     const { nameServerPort, peers, advertise, onEvent, onRecovery, clock } = options
     const temporaryDir = join(tmpdir(), `rocketmq-native-${randomUUID()}`)
-    const configText = mergedConf(options, temporaryDir)
-    const { bindAddress, storePathRootDir, namesrvAddrs } = read(configText)
+    const merged = mergedConf(options, temporaryDir)
+    const { bindAddress, storePathRootDir, namesrvAddrs } = readConf(merged)
     const temporary = storePathRootDir === temporaryDir
+    const configText = temporary ? smallFiles(merged, 'server') + merged : merged
     let nameServer: NameServer | undefined
     try {
       if (temporary) await makeTemporaryDirectory(temporaryDir)
@@ -87,6 +87,7 @@ export class Server {
           },
           true
         )
+        stopBeforeRemoval(storePathRootDir, nameServer.native)
       }
       const namesrvAddr =
         nameServer === undefined || peers.length > 0 ? namesrvAddrs.join(';') : reachable(nameServer.address)
@@ -94,6 +95,7 @@ export class Server {
         { configText, config: { namesrvAddr }, onEvent, onRecovery, clock },
         nameServer?.native
       )
+      stopBeforeRemoval(storePathRootDir, broker.native)
       return new Server(broker, nameServer, namesrvAddr, storePathRootDir, temporary, clock)
     } catch (error) {
       await nameServer?.shutdown()
@@ -156,14 +158,6 @@ function mergedConf(options: OptionsOf<typeof SERVER_OPTIONS>, temporaryDir: str
   }
   const security = { ...options.tls, ...options.auth, namesrvCredentials: options.nameServerCredentials }
   return brokerConf(defaults) + configText + brokerConf(security) + brokerConf(given)
-}
-
-function read(configText: string): NativeBrokerConf {
-  try {
-    return readBrokerConf(configText)
-  } catch (error) {
-    throw serverError(error)
-  }
 }
 
 /** Converts a listen address to one to connect to: a wildcard becomes loopback. */

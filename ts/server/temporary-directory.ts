@@ -1,32 +1,58 @@
 import { rmSync } from 'node:fs'
 import { mkdir, rm } from 'node:fs/promises'
+import { sep } from 'node:path'
 
-/** The existing directories. They share one exit listener, because Node warns above ten. */
-const directories = new Set<string>()
+/** A native server. */
+interface Occupant {
+  abandon(): void
+}
+
+/** Removal is retried while a virus scanner or an indexer has a file open. */
+const REMOVAL = { recursive: true, force: true, maxRetries: 5 }
+
+/** The existing directories, with the servers in them. They share one exit listener, because Node warns above ten. */
+const directories = new Map<string, Occupant[]>()
 
 /** Creates a directory that is removed on process exit at the latest, even after an uncaught exception. */
 export async function makeTemporaryDirectory(directory: string): Promise<void> {
   await mkdir(directory, { mode: 0o700 })
   if (directories.size === 0) process.on('exit', removeAll)
-  directories.add(directory)
+  directories.set(directory, [])
+}
+
+/**
+ * If `dataDir` is in a temporary directory, the exit of the process stops `server` before it removes that. A running
+ * server creates files, and Windows cannot remove its lock. The last server stops first.
+ */
+export function stopBeforeRemoval(dataDir: string, server: Occupant): void {
+  for (const [directory, servers] of directories) {
+    if ((dataDir + sep).startsWith(directory + sep)) servers.unshift(server)
+  }
 }
 
 /** Removes it recursively. */
 export async function removeTemporaryDirectory(directory: string): Promise<void> {
-  await rm(directory, { recursive: true, force: true })
+  await rm(directory, REMOVAL)
   directories.delete(directory)
   if (directories.size === 0) process.removeListener('exit', removeAll)
 }
 
 function removeAll(): void {
-  for (const directory of directories) {
-    try {
-      // A broker may still be writing, so removal is retried if new files appear.
-      rmSync(directory, { recursive: true, force: true, maxRetries: 5 })
-    } catch (error) {
-      process.stderr.write(
-        `rocketmq-native: the temporary directory ${directory} could not be removed: ${String(error)}\n`
-      )
+  for (const [directory, servers] of directories) {
+    // That a server could not save its data matters only if it explains why the directory stays.
+    const causes = servers.flatMap(server => failureOf(() => server.abandon()))
+    for (const failure of failureOf(() => rmSync(directory, REMOVAL))) {
+      const why = [failure, ...causes].join('; ')
+      process.stderr.write(`rocketmq-native: the temporary directory ${directory} could not be removed: ${why}\n`)
     }
+  }
+}
+
+function failureOf(step: () => void): string[] {
+  try {
+    step()
+    return []
+  } catch (error) {
+    return [String(error)]
   }
 }

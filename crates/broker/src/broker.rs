@@ -252,9 +252,7 @@ impl Broker {
         }
         self.front.user_changes.drained().await;
         self.front.refused_oneways.report_counts();
-        let runtime = Arc::clone(&self.runtime);
-        let closed = tokio::task::spawn_blocking(move || runtime.close()).await;
-        closed.map_err(|panic| BrokerError::NotPersisted(panic.to_string()))??;
+        self.close().await?;
         resigned?;
         let Totals { messages_put, messages_got, .. } = core.stats.totals();
         Ok(ShutdownSummary {
@@ -266,6 +264,33 @@ impl Broker {
             commit_log_end: core.store.max_physical_offset(),
             took_ms: u64::try_from((core.clock.uptime() - began).as_millis()).unwrap_or(u64::MAX),
         })
+    }
+
+    /// Stops the broker and closes its files without waiting for clients, slaves or name servers, which may be in a process
+    /// that is exiting.
+    ///
+    /// # Errors
+    /// The errors of [`Runtime::close`].
+    pub async fn abandon(&self) -> Result<(), BrokerError> {
+        self.runtime.begin_shutdown();
+        self.servers.iter().for_each(Server::stop_accepting);
+        let replication = self.replication.lock().take();
+        let resigned = match replication {
+            Some(replication) => replication.end().await,
+            None => Ok(()),
+        };
+        self.tasks.stop();
+        self.runtime.end_held_requests();
+        for server in &self.servers {
+            server.shutdown(Duration::ZERO, self.runtime.core().clock()).await;
+        }
+        self.close().await.and(resigned)
+    }
+
+    async fn close(&self) -> Result<(), BrokerError> {
+        let runtime = Arc::clone(&self.runtime);
+        let closed = tokio::task::spawn_blocking(move || runtime.close()).await;
+        closed.map_err(|panic| BrokerError::NotPersisted(panic.to_string()))?
     }
 }
 

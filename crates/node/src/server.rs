@@ -1,7 +1,9 @@
 //! Name server and broker in this process.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
+use std::thread;
+use std::time::Duration;
 
 use napi::bindgen_prelude::{AsyncTask, ClassInstance, Function};
 use napi::threadsafe_function::{ThreadsafeFunction, ThreadsafeFunctionCallMode};
@@ -23,7 +25,30 @@ use crate::threads::SharedThreads;
 static THREADS: SharedThreads = SharedThreads::new("rocketmq-server");
 
 /// A server and the threads that it runs on; both go when it is shut down, however long JavaScript keeps its object.
-type Running<S> = Option<(S, Arc<EventLoops>)>;
+/// It stays locked during a shutdown, so that [`abandon`] waits for one that has begun.
+type Running<S> = Arc<Mutex<Option<(S, Arc<EventLoops>)>>>;
+
+/// The longest that one server delays the exit of the process.
+const ABANDON_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Stops and drops a server, if it still runs, while JavaScript waits. On another thread, because a disk may hang.
+fn abandon<S: Send + 'static>(
+    running: &Running<S>,
+    clock: &GivenClock,
+    stop: fn(&S, &EventLoops) -> Result<()>,
+) -> Result<()> {
+    let (running, clock, (done, outcome)) = (Arc::clone(running), clock.clone(), mpsc::channel());
+    let work = move || {
+        let taken = running.lock().take();
+        let stopped = taken.map_or(Ok(()), |(server, loops)| moving(clock.as_ref(), || stop(&server, &loops)));
+        // Fails only after the timeout, which was reported.
+        let _ = done.send(stopped);
+    };
+    thread::Builder::new().name("rocketmq-exit".to_owned()).spawn(work).map_err(|error| failure(&error))?;
+    outcome
+        .recv_timeout(ABANDON_TIMEOUT)
+        .map_err(|error| Error::from_reason(format!("a server did not stop: {error}")))?
+}
 
 /// The clock that a server was given, if it was.
 type GivenClock = Option<Arc<VirtualClock>>;
@@ -44,7 +69,7 @@ pub struct NativeNameServer {
     address: String,
     clock: GivenClock,
     warnings: Vec<String>,
-    running: Arc<Mutex<Running<NameServer>>>,
+    running: Running<NameServer>,
 }
 
 #[napi]
@@ -64,7 +89,16 @@ impl NativeNameServer {
     /// Ends it; resolves to the number of connections closed.
     #[napi(ts_return_type = "Promise<number>")]
     pub fn shutdown(&self) -> AsyncTask<StopNameServer> {
-        AsyncTask::new(StopNameServer { running: self.running.lock().take(), clock: self.clock.clone() })
+        AsyncTask::new(StopNameServer { running: Arc::clone(&self.running), clock: self.clock.clone() })
+    }
+
+    /// Ends it and closes its files before this returns, for a process that exits. Throws after five seconds.
+    #[napi]
+    pub fn abandon(&self) -> Result<()> {
+        abandon(&self.running, &self.clock, |server, loops| {
+            loops.first().block_on(server.shutdown());
+            Ok(())
+        })
     }
 }
 
@@ -184,7 +218,8 @@ impl Task for StopNameServer {
     type JsValue = u32;
 
     fn compute(&mut self) -> Result<u32> {
-        let (server, loops) = self.running.take().ok_or_else(stopped)?;
+        let mut running = self.running.lock();
+        let (server, loops) = running.take().ok_or_else(stopped)?;
         let closed = moving(self.clock.as_ref(), || loops.first().block_on(server.shutdown()));
         Ok(u32::try_from(closed).unwrap_or(u32::MAX))
     }
@@ -205,7 +240,7 @@ pub struct NativeBroker {
     requires_credentials: bool,
     warnings: Vec<String>,
     clock: GivenClock,
-    running: Mutex<Running<Broker>>,
+    running: Running<Broker>,
 }
 
 #[napi]
@@ -255,7 +290,15 @@ impl NativeBroker {
     /// Ends it in good order.
     #[napi(ts_return_type = "Promise<NativeShutdownSummary>")]
     pub fn shutdown(&self) -> AsyncTask<StopBroker> {
-        AsyncTask::new(StopBroker { running: self.running.lock().take(), clock: self.clock.clone() })
+        AsyncTask::new(StopBroker { running: Arc::clone(&self.running), clock: self.clock.clone() })
+    }
+
+    /// Ends it and closes its files before this returns, for a process that exits. Throws after five seconds.
+    #[napi]
+    pub fn abandon(&self) -> Result<()> {
+        abandon(&self.running, &self.clock, |broker, loops| {
+            loops.first().block_on(broker.abandon()).map_err(|error| failure(&error))
+        })
     }
 }
 
@@ -270,6 +313,14 @@ pub struct NativeBrokerConf {
     pub namesrv_addrs: Vec<String>,
     /// Whether it names a certificate or a `tls.properties`.
     pub has_tls_files: bool,
+    /// Whether the commit log is inside that directory.
+    pub has_log_in_root: bool,
+    /// `mappedFileSizeCommitLog`.
+    pub commit_log_file_bytes: f64,
+    /// `maxMessageSize`.
+    pub max_message_bytes: f64,
+    /// Whether it may have slaves or a master.
+    pub is_replicated: bool,
 }
 
 /// Reads a configuration in the form of Apache's broker.conf; starts nothing. An error names the line if `file` says what it is
@@ -284,6 +335,10 @@ pub fn read_broker_conf(conf: String, file: Option<String>) -> Result<NativeBrok
     Ok(NativeBrokerConf {
         bind_address: config.bind_address.to_string(),
         store_path_root_dir: config.store.root.display().to_string(),
+        has_log_in_root: config.store.commit_log_dir.starts_with(&config.store.root),
+        commit_log_file_bytes: config.store.commit_log_segment_bytes as f64,
+        max_message_bytes: config.store.max_message_bytes as f64,
+        is_replicated: config.replication.is_enabled(),
         namesrv_addrs: config.namesrv_addrs,
         has_tls_files: config.security.tls.server.certificate.is_some() || config.security.tls.config_file.is_some(),
     })
@@ -322,7 +377,7 @@ pub fn start_broker(
 
 pub struct StartBroker {
     conf: String,
-    own_name_server: Option<Arc<Mutex<Running<NameServer>>>>,
+    own_name_server: Option<Running<NameServer>>,
     events: Option<Events>,
     on_recovery: OnRecovery,
     clock: GivenClock,
@@ -370,7 +425,7 @@ impl Task for StartBroker {
             metrics_address: broker.metrics_addr().map(|address| address.to_string()),
             warnings,
             clock: self.clock.take(),
-            running: Mutex::new(Some((broker, loops))),
+            running: Arc::new(Mutex::new(Some((broker, loops)))),
         })
     }
 
@@ -389,7 +444,8 @@ impl Task for StopBroker {
     type JsValue = NativeShutdownSummary;
 
     fn compute(&mut self) -> Result<ShutdownSummary> {
-        let (broker, loops) = self.running.take().ok_or_else(stopped)?;
+        let mut running = self.running.lock();
+        let (broker, loops) = running.take().ok_or_else(stopped)?;
         moving(self.clock.as_ref(), || loops.first().block_on(broker.shutdown())).map_err(|error| failure(&error))
     }
 

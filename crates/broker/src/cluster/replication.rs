@@ -60,10 +60,9 @@ impl Replication {
         Ok(Self { tasks, controller, node })
     }
 
-    /// Lets the slaves catch up, then ends all links and leaves the role to another replica.
+    /// Lets the slaves catch up, then [ends](Replication::end).
     pub(crate) async fn stop(self) -> Result<(), BrokerError> {
-        let Self { tasks, controller, node } = self;
-        let (core, deadline) = (&node.core, node.core.clock.uptime() + STOP_GRACE);
+        let (core, deadline) = (&self.node.core, self.node.core.clock.uptime() + STOP_GRACE);
         let is_behind = || {
             core.writer
                 .replicas
@@ -74,6 +73,12 @@ impl Replication {
         while is_behind() && core.clock.uptime() < deadline {
             sleep(&core.clock, STOP_POLL).await;
         }
+        self.end().await
+    }
+
+    /// Ends all links and leaves the role to another replica.
+    pub(crate) async fn end(self) -> Result<(), BrokerError> {
+        let Self { tasks, controller, node } = self;
         let end = move || {
             drop(tasks);
             controller.inspect(|api| api.close());
