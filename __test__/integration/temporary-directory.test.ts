@@ -16,7 +16,8 @@ const FIRST_LOG_FILE = join('commitlog', '0'.repeat(20))
 /** The lengths of all files, which is their space on a file system without sparse files. */
 function bytesIn(directory: string): number {
   const names = readdirSync(directory, { recursive: true, encoding: 'utf8' })
-  return names.reduce((sum, name) => sum + statSync(join(directory, name)).size, 0)
+  // A file that is being replaced may be gone.
+  return names.reduce((sum, name) => sum + (statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0), 0)
 }
 
 /** Messages with keys in every queue of three topics, and a delay level and a timer, all delivered. */

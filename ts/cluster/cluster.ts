@@ -5,10 +5,8 @@ import { Admin } from '../admin/admin.js'
 import { ServerError, toError } from '../errors.js'
 import { type OptionsInput, int, optionalInt, readOptions } from '../options.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
-import { brokerConf } from '../server/broker.js'
 import { SERVER_OPTIONS } from '../server/options.js'
 import { MIN_NODES } from '../server/peers.js'
-import { smallFiles } from '../server/small-files.js'
 import { makeTemporaryDirectory, removeTemporaryDirectory } from '../server/temporary-directory.js'
 import { timers } from '../timers.js'
 import { Network } from './network.js'
@@ -55,12 +53,7 @@ export class Cluster {
   readonly #directory: string
   readonly #admin: Admin
 
-  private constructor(
-    network: Network,
-    directory: string,
-    configText: string,
-    { grpcPort, config, onEvent }: ClusterOptions
-  ) {
+  private constructor(network: Network, directory: string, { grpcPort, config, onEvent }: ClusterOptions) {
     this.#network = network
     this.#directory = directory
     this.nameServerAddress = network.nameServerAddress
@@ -71,12 +64,7 @@ export class Cluster {
       (plan, index) =>
         new ClusterNode(
           plan,
-          {
-            grpcPort: grpcPort && grpcPort + index,
-            configText,
-            config,
-            onEvent: line => onEvent?.(`node ${index}: ${line}`)
-          },
+          { grpcPort: grpcPort && grpcPort + index, config, onEvent: line => onEvent?.(`node ${index}: ${line}`) },
           cut
         )
     )
@@ -87,8 +75,7 @@ export class Cluster {
   static async start(given: ClusterOptions): Promise<Cluster> {
     const options = readOptions('startCluster', CLUSTER_OPTIONS, given)
     const directory = join(tmpdir(), `rocketmq-native-${randomUUID()}`)
-    const configText = smallFiles(brokerConf(options.config), 'cluster')
-    const cluster = new Cluster(await Network.open(options.replicas, directory), directory, configText, options)
+    const cluster = new Cluster(await Network.open(options.replicas, directory), directory, options)
     try {
       await makeTemporaryDirectory(directory)
       await Promise.all([cluster.#admin.start(), ...cluster.nodes.map(node => node.restart())])

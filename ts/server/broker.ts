@@ -1,7 +1,6 @@
 import { ConfigError, quoted } from '../errors.js'
 import {
   type NativeBroker,
-  type NativeBrokerConf,
   type NativeNameServer,
   type NativeShutdownSummary,
   readBrokerConf,
@@ -127,15 +126,6 @@ function checkSecrets(conf: string): void {
   const wrong = readBrokerConf(conf).namesrvAddrs.find(address => address.includes('@'))
   if (wrong === undefined) return
   throw new ConfigError(`the setting namesrvAddr must name servers as host:port, not ${quoted(wrong)}`)
-}
-
-/** What must be known of a broker.conf before the start. @throws ServerError if a setting is invalid */
-export function readConf(configText: string): NativeBrokerConf {
-  try {
-    return readBrokerConf(configText)
-  } catch (error) {
-    throw serverError(error)
-  }
 }
 
 /** Settings as lines of a broker.conf; those that are undefined are left out. */

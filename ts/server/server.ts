@@ -2,12 +2,14 @@ import { randomUUID } from 'node:crypto'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { ClientStateError } from '../errors.js'
+import { type NativeBrokerConf, readBrokerConf } from '../native.js'
 import { type OptionsOf, readOptions } from '../options.js'
-import { Broker, type ServerSecurity, type ShutdownSummary, brokerConf, readConf } from './broker.js'
+import { Broker, type ServerSecurity, type ShutdownSummary, brokerConf } from './broker.js'
 import { asClusterNode } from './cluster-node.js'
 import { NameServer } from './name-server.js'
 import { SERVER_OPTIONS, type ServerOptions } from './options.js'
-import { smallFiles } from './small-files.js'
+import { serverError } from './server-error.js'
+import { directoryDefaults } from './small-files.js'
 import type { VirtualClock } from './virtual-clock.js'
 import { makeTemporaryDirectory, removeTemporaryDirectory, stopBeforeRemoval } from './temporary-directory.js'
 
@@ -67,12 +69,13 @@ export class Server {
     const { nameServerPort, peers, advertise, onEvent, onRecovery, clock } = options
     const temporaryDir = join(tmpdir(), `rocketmq-native-${randomUUID()}`)
     const merged = mergedConf(options, temporaryDir)
-    const { bindAddress, storePathRootDir, namesrvAddrs } = readConf(merged)
+    const conf = read(merged)
+    const { bindAddress, storePathRootDir, namesrvAddrs } = conf
     const temporary = storePathRootDir === temporaryDir
-    const configText = temporary ? smallFiles(merged, 'server') + merged : merged
     let nameServer: NameServer | undefined
     try {
       if (temporary) await makeTemporaryDirectory(temporaryDir)
+      const configText = (await directoryDefaults(conf, temporary ? 'server' : 'cluster')) + merged
       if (namesrvAddrs.length === 0 || peers.length > 0) {
         nameServer = await NameServer.startWith(
           {
@@ -158,6 +161,14 @@ function mergedConf(options: OptionsOf<typeof SERVER_OPTIONS>, temporaryDir: str
   }
   const security = { ...options.tls, ...options.auth, namesrvCredentials: options.nameServerCredentials }
   return brokerConf(defaults) + configText + brokerConf(security) + brokerConf(given)
+}
+
+function read(configText: string): NativeBrokerConf {
+  try {
+    return readBrokerConf(configText)
+  } catch (error) {
+    throw serverError(error)
+  }
 }
 
 /** Converts a listen address to one to connect to: a wildcard becomes loopback. */

@@ -1,4 +1,13 @@
-import { brokerConf, readConf } from './broker.js'
+import { existsSync } from 'node:fs'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { NativeBrokerConf } from '../native.js'
+import { brokerConf } from './broker.js'
+import { serverError } from './server-error.js'
+import { isInTemporaryDirectory } from './temporary-directory.js'
+
+/** What made the temporary directory. */
+type Owner = 'server' | 'cluster'
 
 const MIB = 2 ** 20
 const APACHE = { commitLogFileBytes: 1024 * MIB, maxMessageBytes: 4 * MIB }
@@ -19,11 +28,29 @@ const OTHER_FILES = {
 }
 
 /**
- * Defaults for a temporary directory, to precede the settings in `configText`. Apache's sizes add up to 1.5 GiB, which a
- * file system without sparse files allocates at once.
+ * The defaults of a data directory, to precede the user's settings. A new temporary one gets small files, because Apache's
+ * sizes add up to 1.5 GiB, which a file system without sparse files allocates at once. They are noted in the directory, so
+ * that a copy of it can be opened too.
+ *
+ * @throws ServerError if the note cannot be read or written
  */
-export function smallFiles(configText: string, owner: 'server' | 'cluster'): string {
-  const { commitLogFileBytes, maxMessageBytes, isReplicated, hasLogInRoot } = readConf(configText)
+export async function directoryDefaults(conf: NativeBrokerConf, owner: Owner): Promise<string> {
+  const directory = conf.storePathRootDir
+  const note = join(directory, 'small-files.conf')
+  try {
+    if (existsSync(note)) return `${await readFile(note, 'utf8')}\n\n`
+    if (!isInTemporaryDirectory(directory) || existsSync(join(directory, 'commitlog'))) return ''
+    const defaults = smallFiles(conf, owner)
+    await mkdir(directory, { recursive: true })
+    await writeFile(note, defaults.trimStart())
+    return defaults
+  } catch (error) {
+    throw serverError(error)
+  }
+}
+
+function smallFiles(conf: NativeBrokerConf, owner: Owner): string {
+  const { commitLogFileBytes, maxMessageBytes, isReplicated, hasLogInRoot } = conf
   // A log must have the size of its replicas, and of its existing files.
   const isLogShared = owner === 'server' && (isReplicated || !hasLogInRoot)
   if (isLogShared || commitLogFileBytes !== APACHE.commitLogFileBytes) return brokerConf(OTHER_FILES)

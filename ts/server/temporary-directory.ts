@@ -25,9 +25,16 @@ export async function makeTemporaryDirectory(directory: string): Promise<void> {
  * server creates files, and Windows cannot remove its lock. The last server stops first.
  */
 export function stopBeforeRemoval(dataDir: string, server: Occupant): void {
-  for (const [directory, servers] of directories) {
-    if ((dataDir + sep).startsWith(directory + sep)) servers.unshift(server)
-  }
+  serversAround(dataDir)?.unshift(server)
+}
+
+/** Whether `dataDir` is a temporary directory, or inside one. */
+export function isInTemporaryDirectory(dataDir: string): boolean {
+  return serversAround(dataDir) !== undefined
+}
+
+function serversAround(dataDir: string): Occupant[] | undefined {
+  return [...directories].find(([directory]) => (dataDir + sep).startsWith(directory + sep))?.[1]
 }
 
 /** Removes it recursively. */
