@@ -32,6 +32,10 @@ async function useEveryKindOfFile(server: Pick<Server, 'nameServerAddress'>): Pr
   await consumer.untilReceived(6)
 }
 
+function inWorker(source: string): string {
+  return `new (require('node:worker_threads').Worker)(${JSON.stringify(source)}, { eval: true })`
+}
+
 describe('a temporary directory', () => {
   it('of a server is below 50 MiB', async () => {
     await using server = await startServer()
@@ -95,8 +99,6 @@ describe('an exit without shutdown', () => {
       })
       process.exit()
     })()`
-  const inWorker = (source: string): string =>
-    `new (require('node:worker_threads').Worker)(${JSON.stringify(source)}, { eval: true })`
 
   for (const [name, source] of Object.entries({
     'a server': program('startServer()'),
