@@ -16,7 +16,6 @@ describe('rocketmq-native broker', () => {
     const { nameServer } = await broker.untilServing()
     assert.match(broker.stdout, /broker {8}127\.0\.0\.1:\d+\n/)
     assert.ok(broker.stdout.includes(`data          ${directory.path}\n`))
-    assert.ok(broker.stdout.includes(`send -n '${nameServer}' -t TopicTest hello`))
     await using send = cli('send', '-n', nameServer, '-t', 'Cli', '--count', '3', 'hello')
     assert.equal(await send.exited(), 0)
     assert.equal(await broker.interrupt(), 0)

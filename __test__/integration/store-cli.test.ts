@@ -41,7 +41,7 @@ describe('rocketmq-native store', () => {
     const ls = await run('ls', directory.path)
     assert.equal(ls.code, 0)
     assert.match(ls.lines.join('\n'), /^topic +queue +min +max +messages\nCli +0 +0 +100 +100\n/)
-    assert.match(ls.lines.join('\n'), /\ncommitlog\/00000000000000016384 +16\.0 KiB\n/)
+    assert.match(ls.lines.join('\n'), /\ncommitlog[/\\]00000000000000016384 +16\.0 KiB\n/)
     const { queues } = JSON.parse((await run('ls', '--json', directory.path)).lines[0]!) as { queues: unknown[] }
     assert.deepEqual(queues[2], { topic: 'Cli', queueId: 2, minOffset: '0', maxOffset: '100', depth: '100' })
     const stats = await run('stats', directory.path)

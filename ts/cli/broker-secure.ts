@@ -6,6 +6,7 @@ import { inspect } from 'node:util'
 import { createSelfSigned, readBrokerConf } from '../native.js'
 import type { ServerOptions } from '../server/options.js'
 import type { ServerCredentials } from '../server/security-options.js'
+import { type VariablesScript, variablesScripts } from './shell.js'
 import { print } from './terminal.js'
 
 /** Clients pin the certificate and ask for this name, so it stays valid when the broker's address changes. */
@@ -69,26 +70,32 @@ export class SecureSetup {
   }
 
   /** Writes the variables that the other commands read, for a shell to source. */
-  async writeClientEnv(nameServer: string): Promise<void> {
-    const variables = {
+  async writeClientScripts(nameServer: string): Promise<void> {
+    for (const { path, text } of this.#clientScripts(nameServer)) await writePrivate(path, text)
+  }
+
+  #clientScripts(nameServer: string): VariablesScript[] {
+    return variablesScripts(this.#directory, {
       NAMESRV_ADDR: nameServer,
       ROCKETMQ_ACCESS_KEY: this.admin.accessKey,
       ROCKETMQ_SECRET_KEY: this.admin.secretKey,
       ROCKETMQ_TLS: 'true',
       ...(this.#certificate && { ROCKETMQ_TLS_CA: this.#certificate, ROCKETMQ_TLS_SERVER_NAME: SERVER_NAME })
-    }
-    const lines = Object.entries(variables).map(([name, value]) => `export ${name}=${shellQuoted(value)}\n`)
-    await writePrivate(join(this.#directory, 'client.env'), lines.join(''))
+    })
   }
 
   /** Continues the startup banner. The password is shown once, and only on a terminal: other output ends up in logs. */
-  printClientOptions(): void {
+  printClientOptions(nameServer: string): void {
     const { accessKey, secretKey } = this.admin
     const password = this.#isNew && process.stdout.isTTY ? `'${secretKey}'` : 'process.env.ROCKETMQ_SECRET_KEY'
     const tls = this.#certificate ? `{ ca: ${inspect(this.#certificate)}, servername: '${SERVER_NAME}' }` : 'true'
     print(`                credentials: { accessKey: '${accessKey}', secretKey: ${password} },`)
     print(`                tls: ${tls}`)
-    print(`  try           . ${shellQuoted(join(this.#directory, 'client.env'))}  # sets ROCKETMQ_SECRET_KEY and more`)
+    const scripts = this.#clientScripts(nameServer)
+    for (const [index, { shell, command }] of scripts.entries()) {
+      if (scripts.length === 1) print(`  try           ${command}  # sets ROCKETMQ_SECRET_KEY and more`)
+      else print(`  ${(index === 0 ? 'try' : '').padEnd(14)}${`${shell}:`.padEnd(12)}${command}`)
+    }
     print('                npx rocketmq-native send -t TopicTest hello')
   }
 }
@@ -130,8 +137,4 @@ async function writePrivate(path: string, text: string): Promise<void> {
   } finally {
     await file.close()
   }
-}
-
-function shellQuoted(text: string): string {
-  return `'${text.replaceAll("'", "'\\''")}'`
 }

@@ -19,6 +19,7 @@ import {
   tlsOptions
 } from './server-flags.js'
 import { type LogFlags, ServerLog, addLogFlags } from './server-log.js'
+import { quotedAddress } from './shell.js'
 import { counted, grouped } from '../format.js'
 import { goOnWithoutReader, print, stopSignal, untilStopped } from './terminal.js'
 import { VERSION } from './version.js'
@@ -54,8 +55,8 @@ const NOTES = `
 Messages, offsets and topics are kept in the data directory, in Apache's format;
 the same directory brings them back. Options win over the file given with -c.
 Ctrl-C finishes the requests in flight, flushes, and prints a summary; a second one
-exits at once. SIGTERM and a terminal that is closed (SIGHUP) do the same. When
-its output cannot be written any more, the broker goes on.`
+exits at once. SIGTERM, Ctrl-Break and a terminal that is closed (SIGHUP) do the same.
+When its output cannot be written any more, the broker goes on.`
 
 /** `rocketmq-native broker` */
 export function brokerCommand(): Command {
@@ -117,7 +118,7 @@ async function run(options: Options): Promise<void> {
       : server.nameServerAddress
   let page: Console | undefined
   try {
-    await secure?.writeClientEnv(nameServer)
+    await secure?.writeClientScripts(nameServer)
     page = await serveConsole(server, options, secure)
   } catch (error) {
     await server.shutdown()
@@ -195,8 +196,8 @@ function greet(server: Server, nameServer: string, page: Console | undefined, se
     print(`  security      TLS ${tlsMode}, ${requiresCredentials ? '' : 'no '}credentials required`)
   }
   print(`  clients       namesrvAddr: '${nameServer}'${secure === undefined ? '' : ','}`)
-  if (secure !== undefined) secure.printClientOptions()
-  else print(`  try           npx rocketmq-native send -n '${nameServer}' -t TopicTest hello`)
+  if (secure !== undefined) secure.printClientOptions(nameServer)
+  else print(`  try           npx rocketmq-native send -n ${quotedAddress(nameServer)} -t TopicTest hello`)
   print()
   print(`ready in ${Math.round(performance.now())} ms, Ctrl-C stops`)
 }

@@ -102,8 +102,8 @@ export function failUnlessReaderLeft(error: NodeJS.ErrnoException): void {
 const SAME_KEY_PRESS_MS = 300
 
 /**
- * Aborts on the first SIGINT, SIGTERM or SIGHUP. A second SIGINT or SIGTERM exits at once, with a shell's exit code. A closing
- * terminal may send SIGHUP several times, so that does not.
+ * Aborts on the first SIGINT, SIGTERM, SIGHUP or SIGBREAK (Ctrl-Break on Windows). A second signal exits at once, with a shell's
+ * exit code. A closing terminal may send SIGHUP several times, so that does not.
  */
 export function stopSignal(): AbortSignal {
   const controller = new AbortController()
@@ -117,7 +117,7 @@ export function stopSignal(): AbortSignal {
       process.exit(128 + constants.signals[name])
     }
   }
-  for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(name, onSignal)
+  for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGBREAK'] as const) process.on(name, onSignal)
   return controller.signal
 }
 
