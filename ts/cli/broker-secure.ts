@@ -1,9 +1,10 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, open, readFile, rename } from 'node:fs/promises'
+import { mkdir, mkdtemp, open, readFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { inspect } from 'node:util'
 import { createSelfSigned, readBrokerConf } from '../native.js'
+import { renameFile } from '../rename.js'
 import type { ServerOptions } from '../server/options.js'
 import type { ServerCredentials } from '../server/security-options.js'
 import { type VariablesScript, variablesScripts } from './shell.js'
@@ -111,7 +112,7 @@ async function create(directory: string, advertise: string | undefined): Promise
   await writePrivate(join(temporary, 'server.pem'), certificate)
   await writePrivate(join(temporary, 'server.key'), key)
   await writePrivate(join(temporary, 'credentials.json'), `${JSON.stringify(secrets, undefined, 2)}\n`)
-  await rename(temporary, directory)
+  await renameFile(temporary, directory)
 }
 
 function randomCredentials(accessKey: string): ServerCredentials {

@@ -1,11 +1,12 @@
 import { createWriteStream } from 'node:fs'
-import { rename, rm, stat } from 'node:fs/promises'
+import { rm, stat } from 'node:fs/promises'
 import { pipeline } from 'node:stream/promises'
 import type { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
 import { toError } from '../../errors.js'
 import { counted, grouped } from '../../format.js'
 import { isReadable } from '../../message/sys-flag.js'
+import { renameFile } from '../../rename.js'
 import { jsonOf } from '../message-json.js'
 import { ProgressBar } from '../progress-bar.js'
 import { escapeControls, printError, stopSignal } from '../terminal.js'
@@ -58,7 +59,7 @@ async function writeFile(path: string, chunks: AsyncIterable<string>): Promise<v
   const signal = stopSignal()
   try {
     await pipeline(chunks, createWriteStream(temporary, { flush: true, mode: existing?.mode }), { signal })
-    await rename(temporary, path)
+    await renameFile(temporary, path)
   } catch (error) {
     await rm(temporary, { force: true })
     throw new Error(`${path} was not written: ${signal.aborted ? 'stopped' : toError(error).message}`, { cause: error })
