@@ -28,7 +28,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v6
         with:
-          node-version: 20
+          node-version: 24
           cache: npm
       - run: npm ci
       - run: rustup target add ${{ matrix.target }}
@@ -47,7 +47,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v6
         with:
-          node-version: 20
+          node-version: 24
           cache: npm
       - run: npm ci
       - uses: actions/download-artifact@v7
@@ -56,7 +56,7 @@ jobs:
           path: npm/addons
           merge-multiple: true
       - run: npm run build:ts
-      - run: node --test __test__/install/glibc.test.mjs
+      - run: node --test __test__/install/system-libraries.test.mjs
       - run: node scripts/pack.mjs --all
       - uses: actions/upload-artifact@v6
         with:
@@ -73,8 +73,8 @@ jobs:
         include:
           - { name: linux-x64-gnu, system: ubuntu-latest }
           - { name: linux-arm64-gnu, system: ubuntu-24.04-arm }
-          - { name: linux-x64-musl, system: ubuntu-latest, container: 'node:20-alpine' }
-          - { name: linux-arm64-musl, system: ubuntu-24.04-arm, container: 'node:20-alpine' }
+          - { name: linux-x64-musl, system: ubuntu-latest, container: 'node:24-alpine' }
+          - { name: linux-arm64-musl, system: ubuntu-24.04-arm, container: 'node:24-alpine' }
           - { name: darwin-x64, system: macos-15-intel }
           - { name: darwin-arm64, system: macos-latest }
           - { name: win32-x64-msvc, system: windows-latest }
@@ -84,7 +84,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v6
         with:
-          node-version: 20
+          node-version: 24
       - uses: actions/download-artifact@v7
         with:
           name: packages

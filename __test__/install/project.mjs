@@ -1,7 +1,7 @@
 /** An empty folder in which somebody starts a project, and the example of the README as programs in it. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -14,6 +14,20 @@ const windows = process.platform === 'win32'
 export const root = fileURLToPath(new URL('../..', import.meta.url))
 /** Its package.json. */
 export const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+
+/** The tarball of the main package in packages/. */
+export const mainTarball = join(root, 'packages', `${manifest.name}-${manifest.version}.tgz`)
+
+/** The tarball of a platform, such as `linux-x64-gnu`. */
+export const tarballOf = platform => join(root, 'packages', `${manifest.name}-${platform}-${manifest.version}.tgz`)
+
+/** The dependencies of a project that installs the tarballs. Of the addons, npm takes the one for its platform. */
+export function packedDependencies() {
+  const pattern = new RegExp(`^${manifest.name}-(.+)-${manifest.version}\\.tgz$`)
+  const platforms = readdirSync(join(root, 'packages')).flatMap(file => pattern.exec(file)?.[1] ?? [])
+  const addons = platforms.map(platform => [`${manifest.name}-${platform}`, `file:${tarballOf(platform)}`])
+  return { dependencies: { [manifest.name]: `file:${mainTarball}` }, optionalDependencies: Object.fromEntries(addons) }
+}
 
 /** PATH without the directories that have Rust. */
 export const pathWithoutRust = process.env.PATH.split(delimiter)
@@ -63,8 +77,8 @@ export class Project {
     return this.run(process.execPath, commandArguments)
   }
 
-  install(env) {
-    return this.run('npm', ['install', '--no-audit', '--no-fund'], env)
+  install(env, options = []) {
+    return this.run('npm', ['install', '--no-audit', '--no-fund', ...options], env)
   }
 
   /** Compiles the example and runs it, as ES module and as CommonJS. */

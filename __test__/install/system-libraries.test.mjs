@@ -1,17 +1,23 @@
-/** The release addons in npm/addons, which `npm run packages` builds. */
+/** What the release addons in npm/addons, which `npm run packages` builds, need from the system. */
 import assert from 'node:assert/strict'
 import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { root } from './project.mjs'
 
+const directory = join(root, 'npm', 'addons')
+const addons = readdirSync(directory)
+  .filter(file => file.endsWith('.node'))
+  .map(file => [file, readFileSync(join(directory, file), 'latin1')])
+
 it('no release addon needs a glibc newer than 2.17', () => {
-  const directory = join(root, 'npm', 'addons')
-  const addons = readdirSync(directory).filter(file => file.endsWith('.node'))
   assert.notEqual(addons.length, 0)
-  for (const addon of addons) {
-    const versions = readFileSync(join(directory, addon), 'latin1').matchAll(/GLIBC_2\.(\d+)/g)
-    const newest = Math.max(0, ...[...versions].map(([, minor]) => Number(minor)))
+  for (const [addon, bytes] of addons) {
+    const newest = Math.max(0, ...[...bytes.matchAll(/GLIBC_2\.(\d+)/g)].map(([, minor]) => Number(minor)))
     assert.ok(newest <= 17, `${addon} needs glibc 2.${newest}`)
   }
+})
+
+it('no release addon needs the Visual C++ runtime', () => {
+  for (const [addon, bytes] of addons) assert.ok(!/vcruntime\d+\.dll/i.test(bytes), addon)
 })

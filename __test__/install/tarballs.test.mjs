@@ -3,20 +3,12 @@ import assert from 'node:assert/strict'
 import { readFileSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
-import { Project, manifest, pathWithoutRust, root } from './project.mjs'
+import { Project, mainTarball, manifest, packedDependencies, pathWithoutRust } from './project.mjs'
 
 const { name, version } = manifest
-const main = join(root, 'packages', `${name}-${version}.tgz`)
-const addons = readdirSync(join(root, 'packages')).filter(
-  file => file.startsWith(`${name}-`) && join(root, 'packages', file) !== main
-)
 
 describe('the packed packages', () => {
-  // npm takes the one that is for this machine.
-  const optionalDependencies = Object.fromEntries(
-    addons.map(file => [file.slice(0, -`-${version}.tgz`.length), `file:${join(root, 'packages', file)}`])
-  )
-  const project = new Project({ dependencies: { [name]: `file:${main}` }, optionalDependencies })
+  const project = new Project(packedDependencies())
   const modules = join(project.directory, 'node_modules')
   const installed = () => readdirSync(modules).filter(module => module.startsWith(`${name}-`))
 
@@ -42,9 +34,9 @@ describe('the packed packages', () => {
   })
 
   it('leave publint and attw nothing to say', async () => {
-    const publint = await project.run('npm', ['exec', '--yes', '--', 'publint@0.3.25', main, '--strict'])
+    const publint = await project.run('npm', ['exec', '--yes', '--', 'publint@0.3.25', mainTarball, '--strict'])
     assert.match(publint, /All good!/)
-    const attw = await project.run('npm', ['exec', '--yes', '--', '@arethetypeswrong/cli@0.18.5', main])
+    const attw = await project.run('npm', ['exec', '--yes', '--', '@arethetypeswrong/cli@0.18.5', mainTarball])
     assert.match(attw, /No problems found/)
   })
 

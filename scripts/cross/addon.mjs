@@ -1,0 +1,60 @@
+/** Builds the release addon of a platform into npm/addons. */
+import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { basename, delimiter, join } from 'node:path'
+import { parseTriple } from '@napi-rs/cli'
+import { macosArguments } from './macos.mjs'
+import { output, run, rustFor, zigTools } from './tools.mjs'
+import { windowsEnvironment } from './windows.mjs'
+
+const { napi } = JSON.parse(readFileSync('package.json', 'utf8'))
+const LIBRARY = { linux: 'librocketmq_node.so', darwin: 'librocketmq_node.dylib', win32: 'rocketmq_node.dll' }
+
+export const ADDONS = 'npm/addons'
+export const hostTarget = () => output('rustc', ['--print', 'host-tuple'])
+export const addonOf = target => `${napi.binaryName}.${parseTriple(target).platformArchABI}.node`
+const flawFile = target => join(ADDONS, `${addonOf(target)}.flaw`)
+
+/** Why the addon of `target` must not be published, if there is a reason. */
+export const flawOf = target => (existsSync(flawFile(target)) ? readFileSync(flawFile(target), 'utf8') : undefined)
+
+/** How Linux builds for `target`. Zig links, so that the addons for glibc run with 2.17. */
+function crossBuild(target) {
+  const { bin, zig } = zigTools()
+  const { sysroot, buildsStd } = rustFor(target)
+  const env = { PATH: [bin, join(sysroot, 'bin'), process.env.PATH].join(delimiter) }
+  // Its own directory, or cargo would rebuild everything whenever the compiler or the linker changes.
+  const build = { directory: join('target/zig', basename(sysroot)), args: ['zigbuild', '--target', target], env }
+  switch (parseTriple(target).platform) {
+    case 'win32':
+      return {
+        ...build,
+        args: ['build', '--target', target],
+        env: { ...env, ...windowsEnvironment(zig, sysroot) },
+        flaw: "linked without Microsoft's SDK"
+      }
+    case 'darwin':
+      return { ...build, args: [...build.args, ...macosArguments(target)], flaw: "linked without Apple's SDK" }
+    default:
+      if (target.endsWith('-gnu')) return { ...build, args: ['zigbuild', '--target', `${target}.2.17`] }
+      if (!buildsStd) return build
+      return {
+        ...build,
+        args: [...build.args, '-Zbuild-std=std,panic_unwind'],
+        env: { ...env, RUSTC_BOOTSTRAP: '1' },
+        flaw: 'its standard library was built from source'
+      }
+  }
+}
+
+/** `target` is one of `napi.targets` in package.json. Linux builds all of them, other systems their own. */
+export function buildAddon(target) {
+  if (!napi.targets.includes(target)) throw new Error(`${target} is none of ${napi.targets.join(', ')}`)
+  const ownBuild = { directory: 'target', args: ['build', '--target', target] }
+  const { directory, args, env, flaw } = process.platform === 'linux' ? crossBuild(target) : ownBuild
+  const options = ['--release', '--locked', '--package', 'rocketmq-node', '--target-dir', directory]
+  run('cargo', [...args, ...options], { env: { ...process.env, ...env } })
+  mkdirSync(ADDONS, { recursive: true })
+  if (flaw === undefined) rmSync(flawFile(target), { force: true })
+  else writeFileSync(flawFile(target), flaw)
+  copyFileSync(join(directory, target, 'release', LIBRARY[parseTriple(target).platform]), join(ADDONS, addonOf(target)))
+}
