@@ -11,7 +11,8 @@ function hidden(...command: string[]) {
   return spawnSync('unshare', ['-rm', 'sh', '-c', script, 'sh', ...command], { encoding: 'utf8', timeout: 60_000 })
 }
 
-const skip = hidden('true').status !== 0 && 'it needs mount namespaces'
+// A Node.js with shared libraries of its own may need `/proc` to find them.
+const skip = hidden(process.execPath, '-e', '').status !== 0 && 'it needs mount namespaces, and a Node.js that starts'
 
 it('a broker has the name of its host', { skip }, () => {
   const program = `(async () => {
