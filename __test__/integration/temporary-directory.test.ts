@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { existsSync, readdirSync, statSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { cpSync, existsSync, readdirSync, statSync } from 'node:fs'
+import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { promisify } from 'node:util'
-import { type Server, startCluster, startServer } from '../../ts/index.js'
+import { Broker, type Server, startCluster, startServer } from '../../ts/index.js'
+import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { repositoryRoot } from '../interop/helpers/repository.js'
 import { TestConsumer, numbered, startProducer } from './helpers/clients.js'
 
@@ -44,11 +45,32 @@ describe('a temporary directory', () => {
     assert.ok(bytes < 50 * MIB, `${bytes} bytes`)
   })
 
-  it('of a cluster is below 50 MiB', async () => {
+  it('of a cluster is below 50 MiB for each node', async () => {
     await using cluster = await startCluster()
     await useEveryKindOfFile(cluster)
-    const bytes = bytesIn(dirname(cluster.nodes[0]!.dataDir))
-    assert.ok(bytes < 50 * MIB, `${bytes} bytes`)
+    for (const { dataDir } of cluster.nodes) assert.ok(bytesIn(dataDir) < 50 * MIB, `${bytesIn(dataDir)} bytes`)
+  })
+
+  it('of a cluster takes the largest batch of small messages', async () => {
+    await using cluster = await startCluster()
+    await using producer = await startProducer(cluster)
+    const topic = 'T'.repeat(127)
+    await producer.send({ topic, body: 'creates the topic' })
+    const batch = Array.from({ length: 50_000 }, () => ({ topic, body: 'x' }))
+    assert.equal((await producer.send(batch, 60_000)).sendStatus, 'SEND_OK')
+  })
+
+  it('can be copied, and opened by a Broker', async () => {
+    using copy = new TemporaryDirectory()
+    await using server = await startServer()
+    await using producer = await startProducer(server)
+    await producer.send({ topic: 'A', body: 'a' })
+    for (const name of ['commitlog', 'small-files.conf'])
+      cpSync(join(server.dataDir, name), join(copy.path, name), { recursive: true })
+    const broker = await Broker.start({
+      config: { storePathRootDir: copy.path, listenPort: 0, bindAddress: '127.0.0.1' }
+    })
+    assert.ok(Number((await broker.shutdown()).commitLogEnd) > 0)
   })
 
   it('has the file sizes that the user sets', async () => {

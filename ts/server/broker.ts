@@ -10,6 +10,7 @@ import { readOptions } from '../options.js'
 import { holdProcess } from './hold-process.js'
 import { BROKER_OPTIONS, type BrokerOptions, type ConfigValue } from './options.js'
 import { serverError } from './server-error.js'
+import { directoryDefaults } from './small-files.js'
 
 /** Statistics of a broker's run, returned by `shutdown()`. */
 export type ShutdownSummary = NativeShutdownSummary
@@ -58,7 +59,7 @@ export class Broker {
       checkSecrets(conf)
       return new Broker(
         await startBroker(
-          conf,
+          (await directoryDefaults(readBrokerConf(conf))) + conf,
           line => onEvent?.(line),
           progress => onRecovery?.(progress),
           clock?.native,

@@ -9,7 +9,6 @@ import { asClusterNode } from './cluster-node.js'
 import { NameServer } from './name-server.js'
 import { SERVER_OPTIONS, type ServerOptions } from './options.js'
 import { serverError } from './server-error.js'
-import { directoryDefaults } from './small-files.js'
 import type { VirtualClock } from './virtual-clock.js'
 import { makeTemporaryDirectory, removeTemporaryDirectory, stopBeforeRemoval } from './temporary-directory.js'
 
@@ -68,14 +67,12 @@ export class Server {
     const options = await asClusterNode(readOptions('startServer', SERVER_OPTIONS, given))
     const { nameServerPort, peers, advertise, onEvent, onRecovery, clock } = options
     const temporaryDir = join(tmpdir(), `rocketmq-native-${randomUUID()}`)
-    const merged = mergedConf(options, temporaryDir)
-    const conf = read(merged)
-    const { bindAddress, storePathRootDir, namesrvAddrs } = conf
+    const configText = mergedConf(options, temporaryDir)
+    const { bindAddress, storePathRootDir, namesrvAddrs } = read(configText)
     const temporary = storePathRootDir === temporaryDir
     let nameServer: NameServer | undefined
     try {
       if (temporary) await makeTemporaryDirectory(temporaryDir)
-      const configText = (await directoryDefaults(conf, temporary ? 'server' : 'cluster')) + merged
       if (namesrvAddrs.length === 0 || peers.length > 0) {
         nameServer = await NameServer.startWith(
           {

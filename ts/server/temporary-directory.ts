@@ -28,6 +28,11 @@ export function stopBeforeRemoval(dataDir: string, server: Occupant): void {
   serversAround(dataDir)?.unshift(server)
 }
 
+/** Whether `dataDir` is itself a temporary directory. */
+export function isTemporaryDirectory(dataDir: string): boolean {
+  return directories.has(dataDir)
+}
+
 /** Whether `dataDir` is a temporary directory, or inside one. */
 export function isInTemporaryDirectory(dataDir: string): boolean {
   return serversAround(dataDir) !== undefined
