@@ -8,6 +8,9 @@ import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { Cli, cli } from './helpers/cli.js'
 
 const ANY_PORTS = ['--port', '0', '--name-server-port', '0']
+/** Both a pattern and a broker.conf take the backslashes of Windows for escapes. */
+const escaped = (path: string): string => path.replaceAll('\\', '\\\\')
+const naming = (path: string): RegExp => new RegExp(escaped(path))
 
 describe('rocketmq-native broker', () => {
   it('says where everything is, serves, and says at Ctrl-C what it did', async () => {
@@ -38,11 +41,11 @@ describe('rocketmq-native broker', () => {
     await using first = cli('broker', ...ANY_PORTS, '--data', directory.path)
     await first.untilServing()
     await using second = cli('broker', ...ANY_PORTS, '--data', directory.path)
-    await second.failsWith(new RegExp(directory.path))
+    await second.failsWith(naming(directory.path))
     const file = join(directory.path, 'file')
     await writeFile(file, 'in the way')
     await using third = cli('broker', ...ANY_PORTS, '--data', join(file, 'data'))
-    await third.failsWith(new RegExp(file))
+    await third.failsWith(naming(file))
   })
 
   it('leaves with one line for an option or a setting that is wrong', async () => {
@@ -66,7 +69,10 @@ describe('rocketmq-native broker', () => {
     using directory = new TemporaryDirectory()
     const file = join(directory.path, 'broker.conf')
     const data = join(directory.path, 'store')
-    await writeFile(file, `listenPort=0\nstorePathRootDir=${data}\nbrokerName=from-file\nflushDiscType=SYNC_FLUSH\n`)
+    await writeFile(
+      file,
+      `listenPort=0\nstorePathRootDir=${escaped(data)}\nbrokerName=from-file\nflushDiscType=SYNC_FLUSH\n`
+    )
     await using broker = cli('broker', '--name-server-port', '0', '-c', file)
     const { nameServer } = await broker.untilServing()
     assert.ok(broker.stdout.includes(`data          ${data}\n`))

@@ -80,6 +80,8 @@ const movedDirectory = withInstalled({ 'linux-x64-gnu': THIS_NODE, 'win32-x64-ms
     const data = join(systems[first].project.directory, 'data')
     for (const visit of [0, 1, 2, 3]) {
       const { runtime, project } = systems[(first + visit) % 2]
+      // Windows cannot hold the names that Linux gave to these directories, so the copy is without them.
+      if (first === 0 && visit === 1) rmSync(join(data, 'consumequeue'), { recursive: true })
       copyFileSync(join(root, '__test__/platforms/visit.cjs'), join(project.directory, 'visit.cjs'))
       const { text } = node(runtime, ['visit.cjs', data, visit], project.directory, log)
       assert.ok(text.endsWith('visited\n'), `visit ${visit} by ${runtime.command[0]} failed`)

@@ -3,7 +3,7 @@
  * `command` is what stands for `node`, `env` what it needs, and `stop` ends what it leaves running.
  */
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { cached, conda, need, run, zigTools } from '../../scripts/cross/tools.mjs'
 
@@ -64,7 +64,10 @@ export function musl(arch) {
 const PROCESS_PRNG = `unsigned char SystemFunction036(void *, unsigned long);
 __declspec(dllexport) int ProcessPrng(void *bytes, unsigned long long count) { return SystemFunction036(bytes, count); }`
 
-const envOf = prefix => ({ WINEPREFIX: prefix, WINEDEBUG: '-all', LC_ALL: 'C.UTF-8' })
+/** Wine 8 refuses the delay of TCP keep-alive, which `fetch` sets, and then the connection fails. */
+const NO_KEEP_ALIVE = "process.binding('tcp_wrap').TCP.prototype.setKeepAlive = () => 0\n"
+
+const envOf = prefix => ({ WINEPREFIX: prefix, WINEDEBUG: '-all', LC_ALL: 'C.UTF-8', WINETEMP: 'T:\\' })
 const stopIn = prefix => spawnSync('wineserver', ['-k'], { env: { ...process.env, ...envOf(prefix) } })
 
 export function windows() {
@@ -81,7 +84,21 @@ export function windows() {
     writeFileSync(source, PROCESS_PRNG)
     run(zigTools().zig, ['cc', '-target', 'x86_64-windows-gnu', '-shared', source, '-ladvapi32', '-o', library])
   })
-  return { command: ['wine', join(node, 'node.exe')], env: envOf(prefix), stop: () => stopIn(prefix) }
+  // Wine counts the reserved blocks of a disk as used, so a broker may take a half empty one for nearly full.
+  const temporary = mkdtempSync('/dev/shm/rocketmq-native-wine-')
+  rmSync(join(prefix, 'dosdevices/t:'), { force: true })
+  symlinkSync(temporary, join(prefix, 'dosdevices/t:'))
+  const preload = join(prefix, 'no-keep-alive.cjs')
+  writeFileSync(preload, NO_KEEP_ALIVE)
+  const stop = () => {
+    stopIn(prefix)
+    rmSync(temporary, { recursive: true, force: true, maxRetries: 5 })
+  }
+  return {
+    command: ['wine', join(node, 'node.exe')],
+    env: { ...envOf(prefix), NODE_OPTIONS: `--require "Z:${preload}"` },
+    stop
+  }
 }
 
 /** Another version of Node.js for this machine. */
