@@ -9,8 +9,8 @@ import { Cli, cli } from './helpers/cli.js'
 
 const ANY_PORTS = ['--port', '0', '--name-server-port', '0']
 /** Both a pattern and a broker.conf take the backslashes of Windows for escapes. */
-const escaped = (path: string): string => path.replaceAll('\\', '\\\\')
-const naming = (path: string): RegExp => new RegExp(escaped(path))
+const withEscapes = (path: string): string => path.replaceAll('\\', '\\\\')
+const naming = (path: string): RegExp => new RegExp(withEscapes(path))
 
 describe('rocketmq-native broker', () => {
   it('says where everything is, serves, and says at Ctrl-C what it did', async () => {
@@ -71,7 +71,7 @@ describe('rocketmq-native broker', () => {
     const data = join(directory.path, 'store')
     await writeFile(
       file,
-      `listenPort=0\nstorePathRootDir=${escaped(data)}\nbrokerName=from-file\nflushDiscType=SYNC_FLUSH\n`
+      `listenPort=0\nstorePathRootDir=${withEscapes(data)}\nbrokerName=from-file\nflushDiscType=SYNC_FLUSH\n`
     )
     await using broker = cli('broker', '--name-server-port', '0', '-c', file)
     const { nameServer } = await broker.untilServing()
