@@ -30,7 +30,7 @@ const INTEGRATION = readdirSync(join(root, 'build/__test__/integration'))
   .flatMap(file => /^(.*)\.test\.js$/.exec(file)?.[1] ?? [])
   .filter(name => !NEED_TOOLS.has(name))
 /** Emulation is ten times slower, so ARM gets one file for each native part: sockets, store, TLS, gRPC, elections. */
-const EMULATED = ['produce-consume', 'message-store', 'store-cli', 'timers', 'secured-remoting', 'grpc', 'failover']
+const EMULATED = ['produce-consume', 'message-store', 'timers', 'secured-remoting', 'grpc', 'failover']
 
 const { values, positionals } = parseArgs({ options: { files: { type: 'string' } }, allowPositionals: true })
 
@@ -58,8 +58,19 @@ const withInstalled = (runtimes, check) => async log => {
   }
 }
 
+/** Runs visit.cjs on the directory `data`. */
+function visit({ runtime, project }, data, number, log) {
+  copyFileSync(join(root, '__test__/platforms/visit.cjs'), join(project.directory, 'visit.cjs'))
+  const { text } = node(runtime, ['visit.cjs', data, number], project.directory, log)
+  assert.ok(text.endsWith('visited\n'), `visit ${number} by ${runtime.command[0]} failed`)
+}
+
 const tests = (platform, runtimeOf, names) =>
-  withInstalled({ [platform]: runtimeOf }, ([{ runtime, directory }], log) => {
+  withInstalled({ [platform]: runtimeOf }, ([system], log) => {
+    const { runtime, project, directory } = system
+    const data = join(project.directory, 'data')
+    visit(system, data, 0, log)
+    assert.equal(node(runtime, ['dist/cli/main.js', 'store', 'verify', data], directory, log).status, 0, 'store verify')
     const files = (values.files?.split(',') ?? names).map(name => `build/__test__/integration/${name}.test.js`)
     const options = ['--test', '--test-reporter=spec', '--test-concurrency=2', `--test-timeout=${10 * 60_000}`]
     const { status, text } = node(runtime, [...options, ...files], directory, log)
@@ -78,13 +89,10 @@ const macos = cpu =>
 const movedDirectory = withInstalled({ 'linux-x64-gnu': THIS_NODE, 'win32-x64-msvc': windows }, (systems, log) => {
   for (const first of [0, 1]) {
     const data = join(systems[first].project.directory, 'data')
-    for (const visit of [0, 1, 2, 3]) {
-      const { runtime, project } = systems[(first + visit) % 2]
+    for (const number of [0, 1, 2, 3]) {
       // Windows cannot hold the names that Linux gave to these directories, so the copy is without them.
-      if (first === 0 && visit === 1) rmSync(join(data, 'consumequeue'), { recursive: true })
-      copyFileSync(join(root, '__test__/platforms/visit.cjs'), join(project.directory, 'visit.cjs'))
-      const { text } = node(runtime, ['visit.cjs', data, visit], project.directory, log)
-      assert.ok(text.endsWith('visited\n'), `visit ${visit} by ${runtime.command[0]} failed`)
+      if (first === 0 && number === 1) rmSync(join(data, 'consumequeue'), { recursive: true })
+      visit(systems[(first + number) % 2], data, number, log)
     }
   }
   return 'between Linux and Windows, both ways, after a stop and after a kill'
