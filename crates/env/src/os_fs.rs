@@ -29,10 +29,20 @@ pub struct OsFs;
 
 impl Fs for OsFs {
     // Windows gives a file the creation time of the one that it replaces.
-    #[cfg(unix)]
+    #[cfg(all(unix, not(target_env = "musl")))]
     fn created_ns(&self, path: &Path) -> Option<u64> {
         let created = fs::metadata(path).ok()?.created().ok()?;
         created.duration_since(UNIX_EPOCH).ok()?.as_nanos().try_into().ok()
+    }
+
+    // With musl, the standard library does not ask the kernel for it.
+    #[cfg(target_env = "musl")]
+    fn created_ns(&self, path: &Path) -> Option<u64> {
+        use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+        let found = statx(CWD, path, AtFlags::empty(), StatxFlags::BTIME).ok()?;
+        let created =
+            StatxFlags::from_bits_retain(found.stx_mask).contains(StatxFlags::BTIME).then_some(found.stx_btime)?;
+        u64::try_from(created.tv_sec).ok()?.checked_mul(1_000_000_000)?.checked_add(created.tv_nsec.into())
     }
 
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
