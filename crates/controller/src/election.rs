@@ -48,6 +48,13 @@ impl fmt::Display for NoMaster {
     }
 }
 
+/// Who has chosen the winner of an election.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Chooser {
+    Controller,
+    Operator,
+}
+
 /// A master's request to change the in-sync set.
 #[derive(Debug, Clone)]
 pub(crate) struct Alteration {
@@ -92,7 +99,8 @@ impl Election<'_> {
     fn best_complete(&self, is_wanted: impl Fn(&Report) -> bool) -> Option<i64> {
         let rank = |&(id, report): &(i64, Report)| {
             let can_write = report.impairment != Some(Impairment::CannotWrite);
-            (is_listening(&report), can_write, report.is_responsive, report.position, report.priority, Reverse(id))
+            let Report { is_responsive, position, priority, is_preferred, .. } = report;
+            (is_listening(&report), can_write, is_responsive, position, priority, is_preferred, Reverse(id))
         };
         self.alive()
             .filter(|(id, report)| self.group.is_complete(*id) && is_wanted(report))
@@ -117,7 +125,7 @@ impl Election<'_> {
         none_of(group.replicas.keys().copied().filter(is_awaited), NoMaster::Listening)?;
         let rank = |&(id, report): &(i64, Report)| {
             let is_fit = report.impairment.is_none() && report.is_responsive;
-            (report.position, is_fit, group.unverified.contains(&id), report.priority, Reverse(id))
+            (report.position, is_fit, group.unverified.contains(&id), report.priority, report.is_preferred, Reverse(id))
         };
         let longest = self.alive().filter(|(_, report)| is_final(report)).max_by_key(rank);
         longest.map(|(id, _)| id).ok_or(NoMaster::NoneAlive)
@@ -150,6 +158,31 @@ impl Election<'_> {
         self.winner().ok().filter(|id| self.group.master != Some(*id) && self.group.epochs.master > 0)
     }
 
+    pub(crate) fn is_preferred(&self, id: i64) -> bool {
+        self.report(id).is_some_and(|report| report.is_preferred)
+    }
+
+    /// Whether the role stays with a master that is not the preferred one, because an operator may have chosen it.
+    pub(crate) fn is_held(&self) -> bool {
+        self.group.is_held != Some(false) && self.group.master.is_some_and(|master| !self.is_preferred(master))
+    }
+
+    /// The preferred replica, if the role should move to it from a master that works. Nothing moves while a member of the in-sync set
+    /// has a problem, because the new master needs its slaves at once.
+    pub(crate) fn preferred_successor(&self) -> Option<i64> {
+        let Group { master, in_sync, epochs, .. } = self.group;
+        let is_fit = |id: &i64| self.report(*id).is_some_and(|it| it.impairment.is_none() && it.is_responsive);
+        if self.is_held() || self.is_preferred((*master)?) || !in_sync.iter().all(is_fit) {
+            return None;
+        }
+        // The first master is whichever replica asked first. Replacing it happens once, so it needs no probation.
+        let is_due = |report: &Report| epochs.master == 1 || report.has_passed_probation();
+        let is_ready = |report: &Report| is_due(report) && in_sync.len() >= report.min_in_sync.unwrap_or(1);
+        self.alive()
+            .find(|(id, report)| report.is_preferred && in_sync.contains(id) && is_ready(report))
+            .map(|(id, _)| id)
+    }
+
     /// Whether an administrator may make `id` the master. Nobody is listed before the first election, and after the
     /// administrator has removed all that were.
     pub(crate) fn may_be_designated(&self, id: i64) -> bool {
@@ -157,9 +190,11 @@ impl Election<'_> {
         self.is_founder(id) || self.report(id).is_some() && (self.group.is_complete(id) || none_is_listed)
     }
 
-    pub(crate) fn elect(&self, id: i64) -> Change {
+    /// A hand-over holds the role, also through failovers, until the preferred replica has it again.
+    pub(crate) fn elect(&self, id: i64, chooser: Chooser) -> Change {
         let keeps_eligible = self.report(id).is_some_and(|report| report.min_in_sync.is_some());
-        Change::Elect { id, based_on: self.group.epochs, keeps_eligible }
+        let is_held = (chooser == Chooser::Operator || self.group.is_held == Some(true)) && !self.is_preferred(id);
+        Change::Elect { id, based_on: self.group.epochs, keeps_eligible, is_held: Some(is_held) }
     }
 
     /// What the event of the election of `id` has to add.
@@ -172,6 +207,9 @@ impl Election<'_> {
                 "all in-sync replicas stopped uncleanly and it has the longest log"
             };
             return format!("; {cause}, so messages may be lost");
+        }
+        if self.preferred_successor() == Some(id) {
+            return "; it is the preferred master".to_owned();
         }
         let impaired = group.master.and_then(|master| Some((master, self.report(master)?.impairment?)));
         impaired.map_or_else(String::new, |(master, impairment)| match impairment {
@@ -219,6 +257,8 @@ mod tests {
     use super::*;
     use crate::state::tests::group;
 
+    const PREFERRED: i64 = 2;
+
     /// Heartbeats in each of these tenths of a second, with a timeout of 1 s. A higher id has a longer log.
     fn beat(liveness: &mut Liveness, ids: &[i64], tenths: std::ops::Range<u64>) {
         beat_with_full_disks(liveness, ids, &[], tenths);
@@ -241,6 +281,7 @@ mod tests {
                     min_in_sync_replicas: Some(2),
                     idle_epoch: None,
                     impairment: full.contains(&id).then_some(Impairment::CannotWrite),
+                    is_preferred: Some(id == PREFERRED),
                 };
                 liveness.record(id.unsigned_abs(), &header);
             }
@@ -294,6 +335,60 @@ mod tests {
         beat_with_full_disks(&mut liveness, &[2, 3], &[3], 20..21);
         liveness.disconnected(1);
         assert_eq!(winner(&liveness), Some(2));
+    }
+
+    fn preferred_successor(group: &Group, liveness: &Liveness) -> Option<i64> {
+        Election { broker_name: "b", group, liveness }.preferred_successor()
+    }
+
+    /// After the election of `id`, with replicas 1 to 3 in sync again.
+    fn elected(group: Group, id: i64, chooser: Chooser, liveness: &Liveness) -> Group {
+        let change = Election { broker_name: "b", group: &group, liveness }.elect(id, chooser);
+        in_sync_again(group.changed(change).unwrap())
+    }
+
+    fn in_sync_again(group: Group) -> Group {
+        let (master, based_on) = (group.master.unwrap(), group.epochs);
+        group.changed(Change::AlterInSync { master, in_sync: [1, 2, 3].into(), based_on, is_too_small: false }).unwrap()
+    }
+
+    #[test]
+    fn the_role_moves_back_after_a_probation_that_doubles_with_each_failure() {
+        let mut liveness = all_alive();
+        assert_eq!(preferred_successor(&group(), &liveness), Some(PREFERRED), "a first master is replaced at once");
+        let (group, mut now) = (elected(group(), 3, Chooser::Controller, &liveness), 20);
+        for probation in [100, 100, 200, 400] {
+            liveness.disconnected(PREFERRED.unsigned_abs());
+            beat(&mut liveness, &[1, 2, 3], now..now + probation);
+            assert_eq!(preferred_successor(&group, &liveness), None);
+            now += probation + 1;
+            beat(&mut liveness, &[1, 2, 3], now - 1..now);
+            assert_eq!(preferred_successor(&group, &liveness), Some(PREFERRED));
+        }
+        beat_with_full_disks(&mut liveness, &[1, 2, 3], &[1], now..now + 1);
+        assert_eq!(preferred_successor(&group, &liveness), None);
+    }
+
+    #[test]
+    fn a_hand_over_holds_through_failovers_until_the_preferred_replica_is_the_master_again() {
+        let mut liveness = Liveness::default();
+        beat(&mut liveness, &[1, 2, 3], 0..200);
+        let mut group = group();
+        for (id, chooser, moves) in [
+            (3, Chooser::Operator, false),
+            (1, Chooser::Controller, false),
+            (PREFERRED, Chooser::Operator, false),
+            (1, Chooser::Controller, true),
+        ] {
+            group = elected(group, id, chooser, &liveness);
+            group = serde_json::from_str(&serde_json::to_string(&group).unwrap()).unwrap();
+            assert_eq!(preferred_successor(&group, &liveness).is_some(), moves, "{id} by {chooser:?}");
+        }
+        // An earlier release does not say who has chosen.
+        let change = Change::Elect { id: 3, based_on: group.epochs, keeps_eligible: true, is_held: None };
+        let group = in_sync_again(group.changed(change).unwrap());
+        assert_eq!(preferred_successor(&group, &liveness), None);
+        assert_eq!(preferred_successor(&elected(group, 1, Chooser::Controller, &liveness), &liveness), Some(PREFERRED));
     }
 
     #[test]

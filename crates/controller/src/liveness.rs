@@ -13,6 +13,13 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A longer step of time means that this process was paused.
 const PAUSE: Duration = Duration::from_millis(500);
 
+/// In heartbeat timeouts: how long a replica has to be healthy before the master role moves back to it.
+const PROBATION: u32 = 10;
+/// The probation doubles with each further failure, this many times at most.
+const MAX_DOUBLINGS: u32 = 6;
+/// In heartbeat timeouts: a replica that was healthy for this long starts over with the shortest probation.
+const FORGIVEN_AFTER: u32 = 2_400;
+
 /// What a broker's last heartbeat said.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Report {
@@ -29,6 +36,26 @@ pub(crate) struct Report {
     pub(crate) timeout: Duration,
     /// It is not about to time out.
     pub(crate) is_responsive: bool,
+    /// The master role belongs on its node.
+    pub(crate) is_preferred: bool,
+    /// How often it has failed after a probation.
+    failures: u32,
+}
+
+impl Report {
+    /// Whether it has been healthy for long enough to get the master role back. A replica that keeps failing waits longer each time.
+    pub(crate) fn has_passed_probation(&self) -> bool {
+        let doublings = self.failures.saturating_sub(1).min(MAX_DOUBLINGS);
+        self.impairment.is_none() && self.steady_for >= self.timeout.saturating_mul(PROBATION << doublings)
+    }
+
+    /// The failures once the period of this report has ended.
+    fn failures_afterwards(&self) -> u32 {
+        match self.has_passed_probation() {
+            true if self.steady_for >= self.timeout.saturating_mul(FORGIVEN_AFTER) => 1,
+            has_failed => self.failures.saturating_add(has_failed.into()),
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,6 +118,11 @@ impl Liveness {
             steady_for: continued.map_or(Duration::ZERO, |last| last.report.steady_for + (self.now - last.at)),
             timeout,
             is_responsive: true,
+            is_preferred: header.is_preferred == Some(true),
+            failures: match continued {
+                Some(last) => last.report.failures,
+                None => group.get(&id).map_or(0, |last| last.report.failures_afterwards()),
+            },
         };
         // A broker that acknowledges without all its slaves may lose what it has confirmed in an ordinary failover.
         let confirm_offset = report.min_in_sync.and(header.confirm_offset).unwrap_or(0);

@@ -9,7 +9,7 @@ use rocketmq_codec::{Refusal, request_code};
 use rocketmq_remoting::Client;
 use tokio::sync::Notify;
 
-use crate::election::Election;
+use crate::election::{Chooser, Election};
 use crate::liveness::Liveness;
 use crate::raft::Consensus;
 use crate::raft::storage::Storage;
@@ -18,6 +18,7 @@ use crate::state::{Change, Group};
 use crate::{ControllerConfig, OnEvent};
 
 const SCAN_INTERVAL: Duration = Duration::from_millis(50);
+const BALANCE_INTERVAL: Duration = Duration::from_millis(200);
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) struct Node {
@@ -46,6 +47,7 @@ impl Node {
             broker_lost: Notify::new(),
         });
         tokio::spawn(Arc::clone(&node).watch_masters());
+        tokio::spawn(Arc::clone(&node).spread_masters());
         Ok(node)
     }
 
@@ -74,8 +76,15 @@ impl Node {
     }
 
     /// Makes `id` the master, unless the group has changed since `before`, and notifies the replicas.
-    pub(crate) async fn promote(&self, broker_name: &str, before: &Group, id: i64) -> Result<Group, Refusal> {
-        let (change, remark) = self.decide(broker_name, before, |election| (election.elect(id), election.remark(id)));
+    pub(crate) async fn promote(
+        &self,
+        broker_name: &str,
+        before: &Group,
+        id: i64,
+        chooser: Chooser,
+    ) -> Result<Group, Refusal> {
+        let (change, remark) =
+            self.decide(broker_name, before, |election| (election.elect(id, chooser), election.remark(id)));
         let group = self.write(broker_name, change).await?;
         (self.on_event)(format!(
             "{broker_name}: elected replica {id} at {} as master of epoch {}{remark}",
@@ -125,8 +134,28 @@ impl Node {
     async fn fail_over(&self, broker_name: &str) -> Result<(), Refusal> {
         let group = self.consensus.group(broker_name).await?;
         if let Some(id) = self.successor(broker_name, &group) {
-            self.promote(broker_name, &group, id).await?;
+            self.promote(broker_name, &group, id, Chooser::Controller).await?;
         }
         Ok(())
+    }
+
+    /// Moves one master at a time, so that clients can retry on the other groups. It is a task of its own, because no failover
+    /// may wait for a planned move.
+    async fn spread_masters(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(BALANCE_INTERVAL).await;
+            if !self.consensus.believes_it_leads() {
+                continue;
+            }
+            let due = self.consensus.storage.read(|state| {
+                state.groups.iter().find_map(|(name, group)| {
+                    Some((name.clone(), group.clone(), self.decide(name, group, |it| it.preferred_successor())?))
+                })
+            });
+            if let Some((name, group, id)) = due {
+                // A failure means that the group or the leader has changed. The next round starts over.
+                let _ = self.promote(&name, &group, id, Chooser::Controller).await;
+            }
+        }
     }
 }

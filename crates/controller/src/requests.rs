@@ -18,7 +18,7 @@ use rocketmq_codec::{Command, EncodeHeader, Refusal, json, request_code};
 use rocketmq_remoting::reply::{Asker, field, header, json_body};
 
 use crate::RAFT_REQUEST;
-use crate::election::Alteration;
+use crate::election::{Alteration, Chooser};
 use crate::liveness::Status;
 use crate::node::Node;
 use crate::state::{Change, Epochs, Group, MAX_GROUPS, MAX_NAME_BYTES, require};
@@ -228,7 +228,8 @@ async fn elect(node: Arc<Node>, name: String, id: i64, is_designated: bool) -> R
     let (group, code, remark) = if before.master == Some(winner) {
         (before, CONTROLLER_MASTER_STILL_EXIST, Some("the master is alive and keeps its role"))
     } else {
-        (node.promote(&name, &before, winner).await?, SUCCESS, None)
+        let chooser = if designated.is_some() { Chooser::Operator } else { Chooser::Controller };
+        (node.promote(&name, &before, winner, chooser).await?, SUCCESS, None)
     };
     let header = master_header(&group);
     let broker_addrs = group.replicas.into_iter().map(|(id, replica)| (id, replica.address)).collect();
@@ -256,10 +257,14 @@ async fn sync_state(node: Arc<Node>, names: Vec<String>) -> Responded {
             broker_id: *id,
             broker_name: name.clone(),
             eligible: Some(group.is_complete(*id)),
+            preferred: node.decide(&name, &group, |election| election.is_preferred(*id)),
         });
         let (in_sync_replicas, not_in_sync_replicas) =
             replicas.partition(|replica| group.in_sync.contains(&replica.broker_id));
         let info = ReplicasInfo {
+            held: node.decide(&name, &group, |election| {
+                election.is_held() && group.replicas.keys().any(|id| election.is_preferred(*id))
+            }),
             in_sync_replicas,
             not_in_sync_replicas,
             master_address: group.master_address(),

@@ -182,6 +182,8 @@ pub struct BrokerConfig {
     pub security: SecurityConfig,
     /// Receives failures and state changes. Default: no listener.
     pub events: EventSink,
+    /// Its place among the replica groups of its node. No key sets it.
+    pub placement: Placement,
     /// The values given in `broker.conf`, for [`BrokerConfig::settings`].
     pub given: BTreeMap<String, String>,
 }
@@ -193,6 +195,15 @@ pub enum MetricsExporterType {
     Disable,
     /// Served for Prometheus to scrape.
     Prom,
+}
+
+/// A broker's place in a process that runs one replica of each of several groups.
+#[derive(Debug, Clone, Default)]
+pub struct Placement {
+    /// The broker names of all groups, the first one first. Empty for a broker that is alone in its process.
+    pub groups: Vec<String>,
+    /// Whether the master role of its group belongs on this node.
+    pub is_preferred: bool,
 }
 
 impl Default for BrokerConfig {
@@ -275,6 +286,7 @@ impl BrokerConfig {
             store: StoreConfig::new(store_root),
             security: SecurityConfig::default(),
             events: EventSink::default(),
+            placement: Placement::default(),
             given: BTreeMap::new(),
         }
     }

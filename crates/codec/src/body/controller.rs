@@ -55,6 +55,9 @@ pub struct BrokerReplicasInfo {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ReplicasInfo {
+    /// Not Apache's: the controller leaves the role where it is, because an operator may have chosen the master.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub held: bool,
     /// The in-sync set.
     pub in_sync_replicas: Vec<ReplicaIdentity>,
     /// `host:port` of the master.
@@ -89,6 +92,9 @@ pub struct ReplicaIdentity {
     /// Not Apache's: whether it is known to have every confirmed message, so that it can be elected without loss.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub eligible: Option<bool>,
+    /// Not Apache's: it is alive, and the master role belongs on its node.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub preferred: bool,
 }
 
 /// Response body of GET_BROKER_EPOCH_CACHE (1007).

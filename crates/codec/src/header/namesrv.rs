@@ -96,6 +96,8 @@ headers! {
         idle_epoch: Option<i32> = "idleEpoch",
         /// Not Apache's: why it would be a poor master.
         impairment: Option<super::Impairment> = "impairment",
+        /// Not Apache's: it should be the master, so that the masters of several groups are on different nodes.
+        is_preferred: Option<bool> = "preferredMaster",
     }
 
     /// Request header of GET_TOPICS_BY_CLUSTER (224), `GetTopicsByClusterRequestHeader.java`.

@@ -5,9 +5,9 @@ use std::time::Duration;
 use rocketmq_codec::header::{BrokerHeartbeatRequestHeader, Impairment};
 use rocketmq_codec::response_code::{CONTROLLER_ELECT_MASTER_FAILED, CONTROLLER_MASTER_STILL_EXIST};
 
-use super::oracle::Checked;
+use super::oracle::{Checked, Reason};
 use super::world::{CONTROLLERS, MACHINES, Rules, TICK, World};
-use crate::election::{Alteration, Election};
+use crate::election::{Alteration, Chooser, Election};
 use crate::liveness::Status;
 use crate::state::{Change, Group};
 
@@ -43,6 +43,9 @@ pub(super) struct Proposed {
     sender: Option<(usize, u64, u64)>,
     /// An election for which the controller could have had a complete copy.
     has_complete_copy: bool,
+    reason: Reason,
+    /// For an election: whether the winner was known as the preferred replica.
+    is_preferred: Option<bool>,
 }
 
 impl World {
@@ -70,7 +73,7 @@ impl World {
                 self.scan();
             }
             Body::Request(number, request) if is_heard => match self.decide(machine, request) {
-                Ok(Some(change)) => self.propose(change, Some((machine, pid, number))),
+                Ok(Some(change)) => self.propose(change, Some((machine, pid, number)), Reason::Need),
                 outcome => self.post(machine, pid, Body::Response(number, outcome.map(|_| self.group.clone()))),
             },
             Body::Response(number, response) if hears => return self.respond(machine, number, response),
@@ -91,7 +94,7 @@ impl World {
             Request::Alter(request) => election.alter(request).map_err(|why| why.about(BROKER_NAME).code)?,
             Request::Elect { id } => match election.requested_by(id) {
                 Ok(winner) if self.group.master == Some(winner) => return Err(CONTROLLER_MASTER_STILL_EXIST),
-                Ok(winner) => election.elect(winner),
+                Ok(winner) => election.elect(winner, Chooser::Controller),
                 Err(_) => return Err(CONTROLLER_ELECT_MASTER_FAILED),
             },
         }))
@@ -99,30 +102,40 @@ impl World {
 
     pub(super) fn scan(&mut self) {
         if let Some(id) = self.election().successor().filter(|_| self.proposed.is_empty()) {
-            self.propose(self.election().elect(id), None);
+            self.propose(self.election().elect(id, Chooser::Controller), None, Reason::Need);
+        }
+        if let Some(id) = self.election().preferred_successor().filter(|_| self.proposed.is_empty()) {
+            self.propose(self.election().elect(id, Chooser::Controller), None, Reason::Preference);
         }
     }
 
     pub(super) fn hand_over(&mut self, id: i64) {
         // Without any listed replica, the administrator would choose to lose messages.
         if self.election().may_be_designated(id) && self.group.master.is_some_and(|master| master != id) {
-            self.propose(self.election().elect(id), None);
+            self.propose(self.election().elect(id, Chooser::Operator), None, Reason::HandOver);
         }
     }
 
-    fn propose(&mut self, change: Change, sender: Option<(usize, u64, u64)>) {
+    fn propose(&mut self, change: Change, sender: Option<(usize, u64, u64)>, reason: Reason) {
         let is_reachable = |id| matches!(self.liveness[0].status(BROKER_NAME, id), Status::Alive(report) if report.impairment != Some(Impairment::NoController));
         let has_complete_copy = self.machines.iter().any(|machine| {
             let is_running = machine.process.as_ref().is_some_and(|process| process.is_registered());
             let is_available = |id| self.oracle.holders.contains(&id) || is_running && is_reachable(id);
             machine.disk.id.is_some_and(is_available) && self.oracle.is_complete(&machine.disk.log)
         });
-        self.proposed.push(Proposed { change, sender, has_complete_copy });
+        let is_preferred = match change {
+            Change::Elect { id, .. } => Some(self.election().is_preferred(id)),
+            _ => None,
+        };
+        self.proposed.push(Proposed { change, sender, has_complete_copy, reason, is_preferred });
     }
 
     pub(super) fn commit(&mut self) -> Checked {
-        let Proposed { change, sender, has_complete_copy } = self.proposed.remove(0);
+        let Proposed { change, sender, has_complete_copy, reason, is_preferred } = self.proposed.remove(0);
         let outcome = self.apply(change, has_complete_copy)?;
+        if let Some(is_preferred) = is_preferred.filter(|_| outcome.is_ok()) {
+            self.observe_choice(reason, is_preferred)?;
+        }
         if let Some((machine, pid, number)) = sender {
             self.post(machine, pid, Body::Response(number, outcome.map(|()| self.group.clone())));
         }

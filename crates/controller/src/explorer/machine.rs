@@ -183,6 +183,7 @@ impl World {
             min_in_sync_replicas: process.standing.min_in_sync(),
             idle_epoch: Some(process.standing.idle_epoch()),
             impairment: process.standing.impairment(!is_full, self.now),
+            is_preferred: Some(self.preferred == Some(index)),
         };
         if process.sends_heartbeats {
             self.post(index, process.pid, Body::Heartbeat(header));

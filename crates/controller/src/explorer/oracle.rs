@@ -11,6 +11,14 @@ pub(super) const STUCK: &str = "no send is acknowledged";
 /// The violation, if any.
 pub(super) type Checked = Result<(), String>;
 
+/// Why a change was proposed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reason {
+    Need,
+    HandOver,
+    Preference,
+}
+
 #[derive(Default)]
 pub(super) struct Oracle {
     /// Every record that was acknowledged, or could be consumed.
@@ -20,6 +28,8 @@ pub(super) struct Oracle {
     /// The holders that have given no cause for doubt since.
     intact: BTreeSet<i64>,
     pub(super) acknowledged: u64,
+    /// An operator has moved the role, and no replica that was known as the preferred one has had it since.
+    pub(super) is_held: bool,
 }
 
 impl Oracle {
@@ -83,6 +93,15 @@ impl World {
             Some(id) => Err(format!("replica {id} counts as complete, and is not")),
             None => Ok(()),
         }
+    }
+
+    /// After an election for this reason.
+    pub(super) fn observe_choice(&mut self, reason: Reason, is_preferred: bool) -> Checked {
+        if reason == Reason::Preference && self.oracle.is_held {
+            return Err("the role moves against a hand-over".to_owned());
+        }
+        self.oracle.is_held = !is_preferred && (self.oracle.is_held || reason == Reason::HandOver);
+        Ok(())
     }
 
     pub(super) fn has_intact_holder_besides(&self, broken: usize) -> bool {

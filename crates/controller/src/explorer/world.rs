@@ -20,6 +20,10 @@ pub(super) const TICK: Duration = Duration::from_millis(100);
 const STEPS_WITH_FAULTS: u64 = 2_500;
 /// Longer than a master that its slaves did not reach is passed over.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(90);
+/// Longer than the longest probation.
+const RETURN_LIMIT: Duration = Duration::from_secs(1_100);
+/// Longer than the shortest one.
+const CALM: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rules {
@@ -42,6 +46,8 @@ pub(super) struct World {
     pub(super) rules: Rules,
     pub(super) config: ReplicationConfig,
     pub(super) is_sync_flush: bool,
+    /// The machine on which the master role belongs.
+    pub(super) preferred: Option<usize>,
     random: u64,
     last_number: u64,
     pub(super) now: Duration,
@@ -80,6 +86,7 @@ impl World {
             rules,
             config,
             is_sync_flush,
+            preferred: (seed % 2 == 1).then_some(seed as usize / 2 % MACHINES),
             random: seed,
             last_number: 0,
             now: Duration::ZERO,
@@ -149,11 +156,26 @@ impl World {
         }
         self.repair_all();
         self.remove_lost_replicas()?;
-        if self.sends_work(|group| group.in_sync.len() == MACHINES)? {
-            Ok(())
-        } else {
-            Err("the group does not recover".to_owned())
+        if !self.sends_work(|group| group.in_sync.len() == MACHINES)? {
+            return Err("the group does not recover".to_owned());
         }
+        self.preferred.filter(|_| self.rules == Rules::Current).map_or(Ok(()), |index| self.role_settles(index))
+    }
+
+    /// Without faults the role returns to the preferred machine, unless an operator has chosen another, and then it stays.
+    fn role_settles(&mut self, preferred: usize) -> Checked {
+        let deadline = self.now + RETURN_LIMIT;
+        while !self.oracle.is_held && self.group.master != self.machines[preferred].disk.id {
+            if self.now > deadline {
+                return Err("the role does not return to the preferred replica".to_owned());
+            }
+            self.step(false)?;
+        }
+        let (end, epoch) = (self.now + CALM, self.group.epochs.master);
+        while self.now < end {
+            self.step(false)?;
+        }
+        if self.group.epochs.master == epoch { Ok(()) } else { Err("the role moves without a fault".to_owned()) }
     }
 
     /// Whether a send is acknowledged in time, after what was in flight has arrived.

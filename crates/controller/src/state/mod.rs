@@ -42,6 +42,10 @@ pub(crate) struct Group {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) unverified: BTreeSet<i64>,
     pub(crate) epochs: Epochs,
+    /// Whether an operator has handed the role to a replica other than the preferred one. Earlier releases drop this field, so `None`
+    /// means that it is unknown. No change is validated against it, which lets their state differ in it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) is_held: Option<bool>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,6 +98,9 @@ pub(crate) enum Change {
         /// The winner confirms nothing while others are eligible.
         #[serde(default)]
         keeps_eligible: bool,
+        /// The new [`Group::is_held`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        is_held: Option<bool>,
     },
     AlterInSync {
         master: i64,
@@ -200,12 +207,14 @@ impl Group {
         match change {
             Change::GrantId { cluster, id, check_code } => self.grant_id(cluster, id, check_code)?,
             Change::Register { id, address, runs } => self.register(id, address, &runs)?,
-            Change::Elect { id, based_on, keeps_eligible } => {
+            Change::Elect { id, based_on, keeps_eligible, is_held } => {
                 let is_current = based_on == self.epochs && self.replicas.contains_key(&id);
                 require(is_current, CONTROLLER_ELECT_MASTER_FAILED, "the group changed during the election")?;
                 debug_assert!(self.is_complete(id) || self.complete().next().is_none(), "{id} is complete: {self:?}");
                 self.master = Some(id);
                 self.epochs.master += 1;
+                // An earlier release that leads does not end a hold.
+                self.is_held = is_held.or(self.is_held.filter(|is_held| *is_held));
                 self.set_in_sync([id].into(), keeps_eligible);
             }
             Change::AlterInSync { master, in_sync, based_on, is_too_small } => {

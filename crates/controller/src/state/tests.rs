@@ -17,8 +17,10 @@ fn alter(master: i64, in_sync: &[i64], epochs: (i32, i32)) -> Change {
 /// Replicas 1 to 4, of which 1 is the master and 4 is not in sync. The epochs are (1, 2).
 pub(crate) fn group() -> Group {
     let grants = (1..=4).map(|id| grant(id, &format!("host:{id};0")));
-    let rest =
-        [Change::Elect { id: 1, based_on: Epochs::default(), keeps_eligible: true }, alter(1, &[1, 2, 3], (1, 1))];
+    let rest = [
+        Change::Elect { id: 1, based_on: Epochs::default(), keeps_eligible: true, is_held: Some(false) },
+        alter(1, &[1, 2, 3], (1, 1)),
+    ];
     grants.chain(rest).try_fold(Group::default(), Group::changed).unwrap()
 }
 
@@ -45,8 +47,10 @@ fn only_the_current_master_alters_the_current_set() {
 
 #[test]
 fn of_a_concurrent_election_and_shrink_only_the_first_applies() {
-    let (elect, shrink) =
-        (Change::Elect { id: 3, based_on: group().epochs, keeps_eligible: true }, alter(1, &[1, 2], (1, 2)));
+    let (elect, shrink) = (
+        Change::Elect { id: 3, based_on: group().epochs, keeps_eligible: true, is_held: Some(false) },
+        alter(1, &[1, 2], (1, 2)),
+    );
     assert!(group().changed(shrink.clone()).unwrap().changed(elect.clone()).is_err());
     let elected = group().changed(elect).unwrap();
     assert_eq!((elected.master, &elected.in_sync, elected.epochs.master), (Some(3), &[3].into(), 2));
@@ -64,8 +68,12 @@ fn a_restarted_master_has_to_be_elected_again() {
 fn replicas_stay_eligible_until_the_master_has_a_set_that_is_large_enough() {
     let shrunk = group().changed(alter(1, &[1, 2], (1, 2))).unwrap().changed(alter(1, &[1], (1, 3))).unwrap();
     assert_eq!(shrunk.eligible, [2].into());
-    let elected =
-        shrunk.changed(Change::Elect { id: 2, based_on: Epochs { master: 1, in_sync: 4 }, keeps_eligible: true });
+    let elected = shrunk.changed(Change::Elect {
+        id: 2,
+        based_on: Epochs { master: 1, in_sync: 4 },
+        keeps_eligible: true,
+        is_held: Some(false),
+    });
     assert_eq!(elected.as_ref().unwrap().eligible, [1].into());
     assert_eq!(elected.unwrap().changed(alter(2, &[2, 4], (2, 5))).unwrap().complete().collect::<Vec<_>>(), [2, 4]);
 }

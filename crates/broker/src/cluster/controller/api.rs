@@ -188,6 +188,7 @@ impl ControllerApi {
             min_in_sync_replicas: standing.min_in_sync(),
             idle_epoch: Some(standing.idle_epoch()),
             impairment: standing.impairment(core.writer.replicas.can_write(), core.clock.uptime()),
+            is_preferred: self.config.placement.is_preferred.then_some(true),
         };
         let header = Claimed(&header, self.claim());
         config

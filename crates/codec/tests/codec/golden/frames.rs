@@ -361,6 +361,7 @@ fn client_topic_and_broker_headers_decode_and_encode_like_apaches() {
             min_in_sync_replicas: None,
             idle_epoch: None,
             impairment: None,
+            is_preferred: None,
         },
         None,
         false
