@@ -252,7 +252,7 @@ async fn sync_state(node: Arc<Node>, names: Vec<String>) -> Responded {
     let describe = |name: String| {
         let group = node.consensus.storage.read(|state| state.groups.get(&name).cloned())?;
         let replicas = group.replicas.iter().map(|(id, replica)| ReplicaIdentity {
-            alive: node.liveness().is_alive(&name, *id),
+            alive: node.decide(&name, &group, |election| election.liveness.is_alive(&name, *id)),
             broker_address: replica.address.clone(),
             broker_id: *id,
             broker_name: name.clone(),
