@@ -100,7 +100,9 @@ impl Election<'_> {
         let rank = |&(id, report): &(i64, Report)| {
             let can_write = report.impairment != Some(Impairment::CannotWrite);
             let Report { is_responsive, position, priority, is_preferred, .. } = report;
-            (is_listening(&report), can_write, is_responsive, position, priority, is_preferred, Reverse(id))
+            // An operator may have moved the role away from the preferred replica in order to stop it.
+            let is_welcome = is_preferred != (self.group.is_held == Some(true));
+            (is_listening(&report), can_write, is_responsive, position, priority, is_welcome, Reverse(id))
         };
         self.alive()
             .filter(|(id, report)| self.group.is_complete(*id) && is_wanted(report))

@@ -119,7 +119,12 @@ impl Controller {
     /// Describes the store of the broker in this process, with its `brokerName`; `None` if there is no such broker. No cluster is
     /// founded over a store that was a replica, and the first master is the store with the most messages.
     pub fn set_store(&self, store: Option<(&str, &StoreClaim<'_>)>) {
-        *self.node.consensus.store.lock() = store.map_or(Store::NoBroker, |(broker_name, claim)| Store::Open {
+        let mut known = self.node.consensus.store.lock();
+        // Only the first replica group of a node can have been a single broker.
+        if matches!(*known, Store::Open { .. }) {
+            return;
+        }
+        *known = store.map_or(Store::NoBroker, |(broker_name, claim)| Store::Open {
             broker_name: broker_name.to_owned(),
             cluster: claim.cluster_id.as_deref().map(str::to_owned),
             was_replica: claim.cluster_id.is_some() || claim.replica_id.is_some() || claim.last_epoch > 0,

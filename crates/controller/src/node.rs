@@ -148,14 +148,28 @@ impl Node {
                 continue;
             }
             let due = self.consensus.storage.read(|state| {
-                state.groups.iter().find_map(|(name, group)| {
-                    Some((name.clone(), group.clone(), self.decide(name, group, |it| it.preferred_successor())?))
-                })
+                let mut groups = state.groups.iter();
+                groups
+                    .find(|(name, group)| self.preferred_successor(name, group).is_some())
+                    .map(|(name, _)| name.clone())
             });
-            if let Some((name, group, id)) = due {
+            if let Some(name) = due {
                 // A failure means that the group or the leader has changed. The next round starts over.
-                let _ = self.promote(&name, &group, id, Chooser::Controller).await;
+                let _ = self.move_back(&name).await;
             }
         }
+    }
+
+    fn preferred_successor(&self, broker_name: &str, group: &Group) -> Option<i64> {
+        self.decide(broker_name, group, |election| election.preferred_successor())
+    }
+
+    /// Reading the group confirms that this controller leads, so that one that was replaced does not disturb a master.
+    async fn move_back(&self, broker_name: &str) -> Result<(), Refusal> {
+        let group = self.consensus.group(broker_name).await?;
+        if let Some(id) = self.preferred_successor(broker_name, &group) {
+            self.promote(broker_name, &group, id, Chooser::Controller).await?;
+        }
+        Ok(())
     }
 }
