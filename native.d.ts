@@ -172,6 +172,12 @@ export interface NativeBrokerConf {
   maxMessageBytes: number
   /** Whether it may have slaves or a master. */
   isReplicated: boolean
+  /** `brokerName`. */
+  brokerName: string
+  /** `storePathCommitLog`. */
+  commitLogDir: string
+  /** The ports that it listens on or advertises, by their keys; without those that are not set or 0, and that of the metrics. */
+  ports: Record<string, number>
 }
 
 /** A certificate and its private key, in PEM. */
@@ -243,6 +249,14 @@ export interface NativeQuery {
   /** Store timestamp and place of the last message that is indexed; both 0 if there is none. */
   lastUpdateTimestamp: number
   lastUpdateOffset: bigint
+}
+
+/** A broker's place in a process that runs several replica groups. */
+export interface NativePlacement {
+  /** The broker names of all groups, the first one first. */
+  groups: Array<string>
+  /** Whether the master role of its group belongs on this node. */
+  isPreferred: boolean
 }
 
 /** A stored message record. */
@@ -377,8 +391,11 @@ export declare function readBrokerConf(conf: string, file?: string | undefined |
 /** Makes the queues of a stopped store anew. */
 export declare function rebuildStore(directory: string, onProgress: (arg: Array<number>) => void): Promise<NativeVerifyReport>
 
-/** Starts a broker from a configuration in the form of Apache's broker.conf, on the real time unless another clock is given. */
-export declare function startBroker(conf: string, onEvent: (arg: string) => void, onRecovery: (arg: NativeRecoveryProgress) => void, clock?: NativeClock | undefined | null, ownNameServer?: NativeNameServer | undefined | null): Promise<NativeBroker>
+/**
+ * Starts a broker from a configuration in the form of Apache's broker.conf, on the real time unless another clock is given. A
+ * further replica group needs the broker of the `first`.
+ */
+export declare function startBroker(conf: string, onEvent: (arg: string) => void, onRecovery: (arg: NativeRecoveryProgress) => void, clock?: NativeClock | undefined | null, ownNameServer?: NativeNameServer | undefined | null, placement?: NativePlacement | undefined | null, first?: NativeBroker | undefined | null): Promise<NativeBroker>
 
 /** Passes what the servers of this process log at `level` or above to `on_line`, as JSON objects. Can be called once. */
 export declare function startLogging(level: string, onLine: (arg: string) => void): void

@@ -6,6 +6,8 @@
 #
 #   docker compose -f docker/compose.cluster.yaml up --build --wait mq1
 #
+# With REPLICA_GROUPS=3 in the environment or in docker/.env, every node is a master (docs/replica-groups.md). Set it for each command.
+#
 # Clients join this network and use namesrvAddr 'mq1:9876;mq2:9876;mq3:9876'. gRPC clients use port 8081 (docs/grpc.md).
 
 # Compose would name the project, and so the volumes, after this folder.
@@ -13,7 +15,7 @@ name: rocketmq-native
 
 x-node: &node
   build: { context: .., dockerfile: docker/Dockerfile }
-  command: rocketmq-native broker --peers mq1,mq2,mq3 --grpc-port 8081 --data /data
+  command: rocketmq-native broker --peers mq1,mq2,mq3 --replica-groups ${REPLICA_GROUPS:-1} --grpc-port 8081 --data /data
   # Healthy means "in sync, and the next node may be stopped", so while one node is down, none is. The nodes must not depend on
   # each other's health to start.
   healthcheck:

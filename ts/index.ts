@@ -172,6 +172,7 @@ export type { BrokerData, QueueData, TopicRouteData } from './route/topic-route-
 
 export { Broker } from './server/broker.js'
 export type { ServerSecurity, ShutdownSummary } from './server/broker.js'
+export type { ServerBroker } from './server/node-brokers.js'
 export { NameServer } from './server/name-server.js'
 export type {
   BrokerOptions,

@@ -31,6 +31,7 @@ export type {
   NativeFrame,
   NativeMessageStore,
   NativeNameServer,
+  NativePlacement,
   NativeRecord,
   NativeRecoveryProgress,
   NativeShutdownSummary,

@@ -130,7 +130,7 @@ export class AccessAdmin {
   }
 
   async #change(code: number, request: RequestParts, where: BrokerChoice): Promise<void> {
-    const brokers = await this.#requests.chosenWithSlaves(where)
+    const brokers = await this.#requests.chosenWithSlaves(where, 'shared')
     const copying = await Promise.all(brokers.map(broker => this.#copiesFromMaster(broker, brokers, where)))
     const results = await Promise.allSettled(
       brokers.map(broker => {
@@ -175,7 +175,7 @@ export class AccessAdmin {
     fields: RequestParts['fields'],
     where: BrokerChoice & AdminCallOptions
   ): Promise<ResponseBody[]> {
-    const [broker] = await this.#requests.chosen(where)
+    const [broker] = await this.#requests.chosen(where, 'shared')
     try {
       const { body } = await this.#requests.invoke(broker!.address, code, { fields: fields! }, where)
       const list = body.length === 0 ? [] : parseFastJson(body, 'the list')

@@ -12,6 +12,8 @@ export interface Replica {
   readonly inSync: boolean
   /** Whether it is known to have every acknowledged message, and so can be elected. The same as `inSync` under Apache's controller. */
   readonly eligible: boolean
+  /** True if it is alive and the master role belongs on its node, which is so only with several replica groups. */
+  readonly preferred?: boolean
 }
 
 /** The replicas that share a broker name, as the controller sees them. */
@@ -25,6 +27,8 @@ export interface ReplicaGroup {
   readonly replicas: readonly Replica[]
   /** While there is no master: why, and what to do. Apache's controller does not report it. */
   readonly noMasterCause: string | undefined
+  /** True if the role does not move to the preferred replica by itself, because of a hand-over. */
+  readonly held?: boolean
 }
 
 /** One controller, as it reports itself. */

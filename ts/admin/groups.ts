@@ -64,7 +64,7 @@ export class GroupAdmin {
    */
   async create(group: string, settings: GroupSettings = {}, where: BrokerChoice = {}): Promise<void> {
     const wanted = { ...GROUP_DEFAULTS, ...givenGroupSettings(settings), groupName: checkedGroup(group) }
-    const brokers = await this.#requests.chosen(where)
+    const brokers = await this.#requests.chosen(where, 'shared')
     const present = await Promise.all(brokers.map(({ address }) => this.#find(group, address, where)))
     const taken = brokers.find((_broker, at) => present[at] !== undefined)
     if (taken !== undefined) {
@@ -84,7 +84,7 @@ export class GroupAdmin {
    */
   async update(group: string, settings: GroupSettings, where: BrokerChoice = {}): Promise<void> {
     const changes = givenGroupSettings(settings)
-    const brokers = await this.#requests.chosenOrAll(where)
+    const brokers = await this.#requests.chosenOrAll(where, 'shared')
     const present = await Promise.all(brokers.map(({ address }) => this.#find(checkedGroup(group), address, where)))
     const missing = brokers.filter((_broker, at) => present[at] === undefined)
     if (missing.length === brokers.length || (isChosen(where) && missing.length > 0)) {
@@ -217,7 +217,7 @@ export class GroupAdmin {
   async readable(group: string, topic: string, readable?: boolean, where: BrokerChoice = {}): Promise<boolean> {
     const fields = { group: checkedGroup(group), topic, readable }
     const responses = await Promise.all(
-      (await this.#requests.chosen(where)).map(async ({ address }) => {
+      (await this.#requests.chosen(where, 'shared')).map(async ({ address }) => {
         const { body } = await this.#requests.invoke(
           address,
           RequestCode.UPDATE_AND_GET_GROUP_FORBIDDEN,
@@ -244,7 +244,7 @@ export class GroupAdmin {
     if (mode !== 'PULL' && mode !== 'POP') throw new InvalidArgumentError('the mode must be PULL or POP')
     const body = { consumerGroup: checkedGroup(group), topic, mode, popShareQueueNum: where.popShareQueueNum ?? 0 }
     await Promise.all(
-      (await this.#requests.chosen(where)).map(({ address }) =>
+      (await this.#requests.chosen(where, 'shared')).map(({ address }) =>
         this.#requests.invoke(address, RequestCode.SET_MESSAGE_REQUEST_MODE, { body }, where)
       )
     )

@@ -150,6 +150,21 @@ export class ReplicaAdmin {
   }
 
   /**
+   * Hands each master role over to the preferred replica of its group, one after the other. That ends earlier hand-overs, so the
+   * role also returns there after a failure. Resolves with the groups whose master has moved.
+   *
+   * @throws as {@link handOver}, and InvalidArgumentError if a preferred replica is not in sync
+   */
+  async balance(options: ControllerCallOptions = {}): Promise<ReplicaGroup[]> {
+    const moved = []
+    for (const { brokerName, master, replicas } of await this.list(options)) {
+      const to = replicas.find(({ preferred }) => preferred)?.id
+      if (to !== undefined && !master?.preferred) moved.push(await this.handOver(brokerName, { ...options, to }))
+    }
+    return moved
+  }
+
+  /**
    * Makes the controller forget a replica whose data is gone for good. If it was the last eligible one, another is elected, and the
    * messages that this one lacks are lost.
    *
@@ -227,7 +242,8 @@ function parseGroup(brokerName: string, info: ResponseBody): ReplicaGroup {
       address: each.text('brokerAddress'),
       alive: each.flag('alive'),
       inSync,
-      eligible: 'eligible' in each.members ? each.flag('eligible') : inSync
+      eligible: 'eligible' in each.members ? each.flag('eligible') : inSync,
+      ...(each.flag('preferred') && { preferred: true })
     }))
   const replicas = [...members('inSyncReplicas', true), ...members('notInSyncReplicas', false)].sort(
     (a, b) => a.id - b.id
@@ -238,6 +254,7 @@ function parseGroup(brokerName: string, info: ResponseBody): ReplicaGroup {
     master,
     masterEpoch: info.number('masterEpoch'),
     replicas,
-    noMasterCause: info.text('noMasterCause') || undefined
+    noMasterCause: info.text('noMasterCause') || undefined,
+    ...(info.flag('held') && { held: true })
   }
 }

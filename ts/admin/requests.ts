@@ -9,6 +9,7 @@ import { MASTER_ID, PermName, parseClusterInfo } from '../route/topic-route-data
 import { retryTopicOf } from '../message/topics.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { isBefore5 } from '../remoting/version.js'
+import { ResponseBody } from './response-body.js'
 import { isLogical, realBroker } from '../route/logical-queues.js'
 
 /** Options of every admin call. */
@@ -39,6 +40,12 @@ export interface RequestParts {
   /** Sent as JSON, or unchanged if it is a string. */
   readonly body?: unknown
 }
+
+/**
+ * Who has to take part in a call: each master, or for topics, groups and users that the replica groups of a node share (`'shared'`),
+ * the masters that there are.
+ */
+export type Reach = 'each' | 'shared'
 
 const ADDRESS = /^[^\s;,/@]+:\d{1,5}$/
 
@@ -134,14 +141,29 @@ export class AdminRequests {
    *
    * @throws RouteError if a cluster or broker does not exist or has no master, InvalidArgumentError if the cluster is ambiguous
    */
-  async chosen(choice: BrokerChoice): Promise<BrokerAt[]> {
+  async chosen(choice: BrokerChoice, reach: Reach = 'each'): Promise<BrokerAt[]> {
     if (choice.brokers !== undefined) return Promise.all(choice.brokers.map(broker => this.broker(broker, choice)))
-    return (await this.#cluster(choice)).map(requireMaster)
+    return this.#masters(await this.#cluster(choice), reach, choice)
+  }
+
+  async #masters(brokers: readonly BrokerData[], reach: Reach, options: AdminCallOptions): Promise<BrokerAt[]> {
+    const led = brokers.filter(({ brokerAddrs }) => brokerAddrs.has(MASTER_ID)).map(requireMaster)
+    if (reach === 'each' || led.length === 0 || led.length === brokers.length) return brokers.map(requireMaster)
+    // A broker that does not respond shares nothing, and the missing master is the error to report.
+    const sharing = await Promise.all(led.map(({ address }) => this.#replicaGroupsOf(address, options).catch(() => [])))
+    const isCovered = ({ brokerName, brokerAddrs }: BrokerData): boolean =>
+      !brokerAddrs.has(MASTER_ID) && sharing.flat().includes(brokerName)
+    return brokers.filter(broker => !isCovered(broker)).map(requireMaster)
+  }
+
+  async #replicaGroupsOf(address: string, options: AdminCallOptions): Promise<string[]> {
+    const { body } = await this.invoke(address, RequestCode.GET_BROKER_RUNTIME_INFO, {}, options)
+    return ResponseBody.parse('the runtime information', body).textEntries('table')['replicaGroups']?.split(';') ?? []
   }
 
   /** The chosen brokers with their slaves, masters first. An address means that one process. @throws as {@link chosen} */
-  async chosenWithSlaves(choice: BrokerChoice): Promise<BrokerAt[]> {
-    const masters = await this.chosen(choice)
+  async chosenWithSlaves(choice: BrokerChoice, reach: Reach = 'each'): Promise<BrokerAt[]> {
+    const masters = await this.chosen(choice, reach)
     const names = masters
       .filter(({ brokerName, address }) => brokerName !== address)
       .map(({ brokerName }) => brokerName)
@@ -166,9 +188,9 @@ export class AdminRequests {
   }
 
   /** The selected brokers, or the masters of all clusters. @throws as {@link chosen} */
-  async chosenOrAll(choice: BrokerChoice): Promise<BrokerAt[]> {
-    if (isChosen(choice)) return this.chosen(choice)
-    return (await this.allBrokers(choice)).map(requireMaster)
+  async chosenOrAll(choice: BrokerChoice, reach: Reach = 'each'): Promise<BrokerAt[]> {
+    if (isChosen(choice)) return this.chosen(choice, reach)
+    return this.#masters(await this.allBrokers(choice), reach, choice)
   }
 
   /**
@@ -216,8 +238,8 @@ export class AdminRequests {
   }
 
   /** The masters of a topic: for changes and offsets. @throws RouteError when the topic is unknown, or a master is down */
-  async mastersOf(topic: string, options: AdminCallOptions): Promise<BrokerAt[]> {
-    return (await this.#brokersIn(await this.route(topic, options), options)).map(requireMaster)
+  async mastersOf(topic: string, options: AdminCallOptions, reach: Reach = 'each'): Promise<BrokerAt[]> {
+    return this.#masters(await this.#brokersIn(await this.route(topic, options), options), reach, options)
   }
 
   /** The address of a queue's master. It is not cached: after a failover the old address is a slave's. @throws RouteError */

@@ -10,7 +10,7 @@ import { MASTER_ID } from '../route/topic-route-data.js'
 import { ResponseBody } from './response-body.js'
 import type { NameServerAdmin } from './name-servers.js'
 import { readPages } from './pages.js'
-import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice } from './requests.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice, Reach } from './requests.js'
 import { hasResponseCode, isChosen, orIfUnsupported } from './requests.js'
 import { REPLAY_LOG_PREFIX } from './replay-log.js'
 import { putStaticTopic } from './static-topic.js'
@@ -141,7 +141,7 @@ export class TopicAdmin {
       ...givenTopicSettings(settings)
     }
     checkTopicSettings(config)
-    const brokers = await this.#requests.chosen(where)
+    const brokers = await this.#requests.chosen(where, reachOf(topic, settings))
     const having = await Promise.all(brokers.map(broker => this.#has(topic, broker, where)))
     const taken = brokers.find((_broker, at) => having[at])
     if (taken !== undefined) {
@@ -165,7 +165,10 @@ export class TopicAdmin {
    */
   async update(topic: string, settings: TopicSettings, where: BrokerChoice = {}): Promise<void> {
     checkTopic(topic)
-    const brokers = isChosen(where) ? await this.#requests.chosen(where) : await this.#requests.mastersOf(topic, where)
+    const reach = reachOf(topic, settings)
+    const brokers = isChosen(where)
+      ? await this.#requests.chosen(where, reach)
+      : await this.#requests.mastersOf(topic, where, reach)
     const present = await Promise.all(brokers.map(({ address }) => this.#config(topic, address, where)))
     const configs = present.map(config => ({ ...config, attributes: {}, ...givenTopicSettings(settings) }))
     for (const config of configs) checkTopicSettings(config)
@@ -200,11 +203,14 @@ export class TopicAdmin {
   async delete(topic: string, options: AdminCallOptions & { readonly cluster?: string } = {}): Promise<void> {
     checkTopic(topic)
     checkNotSystemTopic(topic)
-    const { brokerDatas } = await this.#requests.route(topic, options)
+    const { brokerDatas, logicalQueues } = await this.#requests.route(topic, options)
     const clusters =
       options.cluster === undefined ? new Set(brokerDatas.map(({ cluster }) => cluster)) : [options.cluster]
     for (const cluster of clusters) {
-      const brokers = await this.#requests.chosen({ ...options, cluster })
+      const brokers = await this.#requests.chosen(
+        { ...options, cluster },
+        logicalQueues === undefined ? reachOf(topic) : 'each'
+      )
       await Promise.all(
         brokers.map(({ address }) =>
           this.#requests.invoke(address, RequestCode.DELETE_TOPIC_IN_BROKER, { fields: { topic } }, options)
@@ -340,6 +346,11 @@ const TOPIC_PAGE = { from: 'topicSeq', most: 'maxTopicNum', total: 'totalTopicNu
 
 function isOfUser(topic: string): boolean {
   return !isSystemTopic(topic) && !SYSTEM_PREFIXES.some(prefix => topic.startsWith(prefix))
+}
+
+/** Retries and dead letters belong to one broker, and the name servers list each broker of an ordered topic. */
+function reachOf(topic: string, { order }: TopicSettings = {}): Reach {
+  return topic.startsWith('%') || isSystemTopic(topic) || order === true ? 'each' : 'shared'
 }
 
 function queueStats(queue: MessageQueue, value: unknown): QueueStats {

@@ -5,7 +5,7 @@ import type { Console } from '../console/console.js'
 import type { ShutdownSummary } from '../server/broker.js'
 import type { ServerOptions } from '../server/options.js'
 import type { Server } from '../server/server.js'
-import { addresses, hosts, port } from './arguments.js'
+import { addresses, hosts, port, whole } from './arguments.js'
 import type { SecureSetup } from './broker-secure.js'
 import { type Connection, connectionOf } from './connection.js'
 import type { ConsoleCommandOptions } from './console.js'
@@ -34,6 +34,7 @@ interface Options extends ConsoleCommandOptions, TlsFlags, LogFlags {
   readonly data?: string
   readonly nameServer?: readonly string[]
   readonly peers?: readonly string[]
+  readonly replicaGroups?: number
   readonly config?: string
   readonly secure?: true
   readonly auth?: true
@@ -81,6 +82,11 @@ export function brokerCommand(): Command {
         .argParser(hosts)
         .conflicts(['nameServer', 'secure'])
     )
+    .option(
+      '--replica-groups <n>',
+      'with --peers: spread the writes over this many masters, up to 8 (default: 1)',
+      whole(1, Number.MAX_SAFE_INTEGER)
+    )
     .option('-c, --config <file>', "settings in the form of Apache's broker.conf")
   addSecurityFlags(addLogFlags(command), SECURITY_FLAGS)
   return addConsoleOptions(command, 'port of a page that shows the cluster, 0 for any free one (default: no page)')
@@ -107,6 +113,7 @@ async function run(options: Options): Promise<void> {
     advertise: options.advertise,
     nameServers: options.nameServer,
     peers: options.peers,
+    replicaGroups: options.replicaGroups,
     configText: DEFAULTS + (options.config === undefined ? '' : await readConf(options.config)),
     onRecovery: recovery.update
   }
@@ -187,7 +194,9 @@ function greet(server: Server, nameServer: string, page: Console | undefined, se
   print(`rocketmq-native ${VERSION}`)
   print()
   print(`  name server   ${nameServer}${server.hasNameServer ? '' : ' (external)'}`)
-  print(`  broker        ${server.brokerAddress}`)
+  for (const { brokerName, address } of server.brokers) {
+    print(`  broker        ${address}${server.brokers.length > 1 ? ` (${brokerName})` : ''}`)
+  }
   if (server.grpcAddress !== undefined) print(`  gRPC          ${server.grpcAddress}`)
   if (server.metricsAddress !== undefined) print(`  metrics       http://${server.metricsAddress}/metrics`)
   print(`  data          ${resolve(server.dataDir)}`)

@@ -12,6 +12,14 @@ interface LogRecord {
   readonly message: string
   /** Events have a name, and a message that repeats their fields. */
   readonly event?: string
+  /** The replica group, if the node runs several. */
+  readonly broker?: string | undefined
+}
+
+/** A record as the addon writes it. */
+interface NativeRecord extends LogRecord {
+  readonly span?: { readonly broker?: string }
+  readonly spans?: unknown
 }
 
 /** Adds `--log-level` and `--log-format`. */
@@ -39,7 +47,10 @@ export class ServerLog {
   static async start(flags: LogFlags): Promise<ServerLog> {
     const { startLogging } = await import('../native.js')
     const log = new ServerLog(flags)
-    startLogging(flags.logLevel, line => log.#add(JSON.parse(line) as LogRecord))
+    startLogging(flags.logLevel, line => {
+      const { span, spans: _, ...record } = JSON.parse(line) as NativeRecord
+      log.#add({ ...record, broker: span?.broker })
+    })
     return log
   }
 
@@ -65,9 +76,9 @@ export class ServerLog {
   }
 }
 
-function text({ level, message, event, ...fields }: LogRecord): string {
+function text({ level, message, event, broker, ...fields }: LogRecord): string {
   const details = Object.entries(event === undefined ? fields : {}).map(
     ([key, value]) => ` ${key}=${JSON.stringify(value)}`
   )
-  return `${level} ${message}${details.join('')}`
+  return `${level} ${broker === undefined ? '' : `${broker}: `}${message}${details.join('')}`
 }

@@ -1,6 +1,7 @@
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { whole } from './arguments.js'
 import { addHelpCommand } from './help.js'
+import { printError } from './terminal.js'
 
 /** `rocketmq-native store`: one file a command in `store/`, loaded when it runs. */
 export function storeCommand(): Command {
@@ -48,7 +49,15 @@ export function storeCommand(): Command {
     )
   store.addCommand(cat)
   addHelpCommand(store)
-  return store
+  return store.hook('preAction', (_store, { args: [directory] }) => noteFurtherGroups(directory))
+}
+
+/** The directory of a node is the store of its first replica group only. */
+async function noteFurtherGroups(directory: string | undefined): Promise<void> {
+  if (directory === undefined) return
+  const { groupDirectory, storedGroups } = await import('../server/replica-groups.js')
+  const others = storedGroups(directory).map(index => groupDirectory(directory, index))
+  if (others.length > 0) printError(`note: this is the first replica group; the others are in ${others.join(', ')}`)
 }
 
 const MAX_OFFSET = 2n ** 63n - 1n

@@ -2,11 +2,13 @@ import { randomUUID } from 'node:crypto'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Admin } from '../admin/admin.js'
-import { ServerError, toError } from '../errors.js'
-import { type OptionsInput, int, optionalInt, readOptions } from '../options.js'
+import type { ReplicaGroup } from '../admin/failover-state.js'
+import { InvalidArgumentError, ServerError, quoted, toError } from '../errors.js'
+import { type OptionsInput, type OptionsOf, int, optionalInt, readOptions } from '../options.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
 import { SERVER_OPTIONS } from '../server/options.js'
-import { MIN_NODES } from '../server/peers.js'
+import { FIRST_GROUP, MIN_NODES } from '../server/peers.js'
+import { MAX_REPLICA_GROUPS, groupName } from '../server/replica-groups.js'
 import { makeTemporaryDirectory, removeTemporaryDirectory } from '../server/temporary-directory.js'
 import { timers } from '../timers.js'
 import { Network } from './network.js'
@@ -19,6 +21,8 @@ const POLL_MS = 25
 export const CLUSTER_OPTIONS = {
   /** The number of nodes, from 3 to 7. @default 3 */
   replicas: int(MIN_NODES, MIN_NODES, 7),
+  /** The number of replica groups, from 1 to 8. Every node runs a replica of each. @default 1 */
+  replicaGroups: int(1, 1, MAX_REPLICA_GROUPS),
   /**
    * Gives every node a gRPC port: 0 takes free ones; any other port is the first node's, and the others count up from it.
    * @default none: gRPC is off
@@ -47,16 +51,24 @@ export class Cluster {
   readonly nameServerAddress: string
   /** `host:port` of all gRPC ports, separated by `;`: the `endpoints` of Apache's 5.x SDKs. `undefined` without `grpcPort`. */
   readonly grpcAddress: string | undefined
+  /** The broker name of each replica group. */
+  readonly brokerNames: readonly string[]
   /** All nodes, running or not. */
   readonly nodes: readonly ClusterNode[]
   readonly #network: Network
   readonly #directory: string
   readonly #admin: Admin
 
-  private constructor(network: Network, directory: string, { grpcPort, config, onEvent }: ClusterOptions) {
+  private constructor(
+    network: Network,
+    directory: string,
+    { replicaGroups, grpcPort, config, onEvent }: OptionsOf<typeof CLUSTER_OPTIONS>
+  ) {
     this.#network = network
     this.#directory = directory
     this.nameServerAddress = network.nameServerAddress
+    const first = String(config['brokerName'] ?? FIRST_GROUP)
+    this.brokerNames = Array.from({ length: replicaGroups }, (_, index) => groupName(first, index))
     // Stopped nodes are expected to fail requests.
     this.#admin = new Admin({ namesrvAddr: this.nameServerAddress, onError: () => undefined })
     const cut = (): void => network.cut((...ends) => ends.some(index => this.nodes[index]?.isIsolated))
@@ -64,7 +76,12 @@ export class Cluster {
       (plan, index) =>
         new ClusterNode(
           plan,
-          { grpcPort: grpcPort && grpcPort + index, config, onEvent: line => onEvent?.(`node ${index}: ${line}`) },
+          {
+            replicaGroups,
+            grpcPort: grpcPort && grpcPort + index,
+            config,
+            onEvent: line => onEvent?.(`node ${index}: ${line}`)
+          },
           cut
         )
     )
@@ -75,11 +92,16 @@ export class Cluster {
   static async start(given: ClusterOptions): Promise<Cluster> {
     const options = readOptions('startCluster', CLUSTER_OPTIONS, given)
     const directory = join(tmpdir(), `rocketmq-native-${randomUUID()}`)
-    const cluster = new Cluster(await Network.open(options.replicas, directory), directory, options)
+    const cluster = new Cluster(
+      await Network.open(options.replicas, directory, options.replicaGroups),
+      directory,
+      options
+    )
     try {
       await makeTemporaryDirectory(directory)
       await Promise.all([cluster.#admin.start(), ...cluster.nodes.map(node => node.restart())])
-      await cluster.ready()
+      // Also for the spread, so that no master moves when the test has just begun.
+      await cluster.#masters(true)
     } catch (error) {
       await cluster.shutdown()
       throw error
@@ -88,20 +110,36 @@ export class Cluster {
   }
 
   /**
-   * Waits until the nodes that run and are not isolated have a master, are exactly the in-sync set, and all vote.
+   * Waits until the nodes that run and are not isolated have a master, are exactly the in-sync set, and all vote. With
+   * `replicaGroups` that holds for each group; masters that have failed over move back about 15 s later.
    *
    * @throws ServerError after 20 s, as when they are not a majority
    */
   async ready(): Promise<void> {
-    await this.master()
+    await this.#masters(false)
   }
 
-  /** The master, once the cluster is {@link ready}. */
-  async master(): Promise<ClusterNode> {
+  /**
+   * The master of a replica group, once the cluster is {@link ready}.
+   *
+   * @param brokerName @default the first of {@link brokerNames}
+   * @throws InvalidArgumentError if there is no such group
+   */
+  async master(brokerName: string = this.brokerNames[0]!): Promise<ClusterNode> {
+    const index = this.brokerNames.indexOf(brokerName)
+    if (index < 0) {
+      throw new InvalidArgumentError(
+        `the cluster has no broker ${quoted(brokerName)}, only ${this.brokerNames.join(', ')}`
+      )
+    }
+    return (await this.#masters(false))[index]!
+  }
+
+  async #masters(mustBeSpread: boolean): Promise<ClusterNode[]> {
     const deadlineMs = timers.now() + READY_TIMEOUT_MS
     for (;;) {
       try {
-        return await this.#settledMaster()
+        return await this.#settledMasters(mustBeSpread)
       } catch (cause) {
         if (timers.now() > deadlineMs)
           throw new ServerError(`the cluster is not ready: ${toError(cause).message}`, { cause })
@@ -125,33 +163,48 @@ export class Cluster {
     return this.shutdown()
   }
 
-  async #settledMaster(): Promise<ClusterNode> {
+  async #settledMasters(mustBeSpread: boolean): Promise<ClusterNode[]> {
     const up = this.nodes.filter(node => node.isRunning && !node.isIsolated)
-    const [group] = await this.#admin.replicas.list()
-    const master = up.find(node => node.brokerAddress === group?.master?.address)
-    if (group === undefined || master === undefined) throw new ServerError('no reachable node is the master')
-    const inSync = group.replicas.filter(replica => replica.inSync)
-    if (
-      inSync.length !== up.length ||
-      !up.every(node => inSync.some(({ address, alive }) => alive && address === node.brokerAddress))
-    ) {
-      throw new ServerError(`the in-sync set is ${inSync.map(({ address }) => address).join(', ')}`)
-    }
+    const groups = await this.#admin.replicas.list()
     const views = await this.#admin.nameServers.brokers()
-    for (const { nameServerAddress } of up) {
-      const view = views.get(nameServerAddress)
-      const addresses = view !== undefined && 'length' in view ? view[0]?.brokerAddrs : undefined
-      if (addresses?.get(MASTER_ID) !== master.brokerAddress || addresses.size < up.length) {
-        throw new ServerError(`not all brokers have registered with ${nameServerAddress}`)
+    const masters = this.brokerNames.map((name, index) => {
+      const group = groups.find(({ brokerName }) => brokerName === name)
+      const master = settledMaster(name, group, new Map(up.map(node => [node.brokerAddresses[index]!, node])))
+      if (mustBeSpread && group?.replicas.some(({ preferred }) => preferred) && !group.master?.preferred) {
+        throw new ServerError(`the master of ${name} is not the preferred one yet`)
       }
-    }
+      for (const { nameServerAddress } of up) {
+        const view = views.get(nameServerAddress)
+        const brokers = view !== undefined && 'length' in view ? view : []
+        const addresses = brokers.find(({ brokerName }) => brokerName === name)?.brokerAddrs
+        if (
+          addresses === undefined ||
+          addresses.get(MASTER_ID) !== group?.master?.address ||
+          addresses.size < up.length
+        ) {
+          throw new ServerError(`not all replicas of ${name} have registered with ${nameServerAddress}`)
+        }
+      }
+      return master
+    })
     for (const { address, state, problem } of await this.#admin.replicas.controllers()) {
       if ((state === 'waiting' || state === 'learner') && up.some(node => node.nameServerAddress === address)) {
         throw new ServerError(`the controller at ${address} does not vote yet: ${problem ?? 'it is catching up'}`)
       }
     }
-    return master
+    return masters
   }
+}
+
+/** `up` has the nodes that should be in sync, by the address of their replica. @throws ServerError */
+function settledMaster(name: string, group: ReplicaGroup | undefined, up: Map<string, ClusterNode>): ClusterNode {
+  const master = up.get(group?.master?.address ?? '')
+  if (group === undefined || master === undefined) throw new ServerError(`no reachable node is the master of ${name}`)
+  const inSync = group.replicas.filter(replica => replica.inSync)
+  if (inSync.length !== up.size || !inSync.every(({ address, alive }) => alive && up.has(address))) {
+    throw new ServerError(`the in-sync set of ${name} is ${inSync.map(({ address }) => address).join(', ')}`)
+  }
+  return master
 }
 
 /**

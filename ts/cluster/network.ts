@@ -3,12 +3,16 @@ import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
 import { type Server, createServer } from 'node:net'
 import { join } from 'node:path'
+import { PORT_STRIDE, groupDirectory } from '../server/replica-groups.js'
 import { type Blockage, LOOPBACK, Relay } from './relay.js'
 
 /** Below the ephemeral range, so that no outgoing connection takes the port of a stopped node. */
 const PORT_RANGE = [12_000, 31_000] as const
-/** A block has its reservation, then the name server (+1), the VIP channel (+2), the broker (+4), replication (+5) and gRPC (+6). */
-const PORT_BLOCK = 8
+/**
+ * A node has one block for each replica group, in a row. A block has its reservation, then the name server (+1, only in the first), the
+ * VIP channel (+2), the broker (+4), replication (+5), gRPC (+6) and the relay for replication (+7).
+ */
+const PORT_BLOCK = PORT_STRIDE
 /** A slave's handshake ends with its id. */
 const HANDSHAKE_BYTES = 16
 
@@ -29,10 +33,10 @@ export class Network {
   readonly #reservations: Server[] = []
   #isCut: (from: number, to: number) => boolean = () => false
 
-  static async open(size: number, directory: string): Promise<Network> {
+  static async open(size: number, directory: string, groups = 1): Promise<Network> {
     const network = new Network()
     try {
-      await network.#plan(size, directory)
+      await network.#plan(size, groups, directory)
     } catch (error) {
       network.close()
       throw error
@@ -55,24 +59,27 @@ export class Network {
     for (const server of [...this.#relays, ...this.#reservations]) server.close()
   }
 
-  async #plan(size: number, directory: string): Promise<void> {
+  async #plan(size: number, groups: number, directory: string): Promise<void> {
     const blocks: number[] = []
-    while (blocks.length < size) blocks.push(await this.#reserveBlock())
+    while (blocks.length < size) blocks.push(await this.#reserveBlocks(groups))
     for (const [self, block] of blocks.entries()) {
       const peers: string[] = []
       for (const [other, theirs] of blocks.entries()) {
         peers.push(
-          `${LOOPBACK}:${other === self ? block + 1 : await this.#relay(theirs + 1, () => this.#between(self, other))}`
+          `${LOOPBACK}:${other === self ? block + 1 : await this.#relay(0, theirs + 1, () => this.#between(self, other))}`
         )
       }
-      const haAdvertisedPort = await this.#relay(block + 5, handshake => this.#between(this.#senderOf(handshake), self))
+      for (let group = 0; group < groups; group++) {
+        const first = block + group * PORT_BLOCK
+        await this.#relay(first + 7, first + 5, handshake => this.#between(this.#senderOf(handshake, group), self))
+      }
       this.nodes.push({
         dataDir: join(directory, `node-${self}`),
         nameServerPort: block + 1,
         port: block + 4,
         grpcPort: block + 6,
         peers,
-        config: { haAdvertisedPort }
+        config: { haAdvertisedPort: block + 7 }
       })
     }
   }
@@ -82,32 +89,33 @@ export class Network {
   }
 
   /** -1 if it is unknown, as on an encrypted link. */
-  #senderOf(handshake: Buffer): number {
+  #senderOf(handshake: Buffer, group: number): number {
     if (handshake.length < HANDSHAKE_BYTES) return -1
     const suffix = `#${handshake.readBigInt64BE(HANDSHAKE_BYTES - 8)}`
     return this.nodes
-      .map(({ dataDir }) => join(dataDir, 'brokerIdentity'))
+      .map(({ dataDir }) => join(groupDirectory(dataDir, group), 'brokerIdentity'))
       .findIndex(file => existsSync(file) && readFileSync(file, 'utf8').trim().endsWith(suffix))
   }
 
-  async #relay(target: number, classify: (firstBytes: Buffer) => Blockage): Promise<number> {
-    const relay = await Relay.open(target, classify)
+  async #relay(port: number, target: number, classify: (firstBytes: Buffer) => Blockage): Promise<number> {
+    const relay = await Relay.open(port, target, classify)
     this.#relays.push(relay)
     return relay.port
   }
 
-  /** Keeps listening on the first port of a free block, so that clusters in other processes choose another. */
-  async #reserveBlock(): Promise<number> {
+  /** Keeps listening on the first port of each of `count` free blocks, so that clusters in other processes choose another. */
+  async #reserveBlocks(count: number): Promise<number> {
     for (;;) {
       const first = PORT_BLOCK * randomInt(PORT_RANGE[0] / PORT_BLOCK, PORT_RANGE[1] / PORT_BLOCK)
       const servers: Server[] = []
       try {
-        for (let port = first; port < first + PORT_BLOCK; port++) {
+        for (let port = first; port < first + count * PORT_BLOCK; port++) {
           const server = createServer(socket => socket.destroy())
           await once(server.listen(port, LOOPBACK), 'listening')
           servers.push(server)
         }
-        this.#reservations.push(servers.shift()!)
+        for (let block = count - 1; block >= 0; block--)
+          this.#reservations.push(...servers.splice(block * PORT_BLOCK, 1))
         return first
       } catch (error) {
         if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error

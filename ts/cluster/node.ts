@@ -1,12 +1,15 @@
 import type { ServerOptions } from '../server/options.js'
+import { PORT_STRIDE } from '../server/replica-groups.js'
 import { type Server, startServer } from '../server/server.js'
 import type { NodePlan } from './network.js'
 import { LOOPBACK } from './relay.js'
 
 /** A name server, a controller and a broker of a {@link Cluster}. Its addresses and data survive restarts. */
 export class ClusterNode {
-  /** `host:port` of its broker. */
+  /** `host:port` of its broker; with `replicaGroups`, of the first group's. */
   readonly brokerAddress: string
+  /** `host:port` of its replica of each group, in the order of `cluster.brokerNames`. */
+  readonly brokerAddresses: readonly string[]
   /** `host:port` of its name server. */
   readonly nameServerAddress: string
   /** `host:port` of its gRPC port; `undefined` without `grpcPort`. */
@@ -23,6 +26,10 @@ export class ClusterNode {
   /** @internal */
   constructor(plan: NodePlan, options: ServerOptions, onIsolation: () => void) {
     this.brokerAddress = `${LOOPBACK}:${plan.port}`
+    this.brokerAddresses = Array.from(
+      { length: options.replicaGroups ?? 1 },
+      (_, group) => `${LOOPBACK}:${plan.port + group * PORT_STRIDE}`
+    )
     this.nameServerAddress = `${LOOPBACK}:${plan.nameServerPort}`
     this.dataDir = plan.dataDir
     // A port of the plan, because the one that the system picks for 0 would change with each restart.

@@ -52,10 +52,10 @@ export class Relay {
     })
   }
 
-  /** Listens on a free port. `classify` is called once for each connection. */
-  static async open(target: number, classify: (firstBytes: Buffer) => Blockage): Promise<Relay> {
+  /** Listens on `port`, or with 0 on a free one. `classify` is called once for each connection. */
+  static async open(port: number, target: number, classify: (firstBytes: Buffer) => Blockage): Promise<Relay> {
     const relay = new Relay(target, classify)
-    await once(relay.#server.listen(0, LOOPBACK), 'listening')
+    await once(relay.#server.listen(port, LOOPBACK), 'listening')
     return relay
   }
 

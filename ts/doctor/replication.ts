@@ -47,7 +47,7 @@ async function examineLinks(admin: Admin, { brokerName, brokerAddrs }: BrokerDat
 
 async function examineGroups(admin: Admin, brokers: readonly BrokerData[]): Promise<Finding[]> {
   try {
-    return (await admin.replicas.list()).flatMap(judge)
+    return (await admin.replicas.list()).flatMap(group => [...judge(group), ...judgePlacement(group)])
   } catch (error) {
     // Other errors mean that there is no controller, or that a name server fails, which has its own finding.
     if (!(error instanceof RouteError)) return []
@@ -56,6 +56,12 @@ async function examineGroups(admin: Admin, brokers: readonly BrokerData[]): Prom
       ? [warning(`no failover is possible: ${error.message}`, advice)]
       : [fault(`sends fail, and no master can be elected: ${error.message}`, advice)]
   }
+}
+
+function judgePlacement({ brokerName, master, held }: ReplicaGroup): Finding[] {
+  if (held !== true) return []
+  const what = `the master of broker ${brokerName} stays at ${master?.address} after a hand-over, so the load is uneven`
+  return [warning(what, 'unless that is intended: rocketmq-native replicas balance')]
 }
 
 function judge({ brokerName, master, replicas, noMasterCause }: ReplicaGroup): Finding[] {

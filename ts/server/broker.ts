@@ -2,6 +2,7 @@ import { ConfigError, quoted } from '../errors.js'
 import {
   type NativeBroker,
   type NativeNameServer,
+  type NativePlacement,
   type NativeShutdownSummary,
   readBrokerConf,
   startBroker
@@ -44,8 +45,12 @@ export class Broker {
     return Broker.startWith(options, undefined)
   }
 
-  /** @internal */
-  static async startWith(options: BrokerOptions, ownNameServer: NativeNameServer | undefined): Promise<Broker> {
+  /** `group` is for one of several replica groups in this process. @internal */
+  static async startWith(
+    options: BrokerOptions,
+    ownNameServer: NativeNameServer | undefined,
+    group?: { readonly placement: NativePlacement; readonly first: NativeBroker | undefined }
+  ): Promise<Broker> {
     const { config, configText, grpcPort, tls, auth, nameServerCredentials, onEvent, onRecovery, clock } = readOptions(
       'Broker',
       BROKER_OPTIONS,
@@ -63,7 +68,9 @@ export class Broker {
           line => onEvent?.(line),
           progress => onRecovery?.(progress),
           clock?.native,
-          ownNameServer
+          ownNameServer,
+          group?.placement,
+          group?.first
         )
       )
     } catch (error) {

@@ -1,27 +1,32 @@
 import { ConfigError } from '../errors.js'
 import type { OptionsOf } from '../options.js'
 import { brokerConf } from './broker.js'
+import type { Position } from './node-brokers.js'
 import type { SERVER_OPTIONS } from './options.js'
-import { FAILOVER_DEFAULTS, MIN_NODES, findSelf, listenAddressOf } from './peers.js'
+import { FAILOVER_DEFAULTS, FIRST_GROUP, MIN_NODES, findSelf, listenAddressOf } from './peers.js'
 
 type Options = OptionsOf<typeof SERVER_OPTIONS>
 
 /** Expands the option `peers`, if it is given, into the other options. @throws ConfigError */
-export async function asClusterNode(options: Options): Promise<Options> {
+export async function asClusterNode(options: Options): Promise<Options & { position: Position }> {
   const { peers, nameServerCredentials } = options
-  if (peers.length === 0) return options
+  if (peers.length === 0) {
+    if (options.replicaGroups > 1)
+      throw new ConfigError('option replicaGroups (--replica-groups) needs peers (--peers)')
+    return { ...options, position: { index: 0, of: 1 } }
+  }
   check(options)
   const self = await findSelf(peers, [options.advertise, options.host], options.nameServerPort)
   const defaults = {
     ...FAILOVER_DEFAULTS,
-    // The usual default, the host name, would put each node into a group of its own.
-    brokerName: 'broker-a',
+    brokerName: FIRST_GROUP,
     bindAddress: listenAddressOf(self),
     brokerIP1: self.host,
     innerClientAuthenticationCredentials: nameServerCredentials
   }
   return {
     ...options,
+    position: { index: self.index, of: peers.length },
     nameServerPort: self.port,
     nameServers: peers,
     configText: brokerConf(defaults) + options.configText,

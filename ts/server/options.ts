@@ -4,6 +4,7 @@ import { ConfigError, quoted } from '../errors.js'
 import { type NativeRecoveryProgress, readBrokerConf } from '../native.js'
 import { type OptionsInput, custom, int, optionalFunction, optionalInt } from '../options.js'
 import { peers } from './peers.js'
+import { MAX_REPLICA_GROUPS } from './replica-groups.js'
 import { auth, credentials, tls } from './security-options.js'
 import { serverError } from './server-error.js'
 import { VirtualClock } from './virtual-clock.js'
@@ -158,6 +159,13 @@ export const SERVER_OPTIONS = {
    * @default none: a single node
    */
   peers,
+  /**
+   * With `peers`: the number of replica groups, from 1 to 8 and the same on each node. Every node runs a replica of each group, and
+   * their masters are on different nodes. A further group has its ports 10 above those of the one before, and a subdirectory of
+   * `dataDir`. The number can be raised, but not lowered.
+   * @default 1
+   */
+  replicaGroups: int(1, 1, MAX_REPLICA_GROUPS),
   /** External name servers to register with, as `host:port`, instead of starting one. @default none: starts its own */
   nameServers: custom<readonly string[]>([], (key, given) => {
     if (!Array.isArray(given) || !given.every(each => typeof each === 'string')) {

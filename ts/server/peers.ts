@@ -8,6 +8,9 @@ const DEFAULT_PORT = 9876
 /** With fewer nodes, one failure leaves neither a majority nor a second copy. */
 export const MIN_NODES = 3
 
+/** The default `brokerName` of a node. The usual one, the host name, would put each node into a group of its own. */
+export const FIRST_GROUP = 'broker-a'
+
 /** Broker settings with which any one node may fail. The user's settings win over them. */
 export const FAILOVER_DEFAULTS = {
   allAckInSyncStateSet: true,

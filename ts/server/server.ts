@@ -4,10 +4,12 @@ import { join } from 'node:path'
 import { ClientStateError } from '../errors.js'
 import { type NativeBrokerConf, readBrokerConf } from '../native.js'
 import { type OptionsOf, readOptions } from '../options.js'
-import { Broker, type ServerSecurity, type ShutdownSummary, brokerConf } from './broker.js'
+import { type ServerSecurity, type ShutdownSummary, brokerConf } from './broker.js'
 import { asClusterNode } from './cluster-node.js'
 import { NameServer } from './name-server.js'
+import { NodeBrokers, type ServerBroker } from './node-brokers.js'
 import { SERVER_OPTIONS, type ServerOptions } from './options.js'
+import { planGroups } from './replica-groups.js'
 import { serverError } from './server-error.js'
 import type { VirtualClock } from './virtual-clock.js'
 import { makeTemporaryDirectory, removeTemporaryDirectory, stopBeforeRemoval } from './temporary-directory.js'
@@ -23,8 +25,10 @@ import { makeTemporaryDirectory, removeTemporaryDirectory, stopBeforeRemoval } f
 export class Server {
   /** `host:port` of the name servers, separated by `;`. It is the `namesrvAddr` of clients. */
   readonly nameServerAddress: string
-  /** `host:port` of the broker. */
+  /** `host:port` of the broker; with `replicaGroups`, of the first group's. */
   readonly brokerAddress: string
+  /** Its broker, or its replica of each of the `replicaGroups`. */
+  readonly brokers: readonly ServerBroker[]
   /** `host:port` of the gRPC port, the `endpoints` of Apache's 5.x SDKs; `undefined` without `grpcPort`. */
   readonly grpcAddress: string | undefined
   /** `host:port` of the Prometheus endpoint `/metrics`, or `undefined` if it is disabled. */
@@ -35,21 +39,23 @@ export class Server {
   readonly security: ServerSecurity
   /** Warnings about unknown or ineffective settings, and about missing protection. */
   readonly warnings: readonly string[]
-  readonly #broker: Broker
+  readonly #brokers: NodeBrokers
   readonly #nameServer: NameServer | undefined
   readonly #temporary: boolean
   readonly #clock: VirtualClock | undefined
   #stopped: Promise<ShutdownSummary> | undefined
 
   private constructor(
-    broker: Broker,
+    brokers: NodeBrokers,
     nameServer: NameServer | undefined,
     nameServerAddress: string,
     dataDir: string,
     temporary: boolean,
     clock: VirtualClock | undefined
   ) {
-    this.#broker = broker
+    const broker = brokers.first
+    this.#brokers = brokers
+    this.brokers = brokers.described
     this.#nameServer = nameServer
     this.nameServerAddress = nameServerAddress
     this.brokerAddress = broker.address
@@ -58,7 +64,7 @@ export class Server {
     this.dataDir = dataDir
     this.#temporary = temporary
     this.#clock = clock
-    this.warnings = [...new Set([...broker.warnings, ...(nameServer?.warnings ?? [])])]
+    this.warnings = [...new Set([...brokers.warnings, ...(nameServer?.warnings ?? [])])]
     this.security = broker.security
   }
 
@@ -68,7 +74,9 @@ export class Server {
     const { nameServerPort, peers, advertise, onEvent, onRecovery, clock } = options
     const temporaryDir = join(tmpdir(), `rocketmq-native-${randomUUID()}`)
     const configText = mergedConf(options, temporaryDir)
-    const { bindAddress, storePathRootDir, namesrvAddrs } = read(configText)
+    const conf = read(configText)
+    const { bindAddress, storePathRootDir, namesrvAddrs } = conf
+    const plans = planGroups(conf, options.replicaGroups)
     const temporary = storePathRootDir === temporaryDir
     let nameServer: NameServer | undefined
     try {
@@ -91,12 +99,13 @@ export class Server {
       }
       const namesrvAddr =
         nameServer === undefined || peers.length > 0 ? namesrvAddrs.join(';') : reachable(nameServer.address)
-      const broker = await Broker.startWith(
+      const brokers = await NodeBrokers.start(
+        plans,
+        options.position,
         { configText, config: { namesrvAddr }, onEvent, onRecovery, clock },
         nameServer?.native
       )
-      stopBeforeRemoval(storePathRootDir, broker.native)
-      return new Server(broker, nameServer, namesrvAddr, storePathRootDir, temporary, clock)
+      return new Server(brokers, nameServer, namesrvAddr, storePathRootDir, temporary, clock)
     } catch (error) {
       await nameServer?.shutdown()
       if (temporary) await removeTemporaryDirectory(temporaryDir)
@@ -116,7 +125,8 @@ export class Server {
   }
 
   /**
-   * Stops the broker, then the name server, and removes the data directory if it is temporary. Idempotent.
+   * Stops the broker, then the name server, and removes the data directory if it is temporary. Idempotent. With
+   * `replicaGroups`, the summary adds up those of all groups.
    *
    * @throws ServerError if the store could not be flushed
    */
@@ -132,7 +142,7 @@ export class Server {
 
   async #shutdown(): Promise<ShutdownSummary> {
     try {
-      return await this.#broker.shutdown()
+      return await this.#brokers.shutdown()
     } finally {
       await this.#nameServer?.shutdown()
       if (this.#temporary) await removeTemporaryDirectory(this.dataDir)

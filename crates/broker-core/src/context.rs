@@ -1,13 +1,13 @@
 //! The parts of a broker that operations work with.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 
 use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
 use rocketmq_codec::Refusal;
 use rocketmq_codec::message::message_id::UniqueIdGenerator;
-use rocketmq_env::Clock;
+use rocketmq_env::{Clock, Unparker};
 use rocketmq_store::{EpochFile, MessageStore, RunFile};
 
 use crate::clients::Clients;
@@ -54,9 +54,46 @@ pub struct Core {
     pub(crate) broker_properties: ArcSwap<BrokerProperties>,
     pub(crate) unique_ids: UniqueIdGenerator,
     pub(crate) started_ms: i64,
+    pub(crate) neighbors: Arc<Neighbors>,
+    /// Held while a topic or group changes together with its version.
+    pub(crate) catalog_lock: Mutex<()>,
+}
+
+/// The replicas of other groups in the same process.
+#[derive(Default)]
+pub(crate) struct Neighbors {
+    cores: Mutex<Vec<Weak<Core>>>,
+    /// Wakes the service that copies their topics and groups, while this broker is a master.
+    pub(crate) copier: Mutex<Option<Unparker>>,
+}
+
+impl Neighbors {
+    fn cores(&self) -> Vec<Arc<Core>> {
+        self.cores.lock().iter().filter_map(Weak::upgrade).collect()
+    }
+
+    /// Tells them that a table of this broker has changed.
+    pub(crate) fn wake(&self) {
+        for core in self.cores() {
+            core.neighbors.copier.lock().iter().for_each(Unparker::unpark);
+        }
+    }
 }
 
 impl Core {
+    /// The replicas of the other groups in this process that have started, in that order.
+    pub fn neighbors(&self) -> Vec<Arc<Core>> {
+        self.neighbors.cores()
+    }
+
+    /// Becomes a neighbor of `first` and of its neighbors.
+    pub fn join(self: &Arc<Self>, first: &Arc<Core>) {
+        for other in [Arc::clone(first)].into_iter().chain(first.neighbors()) {
+            other.neighbors.cores.lock().push(Arc::downgrade(self));
+            self.neighbors.cores.lock().push(Arc::downgrade(&other));
+        }
+    }
+
     /// The broker's time.
     #[inline]
     pub fn clock(&self) -> &Arc<dyn Clock> {

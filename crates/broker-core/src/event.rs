@@ -261,18 +261,30 @@ impl BrokerEvent {
 
 /// Receives events; called on event loops and must not block.
 #[derive(Clone, Default)]
-pub struct EventSink(Option<Arc<dyn Fn(BrokerEvent) + Send + Sync>>);
+pub struct EventSink {
+    receive: Option<Arc<dyn Fn(BrokerEvent) + Send + Sync>>,
+    broker: Option<Arc<str>>,
+}
 
 impl EventSink {
     /// Hands every event to `receive`.
     pub fn new(receive: impl Fn(BrokerEvent) + Send + Sync + 'static) -> Self {
-        Self(Some(Arc::new(receive)))
+        Self { receive: Some(Arc::new(receive)), broker: None }
+    }
+
+    /// Logs the events in a span with the field `broker`, for a process that runs several.
+    #[must_use]
+    pub fn of_broker(self, name: &str) -> Self {
+        Self { broker: Some(name.into()), ..self }
     }
 
     /// Logs an event and passes it to the listener.
     pub fn emit(&self, event: BrokerEvent) {
-        event.log();
-        if let Some(receive) = &self.0 {
+        match self.broker.as_deref() {
+            Some(broker) => tracing::error_span!("replica", broker).in_scope(|| event.log()),
+            None => event.log(),
+        }
+        if let Some(receive) = &self.receive {
             receive(event);
         }
     }
@@ -280,6 +292,6 @@ impl EventSink {
 
 impl fmt::Debug for EventSink {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.0.is_some() { "EventSink(set)" } else { "EventSink(none)" })
+        f.write_str(if self.receive.is_some() { "EventSink(set)" } else { "EventSink(none)" })
     }
 }

@@ -68,6 +68,18 @@ impl Broker {
     /// Opens the store, binds and serves. Registration with the name servers continues in the background, see [`Broker::registered`].
     /// Blocks while the store recovers.
     pub fn start(
+        config: BrokerConfig,
+        loops: &Arc<EventLoops>,
+        fs: Arc<dyn Fs>,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Broker, BrokerError> {
+        Self::start_beside(None, config, loops, fs, clock)
+    }
+
+    /// As [`Broker::start`], for a further replica group in the process of `first`. It shares the topics, consumer groups and users
+    /// of that broker; see [`BrokerConfig::placement`].
+    pub fn start_beside(
+        first: Option<&Broker>,
         mut config: BrokerConfig,
         loops: &Arc<EventLoops>,
         fs: Arc<dyn Fs>,
@@ -76,7 +88,7 @@ impl Broker {
         let security = Security::load(&mut config, &fs, &clock)?;
         let (routes, route_requests) = RouteUpdates::channel();
         let runtime = Arc::new(Runtime::open(config, &fs, &clock, routes)?);
-        Self::serve(Arc::clone(&runtime), route_requests, security, &fs, loops).inspect_err(|_error| {
+        Self::serve(Arc::clone(&runtime), first, route_requests, security, &fs, loops).inspect_err(|_error| {
             // The first error is the one to report; what the store cannot write now it recovers from its log.
             let _ = runtime.close();
         })
@@ -84,6 +96,7 @@ impl Broker {
 
     fn serve(
         runtime: Arc<Runtime>,
+        first: Option<&Broker>,
         route_requests: RouteRequests,
         Security { audit, admission, outgoing_tls, mut warnings }: Security,
         fs: &Arc<dyn Fs>,
@@ -93,12 +106,18 @@ impl Broker {
         let (config, clock) = (core.config(), Arc::clone(core.clock()));
         // Only now, because the store's lock guards the user file too.
         let SecurityConfig { acl, name_server_credentials, .. } = &config.security;
-        let access = AccessControl::open(acl.clone(), fs, &config.store.root.join("config"), &mut warnings)?;
+        let access = match first {
+            Some(first) => first.access_control(),
+            None => Arc::new(AccessControl::open(acl.clone(), fs, &config.store.root.join("config"), &mut warnings)?),
+        };
         let credentials = name_server_credentials.as_ref().or(acl.inner_credentials.as_ref());
         let options = ChannelOptions { tls: outgoing_tls.clone(), ..Default::default() };
         let client =
             Arc::new(Client::new(Arc::clone(loops), Arc::clone(&clock), options).with_credentials(credentials));
         let front = Arc::new(Front::new(Arc::clone(core), access, Arc::clone(&audit), Arc::downgrade(&client)));
+        if let Some(first) = first {
+            front.first_group.get_or_init(|| Arc::clone(&first.front));
+        }
         let listen = |address| {
             Server::bind_with(
                 address,
@@ -115,6 +134,7 @@ impl Broker {
         let bind_grpc = |port| Listener::bind(SocketAddr::new(config.bind_address, port), loops);
         let grpc_listener = config.grpc_port.map(bind_grpc).transpose()?;
         runtime.start(local_address)?;
+        first.inspect(|first| core.join(first.runtime.core()));
         let mut servers = vec![server];
         if let Some(address) = vip_address(local_address) {
             match listen(address) {
@@ -302,7 +322,8 @@ fn start_metrics(
     tasks: &Tasks,
 ) -> Result<Option<SocketAddr>, BrokerError> {
     let config = core.config();
-    if config.metrics_exporter_type != MetricsExporterType::Prom {
+    // The first group serves the metrics of the whole node.
+    if config.metrics_exporter_type != MetricsExporterType::Prom || config.is_further_group() {
         return Ok(None);
     }
     let address = SocketAddr::new(config.metrics_prom_exporter_host, config.metrics_prom_exporter_port);

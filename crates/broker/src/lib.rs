@@ -17,7 +17,7 @@ mod tasks;
 
 pub use broker::{Broker, ShutdownSummary};
 pub use rocketmq_broker_core::config::{
-    BrokerConfig, BrokerConfigFile, BrokerRole, ConfigError, MetricsExporterType, ReplicationConfig,
+    BrokerConfig, BrokerConfigFile, BrokerRole, ConfigError, MetricsExporterType, Placement, ReplicationConfig,
 };
 pub use rocketmq_broker_core::error::BrokerError;
 pub use rocketmq_broker_core::event::{BrokerEvent, EventSink};

@@ -16,7 +16,7 @@ use rocketmq_remoting::Client;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinError, spawn_blocking};
 
-use crate::cluster::survey::survey;
+use crate::cluster::survey::{node_readiness, survey_node};
 use crate::listener::Listener;
 
 /// How long a client may take to send its request and read the response.
@@ -59,11 +59,11 @@ async fn respond(
 ) -> Result<Response<String>, JoinError> {
     let (status, body) = match (request.method(), request.uri().path()) {
         (&Method::GET, "/metrics") => {
-            let cluster = survey(&core, &client).await;
+            let brokers = survey_node(&core, &client).await;
             // With many topics it takes too long for an event loop.
-            (StatusCode::OK, spawn_blocking(move || metrics_page(&core, &cluster)).await?)
+            (StatusCode::OK, spawn_blocking(move || metrics_page(&brokers)).await?)
         }
-        (&Method::GET, "/ready") => match survey(&core, &client).await.readiness(&core) {
+        (&Method::GET, "/ready") => match node_readiness(&core, &client).await {
             Ok(()) => (StatusCode::OK, "ready\n".to_owned()),
             Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")),
         },

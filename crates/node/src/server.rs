@@ -1,5 +1,6 @@
 //! Name server and broker in this process.
 
+use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, mpsc};
 use std::thread;
@@ -11,7 +12,7 @@ use napi::{Env, Error, Result, Status, Task};
 use napi_derive::napi;
 use parking_lot::Mutex;
 use rocketmq_auth::SecurityConfig;
-use rocketmq_broker::{Broker, BrokerConfigFile, BrokerError, EventSink, ShutdownSummary};
+use rocketmq_broker::{Broker, BrokerConfigFile, BrokerError, EventSink, Placement, ShutdownSummary};
 use rocketmq_env::{Clock, OsFs, VirtualClock};
 use rocketmq_namesrv::{ControllerConfig, EventListener, NameServer, NameServerConfig};
 use rocketmq_remoting::{EventLoops, SelfSigned};
@@ -321,6 +322,12 @@ pub struct NativeBrokerConf {
     pub max_message_bytes: f64,
     /// Whether it may have slaves or a master.
     pub is_replicated: bool,
+    /// `brokerName`.
+    pub broker_name: String,
+    /// `storePathCommitLog`.
+    pub commit_log_dir: String,
+    /// The ports that it listens on or advertises, by their keys; without those that are not set or 0, and that of the metrics.
+    pub ports: HashMap<String, u16>,
 }
 
 /// Reads a configuration in the form of Apache's broker.conf; starts nothing. An error names the line if `file` says what it is
@@ -332,7 +339,21 @@ pub fn read_broker_conf(conf: String, file: Option<String>) -> Result<NativeBrok
         None => failure(&error),
     });
     let config = parsed?.config;
+    let ports = [
+        ("listenPort", Some(config.listen_port)),
+        ("advertisedPort", config.advertised_port),
+        ("grpcPort", config.grpc_port),
+        ("grpcAdvertisedPort", config.grpc_advertised_port),
+        ("haListenPort", config.replication.listen_port),
+        ("haAdvertisedPort", config.replication.advertised_port),
+    ];
     Ok(NativeBrokerConf {
+        ports: ports
+            .into_iter()
+            .filter_map(|(key, port)| Some((key.to_owned(), port.filter(|port| *port > 0)?)))
+            .collect(),
+        broker_name: config.broker_name,
+        commit_log_dir: config.store.commit_log_dir.display().to_string(),
         bind_address: config.bind_address.to_string(),
         store_path_root_dir: config.store.root.display().to_string(),
         has_log_in_root: config.store.commit_log_dir.starts_with(&config.store.root),
@@ -360,7 +381,17 @@ pub fn create_self_signed(names: Vec<String>) -> Result<NativeCertificate> {
 
 type Events = ThreadsafeFunction<String, (), String, Status, false, true>;
 
-/// Starts a broker from a configuration in the form of Apache's broker.conf, on the real time unless another clock is given.
+/// A broker's place in a process that runs several replica groups.
+#[napi(object)]
+pub struct NativePlacement {
+    /// The broker names of all groups, the first one first.
+    pub groups: Vec<String>,
+    /// Whether the master role of its group belongs on this node.
+    pub is_preferred: bool,
+}
+
+/// Starts a broker from a configuration in the form of Apache's broker.conf, on the real time unless another clock is given. A
+/// further replica group needs the broker of the `first`.
 #[napi(ts_return_type = "Promise<NativeBroker>")]
 pub fn start_broker(
     conf: String,
@@ -368,16 +399,30 @@ pub fn start_broker(
     on_recovery: Function<'_, NativeRecoveryProgress, ()>,
     clock: Option<ClassInstance<'_, NativeClock>>,
     own_name_server: Option<ClassInstance<'_, NativeNameServer>>,
+    placement: Option<NativePlacement>,
+    first: Option<ClassInstance<'_, NativeBroker>>,
 ) -> Result<AsyncTask<StartBroker>> {
+    let placement = placement.map(|NativePlacement { groups, is_preferred }| Placement { groups, is_preferred });
+    let first = first.map(|broker| Arc::clone(&broker.running));
     let own_name_server = own_name_server.map(|server| Arc::clone(&server.running));
     let events: Events = on_event.build_threadsafe_function::<String>().weak::<true>().build()?;
     let on_recovery = OnRecovery::new(&on_recovery)?;
-    Ok(AsyncTask::new(StartBroker { conf, own_name_server, events: Some(events), on_recovery, clock: given(clock) }))
+    Ok(AsyncTask::new(StartBroker {
+        conf,
+        own_name_server,
+        placement,
+        first,
+        events: Some(events),
+        on_recovery,
+        clock: given(clock),
+    }))
 }
 
 pub struct StartBroker {
     conf: String,
     own_name_server: Option<Running<NameServer>>,
+    placement: Option<Placement>,
+    first: Option<Running<Broker>>,
     events: Option<Events>,
     on_recovery: OnRecovery,
     clock: GivenClock,
@@ -395,12 +440,18 @@ impl Task for StartBroker {
                 events.call(event.to_string(), ThreadsafeFunctionCallMode::NonBlocking);
             });
         }
+        if let Some(placement) = self.placement.take() {
+            (config.placement, config.events) = (placement, config.events.of_broker(&config.broker_name));
+        }
         config.security.has_own_name_server = self.own_name_server.is_some() && config.namesrv_addrs.len() == 1;
         let (cluster, broker_name) = (config.broker_cluster_name.clone(), config.broker_name.clone());
         config.store.on_recovery = Some(self.on_recovery.listener());
         let (loops, clock) = threads(&self.clock)?;
         let broker = moving(self.clock.as_ref(), || {
-            let broker = Broker::start(config, &loops, Arc::new(OsFs), clock)?;
+            let first = self.first.as_ref().map(|first| first.lock());
+            let beside = first.as_ref().and_then(|running| running.as_ref()).map(|(broker, _)| broker);
+            let broker = Broker::start_beside(beside, config, &loops, Arc::new(OsFs), clock)?;
+            drop(first);
             if let Some((running, claim)) = self.own_name_server.as_ref().zip(broker.store_claim())
                 && let Some((name_server, _)) = &*running.lock()
             {

@@ -36,6 +36,7 @@ export function replicasCommand(): Command {
       .option('--to <replica>', 'id or address of the new master (default: any in sync)')
       .action(handOver)
   )
+  command.addCommand(changeCommand('balance', 'spread the masters over the nodes again').action(balance))
   command.addCommand(
     changeCommand('remove', 'forget a replica whose data is gone')
       .argument('<broker>', 'the broker name')
@@ -54,11 +55,12 @@ async function list(options: Options): Promise<void> {
       options,
       async () => {
         const [groups, lag] = await Promise.all([admin.replicas.list(options), admin.replicas.lag()])
-        return groups.flatMap(({ brokerName, master, masterEpoch, replicas, noMasterCause }) =>
+        return groups.flatMap(({ brokerName, master, masterEpoch, replicas, noMasterCause, held }) =>
           replicas.map(replica => ({
             brokerName,
             masterEpoch,
             noMasterCause,
+            held,
             ...replica,
             role: replica === master ? 'master' : 'slave',
             lagBytes: replica.alive ? lag.get(replica.address) : undefined
@@ -83,8 +85,15 @@ async function list(options: Options): Promise<void> {
         const causes = replicas.flatMap(({ brokerName, noMasterCause }) =>
           noMasterCause === undefined ? [] : [`${brokerName} has no master: ${noMasterCause}`]
         )
+        const waiting = replicas
+          .filter(({ preferred, role }) => preferred && role === 'slave')
+          .map(({ brokerName, id, held }) =>
+            held
+              ? `${brokerName} keeps its master after a hand-over; "replicas balance" moves it back to replica ${id}`
+              : `${brokerName} moves back to replica ${id} once that has been healthy for a while`
+          )
         const head = ['BROKER', 'ID', 'ADDRESS', 'ROLE', 'ALIVE', 'IN SYNC', 'LAG', 'EPOCH', 'ELIGIBLE']
-        return [...table(head, rows, width), ...new Set(causes)]
+        return [...table(head, rows, width), ...new Set(causes), ...waiting]
       }
     )
   )
@@ -96,6 +105,12 @@ async function handOver(broker: string, options: Options): Promise<void> {
   done(
     `${master?.address} is the master of ${broker}; ${replicas.filter(({ inSync }) => inSync).length} of ${replicas.length} replicas are in sync`
   )
+}
+
+async function balance(options: Options): Promise<void> {
+  const moved = await withAdmin(options, admin => admin.replicas.balance(options))
+  for (const { brokerName, master } of moved) done(`${master?.address} is the master of ${brokerName}`)
+  if (moved.length === 0) done('no master has to move to a node that runs')
 }
 
 async function remove(broker: string, id: number, options: Options): Promise<void> {

@@ -206,6 +206,18 @@ pub struct Placement {
     pub is_preferred: bool,
 }
 
+impl BrokerConfig {
+    /// Whether its process runs other replica groups, with which it shares topics, consumer groups and users.
+    pub fn has_neighbors(&self) -> bool {
+        self.placement.groups.len() > 1
+    }
+
+    /// Whether it belongs to a replica group of its process other than the first.
+    pub fn is_further_group(&self) -> bool {
+        self.placement.groups.first().is_some_and(|first| *first != self.broker_name)
+    }
+}
+
 impl Default for BrokerConfig {
     /// Apache's defaults, with the store in `~/store`.
     fn default() -> Self {

@@ -56,6 +56,15 @@ pub fn alter_group_attributes(current: Option<Attributes>, changes: &Attributes)
     })
 }
 
+/// Drops the changes that `current` has already, and that would be refused as a repetition.
+pub(crate) fn drop_those_in_effect(changes: &mut Attributes, current: &Attributes) {
+    changes.retain(|signed_key, value| match signed_key.split_at_checked(1) {
+        Some(("+", key)) => current.get(key) != Some(value),
+        Some(("-", key)) => current.contains_key(key),
+        _ => true,
+    });
+}
+
 /// `verify(key, value, is_new)`; the value is absent for a deletion.
 fn alter(
     current: Option<Attributes>,

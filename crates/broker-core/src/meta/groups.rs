@@ -120,6 +120,16 @@ impl SubscriptionGroupManager {
         self.table.read().get(group).cloned()
     }
 
+    pub(crate) fn names(&self) -> Vec<String> {
+        self.table.read().keys().cloned().collect()
+    }
+
+    /// Group and topic of each entry with forbidden permissions.
+    pub(crate) fn forbidden_pairs(&self) -> Vec<(String, String)> {
+        let forbidden = self.forbidden.load();
+        forbidden.iter().flat_map(|(group, topics)| topics.keys().map(|topic| (group.clone(), topic.clone()))).collect()
+    }
+
     /// How many there are.
     pub(crate) fn len(&self) -> usize {
         self.table.read().len()
@@ -206,8 +216,8 @@ impl SubscriptionGroupManager {
 
     /// Makes the table equal to the master's.
     pub(crate) fn replace(&self, master: SubscriptionGroupWrapper) {
-        let own: Vec<_> = self.table.read().keys().cloned().collect();
-        own.iter()
+        self.names()
+            .iter()
             .filter(|group| !master.subscription_group_table.contains_key(*group))
             .for_each(|group| self.delete(group));
         let _changing = self.changes.lock();

@@ -8,6 +8,8 @@ use parking_lot::Mutex;
 use rocketmq_codec::body::MessageQueue;
 use rocketmq_env::Unparker;
 
+use super::versions::Item;
+
 /// Names what has changed. Its value is read when the record is written, so several changes of one entry share a record.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Key {
@@ -18,6 +20,7 @@ pub(crate) enum Key {
     Lock { group: String, queue: MessageQueue },
     Deletion { topic: String, position: i64 },
     User(String),
+    Version(Item),
 }
 
 /// Collects keys while this broker is a master whose slaves follow its change log.

@@ -18,6 +18,7 @@ pub mod static_topics;
 mod system_topics;
 pub mod topic;
 pub mod topics;
+pub mod versions;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -50,6 +51,7 @@ use request_modes::RequestModes;
 use routes::RouteUpdates;
 use static_topics::StaticTopics;
 use topics::TopicConfigManager;
+use versions::Versions;
 
 /// When a table is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,6 +74,8 @@ pub struct Meta {
     pub(crate) groups: SubscriptionGroupManager,
     /// Whether groups pull or pop.
     pub(crate) request_modes: RequestModes,
+    /// How recent the entries of the tables above are.
+    pub(crate) versions: Versions,
     /// Queue locks of orderly consumers.
     pub(crate) locks: RebalanceLockManager,
     /// Committed offsets.
@@ -130,6 +134,7 @@ impl Meta {
             static_topics: StaticTopics::load(table_file("topicQueueMapping.json"))?,
             groups: SubscriptionGroupManager::load(&config, table_file("subscriptionGroup.json"), journal.clone())?,
             request_modes: RequestModes::load(table_file("messageRequestMode.json"))?,
+            versions: Versions::load(table_file("versions.json"))?,
             locks: RebalanceLockManager::load(Arc::clone(clock), table_file("queueLocks.json"), journal.clone()),
             offsets: ConsumerOffsetManager::load(&config, offsets, journal.clone())?,
             // Without the file, the only effect is that blocked queues open early.
@@ -160,6 +165,7 @@ impl Meta {
             (&self.static_topics, OnChange),
             (&self.groups, OnChange),
             (&self.request_modes, OnChange),
+            (&self.versions, OnChange),
             (&self.locks, OnChange),
             (&self.offsets, Periodic),
             (&self.order_infos, Periodic),

@@ -63,14 +63,25 @@ impl RequestModes {
 
     /// The mode of a group on a topic, or the default of the settings. A retry topic is always pulled.
     pub fn get(&self, config: &BrokerConfig, group: &str, topic: &str) -> RequestMode {
-        let set = self.modes.lock().message_request_mode_map.get(topic).and_then(|groups| groups.get(group)).cloned();
         let is_retry = topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX);
-        set.unwrap_or_else(|| RequestMode {
+        self.find(group, topic).unwrap_or_else(|| RequestMode {
             consumer_group: group.to_owned(),
             mode: if is_retry { MessageRequestMode::Pull } else { config.default_message_request_mode },
             pop_share_queue_num: config.default_pop_share_queue_num,
             topic: topic.to_owned(),
         })
+    }
+
+    /// The mode that was set, if any.
+    pub(crate) fn find(&self, group: &str, topic: &str) -> Option<RequestMode> {
+        self.modes.lock().message_request_mode_map.get(topic)?.get(group).cloned()
+    }
+
+    /// Group and topic of each mode that was set.
+    pub(crate) fn pairs(&self) -> Vec<(String, String)> {
+        let modes = self.modes.lock();
+        let all = modes.message_request_mode_map.values().flat_map(BTreeMap::values);
+        all.map(|mode| (mode.consumer_group.clone(), mode.topic.clone())).collect()
     }
 
     pub(crate) fn replace(&self, master: RequestModeFile) {

@@ -303,20 +303,35 @@ impl TopicConfigManager {
         self.check_not_deleting(&config.topic_name).map_err(|refusal| refusal.remark)?;
         let current = self.select(&config.topic_name);
         let current = current.as_ref().map(|current| &current.config);
-        if let Some(current) = current
-            && config.read_queue_nums == config.write_queue_nums
-        {
-            config.write_queue_nums = config.write_queue_nums.max(current.write_queue_nums);
-            let goes_on = current.read_queue_nums > current.write_queue_nums;
-            let least =
-                if goes_on && !has_messages_from(config.write_queue_nums) { 0 } else { current.read_queue_nums };
-            config.read_queue_nums = config.write_queue_nums.max(least);
+        if let Some(current) = current {
+            keep_queues(&mut config, current, has_messages_from);
         }
         let attributes = current.map(|current| current.attributes.clone());
         config.attributes = attributes::alter_topic_attributes(attributes, &config.attributes)?;
         let changes = current != Some(&config);
         if changes {
             self.put(config);
+        }
+        Ok(changes)
+    }
+
+    /// Takes over the configuration that another replica group has, as [`update`](Self::update) would. Nobody has looked at the
+    /// queues here, so none with messages becomes unreadable. Returns whether anything changed.
+    pub(crate) fn copy(
+        &self,
+        mut config: TopicConfig,
+        has_messages_from: impl Fn(i32) -> bool,
+    ) -> Result<bool, Refusal> {
+        let _changing = self.changes.lock();
+        let Some(current) = self.select(&config.topic_name) else { return self.create(config, 0).map(|_| true) };
+        keep_queues(&mut config, &current.config, &has_messages_from);
+        if config.read_queue_nums < current.config.read_queue_nums && has_messages_from(config.read_queue_nums) {
+            config.read_queue_nums = current.config.read_queue_nums;
+        }
+        let changes = config != current.config;
+        if changes {
+            self.put(config);
+            self.routes.publish(None);
         }
         Ok(changes)
     }
@@ -540,6 +555,16 @@ impl Table for TopicConfigManager {
 
     fn unsaved_changes(&self) -> Option<String> {
         self.file.unsaved_changes("topics")
+    }
+}
+
+/// Treats equal queue counts as a minimum, see [`TopicConfigManager::update`].
+fn keep_queues(config: &mut TopicConfig, current: &TopicConfig, has_messages_from: impl Fn(i32) -> bool) {
+    if config.read_queue_nums == config.write_queue_nums {
+        config.write_queue_nums = config.write_queue_nums.max(current.write_queue_nums);
+        let goes_on = current.read_queue_nums > current.write_queue_nums;
+        let least = if goes_on && !has_messages_from(config.write_queue_nums) { 0 } else { current.read_queue_nums };
+        config.read_queue_nums = config.write_queue_nums.max(least);
     }
 }
 

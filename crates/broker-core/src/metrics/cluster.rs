@@ -2,7 +2,7 @@
 
 use rocketmq_codec::body::{ReplicaIdentity, ReplicasInfo};
 
-use super::sends::{NOT_MASTER, send_obstacle};
+use super::sends::{NOT_MASTER, TOO_FEW_REPLICAS, send_obstacle};
 use crate::context::Core;
 use crate::stats::page::{Kind, Page};
 
@@ -63,12 +63,19 @@ impl ClusterView {
     /// The first reason why not.
     pub fn readiness(&self, core: &Core) -> Result<(), String> {
         let config = &core.meta.config().replication;
+        // A rolling restart adds the group. The node that is stopped next has no replica of it yet, so none has to be spared.
+        let is_being_added = core.meta.config().is_further_group()
+            && self.group.as_ref().is_some_and(|group| {
+                group.not_in_sync_replicas.is_empty() && group.in_sync_replicas.len() < self.controllers.len()
+            });
         if config.controller_mode {
             self.check_controllers()?;
-            self.check_replicas(&core.meta.advertised().address(), config.min_in_sync_replicas)?;
+            let (address, min_in_sync) = (core.meta.advertised().address(), config.min_in_sync_replicas);
+            self.check_replicas(&address, (!is_being_added).then_some(min_in_sync))?;
         }
         match send_obstacle(core) {
             None => Ok(()),
+            Some((TOO_FEW_REPLICAS, _)) if is_being_added => Ok(()),
             Some((NOT_MASTER, _)) => check_slave(core),
             Some((_, description)) => Err(description),
         }
@@ -87,7 +94,8 @@ impl ClusterView {
         Err(format!("these controllers do not vote: {}", others.join(", ")))
     }
 
-    fn check_replicas(&self, own_address: &str, min_in_sync: usize) -> Result<(), String> {
+    /// With `min_in_sync`, one member has to be spare.
+    fn check_replicas(&self, own_address: &str, min_in_sync: Option<usize>) -> Result<(), String> {
         let group = self.group.as_ref().ok_or("no leading controller has described the replicas")?;
         let members: Vec<_> = group.in_sync_replicas.iter().filter(|replica| replica.alive).collect();
         if !members.iter().any(|replica| Some(replica.broker_id) == group.master_broker_id) {
@@ -96,7 +104,7 @@ impl ClusterView {
         if !members.iter().any(|replica| replica.broker_address == own_address) {
             return Err("this replica is not in the in-sync set".to_owned());
         }
-        if members.len() <= min_in_sync.max(1) {
+        if let Some(min_in_sync) = min_in_sync.filter(|min| members.len() <= 1.max(*min)) {
             let count = members.len();
             return Err(format!(
                 "with minInSyncReplicas={min_in_sync}, none of the {count} in-sync replicas can be spared"
@@ -195,7 +203,7 @@ mod tests {
                 master_broker_id: Some(1),
                 ..Default::default()
             };
-            let outcome = ClusterView { controllers: Vec::new(), group: Some(group) }.check_replicas(own, min);
+            let outcome = ClusterView { controllers: Vec::new(), group: Some(group) }.check_replicas(own, Some(min));
             assert_eq!(outcome.is_ok(), verdict.is_empty(), "{outcome:?}");
             assert!(outcome.err().unwrap_or_default().contains(verdict));
         }

@@ -12,7 +12,7 @@ use crate::context::Core;
 use crate::meta::topic::Topic;
 use crate::names;
 use crate::stats::health::Health;
-use crate::stats::page::{Kind, PLACE, Page, flag};
+use crate::stats::page::{Kind, PLACE, Page, flag, merge};
 use crate::stats::topic::{SIZE_BOUNDS, TopicStats};
 
 /// Apache's broker reports a request queue length for each of these. Here it is always 0: event loops serve requests
@@ -38,8 +38,12 @@ const TIMER_BOUNDS: [i64; 8] = [5, 60, 300, 900, 3_600, 14_400, 28_800, 86_400];
 /// Name of a metric, its help text, and its value for a topic.
 type Total = (&'static str, &'static str, fn(&TopicStats) -> u64);
 
-/// All metrics as they are now.
-pub fn metrics_page(core: &Core, cluster: &ClusterView) -> String {
+/// All metrics of a node's brokers as they are now. The label `node_id` tells them apart.
+pub fn metrics_page(brokers: &[(std::sync::Arc<Core>, ClusterView)]) -> String {
+    merge(brokers.iter().map(|(core, cluster)| broker_page(core, cluster)).collect())
+}
+
+fn broker_page(core: &Core, cluster: &ClusterView) -> String {
     let config = core.meta.config();
     let mut page = Page::new(&[
         ("cluster", &config.broker_cluster_name),

@@ -41,6 +41,9 @@ pub fn runtime_info(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
         ("remainTransientStoreBufferNumbs", i32::MAX.to_string()),
     ];
     table.extend(facts.map(|(key, value)| (key.to_owned(), value)));
+    if core.meta.config().has_neighbors() {
+        table.insert("replicaGroups".to_owned(), core.meta.config().placement.groups.join(";"));
+    }
     // Event loops serve requests directly, with no thread pool queue.
     for pool in ["send", "pull", "litePull", "query", "ack"] {
         for fact in ["Size", "Capacity", "HeadWaitTimeMills"] {

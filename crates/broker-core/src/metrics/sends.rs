@@ -8,7 +8,7 @@ use crate::stats::page::{Kind, Page};
 
 pub(super) const DISK: &str = "disk";
 pub(super) const NOT_MASTER: &str = "not_master";
-const TOO_FEW_REPLICAS: &str = "too_few_replicas";
+pub(super) const TOO_FEW_REPLICAS: &str = "too_few_replicas";
 
 /// The kind of cause and its description, unless a send would get `SEND_OK`.
 pub(super) fn send_obstacle(core: &Core) -> Option<(&'static str, String)> {

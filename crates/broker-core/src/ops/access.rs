@@ -96,6 +96,12 @@ pub fn visit_record(core: &Core, offset: i64, actions: Actions, visit: Visit<'_>
 /// After users or policies changed: refuses the held pulls that lost their right, and removes such members from their groups,
 /// so that the others take over their queues.
 pub fn enforce_revocations(core: &Core) {
+    enforce_on(core);
+    // The replica groups of a node share its users.
+    core.neighbors().iter().for_each(|neighbor| enforce_on(neighbor));
+}
+
+fn enforce_on(core: &Core) {
     core.waiters.wake_if(|interest| interest.authorize().is_err());
     for (group, view) in core.clients.consumers.views() {
         for member in view.channels.iter().filter(|member| !member.connection.may_stay_in(&group)) {

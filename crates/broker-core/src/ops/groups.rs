@@ -6,17 +6,24 @@ use std::sync::Arc;
 use rocketmq_codec::body::SubscriptionGroupConfig;
 use rocketmq_codec::{Refusal, response_code};
 
+use super::catalog::Edit;
 use crate::context::Core;
+use crate::meta::attributes::drop_those_in_effect;
 use crate::meta::journal::Key;
 use crate::meta::request_modes::RequestMode;
+use crate::meta::versions::Item;
 use crate::persist::Written;
 use crate::stats::measures::{Created, Creation};
 use crate::{limits, names};
 
 /// Creates or changes all of the groups, or none.
-pub fn update(core: &Core, configs: Vec<SubscriptionGroupConfig>, then: Written) -> Result<(), Refusal> {
+pub fn update(core: &Arc<Core>, mut configs: Vec<SubscriptionGroupConfig>, then: Written) -> Result<(), Refusal> {
     let creation = Creation::begin(core.stats.measures.as_ref(), Created::Groups);
-    for config in &configs {
+    let edit = Edit::begin(core, configs.iter().map(|config| Item::Group(config.group_name.clone())))?;
+    for config in &mut configs {
+        if let Some(current) = core.meta.groups.get(&config.group_name).filter(|_| edit.may_be_repeated()) {
+            drop_those_in_effect(&mut config.attributes, &current.attributes);
+        }
         names::validate_group(&config.group_name)
             .map_err(|remark| Refusal::new(response_code::INVALID_PARAMETER, remark))?;
         limits::check_queues(&names::retry_topic(&config.group_name), config.retry_queue_nums.max(0))?;
@@ -26,23 +33,27 @@ pub fn update(core: &Core, configs: Vec<SubscriptionGroupConfig>, then: Written)
     for config in configs {
         core.meta.groups.update(config).map_err(Refusal::system_error)?;
     }
+    edit.changed();
     core.meta.groups.when_written(core.writer.confirming(creation.until(then)));
     Ok(())
 }
 
 /// Forbids a group to read a topic, or allows it again.
-pub fn forbid_reading(core: &Core, group: &str, topic: &str, forbid: bool, then: Written) -> Result<(), Refusal> {
+pub fn forbid_reading(core: &Arc<Core>, group: &str, topic: &str, forbid: bool, then: Written) -> Result<(), Refusal> {
     core.writer.check_confirmable()?;
+    let edit = Edit::begin(core, [Item::Ban(group.to_owned(), topic.to_owned())])?;
     core.meta.groups.forbid_reading(group, topic, forbid);
+    edit.changed();
     core.meta.groups.when_written(core.writer.confirming(then));
     Ok(())
 }
 
 /// Sets whether a group pulls or pops a topic (`QueryAssignmentProcessor#setMessageRequestMode`).
-pub fn set_request_mode(core: &Core, asked: RequestMode, then: Written) -> Result<(), Refusal> {
+pub fn set_request_mode(core: &Arc<Core>, asked: RequestMode, then: Written) -> Result<(), Refusal> {
     if asked.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX) {
         return Err(Refusal::new(response_code::NO_PERMISSION, "retry topic is not allowed to set mode"));
     }
+    let edit = Edit::begin(core, [Item::Mode(asked.consumer_group.clone(), asked.topic.clone())])?;
     if !core.meta.topics.contains(&asked.topic) {
         let remark = format!("topic[{}] not exist", asked.topic);
         return Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark));
@@ -55,6 +66,7 @@ pub fn set_request_mode(core: &Core, asked: RequestMode, then: Written) -> Resul
     let key = Key::Mode { group: asked.consumer_group.clone(), topic: asked.topic.clone() };
     core.meta.request_modes.set(asked);
     core.meta.journal.note(|| key);
+    edit.changed();
     core.meta.request_modes.when_written(core.writer.confirming(then));
     Ok(())
 }

@@ -6,34 +6,42 @@ use rocketmq_auth::Resource;
 use rocketmq_codec::body::{TopicConfig, TopicQueueMappingDetail};
 use rocketmq_codec::{Refusal, response_code};
 
+use super::catalog::{Edit, has_messages_from};
 use crate::context::Core;
 use crate::event::BrokerEvent;
+use crate::meta::attributes::drop_those_in_effect;
 use crate::meta::journal::Key;
 use crate::meta::routes::Published;
 use crate::meta::static_topics::is_served;
 use crate::meta::topic::Topic;
+use crate::meta::versions::Item;
 use crate::persist::Written;
 use crate::stats::measures::{Created, Creation};
 use crate::{limits, names};
 
 /// Creates or changes all of the topics, or none. Calls `then` when they are on disk, confirmed and published, so that the caller finds their routes.
-pub fn update(core: &Core, configs: Vec<TopicConfig>, then: Written) -> Result<(), Refusal> {
+pub fn update(core: &Arc<Core>, mut configs: Vec<TopicConfig>, then: Written) -> Result<(), Refusal> {
     let topics = &core.meta.topics;
     let is_system = configs.iter().any(|config| topics.is_system_topic(&config.topic_name));
     let creation = Creation::begin(core.stats.measures.as_ref(), Created::Topics { is_system });
+    let edit = Edit::begin(core, configs.iter().map(|config| Item::Topic(config.topic_name.clone())))?;
+    for config in configs.iter_mut().filter(|_| edit.may_be_repeated()) {
+        if let Some(current) = topics.select(&config.topic_name) {
+            drop_those_in_effect(&mut config.attributes, &current.config().attributes);
+        }
+    }
     check_topics(core, &configs)?;
-    let mut is_changed = false;
+    // A copy may not have been published yet.
+    let mut is_changed = edit.may_be_repeated();
     for config in configs {
         let (name, asked) = (config.topic_name.clone(), config.read_queue_nums);
-        let has_messages_from = |first| {
-            let queues = core.store.queues_of(&name).into_iter().filter(|queue| queue.queue_id() >= first);
-            queues.map(|queue| core.store.offsets(&queue)).any(|(min, max)| min < max)
-        };
-        is_changed |= topics.update(config, has_messages_from).map_err(Refusal::system_error)?;
+        is_changed |=
+            topics.update(config, |first| has_messages_from(core, &name, first)).map_err(Refusal::system_error)?;
         if topics.select(&name).is_some_and(|topic| topic.config().read_queue_nums > asked) {
             core.meta.config().events.emit(BrokerEvent::QueuesKept { topic: name, asked });
         }
     }
+    edit.changed();
     let then = creation.until(then);
     topics.when_written(core.writer.confirming(if is_changed { core.meta.routes.publish_before(then) } else { then }));
     Ok(())
@@ -57,9 +65,10 @@ pub fn update_static(
     if known.is_some_and(|known| known.epoch > mapping.epoch || known.total_queues > mapping.total_queues) {
         return Err(invalid(format!("{topic}: there is a newer mapping of its queues, or one with more of them")));
     }
-    meta.topics.update(config, |_| true).map_err(Refusal::system_error)?;
     let key = Key::Topic(mapping.topic.clone());
+    // First, or another replica group could copy the topic as an ordinary one.
     meta.static_topics.set(mapping);
+    meta.topics.update(config, |_| true).map_err(Refusal::system_error)?;
     meta.journal.note(|| key);
     // A topic that already existed is published again, with its mapping.
     meta.topics.republish_all();

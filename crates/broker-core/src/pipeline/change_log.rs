@@ -16,6 +16,7 @@ use crate::meta::Meta;
 use crate::meta::generation::Generation;
 use crate::meta::journal::Key;
 use crate::meta::request_modes::RequestMode;
+use crate::meta::versions::{Item, Version};
 use crate::names::CHANGE_TOPIC;
 
 /// A set is closed when it has grown to this size.
@@ -69,6 +70,12 @@ pub(crate) enum Change {
     User {
         name: String,
     },
+    /// Comes with the item's value, so that a slave never has a version before the value that it stands for.
+    Version {
+        item: Item,
+        version: Option<Version>,
+        value: Box<Change>,
+    },
 }
 
 impl Change {
@@ -90,6 +97,15 @@ impl Change {
             Key::Lock { group, queue } => Self::Lock { holder: meta.locks.holder(&group, &queue), group, queue },
             Key::Deletion { topic, position } => Self::Deletion { topic, position },
             Key::User(name) => Self::User { name },
+            Key::Version(item) => {
+                let version = meta.versions.get(&item);
+                let key = match item.clone() {
+                    Item::Topic(name) => Key::Topic(name),
+                    Item::Group(name) | Item::Ban(name, _) => Key::Group(name),
+                    Item::Mode(group, topic) => Key::Mode { group, topic },
+                };
+                Self::Version { item, version, value: Box::new(Self::of(&key, meta)) }
+            }
         }
     }
 

@@ -26,7 +26,7 @@ use crate::group::checkpoints::Reviver;
 use crate::group::{contested, retries, stranded};
 use crate::meta::WritePolicy;
 use crate::meta::routes::RouteUpdates;
-use crate::ops::{delete, pop_ack};
+use crate::ops::{catalog_copier, delete, pop_ack};
 use crate::services::runner::start_service;
 use crate::services::transaction_check::TransactionCheck;
 use crate::services::{delay_levels, housekeeping};
@@ -60,11 +60,16 @@ impl Runtime {
         core.waiters.set_alarm(expiry.unparker());
         let checkpoints = Arc::clone(&core.groups.checkpoints);
         let expire = housekeeping::expire(writer.clone(), clients.clone(), move |id| checkpoints.is_renewing(id));
+        let (neighbors, mut write_changes) = (Arc::clone(&core.neighbors), housekeeping::write_changes(writer.clone()));
+        let on_change = move |last| {
+            neighbors.wake();
+            write_changes(last)
+        };
         let housekeeping = vec![
             start_service("expiry", expiry, stats, expire)?,
             start_service("stats", Parker::new(clock), stats, counters)?,
             start_service("offsets", Parker::new(clock), stats, offsets)?,
-            start_service("config", table_writer, stats, housekeeping::write_changes(writer.clone()))?,
+            start_service("config", table_writer, stats, on_change)?,
         ];
         Ok(Self { core, writing: Mutex::default(), housekeeping, has_foreign_progress: AtomicBool::new(true) })
     }
@@ -108,6 +113,13 @@ impl Runtime {
             let parker = Parker::new(clock);
             // Before the first pop can arrive. After a failure the service retries, and reports it.
             let _ = checkpoints.load(&parker.unparker());
+            if writer.meta.config().has_neighbors() {
+                let (parker, mut round) = (Parker::new(clock), catalog_copier::service(&self.core));
+                *self.core.neighbors.copier.lock() = Some(parker.unparker());
+                // Before anything is stored in a topic that was deleted while this group had no master. The service repeats a failure.
+                let _ = round(false);
+                writing.push(start_service("catalog", parker, stats, round)?);
+            }
             let mut reviver = Reviver::new(checkpoints.clone(), parker.unparker());
             writing.push(start_service("revive", parker, stats, move |last| reviver.round(last))?);
             let (parker, core) = (Parker::new(clock), Arc::downgrade(&self.core));

@@ -155,6 +155,8 @@ fn assemble(
         )),
         unique_ids: UniqueIdGenerator::new(config.bind_address, std::process::id(), loader),
         started_ms,
+        neighbors: Arc::default(),
+        catalog_lock: Mutex::default(),
     })
 }
 

@@ -70,7 +70,8 @@ pub(super) fn catch_up(writer: &Writer) -> Result<BTreeSet<String>, Refusal> {
     Ok(users)
 }
 
-fn apply(Writer { store, meta, .. }: &Writer, change: Change, users: &mut BTreeSet<String>) -> Result<(), Refusal> {
+fn apply(writer: &Writer, change: Change, users: &mut BTreeSet<String>) -> Result<(), Refusal> {
+    let Writer { store, meta, .. } = writer;
     match change {
         Change::Topic { name, config, mapping, is_deleting } => {
             match mapping {
@@ -99,6 +100,10 @@ fn apply(Writer { store, meta, .. }: &Writer, change: Change, users: &mut BTreeS
             meta.topics.forget_queues(&topic);
         }
         Change::User { name } => drop(users.insert(name)),
+        Change::Version { item, version, value } => {
+            apply(writer, *value, users)?;
+            meta.versions.set(item, version);
+        }
     }
     Ok(())
 }

@@ -147,6 +147,7 @@ impl Runtime {
         meta.groups.set_is_copy(tables.position.is_some());
         meta.groups.replace(tables.groups);
         meta.request_modes.replace(tables.modes);
+        meta.versions.replace(tables.versions);
         let Some(position) = tables.position else { return Ok(()) };
         meta.checkpoint.adopt(tables.log_id, position);
         self.save(WritePolicy::OnChange)

@@ -11,6 +11,7 @@ use crate::meta::delay_offsets::DelayOffsets;
 use crate::meta::locks::HeldLock;
 use crate::meta::offsets::OffsetTables;
 use crate::meta::request_modes::RequestModeFile;
+use crate::meta::versions::{Item, Version};
 
 /// The tables that only the change log changes. A slave copies them whenever it connects, which also undoes its changes that were
 /// never confirmed.
@@ -21,6 +22,9 @@ pub struct Tables {
     pub position: Option<i64>,
     /// Tells a slave whether its log is a copy of this master's, even if the two no longer overlap.
     pub log_id: Option<String>,
+    /// How recent the entries are. They are read before the entries, so that none stands for a later value.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub versions: Vec<(Item, Version)>,
     /// By name.
     pub topics: BTreeMap<String, TopicConfig>,
     /// Topics whose queues are still to be deleted.
@@ -43,6 +47,7 @@ impl Tables {
         Self {
             position: meta.checkpoint.applied(),
             log_id: Some(meta.checkpoint.name_log()),
+            versions: meta.versions.all(),
             topics: meta.topics.snapshot().0,
             unfinished_deletions: meta.topics.unfinished_deletions(),
             mappings: meta.static_topics.all(),

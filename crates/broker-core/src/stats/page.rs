@@ -98,6 +98,29 @@ impl Metric<'_> {
     }
 }
 
+/// Joins pages. The format requires that a metric is declared once, and that its samples are together.
+pub(crate) fn merge(mut pages: Vec<String>) -> String {
+    if pages.len() == 1 {
+        return pages.swap_remove(0);
+    }
+    let (mut metrics, mut current): (Vec<(&str, String)>, _) = (Vec::new(), 0);
+    for page in &pages {
+        let mut lines = page.split_inclusive('\n');
+        while let Some(line) = lines.next() {
+            if line.starts_with("# HELP ") {
+                let kind = lines.next().unwrap_or_default();
+                current = metrics.iter().position(|(help, _)| *help == line).unwrap_or(metrics.len());
+                if current == metrics.len() {
+                    metrics.push((line, [line, kind].concat()));
+                }
+            } else if let Some((_, text)) = metrics.get_mut(current) {
+                text.push_str(line);
+            }
+        }
+    }
+    metrics.into_iter().map(|(_, text)| text).collect()
+}
+
 fn write_label(text: &mut String, name: &str, value: &str) {
     text.push_str(name);
     text.push_str("=\"");

@@ -25,8 +25,35 @@ struct Status {
     has_quorum: bool,
 }
 
+/// The view of each broker in this process, that of `core` first.
+pub(crate) async fn survey_node(core: &Arc<Core>, client: &Weak<Client>) -> Vec<(Arc<Core>, ClusterView)> {
+    let start = |core: Arc<Core>| {
+        let (asking, client) = (Arc::clone(&core), client.clone());
+        (core, tokio::spawn(async move { survey(&asking, &client).await }))
+    };
+    let calls: Vec<_> = [Arc::clone(core)].into_iter().chain(core.neighbors()).map(start).collect();
+    let mut views = Vec::new();
+    for (core, call) in calls {
+        views.push((core, call.await.unwrap_or_default()));
+    }
+    views
+}
+
+/// Whether every broker in this process is [ready](ClusterView::readiness), or the first reason why not.
+pub(crate) async fn node_readiness(core: &Arc<Core>, client: &Weak<Client>) -> Result<(), String> {
+    let (views, config) = (survey_node(core, client).await, Arc::clone(&core.config()));
+    if views.len() < config.placement.groups.len() {
+        return Err(format!("only {} of its {} replica groups run", views.len(), config.placement.groups.len()));
+    }
+    views.iter().try_for_each(|(core, view)| {
+        let named =
+            |reason| if config.has_neighbors() { format!("{}: {reason}", core.config().broker_name) } else { reason };
+        view.readiness(core).map_err(named)
+    })
+}
+
 /// Nothing is cached, so that a node which was just stopped never counts.
-pub(crate) async fn survey(core: &Core, client: &Weak<Client>) -> ClusterView {
+async fn survey(core: &Core, client: &Weak<Client>) -> ClusterView {
     let config = Arc::clone(&core.config());
     let Some(client) = client.upgrade().filter(|_| config.replication.controller_mode) else {
         return ClusterView::default();

@@ -1,6 +1,6 @@
 //! What a handler gets.
 
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use rocketmq_auth::{AccessControl, AuditLog, User};
 use rocketmq_broker_core::clients::channel::ClientChannel;
@@ -25,6 +25,8 @@ pub(super) const MAX_READINESS_CHECKS: usize = 16;
 pub(crate) struct Front {
     pub(super) core: Arc<Core>,
     pub(crate) access: Arc<AccessControl>,
+    /// For a further replica group: the front end of the first one in this process, whose users it shares.
+    pub(crate) first_group: OnceLock<Arc<Front>>,
     pub(super) audit: Arc<AuditLog>,
     pub(crate) user_changes: SerialQueue,
     pub(super) snapshots: Snapshots,
@@ -40,7 +42,7 @@ pub(crate) struct Front {
 impl Front {
     pub(crate) fn new(
         core: Arc<Core>,
-        access: AccessControl,
+        access: Arc<AccessControl>,
         audit: Arc<AuditLog>,
         name_server_client: Weak<Client>,
     ) -> Self {
@@ -48,7 +50,8 @@ impl Front {
         let refused_oneways = RefusedOneways::new(core.config().events.clone());
         Self {
             core,
-            access: Arc::new(access),
+            access,
+            first_group: OnceLock::new(),
             audit,
             user_changes: SerialQueue::new(),
             snapshots: Snapshots::new(),

@@ -6,7 +6,7 @@ use rocketmq_codec::{Refusal, response_code};
 use rocketmq_remoting::reply::{Asker, Handled};
 
 use super::context::{Call, MAX_READINESS_CHECKS};
-use crate::cluster::survey::survey;
+use crate::cluster::survey::node_readiness;
 
 /// The response has the field `ready`, and `reason` if that is false.
 pub(super) fn get_broker_readiness(Call { front, core, connection, request, .. }: Call<'_>) -> Handled {
@@ -18,7 +18,7 @@ pub(super) fn get_broker_readiness(Call { front, core, connection, request, .. }
     })?;
     let (asker, core, client) = (Asker::of(connection, request), Arc::clone(core), front.name_server_client.clone());
     tokio::spawn(async move {
-        let readiness = survey(&core, &client).await.readiness(&core);
+        let readiness = node_readiness(&core, &client).await;
         drop(slot);
         asker.send(&asker.frame(response_code::SUCCESS, None, |frame| {
             frame.ext_bool("ready", readiness.is_ok());

@@ -48,6 +48,7 @@ impl Polling {
         node.runtime.adopt_tables(Tables {
             position: None,
             log_id: None,
+            versions: Vec::new(),
             unfinished_deletions: BTreeSet::new(),
             topics: topics.topic_config_table,
             mappings,

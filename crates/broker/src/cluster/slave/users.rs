@@ -8,8 +8,9 @@ use rocketmq_broker_core::ops::access::enforce_revocations;
 use super::master_api::MasterApi;
 use crate::cluster::node::{Attempt, Node, parsed};
 
+/// The users of a node are those of its first replica group.
 pub(super) fn copies_users(node: &Node, api: &MasterApi) -> bool {
-    api.authenticates && node.access.config().authentication_enabled
+    api.authenticates && node.access.config().authentication_enabled && !node.core.meta.config().is_further_group()
 }
 
 pub(super) async fn copy_all_users(node: &Node, api: &MasterApi) -> Attempt {

@@ -1,0 +1,124 @@
+//! Carries out a deletion that was accepted: tables first, and queues once that is confirmed.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::background::{in_background, save_offsets};
+use crate::context::Core;
+use crate::meta::journal::Key;
+use crate::names;
+use crate::persist::Written;
+use crate::pipeline::confirm::Confirmation;
+use crate::services::runner::Attempt;
+
+/// `removed` is called when the topics have left the table, and what it changes is confirmed with that.
+pub(super) fn remove_topics(core: &Arc<Core>, topics: &[String], removed: impl FnOnce(), then: Written) {
+    delete_topics(core, distinct(topics.iter().flat_map(|topic| core.groups.release_topic(topic))), removed, then);
+}
+
+/// As [`remove_topics`], for groups.
+pub(super) fn remove_groups(
+    core: &Arc<Core>,
+    groups: &[String],
+    clean_offsets: bool,
+    removed: impl FnOnce(),
+    then: Written,
+) {
+    let retry_topics = distinct(groups.iter().flat_map(|group| core.groups.forget_group(group, clean_offsets)));
+    removed();
+    let (meta, then) = (Arc::clone(&core.meta), core.writer.confirming(then));
+    let then: Written = Box::new(move |deleted| match deleted {
+        Ok(()) => meta.groups.when_written(then),
+        failed => then(failed),
+    });
+    if !retry_topics.is_empty() {
+        delete_topics(core, retry_topics, || (), then);
+    } else if clean_offsets {
+        // After a crash, old offsets would skip the first messages of a new group of this name.
+        in_background(core, save_offsets, then);
+    } else {
+        then(Ok(()));
+    }
+}
+
+fn distinct(topics: impl Iterator<Item = String>) -> Vec<String> {
+    topics.collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+fn delete_topics(core: &Arc<Core>, topics: Vec<String>, removed: impl FnOnce(), then: Written) {
+    for topic in &topics {
+        core.meta.static_topics.delete(topic);
+        core.meta.topics.begin_deletion(topic, core.writer.has_controller());
+        core.groups.forget_topic(topic);
+    }
+    removed();
+    delete_when_written(core, topics, core.writer.confirmation(), then);
+}
+
+/// Deletes the queues once the topic table is on disk without the topics, or a restart would bring them back empty. `then` gets the result of
+/// the first attempt.
+pub(super) fn delete_when_written(core: &Arc<Core>, topics: Vec<String>, removal: Confirmation, then: Written) {
+    let weak = Arc::downgrade(core);
+    core.meta.topics.when_written(Box::new(move |written| {
+        let Some(core) = weak.upgrade() else { return };
+        if written.is_err() {
+            then(written);
+            let log = |deleted: Result<(), String>| {
+                deleted.unwrap_or_else(|cause| {
+                    tracing::error!(cause, "the queues of a deleted topic remain; delete it again")
+                })
+            };
+            return delete_when_written(&core, topics, removal, Box::new(log));
+        }
+        let (then, to_delete) = (core.meta.routes.publish_before(then), topics.clone());
+        let prepare = move |core: &Core| {
+            // After a crash, old offsets would skip the first messages of a new topic of this name.
+            save_offsets(core)?;
+            // The store records a deletion only for a topic with queues, and waiting messages are checked against that
+            // record.
+            for topic in topics
+                .iter()
+                .filter(|topic| names::validate_topic(topic).is_ok() && core.store.find_queue(topic, 0).is_ok())
+            {
+                core.store.queue(topic, 0)?;
+            }
+            Ok(())
+        };
+        delete_when_confirmed(&core, to_delete, removal, prepare, then);
+    }));
+}
+
+/// Deletes the queues of topics that are being deleted, after `prepare`, and lets them be created again. It waits for the
+/// confirmation that they have left the table: a master that was replaced must keep the messages that the next one has.
+pub(super) fn delete_when_confirmed(
+    core: &Arc<Core>,
+    topics: Vec<String>,
+    removal: Confirmation,
+    prepare: impl FnOnce(&Core) -> Attempt + Send + 'static,
+    then: Written,
+) {
+    let (weak, fenced, role) = (Arc::downgrade(core), topics.clone(), removal.clone());
+    let delete = move |core: &Core| {
+        prepare(core)?;
+        core.writer.in_same_role(&role, || delete_queues(core, &topics))?
+    };
+    let confirmed = move |outcome: Result<(), String>| {
+        let Some(core) = weak.upgrade() else { return };
+        let (meta, writer) = (Arc::clone(&core.meta), Arc::clone(&core.writer));
+        let finish = move |deleted: Result<(), String>| {
+            fenced.iter().for_each(|topic| meta.topics.end_deletion(topic));
+            if deleted.is_ok() { writer.confirming(then)(deleted) } else { then(deleted) }
+        };
+        if outcome.is_ok() { in_background(&core, delete, Box::new(finish)) } else { finish(outcome) }
+    };
+    core.writer.when_confirmed(removal, Box::new(confirmed));
+}
+
+fn delete_queues(core: &Core, topics: &[String]) -> Attempt {
+    core.store.delete_topics(&topics.iter().map(String::as_str).collect::<Vec<_>>())?;
+    for (topic, position) in core.store.deletions().into_iter().filter(|(topic, _)| topics.contains(topic)) {
+        core.meta.journal.note(|| Key::Deletion { topic, position });
+    }
+    topics.iter().for_each(|topic| core.meta.topics.set_unfinished(topic, false));
+    Ok(())
+}

@@ -1,0 +1,88 @@
+import type { NativeNameServer } from '../native.js'
+import { Broker, type ShutdownSummary } from './broker.js'
+import type { BrokerOptions } from './options.js'
+import type { GroupPlan } from './replica-groups.js'
+import { stopBeforeRemoval } from './temporary-directory.js'
+
+/** A server's broker, or its replica of one of several groups. */
+export interface ServerBroker {
+  /** The name that the replicas of its group share. */
+  readonly brokerName: string
+  /** Its `host:port`. */
+  readonly address: string
+  /** `host:port` of its gRPC port; `undefined` without `grpcPort`. */
+  readonly grpcAddress: string | undefined
+  /** The directory of its store. */
+  readonly dataDir: string
+}
+
+/** A node's position among its peers. */
+export interface Position {
+  readonly index: number
+  readonly of: number
+}
+
+/** The brokers of one process: a replica of each group. */
+export class NodeBrokers {
+  readonly #brokers: Broker[] = []
+  readonly described: ServerBroker[] = []
+
+  /** Starts them one after the other, or none. @throws as {@link Broker.start} */
+  static async start(
+    plans: readonly GroupPlan[],
+    position: Position,
+    options: BrokerOptions,
+    nameServer: NativeNameServer | undefined
+  ): Promise<NodeBrokers> {
+    const node = new NodeBrokers()
+    const groups = plans.map(({ brokerName }) => brokerName)
+    try {
+      for (const [index, { brokerName, dataDir, config }] of plans.entries()) {
+        const first = node.#brokers[0]?.native
+        const placement = { groups, isPreferred: index % position.of === position.index }
+        const onEvent = (line: string): void => options.onEvent?.(`${brokerName}: ${line}`)
+        const broker = await (plans.length === 1
+          ? Broker.startWith(options, nameServer)
+          : Broker.startWith({ ...options, config: { ...options.config, ...config }, onEvent }, nameServer, {
+              placement,
+              first
+            }))
+        stopBeforeRemoval(dataDir, broker.native)
+        node.#brokers.push(broker)
+        node.described.push({ brokerName, address: broker.address, grpcAddress: broker.grpcAddress, dataDir })
+      }
+    } catch (error) {
+      // The first error is the one to report; what a store cannot write now it recovers from its log.
+      await node.shutdown().catch(() => undefined)
+      throw error
+    }
+    return node
+  }
+
+  /** The broker of the first group, which has the node's users and serves its metrics. */
+  get first(): Broker {
+    return this.#brokers[0]!
+  }
+
+  get warnings(): string[] {
+    return this.#brokers.flatMap(({ warnings }) => warnings)
+  }
+
+  /** Stops all at once, and adds up their summaries. @throws ServerError, when all have stopped, if a store could not be flushed */
+  async shutdown(): Promise<ShutdownSummary> {
+    const stopping = this.#brokers.map(broker => broker.shutdown())
+    await Promise.allSettled(stopping)
+    const summaries = await Promise.all(stopping)
+    const all = (key: keyof ShutdownSummary): number[] => summaries.map(summary => summary[key])
+    const sum = (key: keyof ShutdownSummary): number => all(key).reduce((total, value) => total + value, 0)
+    return {
+      messagesPut: sum('messagesPut'),
+      messagesGot: sum('messagesGot'),
+      heldPullsAnswered: sum('heldPullsAnswered'),
+      connectionsClosed: sum('connectionsClosed'),
+      nameServersTold: Math.min(...all('nameServersTold')),
+      commitLogEnd: sum('commitLogEnd'),
+      tookMs: Math.max(...all('tookMs'))
+    }
+  }
+}

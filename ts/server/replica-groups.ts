@@ -1,0 +1,79 @@
+import { existsSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { ConfigError } from '../errors.js'
+import type { NativeBrokerConf } from '../native.js'
+
+/** Each group has its own threads, files and buffers on every node. */
+export const MAX_REPLICA_GROUPS = 8
+/** The distance between the ports of one group and those of the next. */
+export const PORT_STRIDE = 10
+const MAX_PORT = 65_535
+
+/** This node's replica of one group. */
+export interface GroupPlan {
+  readonly brokerName: string
+  readonly dataDir: string
+  /** The settings in which it differs from the first group. */
+  readonly config: Readonly<Record<string, string | number>>
+}
+
+function letterOf(index: number): string {
+  return String.fromCodePoint('a'.codePointAt(0)! + index)
+}
+
+/** The broker name of the group at `index`: `broker-a` is followed by `broker-b`, and `orders` by `orders-b`. */
+export function groupName(first: string, index: number): string {
+  return index === 0 ? first : `${first.replace(/-a$/, '')}-${letterOf(index)}`
+}
+
+/** The data directory of the group at `index`. */
+export function groupDirectory(dataDir: string, index: number): string {
+  return index === 0 ? dataDir : join(dataDir, `group-${letterOf(index)}`)
+}
+
+/** The further groups that have data in `dataDir`, by index. A replica stores nothing before it has an identity. */
+export function storedGroups(dataDir: string): number[] {
+  const further = Array.from({ length: MAX_REPLICA_GROUPS - 1 }, (_, index) => index + 1)
+  return further.filter(index => existsSync(join(groupDirectory(dataDir, index), 'brokerIdentity')))
+}
+
+/**
+ * The `count` groups of a node whose first has the settings `first`.
+ *
+ * @throws ConfigError if the node has the data of more groups, or their ports do not fit
+ */
+export function planGroups(first: NativeBrokerConf, count: number): GroupPlan[] {
+  checkNoneIsLeftOut(first, count)
+  checkPorts(first, count)
+  return Array.from({ length: count }, (_, index) => {
+    const [brokerName, dataDir] = [groupName(first.brokerName, index), groupDirectory(first.storePathRootDir, index)]
+    if (index === 0) return { brokerName, dataDir, config: {} }
+    const log = resolve(first.commitLogDir)
+    const isDefaultLog = log === resolve(first.storePathRootDir, 'commitlog')
+    const config = {
+      ...Object.fromEntries(Object.entries(first.ports).map(([key, port]) => [key, port + index * PORT_STRIDE])),
+      brokerName,
+      storePathRootDir: dataDir,
+      storePathCommitLog: isDefaultLog ? join(dataDir, 'commitlog') : `${log}-${letterOf(index)}`
+    }
+    return { brokerName, dataDir, config }
+  })
+}
+
+function checkNoneIsLeftOut({ storePathRootDir }: NativeBrokerConf, count: number): void {
+  const last = storedGroups(storePathRootDir).at(-1) ?? 0
+  if (last < count) return
+  throw new ConfigError(
+    `${groupDirectory(storePathRootDir, last)} has a replica of a group that would not run: start the node ` +
+      `with peers and replicaGroups ${last + 1} (--replica-groups ${last + 1}), or move that directory away if its messages are not needed`
+  )
+}
+
+function checkPorts({ ports }: NativeBrokerConf, count: number): void {
+  for (const [key, port] of Object.entries(ports)) {
+    if (port + (count - 1) * PORT_STRIDE <= MAX_PORT) continue
+    throw new ConfigError(
+      `${key} ${port} is too high for ${count} replica groups, whose ports are ${PORT_STRIDE} apart: choose a lower one`
+    )
+  }
+}
