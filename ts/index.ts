@@ -152,6 +152,9 @@ export type {
   WaitingMessages
 } from './admin/brokers.js'
 export type { ControllerStatus, Replica, ReplicaGroup } from './admin/failover-state.js'
+export type { LogCopy, PeerProgress } from './admin/peer-progress.js'
+export type { RecoveryPlan, SurvivingReplica } from './admin/peer-recovery.js'
+export type { PeerAdmin, PeerChangeOptions } from './admin/peers.js'
 export type { ControllerCallOptions, Readiness, ReplicaAdmin } from './admin/replicas.js'
 export type { ClientAdmin, ConsumerInfo, ProducerInfo } from './admin/clients.js'
 export type { ClientConnection, GroupMembers, GroupSubscription } from './admin/group-members.js'

@@ -136,7 +136,7 @@ describe('the identity of clusters and directories', { concurrency: 3 }, () => {
     await Promise.all([first.restart(), second.restart()])
     await events.until(/node 0: .*a new cluster needs every peer/)
     await keeper.restart()
-    await events.until(/node 0: .*no majority of the cluster .* has added it.*`recover`/)
+    await events.until(/node 0: .*no majority of the cluster .* has added it.*`peers recover`/)
 
     await keeper.stop()
     writeFileSync(join(controllerOf(keeper), 'recover'), '')

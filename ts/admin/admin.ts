@@ -15,6 +15,7 @@ import { NameServerAdmin } from './name-servers.js'
 import { OffsetAdmin } from './offsets.js'
 import type { AdminOptions } from './options.js'
 import { ADMIN_OPTIONS } from './options.js'
+import { PeerAdmin } from './peers.js'
 import { ReplicaAdmin } from './replicas.js'
 import { AdminRequests } from './requests.js'
 import { TopicAdmin } from './topics.js'
@@ -44,6 +45,8 @@ export class Admin {
   readonly brokers: BrokerAdmin
   /** Replicas: in-sync sets, lag, handing over the master role. */
   readonly replicas: ReplicaAdmin
+  /** The nodes of a cluster: adding, moving and removing them, and recovering from one. */
+  readonly peers: PeerAdmin
   /** Name servers: settings and their key-value configuration. */
   readonly nameServers: NameServerAdmin
   /** The runtime state of connected producers and consumers. */
@@ -85,6 +88,7 @@ export class Admin {
     this.groups = new GroupAdmin(requests, this.topics)
     this.brokers = new BrokerAdmin(requests)
     this.replicas = new ReplicaAdmin(requests)
+    this.peers = new PeerAdmin(requests, this.replicas)
     this.offsets = new OffsetAdmin(requests, this.topics, this.groups, this.brokers)
     this.clients = new ClientAdmin(requests)
     this.messages = new MessageAdmin(requests, this.topics, this.groups, this.offsets, this.clients)

@@ -9,6 +9,8 @@ interface Report {
   /** Its position in `peers`. */
   readonly index?: number
   readonly peers?: readonly string[]
+  /** Whether an operator has changed the peers. Their addresses are then the same for all. */
+  readonly hasChangedPeers?: boolean
 }
 
 /** The controllers at these addresses, and their other peers. Empty if none of the servers that respond runs a controller. */
@@ -21,12 +23,30 @@ export async function surveyControllers(
     (await Promise.all(some.map(address => reportOf(requests, address, options)))).filter(each => each !== undefined)
   const reports = await ask(addresses)
   if (reports.every(({ status }) => status.state === 'unreachable')) return []
+  const changed = reports.filter(report => report.hasChangedPeers)
+  const current = (changed.find(({ status }) => status.hasQuorum) ?? changed[0])?.peers
+  if (current !== undefined) {
+    // The given addresses may be outdated: one that is silent and not a peer is no controller.
+    const running = reports.filter(({ status }) => status.state !== 'unreachable' || current.includes(status.address))
+    const isKnown = (peer: string): boolean =>
+      running.some(({ status, peers, index = -1 }) => status.address === peer || peers?.[index] === peer)
+    return [...running, ...(await ask(current.filter(peer => !isKnown(peer))))].map(({ status }) => status)
+  }
   // Nodes may know each other by other addresses than clients do, so peers are compared by position.
   const peers = reports.find(report => report.peers !== undefined)?.peers ?? []
   const isListed = (peer: string, at: number): boolean =>
     addresses.includes(peer) || reports.some(({ index }) => index === at)
   if (reports.length < peers.length) reports.push(...(await ask(peers.filter((peer, at) => !isListed(peer, at)))))
   return reports.map(({ status }) => status)
+}
+
+/** `undefined` if the server there runs no controller. */
+export async function controllerAt(
+  requests: AdminRequests,
+  address: string,
+  options: AdminCallOptions
+): Promise<ControllerStatus | undefined> {
+  return (await reportOf(requests, address, options))?.status
 }
 
 async function reportOf(
@@ -62,7 +82,21 @@ async function statusOf(requests: AdminRequests, address: string, options: Admin
     problem: body.text('problem') || undefined,
     refusals: body.texts('refusals')
   } as const
-  return { status, index: body.number('index'), peers: body.texts('peers') }
+  const [peers, configured] = [body.texts('peers'), body.texts('configuredPeers')]
+  if (configured.length === 0) return { status, index: body.number('index'), peers }
+  return {
+    status: {
+      ...status,
+      peers,
+      joining: body.texts('joining'),
+      hasOutdatedPeers: configured.length !== peers.length || configured.some(peer => !peers.includes(peer)),
+      brokers: body.flag('isOpening') ? undefined : body.texts('brokers'),
+      brokerNames: body.texts('brokerNames')
+    },
+    index: body.members['index'] === null ? -1 : body.number('index'),
+    peers,
+    hasChangedPeers: body.flag('hasChangedPeers')
+  }
 }
 
 async function metadataOf(requests: AdminRequests, address: string, options: AdminCallOptions): Promise<Report> {

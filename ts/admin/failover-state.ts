@@ -29,6 +29,8 @@ export interface ReplicaGroup {
   readonly noMasterCause: string | undefined
   /** True if the role does not move to the preferred replica by itself, because of a hand-over. */
   readonly held?: boolean
+  /** Set while the master, a former single broker, has the only copy. By default it acknowledges sends alone until another has one. */
+  readonly awaitsFirstCopy?: true
 }
 
 /** One controller, as it reports itself. */
@@ -48,4 +50,14 @@ export interface ControllerStatus {
   readonly problem: string | undefined
   /** Why it keeps refusing brokers, such as one with a removed or foreign directory. Only a leader of this package reports that. */
   readonly refusals?: readonly string[]
+  /** The name servers of its cluster. Apache's controllers, and those of earlier releases, report none of the following. */
+  readonly peers?: readonly string[]
+  /** The peers that do not vote yet. */
+  readonly joining?: readonly string[]
+  /** Whether it was started with other peers than its cluster has now. */
+  readonly hasOutdatedPeers?: boolean
+  /** `host:port` of the brokers in its process; `undefined` while it opens its store. */
+  readonly brokers?: readonly string[] | undefined
+  /** The names of the replica groups that it knows. */
+  readonly brokerNames?: readonly string[]
 }

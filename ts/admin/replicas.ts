@@ -86,7 +86,7 @@ export class ReplicaAdmin {
   /** The groups that the controller manages, of the brokers that are registered. */
   async list(options: ControllerCallOptions = {}): Promise<ReplicaGroup[]> {
     const brokers = await this.#requests.allBrokers(options)
-    return this.#groups(
+    return this.groups(
       brokers.map(({ brokerName }) => brokerName),
       options
     )
@@ -94,7 +94,7 @@ export class ReplicaAdmin {
 
   /** One group. @throws RouteError if the controller does not know the name */
   async get(brokerName: string, options: ControllerCallOptions = {}): Promise<ReplicaGroup> {
-    const [group] = await this.#groups([brokerName], options)
+    const [group] = await this.groups([brokerName], options)
     if (group === undefined) throw new RouteError(`the controller knows no broker ${quoted(brokerName)}`)
     return group
   }
@@ -197,7 +197,8 @@ export class ReplicaAdmin {
     }
   }
 
-  async #groups(names: readonly string[], options: ControllerCallOptions): Promise<ReplicaGroup[]> {
+  /** The groups of these names that the controller knows. @internal */
+  async groups(names: readonly string[], options: ControllerCallOptions): Promise<ReplicaGroup[]> {
     // Apache's controller sends no body for an empty list.
     if (names.length === 0) return this.leader(options).then(() => [])
     const body = await this.#request(RequestCode.CONTROLLER_GET_SYNC_STATE_DATA, { body: names }, options)
@@ -255,6 +256,7 @@ function parseGroup(brokerName: string, info: ResponseBody): ReplicaGroup {
     masterEpoch: info.number('masterEpoch'),
     replicas,
     noMasterCause: info.text('noMasterCause') || undefined,
-    ...(info.flag('held') && { held: true })
+    ...(info.flag('held') && { held: true }),
+    ...(info.flag('awaitsFirstCopy') && { awaitsFirstCopy: true })
   }
 }

@@ -8,6 +8,7 @@ import { groupsCommand } from './admin/groups.js'
 import { lagCommand } from './admin/lag.js'
 import { messagesCommand } from './admin/messages.js'
 import { offsetsCommand } from './admin/offsets.js'
+import { peersCommand } from './admin/peers.js'
 import { readyCommand } from './admin/ready.js'
 import { replicasCommand } from './admin/replicas.js'
 import { topicsCommand } from './admin/topics.js'
@@ -48,6 +49,7 @@ const servers = [brokerCommand(), namesrvCommand(), sendCommand(), consumeComman
 const administration = [
   clusterCommand(),
   replicasCommand(),
+  peersCommand(),
   readyCommand(),
   topicsCommand(),
   groupsCommand(),

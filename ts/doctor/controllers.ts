@@ -5,13 +5,38 @@ import { fault, ok, warning } from './finding.js'
 /** A finding for each controller and each broker that they refuse, and one if they belong to different clusters. */
 export function judgeControllers(controllers: readonly ControllerStatus[]): Finding[] {
   const refusals = [...new Set(controllers.flatMap(controller => controller.refusals ?? []))]
-  const findings = [...controllers.map(judge), ...refusals.map(why => fault('a controller refuses a broker', why))]
+  const findings = [
+    ...controllers.map(judge),
+    ...judgePeers(controllers),
+    ...refusals.map(why => fault('a controller refuses a broker', why))
+  ]
   const members = controllers.filter(({ clusterId }) => clusterId !== undefined)
   if (new Set(members.map(({ clusterId }) => clusterId)).size <= 1) return findings
   const list = members.map(({ address, clusterId }) => `${address} to ${clusterId}`).join(', ')
   return [
     ...findings,
     fault(`the controllers belong to different clusters: ${list}`, "check each node's data directory and --peers")
+  ]
+}
+
+/** A change of the peers that has not ended, and nodes that were started with other peers. */
+function judgePeers(controllers: readonly ControllerStatus[]): Finding[] {
+  const leader = controllers.find(({ state, hasQuorum }) => state === 'leader' && hasQuorum)
+  if (leader?.peers === undefined) return []
+  const findings = (leader.joining ?? []).map(address =>
+    warning(
+      `a change of the peers is not complete: ${address} does not vote yet`,
+      `if that lasts, check that it runs and the others reach it, or undo the change: rocketmq-native peers remove ${address}`
+    )
+  )
+  const outdated = controllers.filter(({ hasQuorum, hasOutdatedPeers }) => hasQuorum && hasOutdatedPeers)
+  if (outdated.length === 0) return findings
+  return [
+    ...findings,
+    warning(
+      `the cluster's peers differ from the --peers of ${outdated.map(({ address }) => address).join(', ')}`,
+      `give them --peers ${leader.peers.join(',')} before their next start, or change the cluster with rocketmq-native peers`
+    )
   ]
 }
 

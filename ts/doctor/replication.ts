@@ -64,7 +64,7 @@ function judgePlacement({ brokerName, master, held }: ReplicaGroup): Finding[] {
   return [warning(what, 'unless that is intended: rocketmq-native replicas balance')]
 }
 
-function judge({ brokerName, master, replicas, noMasterCause }: ReplicaGroup): Finding[] {
+function judge({ brokerName, master, replicas, noMasterCause, awaitsFirstCopy }: ReplicaGroup): Finding[] {
   const missing = replicas.filter(({ alive, inSync }) => !alive || !inSync)
   const describe = ({ id, address, alive }: Replica): Finding =>
     warning(
@@ -80,6 +80,10 @@ function judge({ brokerName, master, replicas, noMasterCause }: ReplicaGroup): F
       ),
       ...missing.filter(({ alive }) => !alive).map(describe)
     ]
+  }
+  if (awaitsFirstCopy) {
+    const what = `only the master of broker ${brokerName} has its messages, until a slave has copied its log`
+    return [warning(what, 'keep it running; rocketmq-native peers wait shows the progress'), ...missing.map(describe)]
   }
   if (missing.length === 0) return [ok(`all ${replicas.length} replicas of broker ${brokerName} are in sync`)]
   return missing.map(describe)

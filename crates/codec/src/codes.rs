@@ -172,6 +172,10 @@ pub mod request_code {
     /// Not Apache's.
     pub const CONTROLLER_GET_STATUS: i32 = 21_001;
     /// Not Apache's.
+    pub const CONTROLLER_CHANGE_PEERS: i32 = 21_005;
+    /// Not Apache's.
+    pub const CONTROLLER_RECOVER: i32 = 21_006;
+    /// Not Apache's.
     pub const GET_BROKER_READINESS: i32 = 21_010;
     pub const UPDATE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_001;
     pub const REMOVE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_002;

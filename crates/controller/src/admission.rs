@@ -48,9 +48,9 @@ impl Applicant<'_> {
         if code == CONTROLLER_GET_METADATA_INFO {
             return Ok(());
         }
-        let survivor = cluster.and_then(|cluster| cluster.survivor.as_ref()).filter(|(name, _)| name == broker_name);
+        let survivor = cluster.and_then(|cluster| cluster.survivor_of(broker_name));
         let is_from_before = claim.cluster_id.as_deref().is_some_and(|id| id != own);
-        if is_from_before && survivor.is_some_and(|(_, id)| claim.replica_id != Some(*id)) {
+        if is_from_before && survivor.is_some_and(|id| claim.replica_id != Some(id)) {
             let why = format!(
                 "has a store that was declared lost when the cluster was recovered, and may have messages that the cluster lacks. {KEPT}"
             );
@@ -196,7 +196,7 @@ mod tests {
             id: "new".into(),
             former_ids: vec!["old".into()],
             seeds: [("b".into(), 100)].into(),
-            survivor: None,
+            ..Cluster::default()
         };
         let cluster_id = cluster_id.map(Into::into);
         let claim = StoreClaim { instance: 0, address: "here".into(), cluster_id, replica_id, log_end, last_epoch };

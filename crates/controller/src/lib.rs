@@ -45,7 +45,8 @@ const MAX_REQUESTS_IN_FLIGHT: usize = 1024;
 /// Settings of one controller.
 #[derive(Debug, Clone)]
 pub struct ControllerConfig {
-    /// `host:port` of every controller, in the same order on each. A position is an identity; its address may change.
+    /// `host:port` of every controller, in the same order on each. A position is an identity; its address may change. Once an operator
+    /// has changed the peers, the log has them, and this list only helps to find them.
     pub peers: Vec<String>,
     /// This controller's position in `peers`.
     pub index: usize,
@@ -119,6 +120,8 @@ impl Controller {
     /// Describes the store of the broker in this process, with its `brokerName`; `None` if there is no such broker. No cluster is
     /// founded over a store that was a replica, and the first master is the store with the most messages.
     pub fn set_store(&self, store: Option<(&str, &StoreClaim<'_>)>) {
+        let broker = store.map(|(name, claim)| (name.to_owned(), (claim.address.to_string(), claim.replica_id)));
+        self.node.consensus.brokers.lock().extend(broker);
         let mut known = self.node.consensus.store.lock();
         // Only the first replica group of a node can have been a single broker.
         if matches!(*known, Store::Open { .. }) {
@@ -152,9 +155,7 @@ impl Controller {
                 response.await
             };
             match admitted.await {
-                Ok(response) => {
-                    response.send(&asker, applicant.and_then(|_| consensus.storage.cluster_id()).as_deref())
-                }
+                Ok(response) => response.send(&asker, applicant.is_some().then_some(&consensus)),
                 Err(refusal) => asker.refuse(&refusal),
             }
             drop(permit);

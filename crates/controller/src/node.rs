@@ -22,7 +22,6 @@ const BALANCE_INTERVAL: Duration = Duration::from_millis(200);
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) struct Node {
-    pub(crate) config: ControllerConfig,
     pub(crate) consensus: Arc<Consensus>,
     pub(crate) on_event: OnEvent,
     liveness: Mutex<Liveness>,
@@ -39,7 +38,6 @@ impl Node {
     ) -> io::Result<Arc<Self>> {
         let consensus = Consensus::start(&config, storage, client, Arc::clone(&on_event)).await?;
         let node = Arc::new(Self {
-            config,
             consensus,
             on_event,
             liveness: Mutex::default(),

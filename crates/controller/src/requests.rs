@@ -9,18 +9,20 @@ use rocketmq_codec::body::{
     BrokerMemberGroup, BrokerReplicasInfo, ElectMasterResponseBody, ReplicaIdentity, ReplicasInfo, SyncStateSet,
 };
 use rocketmq_codec::header::{
-    AlterSyncStateSetRequestHeader, ApplyBrokerIdRequestHeader, CleanControllerBrokerDataRequestHeader,
-    ElectMasterRequestHeader, GetMetaDataResponseHeader, GetNextBrokerIdResponseHeader, MasterHeader,
-    RegisterBrokerToControllerRequestHeader,
+    AlterSyncStateSetRequestHeader, ApplyBrokerIdRequestHeader, CLUSTER_ID_FIELD, CONTROLLERS_FIELD,
+    CleanControllerBrokerDataRequestHeader, ElectMasterRequestHeader, GetMetaDataResponseHeader,
+    GetNextBrokerIdResponseHeader, MasterHeader, RegisterBrokerToControllerRequestHeader,
 };
 use rocketmq_codec::response_code::*;
 use rocketmq_codec::{Command, EncodeHeader, Refusal, json, request_code};
 use rocketmq_remoting::reply::{Asker, field, header, json_body};
+use serde::Serialize;
 
 use crate::RAFT_REQUEST;
 use crate::election::{Alteration, Chooser};
 use crate::liveness::Status;
 use crate::node::Node;
+use crate::raft::Consensus;
 use crate::state::{Change, Epochs, Group, MAX_GROUPS, MAX_NAME_BYTES, require};
 
 const RAFT_GROUP: &str = "controller";
@@ -42,10 +44,16 @@ impl Response {
         Self::new(master_header(group), in_sync_body(group))
     }
 
-    pub(crate) fn send(self, asker: &Asker, cluster_id: Option<&str>) {
+    fn json(body: &impl Serialize) -> Responded {
+        Ok(Self::new((), serde_json::to_vec(body).map_err(Refusal::system_error)?))
+    }
+
+    /// With `cluster`, it tells one of this package's brokers the cluster's id and its controllers.
+    pub(crate) fn send(self, asker: &Asker, cluster: Option<&Consensus>) {
         asker.send(&asker.frame(self.code, self.remark, |frame| {
             self.header.encode(frame);
-            cluster_id.inspect(|id| frame.ext_str(rocketmq_codec::header::CLUSTER_ID_FIELD, id));
+            cluster.and_then(|own| own.storage.cluster_id()).inspect(|id| frame.ext_str(CLUSTER_ID_FIELD, id));
+            cluster.and_then(Consensus::changed_peers).inspect(|peers| frame.ext_str(CONTROLLERS_FIELD, peers));
             frame.begin_body().extend_from_slice(&self.body);
         }));
     }
@@ -65,8 +73,14 @@ pub(crate) fn handle(
             let envelope = serde_json::from_slice(request.body).map_err(Refusal::system_error)?;
             async move { Ok(Response::new((), node.consensus.receive(connection, envelope).await?)) }.boxed()
         }
-        request_code::CONTROLLER_GET_STATUS => {
-            async move { Ok(Response::new((), node.consensus.status_json()?)) }.boxed()
+        request_code::CONTROLLER_GET_STATUS => async move { Response::json(&node.consensus.status()) }.boxed(),
+        request_code::CONTROLLER_CHANGE_PEERS => {
+            let change = json_body(request)?;
+            async move { Response::json(&node.consensus.change_peers(change).await?) }.boxed()
+        }
+        request_code::CONTROLLER_RECOVER => {
+            let recovery = json_body(request)?;
+            async move { Response::json(&node.consensus.recover(recovery).await?) }.boxed()
         }
         request_code::CONTROLLER_GET_METADATA_INFO => metadata(node).boxed(),
         request_code::CONTROLLER_GET_NEXT_BROKER_ID => next_id(node, name()?).boxed(),
@@ -153,31 +167,35 @@ pub(crate) fn in_sync_body(group: &Group) -> Vec<u8> {
     json::to_vec(&group.sync_state_set())
 }
 
-fn peer_list(node: &Node, separator: char) -> String {
+fn peer_id(peers: &[String], address: &str) -> String {
+    peers.iter().position(|each| each == address).map(|index| format!("n{index}")).unwrap_or_default()
+}
+
+fn peer_list(peers: &[String], separator: char) -> String {
     let peers: Vec<_> =
-        node.config.peers.iter().enumerate().map(|(index, address)| format!("n{index}{separator}{address}")).collect();
+        peers.iter().map(|address| format!("{}{separator}{address}", peer_id(peers, address))).collect();
     peers.join(";")
 }
 
 async fn metadata(node: Arc<Node>) -> Responded {
-    let leader = node.consensus.leader().await;
+    let (leader, is_leader) = node.consensus.leader().await.unzip();
+    let peers = node.consensus.peer_addresses();
     let header = GetMetaDataResponseHeader {
         group: Some(RAFT_GROUP.into()),
-        controller_leader_id: leader.map(|index| format!("n{index}").into()),
-        controller_leader_address: leader
-            .and_then(|index| node.config.peers.get(index))
-            .map(|address| address.clone().into()),
-        is_leader: leader == Some(node.config.index),
-        peers: Some(peer_list(&node, ':').into()),
+        controller_leader_id: leader.as_ref().map(|address| peer_id(&peers, address).into()),
+        controller_leader_address: leader.map(Into::into),
+        is_leader: is_leader == Some(true),
+        peers: Some(peer_list(&peers, ':').into()),
     };
     Ok(Response::new(header, Vec::new()))
 }
 
 fn settings(node: &Node) -> Response {
+    let peers = node.consensus.peer_addresses();
     let text = format!(
-        "controllerDLegerGroup={RAFT_GROUP}\ncontrollerDLegerPeers={}\ncontrollerDLegerSelfId=n{}\nenableElectUncleanMaster=false\n",
-        peer_list(node, '-'),
-        node.config.index,
+        "controllerDLegerGroup={RAFT_GROUP}\ncontrollerDLegerPeers={}\ncontrollerDLegerSelfId={}\nenableElectUncleanMaster=false\n",
+        peer_list(&peers, '-'),
+        peer_id(&peers, &node.consensus.own_address),
     );
     Response::new((), text.into_bytes())
 }
@@ -265,6 +283,7 @@ async fn sync_state(node: Arc<Node>, names: Vec<String>) -> Responded {
             held: node.decide(&name, &group, |election| {
                 election.is_held() && group.replicas.keys().any(|id| election.is_preferred(*id))
             }),
+            awaits_first_copy: group.only_copy.is_some(),
             in_sync_replicas,
             not_in_sync_replicas,
             master_address: group.master_address(),

@@ -79,6 +79,9 @@ pub struct ReplicationConfig {
     /// `minInSyncReplicas`: in controller mode, sends are rejected while the in-sync set is smaller than this. Default:
     /// `1`.
     pub min_in_sync_replicas: usize,
+    /// `ackAloneUntilFirstCopy`: a single broker that has become the master of a new cluster goes on acknowledging sends alone, in
+    /// spite of `minInSyncReplicas`, until a slave has copied its log. Not an Apache setting. Default: `true`.
+    pub acks_alone_at_first: bool,
     /// `haMaxTimeSlaveNotCatchup`: a slave that lags by this time leaves the in-sync set, in milliseconds. Default:
     /// `15000`.
     pub max_lag: Duration,
@@ -119,6 +122,7 @@ impl Default for ReplicationConfig {
             controllers: Vec::new(),
             all_ack: None,
             min_in_sync_replicas: 1,
+            acks_alone_at_first: true,
             max_lag: Duration::from_secs(15),
             lag_check_interval: Duration::from_secs(5),
             role_poll_interval: Duration::from_secs(5),

@@ -189,6 +189,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     setting!("controllerAddr", replication.controllers),
     setting!("allAckInSyncStateSet", replication.all_ack),
     setting!("minInSyncReplicas", replication.min_in_sync_replicas),
+    setting!("ackAloneUntilFirstCopy", replication.acks_alone_at_first),
     setting!("haMaxTimeSlaveNotCatchup", replication.max_lag),
     setting!("checkSyncStateSetPeriod", replication.lag_check_interval),
     setting!("syncBrokerMetadataPeriod", replication.role_poll_interval),

@@ -103,6 +103,19 @@ impl LiveConfig {
         Ok([before, config])
     }
 
+    /// See [`Meta::follow_controllers`](super::Meta::follow_controllers).
+    pub(crate) fn follow_controllers(&self, controllers: Vec<String>) {
+        let _updates = self.updates.lock();
+        let mut config = (**self.current.load()).clone();
+        let former = std::mem::replace(&mut config.replication.controllers, controllers);
+        if former.iter().all(|address| config.namesrv_addrs.contains(address)) {
+            let current = &config.replication.controllers;
+            config.namesrv_addrs.retain(|address| !former.contains(address) && !current.contains(address));
+            config.namesrv_addrs.extend(current.iter().cloned());
+        }
+        self.current.store(Arc::new(config));
+    }
+
     /// Runs `then` when the updates are in the file or could not be written, see [`TableFile::when_written`].
     pub(crate) fn when_written(&self, then: Written) {
         self.file.when_written(then);

@@ -107,6 +107,12 @@ pub struct Meta {
 }
 
 impl Meta {
+    /// Replaces `controllerAddr` for this run. If the former controllers were all in `namesrvAddr`, they are replaced there too.
+    pub fn follow_controllers(&self, controllers: Vec<String>) {
+        self.live_config.follow_controllers(controllers);
+        self.routes.publish(None);
+    }
+
     /// Reads all tables. `writer` is woken when one has to be written.
     pub(crate) fn load(
         live_config: LiveConfig,

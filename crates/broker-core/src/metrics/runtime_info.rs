@@ -67,6 +67,7 @@ fn store_facts(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
     let commit_log_dir = store.config().commit_log_dir.display();
     let mut facts = BTreeMap::from([
         ("earliestMessageTimeStamp".to_owned(), earliest.to_string()),
+        ("latestMessageTimeStamp".to_owned(), store.last_store_timestamp().to_string()),
         ("commitLogDiskRatio".to_owned(), ratio(disk.commit_log_percent)),
         (format!("commitLogDiskRatio_{commit_log_dir}"), ratio(disk.commit_log_percent)),
         ("consumeQueueDiskRatio".to_owned(), ratio(disk.consume_queue_percent)),

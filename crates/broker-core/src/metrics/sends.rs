@@ -23,7 +23,7 @@ pub(super) fn send_obstacle(core: &Core) -> Option<(&'static str, String)> {
         return Some((NOT_MASTER, "it is not the master".to_owned()));
     }
     let config = &meta.config().replication;
-    let least = if config.controller_mode { config.min_in_sync_replicas } else { 1 };
+    let least = if config.controller_mode && !writer.replicas.acks_alone() { config.min_in_sync_replicas } else { 1 };
     let needed = match config.ack_rule() {
         AckRule::Slaves(slaves) => least.max(slaves + 1),
         AckRule::MasterOnly | AckRule::InSyncSet => least,

@@ -57,7 +57,7 @@ pub(crate) struct Registrar {
     client: Arc<Client>,
     clock: Arc<dyn Clock>,
     /// For each name server, the number of the last round that it has completed or failed.
-    finished: watch::Sender<Vec<u64>>,
+    finished: watch::Sender<BTreeMap<String, u64>>,
     /// A slave's master, as a name server named it last.
     pub(crate) master: watch::Sender<Option<String>>,
 }
@@ -69,7 +69,8 @@ impl Registrar {
         clock: Arc<dyn Clock>,
         grpc_advertisement: Option<String>,
     ) -> Arc<Self> {
-        let finished = watch::Sender::new(vec![0; meta.config().namesrv_addrs.len()]);
+        let finished =
+            watch::Sender::new(meta.config().namesrv_addrs.iter().map(|address| (address.clone(), 0)).collect());
         Arc::new(Self {
             broker_addr: meta.advertised().address(),
             grpc_advertisement,
@@ -83,25 +84,25 @@ impl Registrar {
 
     /// Waits for the first round: for one name server as long as it takes, and for the others a little longer.
     pub(crate) async fn first_round(&self) {
-        self.until(|finished| finished.is_empty() || finished.iter().any(|number| *number > 0)).await;
+        self.until(|finished| finished.is_empty() || finished.values().any(|number| *number > 0)).await;
         self.round_finished(1).await;
     }
 
     /// Waits a limited time for the name servers that are not still busy with an earlier round.
     async fn round_finished(&self, number: u64) {
         tokio::select! {
-            () = self.until(|finished| !finished.contains(&(number - 1))) => {}
+            () = self.until(|finished| finished.values().all(|last| *last != number - 1)) => {}
             () = sleep(&self.clock, ROUND_PATIENCE) => {}
         }
     }
 
-    async fn until(&self, condition: impl FnMut(&Vec<u64>) -> bool) {
+    async fn until(&self, condition: impl FnMut(&BTreeMap<String, u64>) -> bool) {
         // It cannot fail while `self` holds the sender.
         let _ = self.finished.subscribe().wait_for(condition).await;
     }
 
     /// Sends the latest round to one name server in a loop. Only changes of the outcome are events.
-    async fn serve(self: Arc<Self>, index: usize, address: String, mut rounds: watch::Receiver<Option<Arc<Round>>>) {
+    async fn serve(self: Arc<Self>, address: String, mut rounds: watch::Receiver<Option<Arc<Round>>>) {
         let mut worked = None;
         let probes = self.meta.config().replication.controller_mode;
         loop {
@@ -112,7 +113,7 @@ impl Registrar {
             let Some(round) = rounds.borrow_and_update().clone() else { continue };
             if self.meta.broker_id().is_none() {
                 // Taking a role starts another round.
-                self.finished.send_modify(|finished| finished[index] = round.number);
+                self.finish(&address, &round);
                 continue;
             }
             let outcome = self.publish(&address, &round).await;
@@ -123,7 +124,39 @@ impl Registrar {
                     Err(cause) => BrokerEvent::RegistrationFailed { namesrv_addr, cause },
                 });
             }
-            self.finished.send_modify(|finished| finished[index] = round.number);
+            self.finish(&address, &round);
+        }
+    }
+
+    fn finish(&self, address: &str, round: &Round) {
+        self.finished.send_modify(|finished| {
+            if let Some(last) = finished.get_mut(address) {
+                *last = round.number;
+            }
+        });
+    }
+
+    /// Starts and stops the tasks of the name servers that were added or removed before round `number`.
+    fn follow_name_servers(
+        self: &Arc<Self>,
+        tasks: &mut BTreeMap<String, JoinSet<()>>,
+        rounds: &watch::Sender<Option<Arc<Round>>>,
+        number: u64,
+    ) {
+        let addresses = &Arc::clone(&self.meta.config()).namesrv_addrs;
+        tasks.retain(|address, _| addresses.contains(address));
+        self.finished.send_modify(|finished| {
+            finished.retain(|address, _| addresses.contains(address));
+            for address in addresses {
+                finished.entry(address.clone()).or_insert(number - 1);
+            }
+        });
+        for address in addresses {
+            // A set, because dropping it stops the task.
+            let task = tasks.entry(address.clone()).or_default();
+            if task.is_empty() {
+                task.spawn(Arc::clone(self).serve(address.clone(), rounds.subscribe()));
+            }
         }
     }
 
@@ -142,10 +175,7 @@ impl Registrar {
     /// Sends a full registration immediately and every `registerNameServerPeriod`, regardless of requests in between,
     /// to restore anything a name server lost (`BrokerController#start`, `forceRegister`). Runs until dropped.
     pub(crate) async fn run(self: Arc<Self>, mut requests: RouteRequests) {
-        let (rounds, mut tasks) = (watch::Sender::new(None), JoinSet::new());
-        for (index, address) in self.meta.config().namesrv_addrs.iter().enumerate() {
-            tasks.spawn(Arc::clone(&self).serve(index, address.clone(), rounds.subscribe()));
-        }
+        let (rounds, mut tasks) = (watch::Sender::new(None), BTreeMap::new());
         let mut waiting = Vec::new();
         let mut previous = None;
         let mut everything_due = self.clock.uptime();
@@ -160,6 +190,7 @@ impl Registrar {
                 let period_ms = self.meta.config().register_name_server_period.clamp(10_000, 60_000);
                 everything_due = now + Duration::from_millis(period_ms);
             }
+            self.follow_name_servers(&mut tasks, &rounds, number);
             if !tasks.is_empty() {
                 let round = self.round(number, previous, everything);
                 previous = Some(round.data_version.clone());

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
+use rocketmq_broker_core::context::Core;
 use rocketmq_codec::body::{MASTER_ID, TopicRouteData};
 use rocketmq_codec::header::GetRouteInfoRequestHeader;
 use rocketmq_codec::{json, request_code, response_code};
@@ -52,7 +53,8 @@ pub(crate) async fn first_route(client: &Client, name_servers: &[String], topic:
 
 /// Routes that stay available while name servers fail.
 pub(crate) struct TopicRoutes {
-    name_servers: Vec<String>,
+    /// Its settings have the name servers, which change with the peers.
+    core: Arc<Core>,
     /// Weak, because it owns the event loops whose tasks own this.
     client: Weak<Client>,
     /// The latest route of each topic, for when no name server responds.
@@ -60,16 +62,16 @@ pub(crate) struct TopicRoutes {
 }
 
 impl TopicRoutes {
-    pub(crate) fn new(name_servers: Vec<String>, client: Weak<Client>) -> Self {
-        Self { name_servers, client, latest: Mutex::default() }
+    pub(crate) fn new(core: Arc<Core>, client: Weak<Client>) -> Self {
+        Self { core, client, latest: Mutex::default() }
     }
 
     /// The route of a topic; `None` if it is unknown. All name servers are asked at once, so that one that hangs or has just
     /// started does not matter. The first route in which every broker has a master wins.
     pub(crate) async fn lookup(&self, topic: &str) -> Option<Arc<TopicRouteData>> {
-        let client = self.client.upgrade()?;
+        let (client, config) = (self.client.upgrade()?, Arc::clone(&self.core.config()));
         let ask = |address| request_route(&client, address, topic);
-        let mut responses: FuturesUnordered<_> = self.name_servers.iter().map(String::as_str).map(ask).collect();
+        let mut responses: FuturesUnordered<_> = config.namesrv_addrs.iter().map(String::as_str).map(ask).collect();
         let (mut found, mut is_unknown) = (None, false);
         while let Some(response) = responses.next().await {
             is_unknown |= matches!(response, Response::UnknownTopic);

@@ -57,7 +57,7 @@ impl Grpc {
             access: Arc::clone(access),
             audit: Arc::clone(audit),
             clients: Clients::default(),
-            routes: TopicRoutes::new(core.config().namesrv_addrs.clone(), Arc::downgrade(name_server_client)),
+            routes: TopicRoutes::new(Arc::clone(core), Arc::downgrade(name_server_client)),
             advertisement,
             has_peers: AtomicBool::new(false),
             real_time: Arc::new(SystemClock::new()),

@@ -18,6 +18,9 @@ pub struct SyncStateSet {
     /// Not Apache's: former members that may have lost the end of their logs. An election may have to wait for them.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub unverified: BTreeSet<i64>,
+    /// Not Apache's: the master was a single broker, and no other replica has been in sync since.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_first_copy: bool,
 }
 
 /// The replicas of one broker name.
@@ -58,6 +61,9 @@ pub struct ReplicasInfo {
     /// Not Apache's: the controller leaves the role where it is, because an operator may have chosen the master.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub held: bool,
+    /// Not Apache's: see [`SyncStateSet::awaits_first_copy`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_first_copy: bool,
     /// The in-sync set.
     pub in_sync_replicas: Vec<ReplicaIdentity>,
     /// `host:port` of the master.

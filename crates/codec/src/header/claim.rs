@@ -6,6 +6,8 @@ use super::headers;
 
 /// The field with the cluster's id, in the responses of a controller to a [`StoreClaim`] and of a master to its slaves.
 pub const CLUSTER_ID_FIELD: &str = "clusterId";
+/// The field with all controllers, separated by `;`, in the responses to a [`StoreClaim`] once the peers have been changed.
+pub const CONTROLLERS_FIELD: &str = "controllerAddr";
 
 headers! {
     /// Additional fields of every request and heartbeat from a broker to a controller. Apache's controller ignores them.

@@ -4,12 +4,12 @@ use std::fmt::{self, Display};
 
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use openraft::type_config::alias::{EntryOf, LeaderIdOf, LogIdOf, SnapshotOf, StoredMembershipOf, VoteOf};
-use openraft::{EmptyNode, EntryPayload, SnapshotMeta, raft};
+use openraft::{EntryPayload, SnapshotMeta, raft};
 
 use super::format::*;
 use crate::state::{Outcome, Proposal};
 
-openraft::declare_raft_types!(pub(crate) Types: D = Command, R = Option<Outcome>, Node = EmptyNode);
+openraft::declare_raft_types!(pub(crate) Types: D = Command, R = Option<Outcome>, Node = Member);
 
 /// What a leader can propose.
 #[derive(Debug, Clone)]
@@ -83,14 +83,19 @@ impl Convert for Vote {
 }
 
 impl Convert for Membership {
-    type Raft = openraft::Membership<NodeId, EmptyNode>;
+    type Raft = openraft::Membership<NodeId, Member>;
 
     fn into_raft(self) -> Self::Raft {
-        Self::Raft::new_with_defaults(self.configs, self.nodes.into_keys())
+        // Only the membership of an empty log is invalid.
+        Self::Raft::new(self.configs.clone(), self.nodes.clone())
+            .unwrap_or_else(|_| Self::Raft::new_with_defaults(self.configs, self.nodes.into_keys()))
     }
 
     fn from_raft(raft: Self::Raft) -> Self {
-        Self { configs: raft.get_joint_config().clone(), nodes: raft.nodes().map(|(id, _)| (*id, Member {})).collect() }
+        Self {
+            configs: raft.get_joint_config().clone(),
+            nodes: raft.nodes().map(|(id, member)| (*id, member.clone())).collect(),
+        }
     }
 }
 

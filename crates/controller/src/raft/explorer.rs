@@ -1,16 +1,22 @@
-//! Runs the decisions of `joining` on three nodes under a seeded scheduler, around a minimal Raft.
+//! Runs the decisions of `joining` and `changing` on three founders and two spare machines under a seeded scheduler, around a minimal Raft.
 //!
 //! Any message can be delayed or lost, in one direction or both. A failing write is a lost message, because a node refuses them until
 //! it succeeds. Nodes crash, lose their disks, are restored from backups and are cloned.
+
+mod changes;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
-use super::format::{Cluster, Greeting, LeaderId, LogId, Membership, NodeId};
+use super::format::{Cluster, Greeting, LeaderId, LogId, Member, Membership, NodeId, Roster};
 use super::joining::*;
+use super::roster::AddressBook;
+use changes::Operation;
 
+/// The founders.
 const NODES: usize = 3;
+const MACHINES: usize = 5;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Rules {
@@ -44,6 +50,7 @@ enum Action {
     Backup(usize),
     Restore(usize),
     Clone(usize),
+    Operate(Operation),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -62,6 +69,10 @@ struct Disk {
     floor: Option<LogId>,
     log: Vec<Entry>,
     is_copy: bool,
+    /// The length of the log that it knows to be committed.
+    applied: usize,
+    /// It is started with this many peers, however they change.
+    peers: usize,
 }
 
 impl Disk {
@@ -73,10 +84,26 @@ impl Disk {
         self.log.iter().enumerate().rev().find_map(|(index, entry)| Some((index, entry.membership.as_ref()?)))
     }
 
+    fn roster(&self) -> Roster {
+        let mut roster = Roster::default();
+        for (index, Entry { leader, membership, .. }) in self.log.iter().enumerate() {
+            let at = LogId { leader_id: *leader, index: index as u64 };
+            membership.iter().for_each(|membership| roster.record(at, membership, index < self.applied));
+        }
+        roster
+    }
+
+    fn book(&self) -> AddressBook {
+        let membership = self.membership().map(|(_, membership)| membership.clone()).unwrap_or_default();
+        AddressBook { membership, roster: self.roster(), founders: addresses(self.peers), ..AddressBook::default() }
+    }
+
     fn greeting(&self) -> Greeting {
         Greeting {
             node: self.node,
-            instance: Some(0),
+            instance: Some(self.node),
+            can_change_peers: true,
+            roster: self.roster(),
             cluster: self.cluster.clone(),
             voted_for: self.voted_for,
             last_log_id: self.last_id(),
@@ -98,7 +125,7 @@ impl Disk {
 #[derive(Clone, Default, Hash)]
 struct Process {
     runs_raft: bool,
-    heard: [Option<Greeting>; NODES],
+    heard: [Option<Greeting>; MACHINES],
     votes: BTreeSet<NodeId>,
     /// While it leads: the length of the log that each node has confirmed.
     matched: Option<BTreeMap<NodeId, usize>>,
@@ -109,7 +136,8 @@ struct Process {
 enum Body {
     Vote(Option<LogId>),
     Granted,
-    Append(Vec<Entry>),
+    /// With the length that is committed.
+    Append(Vec<Entry>, usize),
     Stored(usize),
     HigherVote,
 }
@@ -125,14 +153,15 @@ struct Message {
 
 #[derive(Clone, Default, Hash)]
 struct World {
-    disks: [Disk; NODES],
-    processes: [Process; NODES],
-    backups: [Option<Disk>; NODES],
-    links: [[VecDeque<Message>; NODES]; NODES],
+    disks: [Disk; MACHINES],
+    processes: [Process; MACHINES],
+    is_stopped: [bool; MACHINES],
+    backups: [Option<Disk>; MACHINES],
+    links: [[VecDeque<Message>; MACHINES]; MACHINES],
     /// What was committed, as far as a disk still has it.
     committed: Vec<Entry>,
     /// The positions that stored the last commit, whatever has become of their disks.
-    witnesses: [bool; NODES],
+    witnesses: [bool; MACHINES],
     serial: u64,
     by_position: bool,
 }
@@ -143,14 +172,15 @@ fn ensure(holds: bool, violation: Violation) -> Checked {
     if holds { Ok(()) } else { Err(violation) }
 }
 
-fn position(id: NodeId) -> usize {
-    id as usize % NODES
+/// A machine's address is its number.
+fn addresses(count: usize) -> Vec<String> {
+    (0..count).map(|at| at.to_string()).collect()
 }
 
 impl World {
     fn new(rules: Rules) -> Self {
         let mut world = Self { by_position: rules == Rules::ByPosition, ..Self::default() };
-        (0..NODES).for_each(|at| world.replace_disk(at, None));
+        (0..MACHINES).for_each(|at| world.replace_disk(at, None));
         world
     }
 
@@ -165,10 +195,12 @@ impl World {
     }
 
     fn replace_disk(&mut self, at: usize, backup: Option<Disk>) {
-        let node = if self.by_position { 0 } else { self.unique() * NODES as u64 } + at as u64;
+        let has_changed = self.disks.iter().any(|disk| !disk.roster().is_empty());
+        let peers = if at < NODES && !has_changed { NODES } else { MACHINES };
+        let node = if self.by_position { 0 } else { self.unique() * (NODES * MACHINES) as u64 } + at as u64;
         self.disks[at] = match backup.filter(|disk| disk.greeting().has_joined()) {
             Some(disk) => Disk { is_copy: true, ..disk },
-            None => Disk { node, ..Disk::default() },
+            None => Disk { node, peers, ..Disk::default() },
         };
         self.crash(at);
         // That takes longer than a message does.
@@ -177,7 +209,7 @@ impl World {
         let kept = self.disks.iter().map(kept).max().unwrap();
         if kept < self.committed.len() {
             self.committed.truncate(kept);
-            self.witnesses = [false; NODES];
+            self.witnesses = [false; MACHINES];
         }
     }
 
@@ -186,33 +218,39 @@ impl World {
         self.disks[at].log.push(entry);
     }
 
-    fn send(&mut self, at: usize, to: NodeId, body: Body) {
+    fn send(&mut self, at: usize, (machine, to): (usize, NodeId), body: Body) {
         let Disk { node, cluster, voted_for, .. } = &self.disks[at];
         let message = Message { from: *node, to, cluster: cluster.clone(), leader: *voted_for, body };
-        self.links[at][position(to)].push_back(message);
+        self.links[at][machine].push_back(message);
     }
 
     fn broadcast(&mut self, at: usize, body: &Body) {
-        let members = self.disks[at].membership().map(|(_, membership)| membership.nodes.clone()).unwrap_or_default();
-        for to in members.into_keys().filter(|id| position(*id) != at) {
-            self.send(at, to, body.clone());
+        let members = self.disks[at].book().located();
+        for to in members.nodes.keys() {
+            if let Some(machine) = members.address(*to).parse().ok().filter(|machine| *machine != at) {
+                self.send(at, (machine, *to), body.clone());
+            }
         }
     }
 
     fn act(&mut self, action: Action) -> Checked {
         match action {
-            Action::Greet(at, peer) => self.processes[at].heard[peer] = Some(self.disks[peer].greeting()),
-            Action::Decide(at) if self.processes[at].runs_raft => {}
+            Action::Greet(at, peer) => {
+                self.processes[at].heard[peer] = (!self.is_stopped[peer]).then(|| self.disks[peer].greeting());
+            }
+            Action::Decide(at) if self.processes[at].runs_raft || self.is_stopped[at] => {}
             Action::Decide(at) if self.by_position => return self.decide_by_position(at),
             Action::Decide(at) => return self.decide(at),
             Action::Campaign(at) => self.campaign(at),
             Action::Replicate(at) if self.processes[at].matched.is_some() => {
-                self.broadcast(at, &Body::Append(self.disks[at].log.clone()));
+                self.broadcast(at, &Body::Append(self.disks[at].log.clone(), self.processes[at].committed));
             }
             Action::Replicate(_) => {}
             Action::Reform(at) => return self.reform(at),
+            Action::Operate(operation) => return self.operate(operation),
             Action::Deliver(from, at) => {
-                return self.links[from][at].pop_front().map_or(Ok(()), |m| self.receive(at, m));
+                let message = self.links[from][at].pop_front().filter(|_| !self.is_stopped[at]);
+                return message.map_or(Ok(()), |message| self.receive(from, at, message));
             }
             Action::Lose(from, at) => self.links[from][at].clear(),
             Action::Crash(at) => self.crash(at),
@@ -221,28 +259,32 @@ impl World {
             Action::Restore(at) => self.replace_disk(at, self.backups[at].clone()),
             Action::Clone(index) => {
                 // The peers reach the original.
-                let greetings =
-                    self.disks.each_ref().map(|disk| Some(Greeting { reaches_asker: false, ..disk.greeting() }));
-                let own = self.disks[index].greeting();
-                let step = Candidate { index, greetings: &greetings, is_copy: true, recovers: false }.step(&own);
-                return ensure(!own.has_joined() || matches!(step, Step::Wait(_)), Violation::CloneRuns);
+                let greet = |disk: &Disk| Some(Greeting { reaches_asker: false, ..disk.greeting() });
+                let greetings = addresses(MACHINES).into_iter().zip(self.disks.iter().map(greet)).collect();
+                let waits = matches!(self.step(index, &greetings, true), Step::Wait(_));
+                return ensure(waits || !self.disks[index].greeting().has_joined(), Violation::CloneRuns);
             }
         }
         Ok(())
     }
 
-    fn greetings(&self, at: usize) -> [Option<Greeting>; NODES] {
+    fn greetings(&self, at: usize) -> Greetings {
         let mut greetings = self.processes[at].heard.clone();
         greetings[at] = Some(self.disks[at].greeting());
-        greetings
+        addresses(MACHINES).into_iter().zip(greetings).collect()
+    }
+
+    fn step(&self, index: usize, greetings: &Greetings, is_copy: bool) -> Step {
+        let disk = &self.disks[index];
+        let peers = &addresses(if index < disk.peers { disk.peers } else { MACHINES });
+        Candidate { peers, index, book: &disk.book(), greetings, is_copy, recovers: false }.step(&disk.greeting())
     }
 
     fn decide(&mut self, index: usize) -> Checked {
-        let (greetings, disk) = (self.greetings(index), &mut self.disks[index]);
-        match (Candidate { index, greetings: &greetings, is_copy: disk.is_copy, recovers: false })
-            .step(&disk.greeting())
-        {
-            Step::Wait(_) | Step::Recover => return Ok(()),
+        let step = self.step(index, &self.greetings(index), self.disks[index].is_copy);
+        let disk = &mut self.disks[index];
+        match step {
+            Step::Wait(_) | Step::Recover(_) => return Ok(()),
             Step::Run => {}
             Step::Resume { node, voted_for, floor } => {
                 (disk.node, disk.voted_for, disk.floor, disk.is_copy) = (node, voted_for, floor, false);
@@ -262,7 +304,7 @@ impl World {
         let greetings = self.greetings(at);
         let is_new = |peer: &Greeting| peer.last_log_id.is_none_or(|last| last.index == 0);
         if self.disks[at].log.is_empty() {
-            if greetings.iter().flatten().count() * 2 <= NODES || !greetings.iter().flatten().all(is_new) {
+            if greetings.values().flatten().count() * 2 <= NODES || !greetings.values().flatten().all(is_new) {
                 return Ok(());
             }
             let membership = Some(Membership::of((0..NODES as u64).collect()));
@@ -283,20 +325,38 @@ impl World {
         }
     }
 
-    fn reform(&mut self, at: usize) -> Checked {
+    /// If the node leads, and no change of the members is in flight.
+    fn cluster_led_by(&self, at: usize) -> Option<Cluster> {
         let (disk, process) = (&self.disks[at], &self.processes[at]);
-        let (Some(matched), Some((index, membership)), Some(id)) = (&process.matched, disk.membership(), &disk.cluster)
-        else {
-            return Ok(());
-        };
-        if index >= process.committed {
-            return Ok(());
-        }
-        let (cluster, mut next) = (Cluster { id: id.clone(), ..Cluster::default() }, membership.clone());
-        let has_caught_up = |id| matched.get(&id).is_some_and(|length| *length >= process.committed);
-        match reform(Some(&cluster), membership, &self.greetings(at), has_caught_up) {
+        let may_change = process.matched.is_some() && disk.membership()?.0 < process.committed;
+        Some(Cluster { id: disk.cluster.clone().filter(|_| may_change)?, ..Cluster::default() })
+    }
+
+    fn has_caught_up(&self, leader: usize, id: NodeId) -> bool {
+        let Process { matched, committed, .. } = &self.processes[leader];
+        matched.as_ref().and_then(|matched| matched.get(&id)) >= Some(committed)
+    }
+
+    fn reform(&mut self, at: usize) -> Checked {
+        let Some(cluster) = self.cluster_led_by(at) else { return Ok(()) };
+        let (book, mut greetings) = (self.disks[at].book(), self.greetings(at));
+        let peers = book.peers();
+        greetings.retain(|address, _| peers.contains(address));
+        let reform = reform(Some(&cluster), &book.located(), &greetings, |id| self.has_caught_up(at, id));
+        self.propose(at, reform)
+    }
+
+    fn propose(&mut self, at: usize, reform: Option<Reform>) -> Checked {
+        let book = self.disks[at].book();
+        let mut next = book.membership.clone();
+        match reform {
             None | Some(Reform::Identify) => return Ok(()),
-            Some(Reform::AddLearner(id)) => next.nodes.extend(Membership::of([id].into()).nodes),
+            Some(Reform::AddLearner(id, address)) => {
+                next.nodes.insert(id, Member { address: book.is_recorded().then_some(address) });
+            }
+            Some(Reform::SetAddresses(addresses)) => {
+                next.nodes.extend(addresses.into_iter().map(|(id, address)| (id, Member { address: Some(address) })));
+            }
             Some(Reform::RemoveLearner(id)) => drop(next.nodes.remove(&id)),
             Some(Reform::SetVoters(voters)) if next.configs.len() > 1 => {
                 let former = next.configs.remove(0);
@@ -304,7 +364,7 @@ impl World {
             }
             Some(Reform::SetVoters(voters)) => {
                 let mut new = voters.difference(&next.configs[0]);
-                ensure(new.all(|id| matched.get(id) >= Some(&process.committed)), Violation::VotesBeforeCatchingUp)?;
+                ensure(new.all(|id| self.has_caught_up(at, *id)), Violation::VotesBeforeCatchingUp)?;
                 next.configs.push(voters);
             }
         }
@@ -312,11 +372,11 @@ impl World {
         Ok(())
     }
 
-    fn receive(&mut self, at: usize, Message { from, to, cluster, leader, body }: Message) -> Checked {
+    fn receive(&mut self, sender: usize, at: usize, Message { from, to, cluster, leader, body }: Message) -> Checked {
         let (disk, process) = (&mut self.disks[at], &mut self.processes[at]);
-        if matches!(body, Body::Vote(_) | Body::Append(_)) {
+        if matches!(body, Body::Vote(_) | Body::Append(..)) {
             match reception(&disk.greeting(), to, cluster.as_deref()) {
-                Reception::Handle => process.runs_raft |= self.by_position && matches!(body, Body::Append(_)),
+                Reception::Handle => process.runs_raft |= self.by_position && matches!(body, Body::Append(..)),
                 Reception::Join(cluster) => (disk.cluster, process.runs_raft) = (Some(cluster), true),
                 Reception::OtherCluster | Reception::OtherNode => return Ok(()),
             }
@@ -325,8 +385,8 @@ impl World {
             return Ok(());
         }
         if leader < disk.voted_for {
-            if matches!(body, Body::Vote(_) | Body::Append(_)) {
-                self.send(at, from, Body::HigherVote);
+            if matches!(body, Body::Vote(_) | Body::Append(..)) {
+                self.send(at, (sender, from), Body::HigherVote);
             }
             return Ok(());
         }
@@ -337,7 +397,7 @@ impl World {
             (disk.voted_for, process.matched, process.votes) = (leader, None, BTreeSet::new());
         }
         match body {
-            Body::Vote(_) => self.send(at, from, Body::Granted),
+            Body::Vote(_) => self.send(at, (sender, from), Body::Granted),
             Body::Granted if process.matched.is_none() && !process.votes.is_empty() => {
                 process.votes.insert(from);
                 if disk.is_quorum(|id| process.votes.contains(id)) {
@@ -351,7 +411,7 @@ impl World {
                     self.append(at, None);
                 }
             }
-            Body::Append(log) => {
+            Body::Append(log, committed) => {
                 let length = log.len();
                 let is_deposed = self.committed.last().is_some_and(|last| last.leader > leader);
                 // A voter that took part in a later commit must not fall back. Others may, until they learn of it.
@@ -364,13 +424,15 @@ impl World {
                 if !disk.log.starts_with(&log) {
                     disk.log = log;
                 }
-                self.send(at, from, Body::Stored(length));
+                disk.applied = disk.applied.max(committed);
+                self.send(at, (sender, from), Body::Stored(length));
             }
             Body::Stored(length) => {
                 let Some(matched) = &mut process.matched else { return Ok(()) };
                 matched.insert(from, length);
                 if disk.is_quorum(|id| *id == disk.node || matched.get(id) >= Some(&length)) {
                     process.committed = process.committed.max(length);
+                    disk.applied = disk.applied.max(length);
                     let log = &disk.log[..length];
                     let agrees = log.iter().zip(&self.committed).all(|(new, old)| new == old);
                     let is_rival = log.iter().find(|entry| entry.serial > 0)
@@ -378,7 +440,14 @@ impl World {
                     ensure(agrees, if is_rival { Violation::FoundedOverData } else { Violation::CommitContradicted })?;
                     if length > self.committed.len() {
                         self.committed = log.to_vec();
-                        self.witnesses = std::array::from_fn(|index| index == at || index == position(from));
+                        let holders: Vec<_> = matched.iter().filter(|(_, stored)| **stored >= length).collect();
+                        let holds = |disk: &Disk| holders.iter().any(|(id, _)| **id == disk.node);
+                        self.witnesses = std::array::from_fn(|index| index == at || holds(&self.disks[index]));
+                    }
+                    // A leader steps down once its removal is committed.
+                    if length == self.disks[at].log.len() && !self.disks[at].is_voter() {
+                        self.processes[at].matched = None;
+                        self.processes[at].votes.clear();
                     }
                 }
             }
@@ -387,29 +456,34 @@ impl World {
         Ok(())
     }
 
-    /// Runs without faults. Returns whether the three present directories end up as the voters.
+    /// Runs without faults. Returns whether the present directories at the addresses of the peers end up as the voters.
     fn heals(&mut self) -> Result<bool, Violation> {
-        let pairs = || (0..NODES).flat_map(|from| (0..NODES).map(move |at| (from, at)));
+        self.is_stopped = [false; MACHINES];
+        let pairs = || (0..MACHINES).flat_map(|from| (0..MACHINES).map(move |at| (from, at)));
         for _ in 0..40 {
             pairs().try_for_each(|(at, peer)| self.act(Action::Greet(at, peer)))?;
             if self.processes.iter().all(|process| process.matched.is_none()) {
                 // Raft's pre-vote keeps the others from disturbing it.
                 self.act(Action::Campaign(
-                    (0..NODES)
+                    (0..MACHINES)
                         .max_by_key(|at| (self.disks[*at].is_voter(), self.disks[*at].last_id(), Reverse(*at)))
                         .unwrap(),
                 ))?;
             }
-            (0..NODES)
+            (0..MACHINES)
                 .flat_map(|at| [Action::Decide(at), Action::Reform(at), Action::Replicate(at)])
                 .try_for_each(|action| self.act(action))?;
             while let Some((from, at)) = pairs().find(|(from, at)| !self.links[*from][*at].is_empty()) {
                 self.act(Action::Deliver(from, at))?;
             }
-            let whole = Membership::of(self.disks.iter().map(|disk| disk.node).collect());
-            let is_current =
-                |disk: &Disk| disk.log == self.committed && disk.membership().is_some_and(|(_, own)| *own == whole);
-            if self.disks.iter().all(is_current) {
+            let Some(leader) = self.disks.iter().find(|disk| !disk.log.is_empty() && disk.log == self.committed) else {
+                continue;
+            };
+            let book = leader.book();
+            let peers: Vec<_> = book.peers().iter().map(|at| &self.disks[at.parse::<usize>().unwrap()]).collect();
+            let voters: BTreeSet<_> = peers.iter().map(|disk| disk.node).collect();
+            let is_whole = book.membership.nodes.len() == voters.len() && book.membership.configs == [voters];
+            if is_whole && peers.iter().all(|disk| disk.log == self.committed) {
                 return Ok(true);
             }
         }
@@ -417,13 +491,18 @@ impl World {
     }
 }
 
-/// The steps of a seed, with at most `disk_faults` lost or restored disks.
-fn schedule(seed: u64, mut disk_faults: u32, restores: bool) -> Vec<Action> {
+/// Draws numbers below a bound.
+fn generator(seed: u64) -> impl FnMut(usize) -> usize {
     let mut state = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
-    let mut draw = move |bound: usize| {
+    move |bound| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (state >> 33) as usize % bound
-    };
+    }
+}
+
+/// The steps of a seed, with at most `disk_faults` lost or restored disks.
+fn schedule(seed: u64, mut disk_faults: u32, restores: bool) -> Vec<Action> {
+    let mut draw = generator(seed);
     let (mut actions, mut cut_off) = (Vec::new(), NODES);
     for _ in 0..60 {
         if draw(12) == 0 {

@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::{Proposal, State};
 
-/// The identity of a directory in Raft. Modulo the number of peers, it is the position among them. It is random, except in
-/// directories from before clusters had ids, where it is the position.
+/// The identity of a directory in Raft. Until the peers are changed, modulo their number it is the position among them. It is random,
+/// except in directories from before clusters had ids, where it is the position.
 pub(crate) type NodeId = u64;
 
-/// A place among the peers. Files and messages carry it, because a reordered or resized list would break Raft's quorums.
+/// A place among the peers. Files and messages carry it, because it gives the addresses until the log has them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Position {
     /// The index. In a message, the [`NodeId`] that it is meant for.
@@ -54,12 +54,25 @@ pub(super) struct Membership {
     pub(super) nodes: BTreeMap<NodeId, Member>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(super) struct Member {}
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Member {
+    /// Of its name server. All members have one from the first change of the peers on, and none has before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) address: Option<String>,
+}
+
+/// The addresses in a log, from the last membership that is known to be committed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(super) struct Roster {
+    /// That membership's entry, if it has addresses.
+    pub(super) committed: Option<LogId>,
+    /// With the last entry that lists the node.
+    pub(super) nodes: BTreeMap<NodeId, (String, LogId)>,
+}
 
 impl Membership {
     pub(super) fn of(voters: BTreeSet<NodeId>) -> Self {
-        Self { nodes: voters.iter().map(|id| (*id, Member {})).collect(), configs: vec![voters] }
+        Self { nodes: voters.iter().map(|id| (*id, Member::default())).collect(), configs: vec![voters] }
     }
 }
 
@@ -74,9 +87,16 @@ pub(crate) struct Cluster {
     /// The broker name and replica id of the node that it was recovered from. The other stores of that group were declared lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) survivor: Option<(String, i64)>,
+    /// The same for that node's other replica groups.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) further_survivors: Vec<(String, i64)>,
 }
 
 impl Cluster {
+    pub(crate) fn survivor_of(&self, broker_name: &str) -> Option<i64> {
+        self.survivor.iter().chain(&self.further_survivors).find(|(name, _)| name == broker_name).map(|(_, id)| *id)
+    }
+
     pub(crate) fn has_had(&self, id: &str) -> bool {
         self.id == id || self.former_ids.iter().any(|former| former == id)
     }
@@ -160,14 +180,20 @@ pub(crate) struct Envelope {
     /// The sender leads, but has lost its majority.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_cut_off: bool,
+    /// The sender knows the receiver by its address, so positions mean nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) by_address: bool,
 }
 
 /// A running controller.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Process {
     pub(super) index: u64,
     /// Random for each start.
     pub(super) instance: u64,
+    /// Its id, and its address among the peers that it was started with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) node: Option<(NodeId, String)>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -228,8 +254,13 @@ pub(super) struct Greeting {
     pub(super) voted_for: LeaderId,
     pub(super) last_log_id: Option<LogId>,
     pub(super) store: Store,
-    /// The process that asked is the one that this node reaches at the asker's position.
+    /// The process that asked is the one that this node reaches at the asker's address.
     pub(super) reaches_asker: bool,
+    /// Its release keeps the addresses in the log.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) can_change_peers: bool,
+    #[serde(default, skip_serializing_if = "Roster::is_empty")]
+    pub(super) roster: Roster,
 }
 
 /// The store of the broker in a controller's process, as it was at the start.

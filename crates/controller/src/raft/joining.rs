@@ -5,13 +5,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::format::{Cluster, Greeting, LeaderId, LogId, Membership, NodeId, Store};
+use super::format::{Cluster, Greeting, LeaderId, LogId, Member, Membership, NodeId, Store};
+use super::roster::AddressBook;
+
+/// By address. `None` for a peer that did not respond.
+pub(super) type Greetings = BTreeMap<String, Option<Greeting>>;
 
 /// A node that does not run Raft yet.
 pub(super) struct Candidate<'a> {
+    /// The peers that it was started with, and its position among them.
+    pub(super) peers: &'a [String],
     pub(super) index: usize,
-    /// By position, with its own. `None` for a peer that did not respond.
-    pub(super) greetings: &'a [Option<Greeting>],
+    pub(super) book: &'a AddressBook,
+    /// With its own. It may lack some that are needed, and have others.
+    pub(super) greetings: &'a Greetings,
     /// Its directory is a copy, and so may be older than what it has told its peers.
     pub(super) is_copy: bool,
     /// The operator has declared the data of all other nodes lost.
@@ -34,27 +41,29 @@ pub(super) enum Step {
         floor: Option<LogId>,
     },
     /// Continues as the only voter, under a new cluster id.
-    Recover,
+    Recover(Membership),
     Wait(Obstacle),
 }
 
-/// Why a node waits, with the position of the peer that is the cause.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Why a node waits, with the address of the peer that is the cause.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Obstacle {
     /// Founding needs this peer's response.
-    UnknownPeer(usize),
+    UnknownPeer(String),
     /// It is for the first peer to found the cluster.
     Founder,
     /// There is a cluster, whose leader has to add this node.
-    PeerHasCluster(usize),
+    PeerHasCluster(String),
     /// This store was a replica, but no controller has data.
-    StoreHasCluster(usize),
+    StoreHasCluster(String),
     /// A copy needs this peer's response, and the peer has to reach it.
-    CopyNeedsPeer(usize),
+    CopyNeedsPeer(String),
     /// This peer is empty or of another cluster, so it cannot tell a copy what it has forgotten.
-    CopyNeedsData(usize),
+    CopyNeedsData(String),
     /// Recovery needs this peer to run, with an empty directory.
-    RecoveryNeedsEmpty(usize),
+    RecoveryNeedsEmpty(String),
+    /// This member is not among the peers, and has data or no successor. It could be part of a second majority.
+    RecoveryNeedsReplacement(String),
     NothingToRecover,
 }
 
@@ -80,60 +89,87 @@ impl Candidate<'_> {
         step.unwrap_or_else(Step::Wait)
     }
 
-    /// Fails with the first peer that did not respond, or for which `holds` does not.
-    fn each_peer(&self, holds: impl Fn(&Greeting) -> bool, obstacle: fn(usize) -> Obstacle) -> Result<(), Obstacle> {
-        let mut peers = self.greetings.iter().enumerate().filter(|(index, _)| *index != self.index);
-        peers.find(|(_, peer)| !peer.as_ref().is_some_and(&holds)).map_or(Ok(()), |(index, _)| Err(obstacle(index)))
+    fn greeting(&self, address: &str) -> Option<&Greeting> {
+        self.greetings.get(address)?.as_ref()
     }
 
-    fn find(&self, is_meant: impl Fn(&Greeting) -> bool) -> Option<usize> {
-        self.greetings.iter().position(|greeting| greeting.as_ref().is_some_and(&is_meant))
+    /// Fails with the first other node that did not respond, or for which `holds` does not.
+    fn each_of(
+        &self,
+        addresses: &[String],
+        holds: impl Fn(&Greeting) -> bool,
+        obstacle: fn(String) -> Obstacle,
+    ) -> Result<(), Obstacle> {
+        let mut others = addresses.iter().filter(|address| **address != self.peers[self.index]);
+        let failed = others.find(|address| !self.greeting(address).is_some_and(&holds));
+        failed.map_or(Ok(()), |address| Err(obstacle(address.clone())))
+    }
+
+    fn find(&self, is_meant: impl Fn(&Greeting) -> bool) -> Option<String> {
+        self.peers.iter().find(|address| self.greeting(address).is_some_and(&is_meant)).cloned()
     }
 
     fn recover(&self, own: &Greeting) -> Result<Step, Obstacle> {
         let has_no_replica = |store: &Store| matches!(store, Store::NoBroker | Store::Open { was_replica: false, .. });
         let is_empty = |peer: &Greeting| peer.runs_this_release() && !peer.has_joined() && has_no_replica(&peer.store);
-        self.each_peer(is_empty, Obstacle::RecoveryNeedsEmpty)?;
-        if own.store == Store::Opening {
-            return Err(Obstacle::UnknownPeer(self.index));
+        let members = self.book.peers();
+        let runs =
+            |address: &str| self.greeting(address).is_some_and(|peer| peer.has_joined() && peer.node != own.node);
+        let mut unlisted = members.iter().filter(|address| !self.peers.contains(address));
+        if let Some(address) = unlisted.find(|address| self.peers.len() < members.len() || runs(address)) {
+            return Err(Obstacle::RecoveryNeedsReplacement(address.clone()));
         }
-        Ok(Step::Recover)
+        self.each_of(self.peers, is_empty, Obstacle::RecoveryNeedsEmpty)?;
+        if own.store == Store::Opening {
+            return Err(Obstacle::UnknownPeer(self.peers[self.index].clone()));
+        }
+        let mut membership = Membership::of([own.node].into());
+        if self.book.is_recorded() {
+            let member =
+                |address: &String| Some((self.greeting(address)?.node, Member { address: Some(address.clone()) }));
+            membership.nodes.extend(self.peers.iter().filter_map(member));
+        }
+        Ok(Step::Recover(membership))
     }
 
     fn resume(&self, own: &Greeting, node: NodeId) -> Result<Step, Obstacle> {
-        self.each_peer(|peer| peer.reaches_asker, Obstacle::CopyNeedsPeer)?;
         // During an upgrade, some nodes have the cluster's id before others.
         let is_foreign =
             |peer: &Greeting| own.cluster.is_some() && peer.cluster.is_some() && own.cluster != peer.cluster;
-        self.each_peer(|peer| peer.last_log_id.is_some() && !is_foreign(peer), Obstacle::CopyNeedsData)?;
-        let all = || self.greetings.iter().flatten();
+        let heard: Vec<_> = self.greetings.values().flatten().filter(|peer| !is_foreign(peer)).collect();
+        let witnesses = Vec::from_iter(self.book.witnesses(&heard));
+        self.each_of(&witnesses, |peer| peer.reaches_asker, Obstacle::CopyNeedsPeer)?;
+        self.each_of(&witnesses, |peer| peer.last_log_id.is_some() && !is_foreign(peer), Obstacle::CopyNeedsData)?;
+        let all = || witnesses.iter().filter_map(|address| self.greeting(address)).chain([own]);
         let voted_for = all().map(|peer| peer.voted_for).max().unwrap_or_default();
         Ok(Step::Resume { node, voted_for, floor: all().filter_map(|peer| peer.last_log_id).max() })
     }
 
     fn found_or_join(&self, own: &Greeting) -> Result<Step, Obstacle> {
-        if let Some(index) = self.find(Greeting::has_joined) {
+        if let Some(address) = self.find(Greeting::has_joined) {
             // Until a cluster has an id, some of its controllers may know nodes only by their positions.
             let by_position = self.find(|peer| peer.cluster.is_some()).is_none();
             let step = by_position.then(|| self.resume(own, self.index as NodeId).ok()).flatten();
-            return step.ok_or(Obstacle::PeerHasCluster(index));
+            return step.ok_or(Obstacle::PeerHasCluster(address));
         }
-        if let Some(index) = self.find(|peer| matches!(peer.store, Store::Open { was_replica: true, .. })) {
-            return Err(Obstacle::StoreHasCluster(index));
+        if let Some(address) = self.find(|peer| matches!(peer.store, Store::Open { was_replica: true, .. })) {
+            return Err(Obstacle::StoreHasCluster(address));
         }
         // A silent peer may have the only copy of everything.
-        self.each_peer(|peer| peer.runs_this_release() && peer.store != Store::Opening, Obstacle::UnknownPeer)?;
+        let is_open = |peer: &Greeting| peer.runs_this_release() && peer.store != Store::Opening;
+        self.each_of(self.peers, is_open, Obstacle::UnknownPeer)?;
         if self.index != 0 || own.store == Store::Opening {
             return Err(Obstacle::Founder);
         }
-        let mut seeds = BTreeMap::new();
-        for peer in self.greetings.iter().flatten() {
+        let (founders, mut seeds) =
+            (|| self.peers.iter().filter_map(|address| self.greeting(address)), BTreeMap::new());
+        for peer in founders() {
             if let Store::Open { broker_name, log_end: log_end @ 1.., .. } = &peer.store {
                 let longest = seeds.entry(broker_name.clone()).or_default();
                 *longest = (*log_end).max(*longest);
             }
         }
-        Ok(Step::Found { voters: self.greetings.iter().flatten().map(|peer| peer.node).collect(), seeds })
+        Ok(Step::Found { voters: founders().map(|peer| peer.node).collect(), seeds })
     }
 }
 
@@ -144,7 +180,7 @@ pub(super) enum Reception {
     /// Binds this empty directory to the sender's cluster, and then handles it.
     Join(String),
     OtherCluster,
-    /// It is meant for a directory that was at this position before.
+    /// It is meant for a directory that was at this address before.
     OtherNode,
 }
 
@@ -169,47 +205,54 @@ pub(super) fn may_support(floor: Option<LogId>, last_log_id: Option<LogId>) -> b
 pub(super) enum Reform {
     /// Records the cluster's id, and with it that every controller runs this release.
     Identify,
-    AddLearner(NodeId),
+    AddLearner(NodeId, String),
     RemoveLearner(NodeId),
     SetVoters(BTreeSet<NodeId>),
+    SetAddresses(BTreeMap<NodeId, String>),
 }
 
-/// `greetings` are by position. `has_caught_up` tells whether a learner has every committed entry.
+/// `membership` has an address for every node, and `greetings` are those of all peers. `has_caught_up` tells whether a learner has
+/// every committed entry.
 pub(super) fn reform(
     cluster: Option<&Cluster>,
     membership: &Membership,
-    greetings: &[Option<Greeting>],
+    greetings: &Greetings,
     has_caught_up: impl Fn(NodeId) -> bool,
 ) -> Option<Reform> {
     let Some(cluster) = cluster else {
         let is_upgraded = |peer: &Option<Greeting>| peer.as_ref().is_some_and(Greeting::runs_this_release);
-        return greetings.iter().all(is_upgraded).then_some(Reform::Identify);
+        return greetings.values().all(is_upgraded).then_some(Reform::Identify);
     };
-    let position = |id: NodeId| (id % greetings.len() as u64) as usize;
     let voters = membership.configs.last()?;
-    debug_assert_eq!(voters.iter().map(|id| position(*id)).collect::<BTreeSet<_>>().len(), voters.len());
     if membership.configs.len() > 1 {
         // Completes the change of an earlier leader.
         return Some(Reform::SetVoters(voters.clone()));
     }
     for &learner in membership.nodes.keys().filter(|id| !voters.contains(id)) {
-        match &greetings[position(learner)] {
-            Some(peer) if peer.node != learner => return Some(Reform::RemoveLearner(learner)),
-            Some(_) if has_caught_up(learner) => {
-                let others = voters.iter().copied().filter(|id| position(*id) != position(learner));
+        let address = membership.address(learner);
+        match greetings.get(address).and_then(Option::as_ref) {
+            // The last node at an address stays, because the address would cease to be a peer.
+            Some(peer) if peer.node != learner && membership.nodes_at(address).count() > 1 => {
+                return Some(Reform::RemoveLearner(learner));
+            }
+            Some(peer) if peer.node == learner && has_caught_up(learner) => {
+                let others = voters.iter().copied().filter(|id| membership.address(*id) != address);
                 return Some(Reform::SetVoters(others.chain([learner]).collect()));
             }
             _ => {}
         }
     }
-    let may_join = |peer: &Greeting| match (&peer.cluster, &peer.store) {
+    let mut peers = greetings.iter().filter_map(|(address, peer)| Some((address, peer.as_ref()?)));
+    peers
+        .find(|(_, peer)| !membership.nodes.contains_key(&peer.node) && may_join(cluster, peer))
+        .map(|(address, peer)| Reform::AddLearner(peer.node, address.clone()))
+}
+
+pub(super) fn may_join(cluster: &Cluster, peer: &Greeting) -> bool {
+    match (&peer.cluster, &peer.store) {
         (Some(id), _) => *id == cluster.id,
         (None, Store::Opening) => false,
         (None, Store::Open { cluster: Some(id), .. }) if !cluster.has_had(id) => false,
         (None, _) => peer.runs_this_release() && !peer.has_joined(),
-    };
-    let mut peers = greetings.iter().flatten();
-    peers
-        .find(|peer| !membership.nodes.contains_key(&peer.node) && may_join(peer))
-        .map(|peer| Reform::AddLearner(peer.node))
+    }
 }

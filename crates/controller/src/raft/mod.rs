@@ -1,13 +1,17 @@
 //! Linearizable reads and writes of the state, by openraft.
 
+pub(crate) mod changing;
 mod convert;
 #[cfg(test)]
 mod explorer;
 mod file;
 pub(crate) mod format;
 mod joining;
+mod members;
 pub(crate) mod network;
 mod receive;
+pub(crate) mod recovery;
+mod roster;
 mod start;
 mod status;
 pub(crate) mod storage;
@@ -17,7 +21,8 @@ mod tests;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant, SystemTime};
 
 use openraft::async_runtime::WatchReceiver;
@@ -27,15 +32,17 @@ use parking_lot::Mutex;
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_remoting::Client;
 use tokio::sync::{Notify, watch};
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::refusals::Refusals;
 use crate::state::{Change, Group, Proposal};
 use crate::{ControllerConfig, OnEvent};
 use convert::{Command, Convert, Types};
-use format::{LogId, NodeId, Position, Process, Store};
+use format::{LogId, NodeId, Position, Store};
 use joining::Step;
-use network::{Network, Peers};
+use network::{Network, Peers, Responses};
+use roster::{AddressBook, Moves};
 use storage::Storage;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
@@ -79,18 +86,30 @@ fn random() -> u64 {
 }
 
 pub(crate) struct Consensus {
-    /// Unset until this node has joined.
-    raft: OnceLock<Raft<Types, Storage>>,
+    /// Raft and the tasks that serve it; `None` until this node has joined.
+    running: Mutex<Option<(Raft<Types, Storage>, JoinSet<()>)>>,
     /// Why it has not joined yet.
     waiting: watch::Sender<Option<String>>,
     /// The cluster that has added this empty node.
     invitation: watch::Sender<Option<String>>,
     pub(crate) refusals: Refusals,
+    /// The peers that this node was started with, and its own entry.
+    configured: Vec<String>,
+    pub(crate) own_address: String,
+    /// Among the peers that its directory was created with.
     position: Position,
-    process: Process,
-    /// By position, the process that is known to have no twin.
-    instances: Mutex<BTreeMap<u64, u64>>,
+    /// Random for each start.
+    instance: u64,
+    /// By address, the process that is known to have no twin.
+    instances: Mutex<BTreeMap<String, u64>>,
+    moves: Mutex<Moves>,
+    /// Held from the decision on a change of the members to its end.
+    reforming: tokio::sync::Mutex<()>,
+    /// An operator has requested a recovery.
+    must_recover: AtomicBool,
     pub(crate) store: Mutex<Store>,
+    /// By name, the address of each broker in this process, and the replica id that it had at its start.
+    pub(crate) brokers: Mutex<BTreeMap<String, (String, Option<i64>)>>,
     pub(crate) storage: Storage,
     pub(crate) peers: Arc<Peers>,
     /// The connection on which the leader's entries arrive.
@@ -108,24 +127,30 @@ impl Consensus {
         client: Client,
         on_event: OnEvent,
     ) -> io::Result<Arc<Self>> {
-        let position = Position::from(config);
         let this = Arc::new(Self {
-            raft: OnceLock::new(),
+            running: Mutex::default(),
             refusals: Refusals::default(),
             waiting: watch::Sender::new(Some("the controller is starting".to_owned())),
             invitation: watch::Sender::new(None),
-            position,
-            process: Process { index: position.id, instance: random() },
+            configured: config.peers.clone(),
+            own_address: config.peers[config.index].clone(),
+            position: storage.log.get().owner,
+            instance: random(),
+            moves: Mutex::default(),
+            reforming: tokio::sync::Mutex::default(),
+            must_recover: AtomicBool::new(false),
+            brokers: Mutex::default(),
             instances: Mutex::default(),
             store: Mutex::new(Store::Opening),
             storage,
-            peers: Arc::new(Peers::new(config.peers.clone(), client, Arc::clone(&on_event))),
+            peers: Arc::new(Peers::new(client, Arc::clone(&on_event))),
             leader_connection: Mutex::default(),
             leader_heard: Mutex::default(),
             leader_lost: Notify::new(),
             on_event,
         });
-        if this.next_step(&[]) == Step::Run {
+        tokio::spawn(Arc::clone(&this).find_moved_members());
+        if this.next_step(&Responses::new(), false) == Step::Run {
             this.run().await?;
         } else {
             tokio::spawn(Arc::clone(&this).join());
@@ -139,22 +164,44 @@ impl Consensus {
         let raft = Raft::new(id, Arc::new(raft_config()), network, storage.clone(), storage.clone())
             .await
             .map_err(io::Error::other)?;
-        debug_assert!(self.raft.get().is_none());
-        self.raft.get_or_init(|| raft.clone());
+        let mut tasks = JoinSet::new();
+        tasks.spawn(Arc::clone(self).tend_members(raft.clone()));
+        tasks.spawn(Arc::clone(self).replace_lost_leaders(raft.clone()));
+        tasks.spawn(Arc::clone(self).report_changes(raft.clone()));
+        let former = self.running.lock().replace((raft.clone(), tasks));
+        debug_assert!(former.is_none());
         self.waiting.send_replace(None);
-        tokio::spawn(Arc::clone(self).tend_members(raft.clone()));
-        tokio::spawn(Arc::clone(self).replace_lost_leaders(raft.clone()));
-        tokio::spawn(Arc::clone(self).report_changes(raft.clone()));
         Ok(raft)
     }
 
+    fn raft(&self) -> Option<Raft<Types, Storage>> {
+        self.running.lock().as_ref().map(|(raft, _)| raft.clone())
+    }
+
+    fn address_book(&self) -> AddressBook {
+        let (membership, roster) = self.storage.members();
+        let mut founders = self.configured.clone();
+        founders.resize(self.position.of as usize, String::new());
+        AddressBook { membership, roster, founders, moves: self.moves.lock().clone() }
+    }
+
+    /// The address of every controller.
+    pub(crate) fn peer_addresses(&self) -> Vec<String> {
+        self.address_book().peers()
+    }
+
+    /// The same for brokers; `None` while the peers that they were started with are right.
+    pub(crate) fn changed_peers(&self) -> Option<String> {
+        Some(self.address_book()).filter(AddressBook::is_recorded).map(|book| book.peers().join(";"))
+    }
+
     /// Raft does not respond while it waits for a write of the log.
-    fn working_raft(&self) -> Result<&Raft<Types, Storage>, Refusal> {
-        self.raft.get().filter(|_| self.storage.log.failure().is_none()).ok_or_else(not_leader)
+    fn working_raft(&self) -> Result<Raft<Types, Storage>, Refusal> {
+        self.raft().filter(|_| self.storage.log.failure().is_none()).ok_or_else(not_leader)
     }
 
     fn metrics(&self) -> Option<RaftMetrics<Types>> {
-        Some(self.raft.get()?.metrics().borrow_watched().clone())
+        Some(self.raft()?.metrics().borrow_watched().clone())
     }
 
     /// Whether every controller runs this release. Until then, only entries that the previous one applies alike may be proposed.
@@ -164,21 +211,21 @@ impl Consensus {
 
     /// True also of a leader that is cut off and has been replaced.
     pub(crate) fn believes_it_leads(&self) -> bool {
-        self.working_raft().is_ok_and(Raft::is_leader)
+        self.working_raft().is_ok_and(|raft| raft.is_leader())
     }
 
     /// `None` unless this node leads and a majority has responded to it once.
     fn majority_responds(&self) -> Option<bool> {
-        let acknowledged = self.raft.get()?.metrics().borrow_watched().last_quorum_acked?;
+        let acknowledged = self.raft()?.metrics().borrow_watched().last_quorum_acked?;
         Some(acknowledged.into_inner().elapsed() < QUORUM_TIMEOUT)
     }
 
     /// Whether this node was recently part of a majority, or followed one.
     pub(crate) fn has_quorum(&self) -> bool {
-        // A single controller sends no heartbeats, so its last acknowledgement ages while it is idle.
-        self.peers.addresses.len() == 1 && self.believes_it_leads()
-            || self.majority_responds() == Some(true)
+        self.majority_responds() == Some(true)
             || self.leader_heard.lock().is_some_and(|at| at.elapsed() < QUORUM_TIMEOUT)
+            // A single controller sends no heartbeats, so its last acknowledgement ages while it is idle.
+            || self.believes_it_leads() && self.storage.members().0.configs.iter().all(|voters| voters.len() == 1)
     }
 
     /// The last entry that a node has confirmed to this leader.
@@ -188,19 +235,19 @@ impl Consensus {
 
     /// A node lacks `entry`. If it had confirmed it, it was restored, and Raft would never send it again.
     async fn lacks(&self, id: NodeId, entry: Option<LogId>) {
-        if let Some(raft) = self.raft.get().filter(|_| entry.is_some() && entry <= self.matched(id)) {
+        if let Some(raft) = self.raft().filter(|_| entry.is_some() && entry <= self.matched(id)) {
             // It fails only if this node no longer leads.
             let _ = raft.trigger().allow_next_revert(&id, true).await;
         }
     }
 
-    /// The leader's position among the peers. A controller names itself only if a majority confirms it.
-    pub(crate) async fn leader(&self) -> Option<usize> {
-        let leader = self.peers.index(self.metrics()?.current_leader?);
-        if leader as u64 == self.position.id {
+    /// The leader's address, and whether it is this node. A controller names itself only if a majority confirms it.
+    pub(crate) async fn leader(&self) -> Option<(String, bool)> {
+        let RaftMetrics { id, current_leader, .. } = self.metrics()?;
+        if current_leader? == id {
             self.confirm_leadership().await.ok()?;
         }
-        Some(leader)
+        Some((self.address_book().address(current_leader?), current_leader? == id))
     }
 
     /// After this, the local state has every change that was committed before the call.
@@ -243,7 +290,8 @@ impl Consensus {
             let Some(leader) = current_leader.filter(|leader| *leader != id) else { continue };
             // A transfer to another node only ends the lease here. Both calls fail only if Raft has stopped.
             let _ = raft.handle_transfer_leader(TransferLeaderRequest::new(vote, leader, None)).await;
-            let before = (0..self.peers.index(id)).filter(|index| *index != self.peers.index(leader));
+            let voters = self.storage.members().0.configs.pop().unwrap_or_default();
+            let before = voters.range(..id).filter(|voter| **voter != leader);
             sleep(CAMPAIGN_DELAY + before.map(|_| CAMPAIGN_STAGGER).sum::<Duration>()).await;
             if raft.metrics().borrow_watched().vote == vote {
                 let _ = raft.trigger().elect(true).await;
@@ -257,7 +305,7 @@ impl Consensus {
             let leader = metrics.borrow_watched().current_leader;
             if let Some(id) = leader.filter(|_| leader != known) {
                 known = leader;
-                (self.on_event)(format!("the controller at {} is the leader", self.peers.address(id)));
+                (self.on_event)(format!("the controller at {} is the leader", self.address_book().address(id)));
             }
         }
         if let Err(cause) = &raft.metrics().borrow_watched().running_state {

@@ -9,7 +9,7 @@ use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable}
 use openraft::network::RPCOption;
 use openraft::raft::{self, AppendEntriesRequest, AppendEntriesResponse};
 use openraft::type_config::alias::{SnapshotOf, VoteOf};
-use openraft::{EmptyNode, RaftNetworkFactory, RaftNetworkV2};
+use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use parking_lot::Mutex;
 use rocketmq_codec::response_code;
 use rocketmq_remoting::Client;
@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 use super::Consensus;
 use super::convert::{Convert, Types};
 use super::format::*;
-use super::joining::may_support;
+use super::joining::{Greetings, may_support};
 use crate::OnEvent;
 
 /// The request code of messages between controllers. Apache does not use it.
@@ -26,6 +26,9 @@ pub const RAFT_REQUEST: i32 = 21_000;
 
 /// Longer than openraft's suggestion, the heartbeat interval, because a response may wait for a busy disk.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Every release has these words in its refusal of a wrong position.
+pub(super) const SAME_PEERS: &str = "give every node the same peers in the same order";
 
 /// Why a request failed.
 #[derive(Debug, Clone)]
@@ -35,42 +38,51 @@ pub(super) struct Fault {
     pub(super) cause: String,
 }
 
+/// The responses to greetings, by address.
+pub(super) type Responses = BTreeMap<String, Result<Greeting, Fault>>;
+
+pub(super) fn greetings(responses: &Responses) -> Greetings {
+    responses.iter().map(|(address, response)| (address.clone(), response.clone().ok())).collect()
+}
+
 pub(crate) struct Peers {
     pub(crate) client: Client,
-    pub(super) addresses: Vec<String>,
     /// The nodes that fail Raft's messages. Each failure is reported once.
     pub(super) failing: Mutex<BTreeMap<NodeId, Fault>>,
     on_event: OnEvent,
 }
 
 impl Peers {
-    pub(super) fn new(addresses: Vec<String>, client: Client, on_event: OnEvent) -> Self {
-        Self { client, addresses, failing: Mutex::default(), on_event }
+    pub(super) fn new(client: Client, on_event: OnEvent) -> Self {
+        Self { client, failing: Mutex::default(), on_event }
     }
 
-    pub(super) fn index(&self, id: NodeId) -> usize {
-        (id % self.addresses.len() as u64) as usize
-    }
-
-    pub(super) fn address(&self, id: NodeId) -> &str {
-        &self.addresses[self.index(id)]
-    }
-
-    fn envelope(&self, id: NodeId, message: Message, from: Option<Process>) -> Envelope {
-        let to = Position { id, of: self.addresses.len() as u64 };
-        Envelope { to, message, cluster: None, from, is_cut_off: false }
-    }
-
-    /// Asks the node at a position what it has. With `from`, that node also checks whether it reaches this process.
-    pub(super) async fn greet(&self, index: u64, from: Option<Process>, timeout: Duration) -> Result<Greeting, Fault> {
-        match self.exchange(&self.envelope(index, Message::Hello, from), timeout).await {
-            Err(Fault { cause, .. }) if cause.contains("unknown variant `Hello`") => {}
+    /// Asks the node at an address what it has. With a `position`, that node checks that it is its own. With `from`, it also checks
+    /// whether it reaches this process.
+    pub(super) async fn greet(
+        &self,
+        address: &str,
+        position: Option<Position>,
+        from: Option<Process>,
+        timeout: Duration,
+    ) -> Result<Greeting, Fault> {
+        let (to, by_address) = (position.unwrap_or(Position { id: 0, of: 0 }), position.is_none());
+        let envelope = |message, from| Envelope { to, message, cluster: None, from, is_cut_off: false, by_address };
+        match self.exchange(address, &envelope(Message::Hello, from), timeout).await {
+            Err(Fault { cause, .. }) if cause.contains("unknown variant `Hello`") && !by_address => {}
+            // Only an earlier release knows no greetings, or checks the position of this one.
+            Err(Fault { cause, .. }) if by_address && (cause.contains("`Hello`") || cause.contains(SAME_PEERS)) => {
+                return Err(Fault {
+                    code: Some(response_code::SYSTEM_ERROR),
+                    cause: "it runs an earlier release".to_owned(),
+                });
+            }
             response => return response,
         }
         // An earlier release reveals the same in its response to a pre-vote, which changes nothing, and refuses one while it is empty.
-        let probe = self.envelope(index, Message::PreVote(VoteRequest::default()), None);
-        let empty = Greeting { node: index, reaches_asker: true, ..Greeting::default() };
-        match self.exchange(&probe, timeout).await {
+        let probe = envelope(Message::PreVote(VoteRequest::default()), None);
+        let empty = Greeting { node: to.id, reaches_asker: true, ..Greeting::default() };
+        match self.exchange(address, &probe, timeout).await {
             Ok(VoteResponse { vote, last_log_id, .. }) => {
                 Ok(Greeting { voted_for: vote.leader_id, last_log_id, ..empty })
             }
@@ -79,10 +91,15 @@ impl Peers {
         }
     }
 
-    async fn exchange<T: DeserializeOwned>(&self, envelope: &Envelope, timeout: Duration) -> Result<T, Fault> {
+    async fn exchange<T: DeserializeOwned>(
+        &self,
+        address: &str,
+        envelope: &Envelope,
+        timeout: Duration,
+    ) -> Result<T, Fault> {
         let invalid = |error: serde_json::Error| Fault { code: None, cause: error.to_string() };
         let body = serde_json::to_vec(envelope).map_err(invalid)?;
-        match self.client.invoke(self.address(envelope.to.id), RAFT_REQUEST, &(), &body, timeout).await {
+        match self.client.invoke(address, RAFT_REQUEST, &(), &body, timeout).await {
             Ok(response) if response.code == response_code::SUCCESS => {
                 serde_json::from_slice(&response.body).map_err(invalid)
             }
@@ -91,8 +108,8 @@ impl Peers {
         }
     }
 
-    fn report(&self, id: NodeId, fault: Option<&Fault>) {
-        let (address, mut failing) = (self.address(id), self.failing.lock());
+    fn report(&self, id: NodeId, address: &str, fault: Option<&Fault>) {
+        let mut failing = self.failing.lock();
         match fault {
             None if failing.remove(&id).is_some() => {
                 (self.on_event)(format!("the controller at {address} is available"))
@@ -110,7 +127,7 @@ pub(super) struct Network(pub(super) Arc<Consensus>);
 impl RaftNetworkFactory<Types> for Network {
     type Network = Peer;
 
-    async fn new_client(&mut self, id: NodeId, _: &EmptyNode) -> Peer {
+    async fn new_client(&mut self, id: NodeId, _: &Member) -> Peer {
         Peer { own: Arc::clone(&self.0), id }
     }
 }
@@ -126,21 +143,29 @@ impl Peer {
         message: Message,
         timeout: Duration,
     ) -> Result<T::Raft, Unreachable<Types>> {
-        let Consensus { peers, storage, process, .. } = &*self.own;
+        let Consensus { peers, storage, position, .. } = &*self.own;
         let unreachable = |cause: String| Unreachable::new(&io::Error::other(cause));
         if let Message::Vote(request) | Message::PreVote(request) = &message
             && !may_support(storage.log.get().floor, request.last_log_id)
         {
             return Err(unreachable("this node does not campaign before it has caught up".to_owned()));
         }
+        let book = self.own.address_book();
+        let address = book.address(self.id);
+        if address.is_empty() {
+            return Err(unreachable("it is no longer a member".to_owned()));
+        }
         let envelope = Envelope {
+            to: Position { id: self.id, ..*position },
+            message,
+            from: Some(self.own.process()),
+            by_address: book.is_recorded(),
             // A peer may already know that the id in this log is committed.
-            cluster: storage.cluster_id().or_else(|| Some(storage.latest_cluster()?.id)),
+            cluster: storage.cluster_id().or_else(|| Some(storage.latest().cluster?.id)),
             is_cut_off: self.own.majority_responds() == Some(false),
-            ..peers.envelope(self.id, message, Some(*process))
         };
-        let response = peers.exchange::<T>(&envelope, timeout).await;
-        peers.report(self.id, response.as_ref().err());
+        let response = peers.exchange::<T>(&address, &envelope, timeout).await;
+        peers.report(self.id, &address, response.as_ref().err());
         response.map(T::into_raft).map_err(|fault| unreachable(fault.cause))
     }
 }

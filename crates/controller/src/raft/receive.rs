@@ -12,7 +12,7 @@ use super::Consensus;
 use super::convert::Convert;
 use super::format::*;
 use super::joining::{Reception, may_support, reception};
-use super::network::TIMEOUT;
+use super::network::{SAME_PEERS, TIMEOUT};
 
 /// Short, because the sender of a message waits for it.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(250);
@@ -20,29 +20,33 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(250);
 impl Consensus {
     /// Handles a peer's message and returns the body of the response.
     pub(crate) async fn receive(&self, connection: u64, envelope: Envelope) -> Result<Vec<u8>, Refusal> {
-        let Envelope { to, message, cluster, from, is_cut_off } = envelope;
-        if to.of != self.position.of || to.id % to.of != self.position.id {
-            return Err(Refusal::system_error(format_args!(
-                "it is {}, not {to}: give every node the same peers in the same order",
-                self.position
-            )));
+        let Envelope { to, message, cluster, from, is_cut_off, by_address } = envelope;
+        let by_address = by_address || self.address_book().is_recorded();
+        // A node with another number of peers may be one that is about to be added.
+        let is_newcomer =
+            matches!(message, Message::Hello) && to.of != self.position.of && self.storage.cluster_id().is_some();
+        if !by_address && !is_newcomer && (to.of != self.position.of || to.id % to.of != self.position.id) {
+            return Err(Refusal::system_error(format_args!("it is {}, not {to}: {SAME_PEERS}", self.position)));
         }
         match &message {
             Message::Hello => {
                 let reaches_asker = match from {
-                    Some(from) => self.probe(from).await?,
+                    Some(from) => self.probe(&from, by_address || is_newcomer, false).await?,
                     None => false,
                 };
                 return encode(Ok::<_, Refusal>(Greeting { reaches_asker, ..self.greeting() }));
             }
             // Any number but 0 keeps the asker from founding a cluster.
             Message::LastIndex => return encode(self.greeting().last_log_id.map(|id| id.index).ok_or("it is empty")),
-            _ => self.admit(to.id, cluster.as_deref(), from).await?,
+            _ => self.admit(to.id, cluster.as_deref()).await?,
+        }
+        if let Some(from) = &from {
+            self.probe(from, by_address, true).await?;
         }
         if let Some(failure) = self.storage.log.failure() {
             return Err(Refusal::system_error(failure));
         }
-        let raft = self.raft.get().ok_or_else(|| Refusal::new(CONTROLLER_NOT_LEADER, "it has not joined yet"))?;
+        let raft = self.raft().ok_or_else(|| Refusal::new(CONTROLLER_NOT_LEADER, "it has not joined yet"))?;
         match message {
             Message::Vote(request) | Message::PreVote(request)
                 if !may_support(self.storage.log.get().floor, request.last_log_id) =>
@@ -69,12 +73,12 @@ impl Consensus {
         }
     }
 
-    async fn admit(&self, to: NodeId, cluster: Option<&str>, from: Option<Process>) -> Result<(), Refusal> {
+    async fn admit(&self, to: NodeId, cluster: Option<&str>) -> Result<(), Refusal> {
         let own = self.greeting();
         match reception(&own, to, cluster) {
             Reception::Handle => {}
             // It has joined by position, and learns the id from the log.
-            Reception::Join(_) if self.raft.get().is_some() => {}
+            Reception::Join(_) if self.raft().is_some() => {}
             Reception::Join(cluster) => {
                 self.invitation.send_replace(Some(cluster.clone()));
                 // If it takes longer, the sender is told that this node has not joined yet.
@@ -98,30 +102,36 @@ impl Consensus {
                 return Err(Refusal::new(CONTROLLER_NOT_LEADER, format!("it has {what} data directory now")));
             }
         }
-        if let Some(from) = from.filter(|from| self.instances.lock().get(&from.index) != Some(&from.instance)) {
-            self.probe(from).await?;
-        }
         Ok(())
     }
 
-    /// Whether `from` is the process at its address among the peers.
+    /// Whether `from` is the process at its address among the peers. With `once`, a process that has passed is not checked again.
     ///
     /// # Errors
     /// If another one runs there.
-    async fn probe(&self, from: Process) -> Result<bool, Refusal> {
-        let index = self.peers.index(from.index) as u64;
-        let listed = self.peers.greet(index, None, PROBE_TIMEOUT).await.ok();
+    async fn probe(&self, from: &Process, by_address: bool, once: bool) -> Result<bool, Refusal> {
+        let book = self.address_book();
+        let (address, node) = match &from.node {
+            _ if !by_address => (book.address(from.index), None),
+            Some((id, _)) if book.roster.nodes.contains_key(id) => (book.address(*id), Some(*id)),
+            Some((id, claimed)) if book.peers().contains(claimed) => (claimed.clone(), Some(*id)),
+            // It may be a member that this node has not learned of yet.
+            _ => return Ok(false),
+        };
+        if once && self.instances.lock().get(&address) == Some(&from.instance) {
+            return Ok(true);
+        }
+        let position = Position { id: from.index, ..self.position };
+        let listed = self.peers.greet(&address, (!by_address).then_some(position), None, PROBE_TIMEOUT).await.ok();
+        let listed = listed.filter(|listed| node.is_none_or(|id| id == listed.node));
         if listed.as_ref().is_some_and(|listed| listed.instance != Some(from.instance)) {
+            let who = if by_address { "this member".to_owned() } else { position.to_string() };
             return Err(Refusal::new(
                 CONTROLLER_INVALID_REQUEST,
-                format!(
-                    "{} already runs at {}; stop the second node, whose directory may be a copy",
-                    Position { id: index, ..self.position },
-                    self.peers.address(index)
-                ),
+                format!("{who} already runs at {address}; stop the second node, whose directory may be a copy"),
             ));
         }
-        self.instances.lock().insert(index, from.instance);
+        self.instances.lock().insert(address, from.instance);
         Ok(listed.is_some())
     }
 }

@@ -1,24 +1,22 @@
-//! Carries out what `joining` decides: gets this node into a cluster, and as leader its peers.
+//! Carries out what `joining` decides about this node: gets it into a cluster.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use openraft::async_runtime::WatchReceiver;
-use openraft::{ChangeMembers, EmptyNode, Raft};
 use rocketmq_codec::response_code::CONTROLLER_INVALID_REQUEST;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-use super::convert::{Command, Convert, Types};
 use super::format::*;
-use super::joining::{Candidate, Obstacle, Reform, Step, reform};
-use super::network::{Fault, TIMEOUT};
-use super::storage::Storage;
-use super::{Consensus, WRITE_TIMEOUT, random};
+use super::joining::{Candidate, Obstacle, Step};
+use super::network::{Responses, TIMEOUT, greetings};
+use super::{Consensus, random};
 
 const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(10);
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Shorter waits are part of every first start.
 const REPORT_AFTER: Duration = Duration::from_secs(2);
 
@@ -27,33 +25,74 @@ impl Consensus {
         let log = self.storage.log.get();
         Greeting {
             node: log.node.unwrap_or(self.position.id),
-            instance: Some(self.process.instance),
+            instance: Some(self.instance),
             cluster: log.cluster.clone(),
             voted_for: log.vote.unwrap_or_default().leader_id,
             last_log_id: log.last_id(),
             store: self.store.lock().clone(),
             reaches_asker: false,
+            can_change_peers: true,
+            roster: self.storage.members().1,
         }
     }
 
-    /// By position, with this node's own.
-    async fn greet_all(&self, from: Option<Process>) -> Vec<Result<Greeting, Fault>> {
-        let greet = async |index| match index == self.position.id {
-            true => Ok(self.greeting()),
-            false => self.peers.greet(index, from, TIMEOUT).await,
+    pub(super) fn process(&self) -> Process {
+        let node = Some((self.storage.log.get().node.unwrap_or(self.position.id), self.own_address.clone()));
+        Process { index: self.position.id, instance: self.instance, node }
+    }
+
+    pub(super) async fn greet_all(
+        &self,
+        addresses: impl IntoIterator<Item = String>,
+        from: Option<Process>,
+    ) -> Responses {
+        let (book, from) = (&self.address_book(), &from);
+        let greet = |address: String| async move {
+            let index = book.founders.iter().position(|each| *each == address).filter(|_| !book.is_recorded());
+            let position = index.map(|index| Position { id: index as u64, ..self.position });
+            let response = match address == self.own_address {
+                true => Ok(self.greeting()),
+                false => self.peers.greet(&address, position, from.clone(), TIMEOUT).await,
+            };
+            (address, response)
         };
-        join_all((0..self.position.of).map(greet)).await
+        let addresses: BTreeSet<_> = addresses.into_iter().filter(|address| !address.is_empty()).collect();
+        join_all(addresses.into_iter().map(greet)).await.into_iter().collect()
+    }
+
+    /// The nodes to greet for [`Consensus::next_step`], given the responses of the last round.
+    pub(super) fn contacts(&self, last: &Responses) -> BTreeSet<String> {
+        let (book, cluster) = (self.address_book(), self.storage.cluster_id());
+        let heard: Vec<_> =
+            last.values().flatten().filter(|peer| cluster.is_some() && peer.cluster == cluster).collect();
+        book.witnesses(&heard).into_iter().chain(book.peers()).chain(self.configured.iter().cloned()).collect()
     }
 
     /// `responses` may be empty, to see whether this node needs any.
-    pub(super) fn next_step(&self, responses: &[Result<Greeting, Fault>]) -> Step {
-        let (own, index) = (self.greeting(), self.position.id as usize);
-        let mut greetings: Vec<_> = responses.iter().map(|response| response.clone().ok()).collect();
-        greetings.resize(self.peers.addresses.len(), None);
-        greetings[index] = Some(own.clone());
+    pub(super) fn next_step(&self, responses: &Responses, recovers: bool) -> Step {
+        let (own, book, mut greetings) = (self.greeting(), self.address_book(), greetings(responses));
+        greetings.insert(self.own_address.clone(), Some(own.clone()));
+        let is_founder = !book.is_recorded() && book.founders.contains(&self.own_address);
+        let peers = if is_founder { &book.founders } else { &self.configured };
+        let index = peers.iter().position(|address| *address == self.own_address).unwrap_or_default();
         // A directory that cannot be read shows in the next write.
-        let recovers = self.storage.fs.exists(&self.storage.recovery_marker).unwrap_or(false);
-        Candidate { index, greetings: &greetings, is_copy: self.storage.is_copy, recovers }.step(&own)
+        let recovers = recovers || self.storage.fs.exists(&self.storage.recovery_marker).unwrap_or(false);
+        Candidate { peers, index, book: &book, greetings: &greetings, is_copy: self.storage.is_copy, recovers }
+            .step(&own)
+    }
+
+    /// Stops Raft, if it runs, and decides anew how to run it.
+    pub(super) fn rejoin(self: &Arc<Self>) {
+        let Some((raft, tasks)) = self.running.lock().take() else { return };
+        drop(tasks);
+        self.waiting.send_replace(Some("the controller is starting".to_owned()));
+        self.invitation.send_replace(None);
+        let this = Arc::clone(self);
+        tokio::spawn(async move {
+            // It fails only if Raft has stopped already.
+            let _ = raft.shutdown().await;
+            this.join().await;
+        });
     }
 
     /// Waits until this node may run Raft, and starts it.
@@ -68,13 +107,14 @@ impl Consensus {
     async fn try_join(self: &Arc<Self>) -> io::Result<()> {
         let (started, mut reported, mut invitation) = (Instant::now(), None, self.invitation.subscribe());
         invitation.mark_changed();
-        let mut pause = Duration::ZERO;
+        let (mut pause, mut responses) = (Duration::ZERO, Responses::new());
         loop {
+            let contacts = self.contacts(&responses);
             let poll = async {
                 sleep(pause).await;
-                self.greet_all(Some(self.process)).await
+                self.greet_all(contacts, Some(self.process())).await
             };
-            let responses = tokio::select! {
+            responses = tokio::select! {
                 responses = poll => responses,
                 _ = invitation.changed() => {
                     let Some(cluster) = invitation.borrow().clone() else { continue };
@@ -83,10 +123,10 @@ impl Consensus {
                     return self.run().await.map(drop);
                 }
             };
-            match self.next_step(&responses) {
+            match self.next_step(&responses, self.must_recover.swap(false, Ordering::Relaxed)) {
                 Step::Wait(obstacle) => {
-                    let problem = self.explain(obstacle, &responses);
-                    if started.elapsed() >= REPORT_AFTER && reported.replace(obstacle) != Some(obstacle) {
+                    let problem = self.explain(&obstacle, &responses);
+                    if started.elapsed() >= REPORT_AFTER && reported.replace(obstacle.clone()) != Some(obstacle) {
                         (self.on_event)(problem.clone());
                     }
                     self.waiting.send_replace(Some(problem));
@@ -99,7 +139,7 @@ impl Consensus {
 
     async fn take(self: &Arc<Self>, step: Step) -> io::Result<()> {
         let own = self.greeting();
-        let (voters, cluster) = match step {
+        let (membership, cluster) = match step {
             Step::Run | Step::Wait(_) => return self.run().await.map(drop),
             Step::Resume { node, voted_for, floor } => {
                 debug_assert!(voted_for >= own.voted_for && floor >= own.last_log_id);
@@ -112,25 +152,20 @@ impl Consensus {
                 debug_assert!(!own.has_joined() && voters.len() as u64 == self.position.of);
                 let id = new_cluster_id();
                 (self.on_event)(format!("the controller founds cluster {id}"));
-                (voters, Cluster { id, seeds, ..Cluster::default() })
+                (Membership::of(voters), Cluster { id, seeds, ..Cluster::default() })
             }
-            Step::Recover => {
+            Step::Recover(membership) => {
                 // A new id, so that the lost directories cannot overrule this one if they turn up again.
-                let mut cluster = self.storage.latest_cluster().unwrap_or_default();
+                let mut cluster = self.storage.latest().cluster.unwrap_or_default();
                 let former = std::mem::replace(&mut cluster.id, new_cluster_id());
                 cluster.former_ids.extend(Some(former).filter(|id| !id.is_empty()));
-                cluster.survivor = match &own.store {
-                    Store::Open { broker_name, replica_id: Some(id), .. } => Some((broker_name.clone(), *id)),
-                    _ => None,
-                };
+                let mut survivors = self.own_replicas().into_iter();
+                (cluster.survivor, cluster.further_survivors) = (survivors.next(), survivors.collect());
                 (self.on_event)(format!("the controller recovers from its own data, as cluster {}", cluster.id));
-                ([own.node].into(), cluster)
+                (membership, cluster)
             }
         };
-        self.storage
-            .log
-            .update(move |log| begin_cluster(log, own.node, Membership::of(voters.clone()), &cluster))
-            .await;
+        self.storage.log.update(move |log| begin_cluster(log, own.node, membership.clone(), &cluster)).await;
         if self.storage.fs.exists(&self.storage.recovery_marker)? {
             self.storage.fs.remove_file(&self.storage.recovery_marker)?;
             self.storage.fs.sync_dir(self.storage.recovery_marker.parent().unwrap_or(&self.storage.recovery_marker))?;
@@ -138,109 +173,60 @@ impl Consensus {
         self.run().await?.trigger().elect(false).await.map_err(io::Error::other)
     }
 
-    fn explain(&self, obstacle: Obstacle, responses: &[Result<Greeting, Fault>]) -> String {
-        let (at, marker) = (|index: usize| &self.peers.addresses[index], self.storage.recovery_marker.display());
-        let silent = |index: usize| match &responses[index] {
-            Err(fault) => format!("{} ({})", at(index), fault.cause),
-            Ok(Greeting { instance: None, .. }) => format!("{}, which runs an earlier release", at(index)),
-            Ok(Greeting { store: Store::Opening, .. }) => format!("{}, which is opening its store", at(index)),
-            Ok(_) => format!("{}, which does not reach this node at its address in the peers", at(index)),
+    fn explain(&self, obstacle: &Obstacle, responses: &Responses) -> String {
+        let marker = self.storage.recovery_marker.display();
+        let silent = |at: &String| match responses.get(at) {
+            None => at.clone(),
+            Some(Err(fault)) => format!("{at} ({})", fault.cause),
+            Some(Ok(Greeting { instance: None, .. })) => format!("{at}, which runs an earlier release"),
+            Some(Ok(Greeting { store: Store::Opening, .. })) => format!("{at}, which is opening its store"),
+            Some(Ok(_)) => format!("{at}, which does not reach this node at its address in the peers"),
         };
-        let mut faults = responses.iter().filter_map(|response| response.as_ref().err());
+        let mut faults = responses.values().filter_map(|response| response.as_ref().err());
         if let Some(fault) = faults.find(|fault| fault.code == Some(CONTROLLER_INVALID_REQUEST)) {
             return format!("the controller is refused: {}", fault.cause);
         }
         let why = match obstacle {
-            Obstacle::UnknownPeer(index) => format!(
+            Obstacle::UnknownPeer(at) => format!(
                 "its directory is empty, and a new cluster needs every peer, also {}. If this is not the first start, check that \
                  the data directory is mounted",
-                silent(index)
+                silent(at)
             ),
-            Obstacle::Founder => format!("its directory is empty, and {} has not founded the cluster yet", at(0)),
-            Obstacle::PeerHasCluster(index) => format!(
-                "its directory is empty, and no majority of the cluster of {} has added it yet. Check that the data directory is \
-                 mounted and that the other nodes run. {RECOVERY}",
-                at(index)
-            ),
-            Obstacle::StoreHasCluster(index) => format!(
-                "no controller has data, but the store at {} was a replica in a cluster. Restore the controllers' directories; or, \
-                 to found a new cluster with its messages, delete clusterIdentity*, brokerIdentity* and epochFileCheckpoint* \
-                 there and restart that node",
-                at(index)
-            ),
-            Obstacle::CopyNeedsPeer(index) => {
-                format!("its directory is a copy and may be outdated, so it needs every peer, also {}", silent(index))
+            Obstacle::Founder => {
+                format!("its directory is empty, and {} has not founded the cluster yet", self.configured[0])
             }
-            Obstacle::CopyNeedsData(index) => format!(
-                "its directory is a copy and may be outdated, and {} has no data of this cluster. Restore that node too. {RECOVERY}",
-                at(index)
+            Obstacle::PeerHasCluster(at) => format!(
+                "its directory is empty, and no majority of the cluster of {at} has added it yet. If its address is new, run `peers \
+                 add` or `peers move`. Otherwise check that the data directory is mounted and that the other nodes run. {RECOVERY}"
             ),
-            Obstacle::RecoveryNeedsEmpty(index) => format!(
-                "{marker} exists, so every other peer must run with an empty directory, also {}. If a store there has newer \
-                 messages, found a new cluster from that store instead. Delete the file to start normally",
-                at(index)
+            Obstacle::StoreHasCluster(at) => format!(
+                "no controller has data, but the store at {at} was a replica in a cluster. Restore the controllers' directories; or, \
+                 to found a new cluster with its messages, delete clusterIdentity*, brokerIdentity* and epochFileCheckpoint* \
+                 there and restart that node"
+            ),
+            Obstacle::CopyNeedsPeer(at) => format!(
+                "its directory is a copy and may be outdated, so it needs every peer, also {}. If this node has a new address, run \
+                 `peers move`",
+                silent(at)
+            ),
+            Obstacle::CopyNeedsData(at) => format!(
+                "its directory is a copy and may be outdated, and {at} has no data of this cluster. Restore that node too. {RECOVERY}"
+            ),
+            Obstacle::RecoveryNeedsEmpty(_) | Obstacle::RecoveryNeedsReplacement(_) => format!(
+                "{marker} exists, so it needs {}. Delete the file to start normally",
+                self.awaited_by_recovery(obstacle, responses)
             ),
             Obstacle::NothingToRecover => format!("{marker} exists, but this node has no data; delete the file"),
         };
         format!("the controller waits: {why}")
     }
-
-    /// While this node leads, records the upgrade and replaces the voters whose directories have been replaced.
-    pub(super) async fn tend_members(self: Arc<Self>, raft: Raft<Types, Storage>) {
-        loop {
-            let membership = membership_of(&raft);
-            self.peers.failing.lock().retain(|id, _| membership.nodes.contains_key(id));
-            let is_whole = self.storage.cluster().is_some()
-                && self.peers.failing.lock().is_empty()
-                && membership.configs.iter().map(|voters| voters.len() as u64).eq([self.position.of])
-                && membership.nodes.len() as u64 == self.position.of;
-            // A failure means that the leader or a peer has changed. The next round starts over.
-            if is_whole || !raft.is_leader() || self.reform_once(&raft).await.is_none() {
-                sleep(POLL_INTERVAL).await;
-            }
-        }
-    }
-
-    async fn reform_once(&self, raft: &Raft<Types, Storage>) -> Option<()> {
-        let greetings: Vec<_> = self.greet_all(None).await.into_iter().map(Result::ok).collect();
-        let decide = || {
-            let committed = raft.metrics().borrow_watched().last_applied;
-            let has_caught_up = |id| self.matched(id) >= Convert::from_raft(committed);
-            reform(self.storage.cluster().as_ref(), &membership_of(raft), &greetings, has_caught_up)
-        };
-        decide()?;
-        self.confirm_leadership().await.ok()?;
-        let change = match decide()? {
-            Reform::Identify => {
-                let id = self.storage.cluster_id().unwrap_or_else(new_cluster_id);
-                let write = raft.client_write(Command::Cluster(Cluster { id, ..Cluster::default() }));
-                timeout(WRITE_TIMEOUT, write).await.ok()?.ok()?;
-                (self.on_event)(format!("all controllers are upgraded; the cluster is {}", self.storage.cluster()?.id));
-                return Some(());
-            }
-            Reform::AddLearner(id) => ChangeMembers::AddNodes([(id, EmptyNode::default())].into()),
-            Reform::RemoveLearner(id) => ChangeMembers::RemoveNodes([id].into()),
-            Reform::SetVoters(voters) => ChangeMembers::ReplaceAllVoters(voters),
-        };
-        debug_assert!(self.is_upgraded(), "an earlier release knows nodes only by their positions");
-        let before = membership_of(raft);
-        timeout(WRITE_TIMEOUT, raft.change_membership(change, false)).await.ok()?.ok()?;
-        for id in membership_of(raft).configs.last()?.difference(before.configs.first()?) {
-            (self.on_event)(format!("the controller at {} has caught up, and votes", self.peers.address(*id)));
-        }
-        Some(())
-    }
 }
 
 /// The operator's way out when a majority has lost its data.
-pub(super) const RECOVERY: &str = "If the data of a majority is lost for good, stop the node with the newest data, create the file \
-    `recover` in its controller directory and start it, while the others run with empty directories";
+pub(super) const RECOVERY: &str =
+    "If the data of a majority is lost for good, run `peers recover` on the node with the newest data";
 
-fn membership_of(raft: &Raft<Types, Storage>) -> Membership {
-    Membership::from_raft(raft.metrics().borrow_watched().membership_config.membership().clone())
-}
-
-fn new_cluster_id() -> String {
+pub(super) fn new_cluster_id() -> String {
     format!("{:016x}", random())
 }
 

@@ -1,19 +1,31 @@
 //! What a controller reports about itself.
 
 use openraft::ServerState;
-use rocketmq_codec::Refusal;
 use serde::Serialize;
 
 use super::Consensus;
+use super::format::{NodeId, Store};
 use super::start::RECOVERY;
 
 /// The body of the response to `CONTROLLER_GET_STATUS`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Status {
+pub(crate) struct Status {
     cluster_id: Option<String>,
-    index: u64,
+    /// Its position in `peers`, if it is among them.
+    index: Option<usize>,
     peers: Vec<String>,
+    /// The peers that have no vote yet, or whose directory is being replaced.
+    joining: Vec<String>,
+    /// The peers that it was started with.
+    configured_peers: Vec<String>,
+    /// The addresses of the brokers in its process.
+    brokers: Vec<String>,
+    /// `brokers` is not known yet.
+    is_opening: bool,
+    broker_names: Vec<String>,
+    /// Whether `peers` is from the log.
+    has_changed_peers: bool,
     state: &'static str,
     leader: Option<String>,
     has_quorum: bool,
@@ -24,11 +36,7 @@ struct Status {
 }
 
 impl Consensus {
-    pub(crate) fn status_json(&self) -> Result<Vec<u8>, Refusal> {
-        serde_json::to_vec(&self.status()).map_err(Refusal::system_error)
-    }
-
-    fn status(&self) -> Status {
+    pub(crate) fn status(&self) -> Status {
         let (metrics, has_quorum) = (self.metrics(), self.has_quorum());
         let stopped = metrics.as_ref().and_then(|metrics| metrics.running_state.as_ref().err());
         let stopped = stopped.map(|cause| format!("the controller has stopped; restart this node: {cause}"));
@@ -49,12 +57,22 @@ impl Consensus {
             }
         };
         let leader = metrics.and_then(|metrics| metrics.current_leader).filter(|_| has_quorum);
+        let book = self.address_book();
+        let (peers, located, node) = (book.peers(), book.located(), self.greeting().node);
+        let votes = |id: NodeId| located.configs.iter().all(|voters| voters.contains(&id));
+        let is_joining = |address: &&String| located.nodes_at(address).map(votes).reduce(|a, b| a && b) != Some(true);
         Status {
             cluster_id: self.storage.cluster_id(),
-            index: self.position.id,
-            peers: self.peers.addresses.clone(),
+            index: peers.iter().position(|address| *address == book.address(node)),
+            joining: peers.iter().filter(is_joining).cloned().collect(),
+            peers,
+            is_opening: *self.store.lock() == Store::Opening,
+            broker_names: self.storage.read(|state| state.groups.keys().cloned().collect()),
+            has_changed_peers: book.is_recorded(),
+            configured_peers: self.configured.clone(),
+            brokers: self.brokers.lock().values().map(|(address, _)| address.clone()).collect(),
             state,
-            leader: leader.map(|id| self.peers.address(id).to_owned()),
+            leader: leader.map(|id| book.address(id)),
             has_quorum,
             problem,
             refusals: self.refusals.reasons(),
@@ -62,9 +80,9 @@ impl Consensus {
     }
 
     fn explain_lost_quorum(&self) -> String {
-        let failing = self.peers.failing.lock();
+        let (book, failing) = (self.address_book(), self.peers.failing.lock());
         let causes: String =
-            failing.iter().map(|(id, fault)| format!("; {}: {}", self.peers.address(*id), fault.cause)).collect();
+            failing.iter().map(|(id, fault)| format!("; {}: {}", book.address(*id), fault.cause)).collect();
         format!("the controller reaches no majority of its peers{causes}. Start or reconnect them. {RECOVERY}")
     }
 }

@@ -15,7 +15,9 @@ use rocketmq_env::Fs;
 
 use super::convert::{Convert, Types};
 use super::file::{Content, Durable};
-use super::format::{Cluster, Entry, Image, Log, LogId, NodeId, Payload, Position, StoredMembership, Vote};
+use super::format::{
+    Cluster, Entry, Image, Log, LogId, Membership, Meta, NodeId, Payload, Position, Roster, StoredMembership, Vote,
+};
 use super::random;
 use crate::OnEvent;
 use crate::state::{Outcome, State};
@@ -34,10 +36,12 @@ impl Image {
         match payload {
             Payload::Blank => {}
             Payload::Normal(proposal) => {
+                let name = proposal.broker_name.clone();
                 let outcome = self.state.apply(proposal);
-                if let Some(cluster) = &mut self.cluster {
-                    let groups = &self.state.groups;
-                    cluster.seeds.retain(|name, _| groups.get(name).is_none_or(|group| group.epochs.master == 0));
+                if let Some(group) = self.state.groups.get_mut(&name).filter(|group| group.epochs.master > 0)
+                    && self.cluster.as_mut().is_some_and(|cluster| cluster.seeds.remove(&name).is_some())
+                {
+                    group.only_copy = group.master;
                 }
                 return Some(outcome);
             }
@@ -55,6 +59,26 @@ fn identify(current: &mut Option<Cluster>, proposed: Cluster) {
     if current.as_ref().is_none_or(|current| proposed.former_ids.contains(&current.id)) {
         *current = Some(proposed);
     }
+}
+
+/// The latest membership, and the addresses since the one that was applied last.
+fn members(applied: &Meta, log: &Log) -> (Membership, Roster) {
+    let StoredMembership { log_id, membership } = &applied.last_membership;
+    let (mut latest, mut roster) = (membership, Roster::default());
+    if let Some(at) = log_id {
+        roster.record(*at, membership, true);
+    }
+    for entry in unapplied(applied, log) {
+        if let Payload::Membership(membership) = &entry.payload {
+            roster.record(entry.log_id, membership, false);
+            latest = membership;
+        }
+    }
+    (latest.clone(), roster)
+}
+
+fn unapplied<'a>(applied: &Meta, log: &'a Log) -> impl Iterator<Item = &'a Entry> + use<'a> {
+    log.entries.range(applied.last_log_id.map_or(0, |last| last.index + 1)..).map(|(_, entry)| entry)
 }
 
 #[derive(Clone)]
@@ -86,14 +110,17 @@ impl Storage {
         let log = Durable::open(Arc::clone(&fs), directory, "log", empty.clone(), Arc::clone(on_event))?;
         let stored = log.get();
         let is_unused = stored.vote.is_none() && stored.last_id().is_none() && stored.cluster.is_none();
-        if stored.owner != owner && !is_unused {
+        let snapshot = Durable::open(Arc::clone(&fs), directory, "snapshot", None::<Image>, Arc::clone(on_event))?;
+        let image = Option::clone(&snapshot.get()).unwrap_or_default();
+        // A longer list may be that of a change which this node has missed, or which is about to be made.
+        let is_extended = stored.cluster.is_some() && owner.id == stored.owner.id && owner.of > stored.owner.of;
+        if stored.owner != owner && !is_unused && !is_extended && members(&image.meta, &stored).1.is_empty() {
             return Err(io::Error::other(format!(
-                "the data belongs to {}, but this is {owner}: the number and order of the peers cannot change, and a new node \
-                 starts with an empty directory",
+                "the data belongs to {}, but this is {owner}: start it with its former peers, and change them with the `peers` \
+                 command. A new node starts with an empty directory",
                 stored.owner
             )));
         }
-        let snapshot = Durable::open(Arc::clone(&fs), directory, "snapshot", None::<Image>, Arc::clone(on_event))?;
         if snapshot.get().is_some() && stored.vote.is_none() {
             return Err(io::Error::other(
                 "log is missing; if the other controllers are running, delete the directory to copy their state",
@@ -107,7 +134,7 @@ impl Storage {
             let node: NodeId = (1 + random() % ((1 << 52) / owner.of)) * owner.of + owner.id;
             log.try_update(&|log| *log = Log { node: Some(node), ..empty.clone() })?;
         }
-        let applied = Arc::new(Mutex::new(Option::clone(&snapshot.get()).unwrap_or_default()));
+        let applied = Arc::new(Mutex::new(image));
         Ok(Self { log, snapshot, applied, is_copy, recovery_marker: directory.join("recover"), fs })
     }
 
@@ -126,15 +153,28 @@ impl Storage {
         self.log.get().cluster.clone()
     }
 
-    /// What [`Storage::cluster`] will be if the whole log is committed.
-    pub(super) fn latest_cluster(&self) -> Option<Cluster> {
-        let mut cluster = self.cluster();
-        for entry in self.log.get().entries.values() {
-            if let Payload::Cluster(proposed) = &entry.payload {
-                identify(&mut cluster, proposed.clone());
-            }
-        }
-        cluster
+    /// What the state and the cluster will be if the whole log is committed.
+    pub(super) fn latest(&self) -> Image {
+        let (mut image, log) = (self.applied.lock().clone(), self.log.get());
+        unapplied(&image.meta, &log).for_each(|entry| drop(image.apply(entry.clone())));
+        image
+    }
+
+    /// The latest membership, committed or not, and the addresses in the log.
+    pub(super) fn members(&self) -> (Membership, Roster) {
+        members(&self.applied.lock().meta, &self.log.get())
+    }
+
+    /// Whether no change of the members is in flight.
+    pub(super) fn has_applied_members(&self) -> bool {
+        let log = self.log.get();
+        !unapplied(&self.applied.lock().meta, &log).any(|entry| matches!(entry.payload, Payload::Membership(_)))
+    }
+
+    pub(super) fn snapshot_lacks_members(&self) -> bool {
+        let saved = Option::as_ref(&self.snapshot.get()).and_then(|image| image.meta.last_membership.log_id);
+        let applied = &self.applied.lock().meta.last_membership;
+        applied.membership.has_addresses() && applied.log_id > saved
     }
 
     pub(super) fn failure(&self) -> Option<String> {

@@ -101,6 +101,15 @@ fn the_messages_keep_their_released_format() {
 }
 
 #[test]
+fn addresses_keep_their_format() {
+    assert_unchanged::<format::Membership>(r#"{"configs":[[7]],"nodes":{"7":{"address":"a:1"}}}"#);
+    assert_unchanged::<format::Envelope>(
+        r#"{"to":{"id":0,"of":0},"message":"Hello","from":{"index":0,"instance":4,"node":[7,"a:1"]},"by_address":true}"#,
+    );
+    assert_unchanged::<format::Roster>(r#"{"committed":LOG_ID,"nodes":{"7":["a:1",LOG_ID]}}"#);
+}
+
+#[test]
 fn identities_keep_their_format() {
     assert_unchanged::<format::Log>(
         r#"{"owner":{"id":0,"of":3},"vote":null,"purged":null,"entries":{"1":{"log_id":LOG_ID,"payload":{"Cluster":{"id":"b","former_ids":["a"],"seeds":{"g":7}}}}},"node":9,"cluster":"b","floor":LOG_ID,"created":5}"#,

@@ -46,6 +46,9 @@ pub(crate) struct Group {
     /// means that it is unknown. No change is validated against it, which lets their state differ in it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) is_held: Option<bool>,
+    /// The replica that was a single broker, until another is in sync.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) only_copy: Option<i64>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -200,6 +203,7 @@ impl Group {
             sync_state_set_epoch: self.epochs.in_sync,
             eligible: self.eligible.clone(),
             unverified: self.unverified.clone(),
+            awaits_first_copy: self.only_copy.is_some(),
         }
     }
 
@@ -318,6 +322,7 @@ impl Group {
         } else {
             (self.eligible, self.unverified) = Default::default();
         }
+        self.only_copy.take_if(|only| in_sync.iter().any(|id| id != only));
         self.in_sync = in_sync;
         self.epochs.in_sync += 1;
     }

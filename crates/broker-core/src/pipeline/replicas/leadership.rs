@@ -38,6 +38,7 @@ pub struct Proposal {
 pub struct Leadership {
     rule: AckRule,
     min_in_sync: usize,
+    acks_alone_at_first: bool,
     max_lag: Duration,
     /// By a key that the caller never reuses.
     links: BTreeMap<u64, Link>,
@@ -55,6 +56,7 @@ impl Leadership {
         Self {
             rule: config.ack_rule(),
             min_in_sync: config.min_in_sync_replicas,
+            acks_alone_at_first: config.acks_alone_at_first,
             max_lag: config.max_lag,
             links: BTreeMap::new(),
             set: set.map(|(id, set)| InSyncSet::new(id, set, at.now)),
@@ -76,7 +78,12 @@ impl Leadership {
 
     /// Whether the in-sync set is smaller than `minInSyncReplicas`.
     pub fn are_too_few(&self) -> bool {
-        self.set.as_ref().is_some_and(|set| set.agreed.sync_state_set.len() < self.min_in_sync)
+        self.set.as_ref().is_some_and(|set| set.agreed.sync_state_set.len() < self.min_in_sync) && !self.acks_alone()
+    }
+
+    /// Whether it still acknowledges as the single broker that it was. No other replica can be elected meanwhile.
+    pub fn acks_alone(&self) -> bool {
+        self.acks_alone_at_first && self.set.as_ref().is_some_and(|set| set.agreed.awaits_first_copy)
     }
 
     /// Adds a link, which replaces those of the same broker id.

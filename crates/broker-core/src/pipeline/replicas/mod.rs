@@ -114,6 +114,11 @@ impl Replicas {
         self.state.lock().leadership.is_some()
     }
 
+    /// See [`Leadership::acks_alone`].
+    pub fn acks_alone(&self) -> bool {
+        self.state.lock().leadership.as_ref().is_some_and(Leadership::acks_alone)
+    }
+
     /// Ends the term and its links, and fails the acknowledgements that wait.
     pub(crate) fn resign(&self) {
         let mut state = self.state.lock();

@@ -126,7 +126,7 @@ impl Standing {
         self.last_response = now;
         let is_master = self.role.1.as_ref().is_some_and(|(master, _)| *master == id);
         self.lacks_slaves = match self.lacks_slaves {
-            _ if set.sync_state_set.len() >= self.min_in_sync => None,
+            _ if set.sync_state_set.len() >= self.min_in_sync || set.awaits_first_copy => None,
             Some((from, Duration::MAX)) if !is_master => {
                 (from <= now).then(|| (from, now + self.timeout * PASSED_OVER))
             }

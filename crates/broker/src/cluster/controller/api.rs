@@ -1,5 +1,6 @@
 //! Requests to the controllers. None waits for all of them, because the machine that failed often runs one.
 
+use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -9,7 +10,7 @@ use parking_lot::Mutex;
 use rocketmq_broker_core::config::BrokerConfig;
 use rocketmq_broker_core::error::BrokerError;
 use rocketmq_broker_core::pipeline::replicas::Standing;
-use rocketmq_codec::header::{BrokerHeartbeatRequestHeader, ReplicaGroupHeader, StoreClaim};
+use rocketmq_codec::header::{BrokerHeartbeatRequestHeader, CONTROLLERS_FIELD, ReplicaGroupHeader, StoreClaim};
 use rocketmq_codec::{EncodeHeader, FrameWriter, request_code, response_code};
 use rocketmq_env::sleep;
 use rocketmq_remoting::{Client, OwnedCommand};
@@ -18,6 +19,9 @@ use tokio::task::JoinSet;
 
 use crate::cluster::node::{Attempt, Node, parsed, successful};
 use crate::cluster::store_identity;
+
+/// More than a cluster can have.
+const MAX_CONTROLLERS: usize = 64;
 
 /// A request's header, and who sends it.
 struct Claimed<'a, H>(&'a H, StoreClaim<'static>);
@@ -115,6 +119,7 @@ impl ControllerApi {
             store_identity::check_controller(&self.node, &response)?;
             store_identity::bind(&self.node, &response)?;
             self.is_superseded.store(false, Ordering::Relaxed);
+            self.follow_controllers(&response)?;
         } else if response.code == response_code::CONTROLLER_BROKER_ID_INVALID && self.stored_id.get().is_some() {
             self.is_superseded.store(true, Ordering::Relaxed);
         }
@@ -130,12 +135,34 @@ impl ControllerApi {
         *self.leader.lock() = None;
     }
 
+    /// Takes over the controllers that the leader names.
+    fn follow_controllers(&self, response: &OwnedCommand) -> Attempt {
+        let (Some(list), meta) = (response.ext_field(CONTROLLERS_FIELD), &self.node.core.meta) else { return Ok(()) };
+        let named: Vec<_> = list.split(';').take(MAX_CONTROLLERS + 1).map(str::to_owned).collect();
+        if named.len() > MAX_CONTROLLERS {
+            return Err(format!("the controller names more than {MAX_CONTROLLERS} controllers").into());
+        }
+        if BTreeSet::from_iter(&named) != BTreeSet::from_iter(&meta.config().replication.controllers) {
+            meta.follow_controllers(named);
+            self.node.inform(format!("the controllers are now {list}"));
+        }
+        Ok(())
+    }
+
+    /// Asks the current controllers and those of the start. The peers may have changed since either, so it also asks a leader that
+    /// one of them names.
     async fn find_leader(&self) -> Attempt<String> {
         let (mut calls, code) = (JoinSet::new(), request_code::CONTROLLER_GET_METADATA_INFO);
-        for address in self.node.config.controllers.clone() {
-            let (client, timeout) = (Arc::clone(&self.client), self.timeout);
-            let claim = self.claim();
-            calls.spawn(async move { (client.invoke(&address, code, &claim, &[], timeout).await, address) });
+        let mut asked = BTreeSet::new();
+        let mut ask = |calls: &mut JoinSet<_>, address: String| {
+            if asked.insert(address.clone()) {
+                let (client, timeout, claim) = (Arc::clone(&self.client), self.timeout, self.claim());
+                calls.spawn(async move { (client.invoke(&address, code, &claim, &[], timeout).await, address) });
+            }
+        };
+        let current = self.node.core.meta.config().replication.controllers.clone();
+        for address in current.iter().chain(&self.node.config.controllers) {
+            ask(&mut calls, address.clone());
         }
         let mut causes = Vec::new();
         while let Some(joined) = calls.join_next().await {
@@ -147,7 +174,14 @@ impl ControllerApi {
                         Err(cause) => causes.push(cause.to_string()),
                     }
                 }
-                Ok(_) => causes.push(format!("{address} is not the leader")),
+                Ok(response) => {
+                    let named =
+                        response.ext_field(CONTROLLERS_FIELD).and(response.ext_field("controllerLeaderAddress"));
+                    if let Some(leader) = named.filter(|_| causes.len() < MAX_CONTROLLERS) {
+                        ask(&mut calls, leader.to_owned());
+                    }
+                    causes.push(format!("{address} is not the leader"));
+                }
                 Err(cause) => causes.push(cause.to_string()),
             }
         }
@@ -191,10 +225,9 @@ impl ControllerApi {
             is_preferred: self.config.placement.is_preferred.then_some(true),
         };
         let header = Claimed(&header, self.claim());
-        config
-            .controllers
-            .iter()
-            .for_each(|address| self.client.oneway(address, request_code::BROKER_HEARTBEAT, &header, &[]));
+        for address in &core.meta.config().replication.controllers {
+            self.client.oneway(address, request_code::BROKER_HEARTBEAT, &header, &[]);
+        }
     }
 
     /// The last epoch of this broker's log; 0 without any.

@@ -28,6 +28,8 @@ use api::ControllerApi;
 const MAX_RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// After a hint, a request in flight gets this long: its controller may be the machine that failed.
 const HINT_PATIENCE: Duration = Duration::from_millis(100);
+const ACKS_ALONE: &str = "until a slave has copied its log, this master acknowledges sends alone, as it did as a single broker, \
+    and cannot fail over; `peers wait` shows the progress";
 
 struct Member<'a> {
     api: &'a ControllerApi,
@@ -193,6 +195,9 @@ impl Member<'_> {
                 self.upstream.send_replace(None);
                 let promoted = runtime.promote(id, epoch, assigned.set.clone());
                 promoted.inspect_err(|_| standing.lock().failed_to_lead(core.clock.uptime()))?;
+                if core.writer.replicas.acks_alone() {
+                    self.api.node.warn(ACKS_ALONE.to_owned());
+                }
             }
             RoleChange::Follow(address) => {
                 self.upstream.send_replace(None);

@@ -1,0 +1,187 @@
+import { Command } from 'commander'
+import type { Admin } from '../../admin/admin.js'
+import type { PeerProgress } from '../../admin/peer-progress.js'
+import type { RecoveryPlan } from '../../admin/peer-recovery.js'
+import type { PeerChangeOptions } from '../../admin/peers.js'
+import { grouped, size } from '../../format.js'
+import { duration, hosts } from '../arguments.js'
+import { ProgressBar } from '../progress-bar.js'
+import { table } from '../table.js'
+import { print } from '../terminal.js'
+import type { AdminCommandOptions } from './command.js'
+import {
+  addDefaultCommand,
+  adminCommand,
+  changeCommand,
+  clock,
+  confirm,
+  done,
+  show,
+  watchOption,
+  withAdmin,
+  yesOption
+} from './command.js'
+
+interface Options extends AdminCommandOptions {
+  /** In milliseconds. */
+  readonly timeout?: number
+  readonly dryRun?: true
+}
+
+/** Without a terminal, the bytes left are printed this often. */
+const REPORT_MS = 5_000
+/** The limit of Node's timers. */
+const MAX_TIMEOUT_MS = 2 ** 31 - 1
+
+const NOTES = `
+A node is named by host or host:port of its name server, as in --peers. A change
+says when to start or stop a node. Interrupt it at any time, and run it again to
+continue.`
+
+/** `rocketmq-native peers` */
+export function peersCommand(): Command {
+  const command = new Command('peers')
+    .summary('add, move or remove nodes, recover from one')
+    .description('Shows and changes the nodes of a cluster that was started with --peers.')
+    .helpOption('-h, --help', 'print this help')
+    .addHelpText('after', NOTES)
+  addDefaultCommand(command, adminCommand('ls', 'list the nodes').addOption(watchOption()).action(list))
+  const changes = [
+    changeCommand('add', 'add empty nodes')
+      .argument('<nodes...>', 'the new nodes')
+      .action((nodes: string[], options: Options) =>
+        change(options, (admin, call) => admin.peers.add(nodes.flatMap(hosts), call))
+      ),
+    changeCommand('move', 'give a node a new address, with its data or empty')
+      .argument('<from>', 'its address until now')
+      .argument('<to>', 'its new address')
+      .action((from: string, to: string, options: Options) =>
+        change(options, (admin, call) => admin.peers.move(from, to, call))
+      ),
+    changeCommand('remove', 'remove nodes and their replicas, one at a time')
+      .argument('<nodes...>', 'the nodes that leave')
+      .addOption(yesOption())
+      .action(remove),
+    changeCommand('wait', 'wait until all nodes vote and are in sync').action((options: Options) =>
+      change(options, (admin, call) => admin.peers.wait(call))
+    ),
+    changeCommand('recover', 'continue the cluster from the one node that has data')
+      .argument('<survivor>', 'that node')
+      .option('--dry-run', 'only print what may be lost')
+      .addOption(yesOption())
+      .action(recover)
+  ]
+  for (const each of changes)
+    command.addCommand(each.option('--timeout <duration>', 'give up after this long (default: never)', duration))
+  return command
+}
+
+async function list(options: Options): Promise<void> {
+  await withAdmin(options, admin =>
+    show(
+      options,
+      () => admin.peers.list(),
+      (peers, width) => [
+        ...table(
+          ['ADDRESS', 'CONTROLLER', 'BROKERS'],
+          peers.map(({ address, state, brokers }) => [address, state, brokers?.join(' ') || '-']),
+          width
+        ),
+        ...peers.flatMap(({ address, problem }) => (problem === undefined ? [] : [`${address}: ${problem}`]))
+      ]
+    )
+  )
+}
+
+async function remove(given: string[], options: Options): Promise<void> {
+  const nodes = given.flatMap(hosts)
+  await confirm(`Remove ${nodes.join(', ')} from the cluster? A removed node can return only empty.`, options)
+  await change(options, async (admin, call) => {
+    for (const node of nodes) {
+      await admin.peers.remove(node, call)
+      done(`removed ${node}`)
+    }
+  })
+}
+
+async function recover(survivor: string, given: Options): Promise<void> {
+  // The name servers of the environment may be the lost ones.
+  const options = { ...given, nameServer: [/:\d+$/.test(survivor) ? survivor : `${survivor}:9876`] }
+  const plan = await withAdmin(options, admin => admin.peers.previewRecovery(survivor))
+  for (const line of describe(plan)) print(line)
+  if (options.dryRun) return
+  await confirm(`Recover the cluster from ${plan.address}?`, options)
+  await change(options, (admin, call) => admin.peers.recover(plan, call))
+}
+
+function describe({ address, clusterId, lostPeers, replicas, waitingFor }: RecoveryPlan): string[] {
+  return [
+    `cluster ${clusterId || 'without an id'} continues from ${address} alone`,
+    `the directories of ${lostPeers.join(', ')} are given up, and refused if they turn up again`,
+    ...replicas.flatMap(({ brokerName, id, complete, epoch, logEnd, lastMessageTimestamp, lostReplicas }) => [
+      '',
+      `${brokerName}: replica ${id} survives`,
+      complete
+        ? '  complete      yes, when it last heard from the others; what they acknowledged later is lost'
+        : '  complete      NO: acknowledged messages after its log end are lost',
+      `  log           ends at byte ${grouped(logEnd)}, in epoch ${epoch}`,
+      `  last message  ${clock(lastMessageTimestamp)}`,
+      ...lostReplicas.map(
+        lost => `  given up      replica ${lost.id} at ${lost.address}${lost.complete ? ', which was complete' : ''}`
+      )
+    ]),
+    ...(waitingFor === undefined ? [] : ['', `the recovery will wait for ${waitingFor}`])
+  ]
+}
+
+/** Runs a change with its progress on standard error, and prints the peers afterwards. */
+async function change(options: Options, run: (admin: Admin, call: PeerChangeOptions) => Promise<void>): Promise<void> {
+  await withAdmin(options, async admin => {
+    using display = new ProgressDisplay()
+    const { timeout } = options
+    const signal = timeout === undefined ? undefined : AbortSignal.timeout(Math.min(timeout, MAX_TIMEOUT_MS))
+    await run(admin, { signal, onProgress: display.update }).catch((error: unknown) => {
+      if (signal?.aborted !== true) throw error
+      throw new Error(`timed out while waiting for ${display.waitingFor ?? 'the cluster'}; run it again to continue`)
+    })
+    display.end()
+    const peers = await admin.peers.list()
+    print(`the peers are ${peers.map(({ address }) => address).join(',')}`)
+    const outdated = peers.filter(peer => peer.hasOutdatedPeers).map(({ address }) => address)
+    if (outdated.length > 0)
+      done(`give that list to the clients, and to ${outdated.join(', ')} before their next start`)
+  })
+}
+
+class ProgressDisplay {
+  waitingFor: string | undefined
+  #bar = new ProgressBar()
+  #reportedMs = -Infinity
+
+  readonly update = ({ waitingFor, copies }: PeerProgress): void => {
+    if (waitingFor !== this.waitingFor) {
+      this.end()
+      this.#bar = new ProgressBar()
+      this.#reportedMs = -Infinity
+      this.waitingFor = waitingFor
+      done(`waiting for ${waitingFor}`)
+    }
+    if (copies.length === 0) return
+    if (process.stderr.isTTY) {
+      const sum = (key: 'copiedBytes' | 'totalBytes'): number => copies.reduce((all, copy) => all + copy[key], 0)
+      this.#bar.update(sum('copiedBytes'), sum('totalBytes'))
+    } else if (performance.now() - this.#reportedMs >= REPORT_MS) {
+      this.#reportedMs = performance.now()
+      for (const { brokerName, address, copiedBytes, totalBytes } of copies)
+        done(`  ${brokerName} at ${address}: ${size(copiedBytes)} copied, ${size(totalBytes - copiedBytes)} left`)
+    }
+  }
+
+  end(): void {
+    this.#bar.end()
+  }
+
+  [Symbol.dispose](): void {
+    this.end()
+  }
+}
