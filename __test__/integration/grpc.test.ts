@@ -4,7 +4,7 @@ import { createHash, randomBytes } from 'node:crypto'
 import { after, before, describe, it } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import { status } from '@grpc/grpc-js'
-import { Admin, Broker, Producer, type Server, startCluster, startServer } from '../../ts/index.js'
+import { Admin, Broker, Producer, type Server, startServer } from '../../ts/index.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
 import { rawCommand } from '../interop/helpers/raw-command.js'
 import { until } from '../interop/helpers/until.js'
@@ -227,57 +227,5 @@ describe('the gRPC port', () => {
     await other.route('T')
     await stopping.shutdown()
     assert.equal((await waiting).code, 'MESSAGE_NOT_FOUND')
-  })
-})
-
-describe('the gRPC ports of a cluster', () => {
-  it("appear in assignments as the client's access point only on the broker that this leads to", async () => {
-    await using first = await startServer({ grpcPort: 0, config: { brokerName: 'a' } })
-    const nameServers = [first.nameServerAddress]
-    await using second = await startServer({ grpcPort: 0, nameServers, config: { brokerName: 'b' } })
-    await using admin = new Admin({ namesrvAddr: first.nameServerAddress })
-    await admin.start()
-    await admin.topics.create('Spread')
-    using viaFirst = new GrpcClient(first.grpcAddress!, { clientId: 'one' })
-    using viaSecond = new GrpcClient(second.grpcAddress!, { clientId: 'one' })
-    const endpoints = { scheme: 'IPv4', addresses: [{ host: '127.0.0.1', port: 18_081 }] }
-    async function assigned(client: GrpcClient): Promise<number[]> {
-      const { assignments } = await client.call('QueryAssignment', {
-        topic: { name: 'Spread' },
-        group: { name: 'g' },
-        endpoints
-      })
-      return portsOf({ messageQueues: assignments.map(({ messageQueue }: Decoded) => messageQueue) })
-    }
-    assert.deepEqual(portsOf(await viaFirst.route('Spread', ['127.0.0.1:18081'])), [18_081, portOf(second.grpcAddress)])
-    assert.deepEqual(await assigned(viaFirst), [18_081, portOf(second.grpcAddress)])
-    assert.deepEqual(await assigned(viaSecond), [portOf(first.grpcAddress), portOf(second.grpcAddress)])
-  })
-
-  it('lead to the master from every node, also after a failover, and keep a message in flight', async () => {
-    // A loaded machine must not cause failovers of its own.
-    const config = { controllerHeartBeatTimeoutMills: 10_000, haMaxTimeSlaveNotCatchup: 10_000 }
-    await using cluster = await startCluster({ grpcPort: 0, config })
-    const first = await cluster.master()
-    using viaSlave = new GrpcClient(cluster.nodes.find(node => node !== first)!.grpcAddress!)
-    using viaMaster = new GrpcClient(first.grpcAddress!)
-    assert.deepEqual(portsOf(await viaSlave.route('Orders')), [portOf(first.grpcAddress)])
-    assert.deepEqual(portsOf(await viaMaster.route('Orders', cluster.grpcAddress!.split(';'))), [
-      portOf(first.grpcAddress)
-    ])
-    const endpoints = { scheme: 'DOMAIN_NAME', addresses: [{ host: 'all-nodes.test', port: 8_081 }] }
-    const byName = await viaMaster.call('QueryRoute', { topic: { name: 'Orders' }, endpoints })
-    assert.deepEqual(portsOf(byName), [portOf(first.grpcAddress)])
-    assert.equal((await viaSlave.send(message('Orders', 'x'))).status.code, 'HA_NOT_AVAILABLE')
-    await viaMaster.send(message('Orders', 'x'))
-    const [received] = (await viaMaster.receive('Orders', 'g', { invisibleDuration: { seconds: 600 } })).messages
-    await first.stop()
-    const second = await cluster.master()
-    assert.deepEqual(portsOf(await viaSlave.route('Orders')), [portOf(second.grpcAddress)])
-    using viaSecond = new GrpcClient(second.grpcAddress!)
-    await until(
-      'the ack is accepted',
-      async () => (await viaSecond.ack('Orders', 'g', handleOf(received))).status.code === 'OK'
-    )
   })
 })

@@ -1,19 +1,20 @@
 /** Apache's gRPC SDKs find the right broker: among several, and after a failover. */
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
-import { Admin, startCluster, startServer } from '../../ts/index.js'
+import { type TestContext, describe, it } from 'node:test'
+import { Admin, startServer } from '../../ts/index.js'
+import { ProcessCluster } from './helpers/process-cluster.js'
 import { SDK_LANGUAGES, Sdk, type SdkLanguage } from './helpers/sdks.js'
 import { until } from './helpers/until.js'
 
 /** SDKs refresh their routes every 30 s. */
-const REROUTED = { timeoutMs: 120_000, everyMs: 500 }
+const BEFORE_A_REFRESH = { timeoutMs: 25_000 }
 
 describe("Apache's SDKs on several of our brokers", { concurrency: true }, () => {
   for (const language of SDK_LANGUAGES) {
-    it(`${language}: uses both brokers of a topic, and follows a failover`, async () => {
+    it(`${language}: uses both brokers of a topic, and follows a hand-over and a kill`, async t => {
       await using sdk = await Sdk.start(language)
       await usesBothBrokers(sdk)
-      await followsFailover(sdk, language)
+      await followsFailover(sdk, language, t)
     })
   }
 })
@@ -41,25 +42,34 @@ async function usesBothBrokers(sdk: Sdk): Promise<void> {
   await until('the push consumer has all', () => pushed.length >= sent.length)
 }
 
-async function followsFailover(sdk: Sdk, language: SdkLanguage): Promise<void> {
-  // A loaded machine must not cause failovers of its own.
-  const config = { controllerHeartBeatTimeoutMills: 10_000, haMaxTimeSlaveNotCatchup: 10_000 }
-  await using cluster = await startCluster({ grpcPort: 0, config })
-  const master = await cluster.master()
+async function followsFailover(sdk: Sdk, language: SdkLanguage, t: TestContext): Promise<void> {
+  await using cluster = await ProcessCluster.start()
+  const first = await cluster.master()
+  const [second, third] = cluster.nodes.filter(node => node !== first)
   // The SDK for Node.js takes only one address, which has to outlive the master. The one for Go sends a list of
   // addresses as the TLS server name, which rustls refuses.
-  const takesOne = language === 'Node.js' || language === 'Go'
-  const endpoints = (takesOne ? cluster.nodes.find(node => node !== master)! : cluster).grpcAddress!
+  const reached = language === 'Node.js' || language === 'Go' ? [first] : [second!, first, third!]
+  const endpoints = reached.map(({ plan }) => `127.0.0.1:${plan.grpcPort}`).join(';')
   const options = { endpoints, topic: 'Orders', group: 'billing' }
   const producer = await sdk.producer(options)
   await producer.send({ body: 'before' })
   const pushed = await sdk.pushConsumer(options)
   await until('the first message is consumed', () => pushed.length > 0)
-  await master.stop()
-  await cluster.ready()
-  // A producer of the SDK for Node.js keeps its first route for ever. One for Go does while it retries, because
-  // each dial of the old master holds a lock until the route request has timed out.
-  const sender = language === 'Node.js' || language === 'Go' ? await sdk.producer(options) : producer
-  await until('a send reaches the new master', () => sender.send({ body: 'after' }), REROUTED)
-  await until('the consumer follows', () => pushed.some(({ body }) => body === 'after'), REROUTED)
+  const untilConsumed = async (body: string, sinceMs: number) => {
+    await until(`the consumer follows ${body}`, () => pushed.some(each => each.body === body), BEFORE_A_REFRESH)
+    t.diagnostic(`${language}: consuming again ${Math.round(performance.now() - sinceMs)} ms after ${body}`)
+  }
+
+  let sinceMs = performance.now()
+  const handOver = { isOver: false }
+  const handedOver = cluster.handOver(second!).finally(() => (handOver.isOver = true))
+  while (!handOver.isOver) await producer.send({ body: 'meanwhile' })
+  await handedOver
+  await producer.send({ body: 'a hand-over' })
+  await untilConsumed('a hand-over', sinceMs)
+
+  sinceMs = performance.now()
+  await second!.stop('SIGKILL')
+  await until('a send reaches the new master', () => producer.send({ body: 'a kill' }), BEFORE_A_REFRESH)
+  await untilConsumed('a kill', sinceMs)
 }

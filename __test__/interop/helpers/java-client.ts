@@ -60,6 +60,13 @@ export interface JavaTransactions {
   leave(): Promise<string[]>
 }
 
+export interface SteadyReport {
+  readonly acknowledged: number
+  readonly failures: string[]
+  /** Between two acknowledgements. */
+  readonly longestPauseMs: number
+}
+
 const JVM_FLAGS = [
   ...QUICK_JVM_FLAGS,
   // Consumers look for new queues this often, not every 20 seconds.
@@ -86,6 +93,15 @@ export class JavaClient implements Client {
 
   produce(request: ProduceRequest): Promise<SentRow[]> {
     return this.#process.ask('produce', { from: 0, ...request })
+  }
+
+  /**
+   * Starts a producer on default settings that sends every 10 ms, or gives the group's producer other name servers. The result
+   * reports what has happened since its last call.
+   */
+  async sendSteadily(request: { nameServer: string; topic: string; group: string; ordered?: boolean }) {
+    await this.#process.ask('sendSteadily', request)
+    return () => this.#process.ask<SteadyReport>('sendSteadily', { group: request.group })
   }
 
   /** mqadmin updateTopic -b. */

@@ -77,6 +77,8 @@ public final class PeerClient {
         switch (op) {
             case "produce":
                 return Produce.run(request);
+            case "sendSteadily":
+                return SteadySender.report(request);
             case "recall":
                 return Produce.recall(request);
             case "join":

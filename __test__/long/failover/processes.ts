@@ -6,7 +6,7 @@ import { closeSync, openSync } from 'node:fs'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import type { NodePlan } from '../../../ts/cluster/network.js'
 import { main } from '../../integration/helpers/cli.js'
-import { writeProperties } from '../../interop/helpers/server-process.js'
+import { type BrokerProperties, writeProperties } from '../../interop/helpers/server-process.js'
 
 const SETTINGS = {
   // Small, so that replication and truncation cross the ends of files.
@@ -38,7 +38,8 @@ export class NodeProcess {
 
   constructor(
     readonly index: number,
-    readonly plan: NodePlan
+    readonly plan: NodePlan,
+    private readonly settings: BrokerProperties = {}
   ) {
     this.address = `127.0.0.1:${plan.port}`
   }
@@ -49,6 +50,7 @@ export class NodeProcess {
     const { dataDir, peers, port, nameServerPort } = this.plan
     const config = writeProperties(`${dataDir}.conf`, {
       ...SETTINGS,
+      ...this.settings,
       haAdvertisedPort: (this.#tearingProxy.address() as AddressInfo).port
     })
     const flags = [
@@ -66,6 +68,10 @@ export class NodeProcess {
     const log = openSync(`${dataDir}.log`, 'a')
     this.#child = spawn(process.execPath, [program, 'broker', ...flags.map(String)], { stdio: ['ignore', log, log] })
     closeSync(log)
+  }
+
+  get isRunning(): boolean {
+    return this.#child?.exitCode === null && this.#child.signalCode === null
   }
 
   signal(name: NodeJS.Signals): void {

@@ -31,6 +31,7 @@ export class GrpcReader {
   readonly #deliveries = new Map<SentMessage, number>()
   /** Each may have used an attempt of any message. */
   #failedReceives = 0
+  #receives = 0
 
   constructor(private readonly world: World) {}
 
@@ -97,14 +98,17 @@ export class GrpcReader {
     }
   }
 
-  /** The master has another port after each start, which it registers as its filter server. */
+  /** That of each healthy replica in turn. It has another port after each start, which it registers as its filter server. */
   async #address(): Promise<string> {
     const { remoting, cluster, mode } = this.world
     if (mode === 'replicated') await followElections(this.world)
+    const healthy =
+      mode === 'single' ? [] : this.world.replicas.machines.filter(each => this.world.replicas.isHealthy(each))
+    const machine = healthy[this.#receives++ % healthy.length] ?? cluster.master
     const request = { code: RequestCode.GET_ROUTEINFO_BY_TOPIC, extFields: { topic: FILLER_TOPIC } }
     const { body } = await remoting.invoke(cluster.nameServers[0].address, request, { timeoutMs: 10_000 })
-    const [url] = ResponseBody.parse('the route', body).object('filterServerTable').texts(cluster.master.link.address)
-    if (url === undefined) throw new Error(`the route has no gRPC port of ${cluster.master}`)
+    const [url] = ResponseBody.parse('the route', body).object('filterServerTable').texts(machine.link.address)
+    if (url === undefined) throw new Error(`the route has no gRPC port of ${machine}`)
     return new URL(url).host
   }
 }

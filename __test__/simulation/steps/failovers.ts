@@ -9,6 +9,7 @@ import type { Replica } from '../system/replica.js'
 import type { World } from '../world.js'
 import { INDEX, NO_ARGS, type StepDefinition, pick, step } from './define.js'
 import { DISK_FAULT, DOWN_MS, SENDS, expireLogFile, withSends } from './disturbances.js'
+import { withStaleSends } from './forwarding.js'
 import { type Outage, bringAllBack, bringBack, cutPower, kill, makeWhole, takeDown } from './outages.js'
 import { drain, passTime } from './recovery.js'
 import { send } from './sends.js'
@@ -55,7 +56,7 @@ function fault<Args extends object>(
     const isSingle = replicas.isWhole
     replicas.isWhole = false
     await withSends(world, chosen.sends, async () => {
-      await inject(world, chosen, isSingle)
+      await withStaleSends(world, chosen.sends, () => inject(world, chosen, isSingle))
       if (isSingle) return
       await sleep(OVERLAP_MS)
       await bringAllBack(world)

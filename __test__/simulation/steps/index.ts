@@ -6,6 +6,7 @@ import type { Mode, World } from '../world.js'
 import type { StepDefinition } from './define.js'
 import { DISTURBANCES } from './disturbances.js'
 import { FAILOVER_STEPS } from './failovers.js'
+import { FORWARDING_STEPS } from './forwarding.js'
 import { GROUP_STEPS, changeGroup } from './groups.js'
 import { GRPC_STEPS } from './grpc.js'
 import { MEMBER_STEPS } from './members.js'
@@ -39,6 +40,7 @@ export const STEPS = {
     retention,
     hangNameServer,
     dropConnections,
+    ...FORWARDING_STEPS,
     ...FAILOVER_STEPS
   }
 } satisfies Record<Mode, object>

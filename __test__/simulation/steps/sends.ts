@@ -86,7 +86,7 @@ export async function send(
   return messages
 }
 
-function checkKeyOrder(messages: readonly SentMessage[]): void {
+export function checkKeyOrder(messages: readonly SentMessage[]): void {
   const last = new Map<string, number>()
   for (const message of messages) {
     const { key, position } = message

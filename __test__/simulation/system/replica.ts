@@ -6,6 +6,7 @@ import type { ServerEvent } from './server-process.js'
 export const CONTROLLER = 'controller'
 const EXCHANGE_BROKER_HA_INFO = 906
 const NOTIFY_BROKER_ROLE_CHANGED = 1008
+const PREPARE_HAND_OVER = 21_021
 
 export interface Network {
   isCut(from: string, to: string): boolean
@@ -41,5 +42,5 @@ function senderOf(bytes: Buffer, nameOf: Network['nameOf']): string | undefined 
   if (length > bytes.length) return 'client'
   const { code, extFields } = decodeFrame(bytes.subarray(0, length))
   if (code === EXCHANGE_BROKER_HA_INFO) return nameOf(Number(extFields['brokerId']))
-  return code === NOTIFY_BROKER_ROLE_CHANGED ? CONTROLLER : 'client'
+  return code === NOTIFY_BROKER_ROLE_CHANGED || code === PREPARE_HAND_OVER ? CONTROLLER : 'client'
 }

@@ -88,6 +88,10 @@ impl Rules {
         actions.each().filter_map(|action| self.decide_one(resource, action, source)).min()
     }
 
+    pub(crate) fn name_addresses(&self) -> bool {
+        self.0.iter().any(|rule| !rule.sources.is_empty())
+    }
+
     /// The decision of the matching rule with the highest precedence.
     fn decide_one(&self, resource: Resource<'_>, action: Actions, source: IpAddr) -> Option<Decision> {
         let (exact, wildcards) = self.0.split_at(self.0.partition_point(|rule| rule.pattern.exact().is_some()));

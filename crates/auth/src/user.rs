@@ -145,6 +145,11 @@ impl User {
         self.is_enabled
     }
 
+    /// Whether what it may do depends on where it connects from.
+    pub fn depends_on_address(&self) -> bool {
+        !self.is_super && self.rules.name_addresses()
+    }
+
     /// Checks that the user may do one of `actions` to `resource` from `address`.
     pub fn authorize(&self, resource: Resource<'_>, actions: Actions, address: IpAddr) -> Result<(), Denied> {
         if self.is_super {

@@ -16,6 +16,7 @@ use rocketmq_broker_core::stats::history::Totals;
 use rocketmq_env::{Clock, Fs, sleep};
 use rocketmq_remoting::{ChannelOptions, Client, EventLoops, Server, ServerOptions};
 
+use crate::cluster::master_location::MasterLocation;
 use crate::cluster::node::Node;
 use crate::cluster::registration::Registrar;
 use crate::cluster::replication::Replication;
@@ -24,6 +25,7 @@ use crate::front::oneways::COUNTING;
 use crate::grpc::{Grpc, GrpcServer, advertisement};
 use crate::listener::Listener;
 use crate::metrics_server::serve_metrics;
+use crate::outgoing::Outgoing;
 use crate::security::Security;
 use crate::tasks::Tasks;
 
@@ -114,7 +116,10 @@ impl Broker {
         let options = ChannelOptions { tls: outgoing_tls.clone(), ..Default::default() };
         let client =
             Arc::new(Client::new(Arc::clone(loops), Arc::clone(&clock), options).with_credentials(credentials));
-        let front = Arc::new(Front::new(Arc::clone(core), access, Arc::clone(&audit), Arc::downgrade(&client)));
+        let master = MasterLocation::new(runtime.core_parts());
+        let outgoing = Outgoing::new(outgoing_tls.clone(), acl.inner_credentials.as_ref());
+        let front = Front::new(Arc::clone(core), access, Arc::clone(&audit), Arc::downgrade(&client), master, outgoing);
+        let front = Arc::new(front);
         if let Some(first) = first {
             front.first_group.get_or_init(|| Arc::clone(&first.front));
         }
@@ -149,7 +154,7 @@ impl Broker {
         let tasks = Tasks::new(Arc::clone(loops), Arc::clone(&parts.stats));
         let advertised = grpc_listener.as_ref().map(|listener| advertisement(core, listener.address.port()));
         let grpc = grpc_listener.zip(advertised.clone()).map(|(listener, advertised)| {
-            let grpc = Grpc::new(core, &front.access, &audit, &client, advertised);
+            let grpc = Grpc::new(core, &front.access, &audit, &client, &front.master, &front.outgoing, advertised);
             GrpcServer::start(listener, grpc, Arc::clone(&admission), loops, &tasks)
         });
         let registrar = Registrar::new(Arc::clone(&parts.meta), client, Arc::clone(&clock), advertised);
@@ -158,6 +163,7 @@ impl Broker {
                 runtime: Arc::clone(&runtime),
                 core: parts,
                 config: config.replication.clone(),
+                master: Arc::clone(&front.master),
                 access: Arc::clone(&front.access),
                 audit,
                 admission,
@@ -249,18 +255,11 @@ impl Broker {
     pub async fn shutdown(&self) -> Result<ShutdownSummary, BrokerError> {
         let core = self.runtime.core_parts();
         let began = core.clock.uptime();
-        self.runtime.begin_shutdown();
-        self.servers.iter().for_each(Server::stop_accepting);
-        let replication = self.replication.lock().take();
-        let resigned = match replication {
-            Some(replication) => replication.stop().await,
-            None => Ok(()),
-        };
-        self.tasks.stop();
+        let resigned = self.withdraw(Replication::stop).await;
         let name_servers_told = self.registrar.unregister_all().await;
         let held_pulls_answered = self.runtime.end_held_requests();
         tokio::select! {
-            () = self.runtime.drained() => {}
+            _ = async { tokio::join!(self.runtime.drained(), self.front.master.drained()) } => {}
             () = sleep(&core.clock, STOP_GRACE) => {}
         }
         let mut connections_closed = match &self.grpc {
@@ -292,19 +291,28 @@ impl Broker {
     /// # Errors
     /// The errors of [`Runtime::close`].
     pub async fn abandon(&self) -> Result<(), BrokerError> {
-        self.runtime.begin_shutdown();
-        self.servers.iter().for_each(Server::stop_accepting);
-        let replication = self.replication.lock().take();
-        let resigned = match replication {
-            Some(replication) => replication.end().await,
-            None => Ok(()),
-        };
-        self.tasks.stop();
+        let resigned = self.withdraw(Replication::end).await;
         self.runtime.end_held_requests();
         for server in &self.servers {
             server.shutdown(Duration::ZERO, self.runtime.core().clock()).await;
         }
         self.close().await.and(resigned)
+    }
+
+    /// Refuses new connections and sends, ends replication by `end`, and stops the background tasks.
+    async fn withdraw<F>(&self, end: impl FnOnce(Replication) -> F) -> Result<(), BrokerError>
+    where
+        F: Future<Output = Result<(), BrokerError>>,
+    {
+        self.runtime.begin_shutdown();
+        self.servers.iter().for_each(Server::stop_accepting);
+        let replication = self.replication.lock().take();
+        let resigned = match replication {
+            Some(replication) => end(replication).await,
+            None => Ok(()),
+        };
+        self.tasks.stop();
+        resigned
     }
 
     async fn close(&self) -> Result<(), BrokerError> {

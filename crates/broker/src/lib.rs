@@ -12,6 +12,7 @@ mod grpc;
 mod identity;
 mod listener;
 mod metrics_server;
+mod outgoing;
 mod security;
 mod tasks;
 

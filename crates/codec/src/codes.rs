@@ -177,6 +177,10 @@ pub mod request_code {
     pub const CONTROLLER_RECOVER: i32 = 21_006;
     /// Not Apache's.
     pub const GET_BROKER_READINESS: i32 = 21_010;
+    /// Not Apache's.
+    pub const FORWARD_FOR_CLIENT: i32 = 21_020;
+    /// Not Apache's.
+    pub const PREPARE_HAND_OVER: i32 = 21_021;
     pub const UPDATE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_001;
     pub const REMOVE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_002;
     pub const GET_COLD_DATA_FLOW_CTR_INFO: i32 = 2_003;

@@ -11,6 +11,7 @@ mod admission;
 mod election;
 #[cfg(test)]
 mod explorer;
+mod hand_over;
 mod liveness;
 mod node;
 mod raft;

@@ -81,6 +81,7 @@ impl Node {
         id: i64,
         chooser: Chooser,
     ) -> Result<Group, Refusal> {
+        self.prepare_hand_over(broker_name, before).await;
         let (change, remark) =
             self.decide(broker_name, before, |election| (election.elect(id, chooser), election.remark(id)));
         let group = self.write(broker_name, change).await?;

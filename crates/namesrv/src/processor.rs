@@ -10,7 +10,7 @@ use rocketmq_codec::header::{
     GetTopicsByClusterRequestHeader, QueryDataVersionRequestHeader, QueryDataVersionResponseHeader,
     UnRegisterBrokerRequestHeader,
 };
-use rocketmq_codec::{Command, json, request_code, response_code};
+use rocketmq_codec::{Command, json, language_code, request_code, response_code};
 use rocketmq_controller::{Controller, RAFT_REQUEST};
 use rocketmq_env::Clock;
 use rocketmq_remoting::reply::{
@@ -166,8 +166,14 @@ impl NameServerService {
             let remark = format!("No topic route info in name server for the topic: {}{SUGGEST_TODO}", header.topic);
             return Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark));
         };
+        let mut is_doubtful = false;
         for broker in &mut route.broker_datas {
-            self.demote_doubtful_master(&broker.broker_name, &mut broker.broker_addrs);
+            is_doubtful |= self.demote_doubtful_master(&broker.broker_name, &mut broker.broker_addrs);
+        }
+        // Apache's clients turn to another name server only when their connection ends. Ours asks all, and a broker would lose its
+        // registration.
+        if is_doubtful && request.language != language_code::NODE_JS && !self.tables.read().has_broker_on(from) {
+            from.finish();
         }
         if self.kept.settings().order_message_enable {
             route.order_topic_conf = self.kept.get(ORDER_TOPIC_CONFIG, &header.topic);
@@ -177,10 +183,12 @@ impl NameServerService {
         succeed_with_body(request, out, &body)
     }
 
-    /// Lists a master as a slave if it may have been replaced without this name server's knowledge. Apache's clients stay with one
-    /// name server, and would keep sending to it. Consumers can still read from it.
-    fn demote_doubtful_master(&self, broker_name: &str, addresses: &mut BTreeMap<i64, String>) {
-        let Some(controller) = self.controller.as_ref().filter(|controller| !controller.has_quorum()) else { return };
+    /// Lists a master as a slave if it may have been replaced without this name server's knowledge, so that clients stop sending to
+    /// it. Consumers can still read from it. Returns whether it did.
+    fn demote_doubtful_master(&self, broker_name: &str, addresses: &mut BTreeMap<i64, String>) -> bool {
+        let Some(controller) = self.controller.as_ref().filter(|controller| !controller.has_quorum()) else {
+            return false;
+        };
         let epoch = self.tables.read().master_epoch(broker_name);
         let id = addresses
             .get(&MASTER_ID)
@@ -190,6 +198,7 @@ impl NameServerService {
             let master = addresses.remove(&MASTER_ID);
             addresses.extend(master.map(|address| (id, address)));
         }
+        id.is_some()
     }
 
     /// If there is no route, registers a client that wants a notification.

@@ -292,6 +292,11 @@ impl RouteTables {
         });
     }
 
+    /// Whether a broker has registered over a connection.
+    pub(crate) fn has_broker_on(&self, connection: &Connection) -> bool {
+        self.live.values().any(|live| live.connection.id() == connection.id())
+    }
+
     /// Forgets the brokers that registered over a connection, and the client on it.
     pub(crate) fn connection_ended(&mut self, connection_id: u64) {
         self.awaited.forget(connection_id);

@@ -1,14 +1,18 @@
 //! The complete frames of one read.
 
 use rocketmq_codec::{Command, FrameError, frame_length};
+use rocketmq_env::Sleep;
 
 /// The complete frames from one read, and the buffer for their responses.
 pub struct Burst<'a> {
     bytes: &'a [u8],
     consumed: usize,
+    /// Where the frame of the last command starts.
+    last: usize,
     max_frame_bytes: usize,
     max_reply_bytes: usize,
     is_paused: bool,
+    deferral: Option<Sleep>,
     error: Option<FrameError>,
     /// Reply frames; written to the socket in one go after the burst.
     pub reply: &'a mut Vec<u8>,
@@ -16,7 +20,8 @@ pub struct Burst<'a> {
 
 impl<'a> Burst<'a> {
     pub(crate) fn new(bytes: &'a [u8], max_frame_bytes: usize, max_reply_bytes: usize, reply: &'a mut Vec<u8>) -> Self {
-        Self { bytes, consumed: 0, max_frame_bytes, max_reply_bytes, is_paused: false, error: None, reply }
+        let (consumed, last, is_paused, deferral, error) = Default::default();
+        Self { bytes, consumed, last, max_frame_bytes, max_reply_bytes, is_paused, deferral, error, reply }
     }
 
     /// The next complete frame, or `None` when the rest has not arrived yet or is malformed (the connection then ends
@@ -33,6 +38,7 @@ impl<'a> Burst<'a> {
                 let frame = rest.get(..total)?;
                 match Command::decode(frame) {
                     Ok(command) => {
+                        self.last = self.consumed;
                         self.consumed += total;
                         Some(command)
                     }
@@ -49,6 +55,16 @@ impl<'a> Burst<'a> {
         self.is_paused = true;
     }
 
+    /// The bytes of the last command.
+    pub fn last_frame(&self) -> &'a [u8] {
+        self.bytes.get(self.last..self.consumed).unwrap_or_default()
+    }
+
+    /// Ends this burst before the last command, which comes again after `wait`. Nothing is read from the peer meanwhile.
+    pub fn defer(&mut self, wait: Sleep) {
+        (self.consumed, self.is_paused, self.deferral) = (self.last, true, Some(wait));
+    }
+
     /// Whether a pause left bytes unserved.
     pub(crate) fn has_backlog(&self) -> bool {
         self.is_paused && self.consumed < self.bytes.len()
@@ -59,7 +75,7 @@ impl<'a> Burst<'a> {
         None
     }
 
-    pub(crate) fn finish(self) -> (usize, Option<FrameError>) {
-        (self.consumed, self.error)
+    pub(crate) fn finish(self) -> (usize, Option<Sleep>, Option<FrameError>) {
+        (self.consumed, self.deferral, self.error)
     }
 }

@@ -64,6 +64,11 @@ impl ByteStream {
         self.reservation = None;
     }
 
+    /// Why it should be closed, if it uses one of the files that are kept for the store.
+    pub fn takes_a_file(&self) -> Option<String> {
+        rocketmq_env::takes_a_file(&self.socket)
+    }
+
     /// Whether the socket has not taken all output yet.
     pub fn is_sending(&self) -> bool {
         self.sent < self.sending.len() || !self.output.is_empty()

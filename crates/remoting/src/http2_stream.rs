@@ -1,4 +1,4 @@
-//! An accepted connection for an HTTP/2 server, under the same TLS settings and limits as the remoting ports.
+//! A connection for HTTP/2, under the same TLS settings and limits as the remoting ports.
 
 use std::convert::Infallible;
 use std::io;
@@ -8,15 +8,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 
-use rocketmq_env::{Clock, sleep};
+use rocketmq_env::{Clock, sleep, takes_a_file};
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::admission::{Admission, Reservation};
 use crate::http2_authority::AuthorityMask;
-use crate::tls::explain_to_server;
+use crate::tls::{TlsClient, explain_to_server};
 
 trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
@@ -25,7 +25,8 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 pub struct Http2Stream {
     socket: Box<dyn Socket>,
     pre_auth: Option<PreAuth>,
-    authority: AuthorityMask,
+    /// Of an accepted connection.
+    authority: Option<AuthorityMask>,
 }
 
 /// Until a connection has authenticated, all that it has sent counts as buffered: HTTP/2 may hold that much.
@@ -62,7 +63,7 @@ impl Http2Stream {
                 admission: Arc::clone(admission),
                 peer,
             });
-            Ok(Some(serve(Self { socket, pre_auth, authority: AuthorityMask::new() }).await))
+            Ok(Some(serve(Self { socket, pre_auth, authority: Some(AuthorityMask::new()) }).await))
         };
         let deadline = async {
             if admission.is_restricted() {
@@ -79,6 +80,21 @@ impl Http2Stream {
             cause = deadline => Err(cause),
         };
         outcome.inspect_err(|cause| admission.log_refusal(peer, cause)).ok()?
+    }
+
+    /// Connects to `host:port`, unless that takes a file that is kept for the store. Has no timeout of its own.
+    pub async fn connect(address: &str, tls: Option<&TlsClient>) -> io::Result<Self> {
+        let socket = TcpStream::connect(address).await?;
+        takes_a_file(&socket).map_or(Ok(()), |cause| Err(io::Error::other(cause)))?;
+        socket.set_nodelay(true)?;
+        let socket: Box<dyn Socket> = match tls {
+            Some(client) => {
+                let name = client.server_name(address).map_err(io::Error::other)?;
+                Box::new(TlsConnector::from(client.config().await).connect(name, socket).await?)
+            }
+            None => Box::new(socket),
+        };
+        Ok(Self { socket, pre_auth: None, authority: None })
     }
 
     fn count(&mut self, bytes: usize) -> io::Result<()> {
@@ -124,7 +140,9 @@ impl AsyncRead for Http2Stream {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = into.filled().len();
         ready!(Pin::new(&mut self.socket).poll_read(context, into))?;
-        self.authority.apply(&mut into.filled_mut()[before..]);
+        if let Some(authority) = &mut self.authority {
+            authority.apply(&mut into.filled_mut()[before..]);
+        }
         Poll::Ready(self.count(into.filled().len() - before))
     }
 }

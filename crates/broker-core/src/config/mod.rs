@@ -43,7 +43,7 @@ pub struct BrokerConfig {
     /// `grpcPort`: the gRPC port, for Apache's 5.x SDKs; 0 picks a free port. Apache's proxy uses 8081.
     /// Default: none, so gRPC is off.
     pub grpc_port: Option<u16>,
-    /// `grpcAdvertisedPort`: the gRPC port to which other brokers send clients, behind port forwarding. Default: the port
+    /// `grpcAdvertisedPort`: the gRPC port to which other nodes forward calls, behind port forwarding. Default: the port
     /// listened on.
     pub grpc_advertised_port: Option<u16>,
     /// `maxDelayTimeMills`: the longest delay of a message from a gRPC client, in milliseconds. Default: `86400000`.

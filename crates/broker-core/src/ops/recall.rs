@@ -94,6 +94,11 @@ pub(crate) struct RecallHandle {
     pub(crate) message_id: String,
 }
 
+/// The name of the broker that has made a recall handle; `None` if the handle is invalid.
+pub fn broker_of_handle(handle: &str) -> Option<String> {
+    Some(RecallHandle::decode(handle)?.broker_name)
+}
+
 impl RecallHandle {
     /// The handle of a message that waits for its time, by its properties (`SendMessageProcessor#attachRecallHandle`).
     pub(crate) fn text_for(broker_name: &str, properties: &str) -> Option<String> {

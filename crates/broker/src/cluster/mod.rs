@@ -3,6 +3,7 @@
 mod controller;
 mod frames;
 mod master;
+pub(crate) mod master_location;
 pub(crate) mod node;
 pub(crate) mod registration;
 pub(crate) mod replication;

@@ -15,6 +15,8 @@ use rocketmq_log::with_causes;
 use rocketmq_remoting::{Admission, ChannelOptions, Client, EventLoops, OwnedCommand, TlsClient};
 use rocketmq_store::FlushDiskType;
 
+use super::master_location::MasterLocation;
+
 /// Shorter failures are part of every failover, and are only logged.
 const REPORT_AFTER: Duration = Duration::from_secs(2);
 const FIRST_RETRY: Duration = Duration::from_millis(20);
@@ -28,6 +30,7 @@ pub(crate) struct Node {
     pub(crate) runtime: Arc<Runtime>,
     pub(crate) core: CoreParts,
     pub(crate) config: ReplicationConfig,
+    pub(crate) master: Arc<MasterLocation>,
     pub(crate) access: Arc<AccessControl>,
     pub(crate) audit: Arc<AuditLog>,
     pub(crate) admission: Arc<Admission>,

@@ -13,10 +13,13 @@ use tokio::sync::{Notify, Semaphore};
 
 use super::channel::RemotingChannel;
 use super::client_calls::ClientCalls;
+use super::link::Link;
 use super::oneways::RefusedOneways;
 use super::serial_queue::SerialQueue;
 use super::snapshots::Snapshots;
+use crate::cluster::master_location::MasterLocation;
 use crate::identity::Identity;
+use crate::outgoing::Outgoing;
 
 /// Each check in flight has requests at all controllers.
 pub(super) const MAX_READINESS_CHECKS: usize = 16;
@@ -33,7 +36,9 @@ pub(crate) struct Front {
     /// Notified when a controller reports that the role has changed.
     pub(crate) role_hint: Arc<Notify>,
     pub(super) client_calls: Arc<ClientCalls>,
-    pub(crate) refused_oneways: RefusedOneways,
+    pub(crate) refused_oneways: Arc<RefusedOneways>,
+    pub(crate) master: Arc<MasterLocation>,
+    pub(crate) outgoing: Arc<Outgoing>,
     /// Weak, because it owns the event loops whose connections own this front end.
     pub(crate) name_server_client: Weak<Client>,
     pub(super) readiness_checks: Arc<Semaphore>,
@@ -45,9 +50,11 @@ impl Front {
         access: Arc<AccessControl>,
         audit: Arc<AuditLog>,
         name_server_client: Weak<Client>,
+        master: Arc<MasterLocation>,
+        outgoing: Outgoing,
     ) -> Self {
         let client_calls = Arc::new(ClientCalls::new(core.clock()));
-        let refused_oneways = RefusedOneways::new(core.config().events.clone());
+        let refused_oneways = Arc::new(RefusedOneways::new(core.config().events.clone()));
         Self {
             core,
             access,
@@ -58,6 +65,8 @@ impl Front {
             role_hint: Arc::default(),
             client_calls,
             refused_oneways,
+            master,
+            outgoing: Arc::new(outgoing),
             name_server_client,
             readiness_checks: Arc::new(Semaphore::new(MAX_READINESS_CHECKS)),
         }
@@ -109,6 +118,8 @@ pub(crate) struct Session {
     pub(super) channel: Option<Arc<dyn ClientChannel>>,
     /// Requests of the current read, while their latency is measured.
     pub(super) served: Vec<Served>,
+    /// While this broker forwards its requests.
+    pub(super) link: Option<Link>,
 }
 
 /// A send whose response waits for the batch to be stored.

@@ -4,31 +4,29 @@ use rocketmq_auth::{AuditKind, Denied};
 use rocketmq_broker_core::ops::access::authorize;
 use rocketmq_broker_core::ops::pop::lite_topics_unsupported;
 use rocketmq_codec::response_code::SERVICE_NOT_AVAILABLE;
-use rocketmq_codec::{Refusal, request_code};
-use rocketmq_remoting::Trust;
+use rocketmq_codec::{Command, Refusal, request_code};
 use rocketmq_remoting::reply::Handled;
+use rocketmq_remoting::{Connection, Trust};
 
-use super::context::Call;
+use super::context::{Call, Front};
+use super::forward::{Forwarding, forward};
 use super::table::{Class, Row};
 
-/// Checks a request, and runs its handler if it passes. A code without a row has no handler.
-pub(super) fn admit(call: Call<'_>, row: Option<&Row>) -> Handled {
+/// Checks a request, and forwards it or runs its handler if it passes. A code without a row has no handler.
+pub(super) fn admit(call: Call<'_>, row: Option<&Row>, forwarding: Option<Forwarding<'_>>) -> Handled {
     let Call { front, core, connection, request, .. } = call;
     let config = front.access.config();
     // Controllers do not sign it, and nothing in it is trusted.
     let is_hint =
         || request.code == request_code::NOTIFY_BROKER_ROLE_CHANGED && core.config().replication.controller_mode;
     if !config.authentication_enabled || is_hint() {
-        return handle(call, row);
+        return match forwarding {
+            Some(forwarding) => forward(call, forwarding),
+            None => handle(call, row),
+        };
     }
     let (users, peer) = (front.access.users(), connection.peer());
-    let name = || request_code::name(request.code).unwrap_or("an unknown request");
-    let refuse = |denied: Denied| {
-        let redacted = || denied.redacted(|name| users.may_log(name));
-        front.audit.record(AuditKind::Refusal, || format!("refused {} from {peer}: {}", name(), redacted()));
-        // The refusal of a one-way request goes to the log instead of the client.
-        Refusal::from(if request.is_oneway() { redacted() } else { denied })
-    };
+    let refuse = |denied| refusal(front, connection, request, denied);
     let user = users.authenticate(request.access_key(), |key| key.verify(request));
     match &user {
         Ok(_) => connection.raise_trust(Trust::Authenticated),
@@ -36,6 +34,10 @@ pub(super) fn admit(call: Call<'_>, row: Option<&Row>) -> Handled {
         Err(denied) => return Err(refuse(denied.clone())),
     }
     let Some(row) = row else { return handle(call, None) };
+    if let Some(forwarding) = forwarding {
+        // The master checks the permissions: they may depend on a record that this replica lacks.
+        return forward(call, forwarding);
+    }
     if config.authorizes(request.code) && !user.as_ref().is_ok_and(|user| user.is_super()) {
         row.visit_resources(core, request, |resource, actions| {
             user.clone().and_then(|user| authorize(user, resource, actions, peer.ip())).map_err(refuse)
@@ -54,9 +56,21 @@ pub(super) fn admit(call: Call<'_>, row: Option<&Row>) -> Handled {
             resources.push(resource.to_string());
             Ok(())
         });
-        format!("{caller} requested {} for {}", name(), resources.join(", "))
+        format!("{caller} requested {} for {}", name_of(request), resources.join(", "))
     });
     Ok(())
+}
+
+fn name_of(request: &Command<'_>) -> &'static str {
+    request_code::name(request.code).unwrap_or("an unknown request")
+}
+
+fn refusal(front: &Front, connection: &Connection, request: &Command<'_>, denied: Denied) -> Refusal {
+    let redacted = || denied.redacted(|name| front.access.users().may_log(name));
+    let line = || format!("refused {} from {}: {}", name_of(request), connection.peer(), redacted());
+    front.audit.record(AuditKind::Refusal, line);
+    // The refusal of a one-way request goes to the log instead of the client.
+    Refusal::from(if request.is_oneway() { redacted() } else { denied })
 }
 
 fn handle(call: Call<'_>, row: Option<&Row>) -> Handled {

@@ -41,6 +41,7 @@ pub(super) fn exchange_broker_ha_info(Call { front, core, connection, request, o
         frame.ext_i64("masterFlushOffset", master.flushed_offset);
         frame.ext_i64("tablesVersion", master.tables_version);
         frame.ext_bool("hasChangeLog", true);
+        frame.ext_bool("acceptsForwarded", true);
         frame.ext_bool("authenticationEnabled", access.config().authentication_enabled);
         frame.begin_body().extend_from_slice(&body);
     })

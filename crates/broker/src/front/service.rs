@@ -13,6 +13,7 @@ use rocketmq_remoting::{Acceptance, Burst, CloseKind, Connection, Service, coale
 
 use super::channel::RemotingChannel;
 use super::context::{Call, Front, Session};
+use super::forward::{Forwarding, Passage, passage};
 use super::gate::admit;
 use super::send::{store_batch, write_send_refusal};
 use super::table::{Class, row_of};
@@ -34,9 +35,18 @@ impl Service for Front {
             if !is_send || session.batch.is_full() {
                 store_batch(self, connection, session, burst.reply);
             }
-            let before = burst.reply.len();
+            let is_forwardable = || row.as_ref().is_some_and(|row| row.is_forwarded(request.code));
+            let forwarding = match passage(self, connection, session, request, is_forwardable) {
+                Passage::Local => None,
+                Passage::Forward(master) => Some(Forwarding { master, frame: burst.last_frame() }),
+                Passage::Wait => {
+                    burst.defer(self.master.pause());
+                    break;
+                }
+            };
+            let (before, is_local) = (burst.reply.len(), forwarding.is_none());
             let call = Call { front: self, core, connection, session, request, out: burst.reply, user: None };
-            let handled = admit(call, row.as_ref());
+            let handled = admit(call, row.as_ref(), forwarding);
             if handled.is_err() || request.is_oneway() {
                 burst.reply.truncate(before);
             }
@@ -50,7 +60,7 @@ impl Service for Front {
                     refusal.write(burst.reply, request.serialize_type, request.opaque);
                 }
             }
-            if timer.is_some() {
+            if timer.is_some() && is_local {
                 session.served.extend(served(request, &handled, burst.reply.get(before..).unwrap_or_default()));
             }
         }

@@ -12,7 +12,8 @@ use super::permission::{
 };
 use super::{
     admin_groups, admin_offsets, admin_settings, admin_stats, admin_topics, admin_users, call_consumer, clients,
-    consume_stats, offsets, pop, pop_ack, pull, query, query_assignment, query_queue, replication, reply_message, send,
+    consume_stats, forward, offsets, pop, pop_ack, pull, query, query_assignment, query_queue, replication,
+    reply_message, send,
 };
 
 /// How the gate and the batching treat a request.
@@ -51,6 +52,16 @@ impl Row {
             RESET_MASTER_FLUSH_OFFSET,
         ];
         self.class != Class::Control && !local.contains(&code)
+    }
+
+    /// Whether a slave passes it on to its master. Without one it refuses those that [need it](Self::needs_master), and keeps
+    /// offsets and locks itself.
+    pub(super) fn is_forwarded(&self, code: i32) -> bool {
+        use rocketmq_codec::request_code::*;
+        match self.class {
+            Class::Send | Class::Data => self.needs_master(code),
+            _ => [QUERY_CONSUMER_OFFSET, UPDATE_CONSUMER_OFFSET, LOCK_BATCH_MQ, UNLOCK_BATCH_MQ].contains(&code),
+        }
     }
 
     /// Calls `visit` with each resource that the request touches and the actions of which it needs one, until that refuses.
@@ -178,6 +189,8 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         GET_TIMER_CHECK_POINT => row(Control, GET, &[Cluster], replication::get_timer_check_point),
         GET_BROKER_EPOCH_CACHE => row(Control, GET, &[Cluster], replication::get_broker_epoch_cache),
         NOTIFY_BROKER_ROLE_CHANGED => row(Control, UPDATE, &[Cluster], replication::notify_broker_role_changed),
+        FORWARD_FOR_CLIENT => row(Control, UPDATE, &[Cluster], forward::forward_for_client),
+        PREPARE_HAND_OVER => row(Control, UPDATE, &[Cluster], forward::prepare_hand_over),
         RESET_MASTER_FLUSH_OFFSET => row(Change, UPDATE, &[Cluster], admin_stats::reset_master_flush_offset),
         GET_TOPIC_STATS_INFO => row(Control, GET, &[TOPIC], admin_stats::get_topic_stats_info),
         GET_CONSUME_STATS => row(Control, GET, &[CONSUMERS, Each(named_topics)], consume_stats::get_consume_stats),

@@ -1,5 +1,7 @@
 //! What a consumer does with a message that it has received: AckMessage, ChangeInvisibleDuration, ForwardMessageToDeadLetterQueue.
 
+use std::collections::BTreeMap;
+
 use rocketmq_auth::Actions;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::pop_ack;
@@ -9,15 +11,17 @@ use rocketmq_codec::{Refusal, response_code};
 use smol_str::SmolStr;
 
 use super::context::Call;
+use super::forward;
 use super::leases::Leases;
 use super::proto::{
-    AckMessageRequest, AckMessageResponse, AckMessageResultEntry, ChangeInvisibleDurationRequest,
+    AckMessageEntry, AckMessageRequest, AckMessageResponse, AckMessageResultEntry, ChangeInvisibleDurationRequest,
     ChangeInvisibleDurationResponse, Code, ForwardMessageToDeadLetterQueueRequest, Status, StatusResponse,
 };
 use super::receive::MAX_INVISIBLE_MS;
 use super::status::{Outcome, ensure};
 
 const MAX_ENTRIES: usize = 4_096;
+const MAX_BROKERS: usize = 64;
 
 /// The caller's messages in flight.
 struct InFlight<'a> {
@@ -92,19 +96,54 @@ fn status_of(refusal: Refusal) -> Status {
     }
 }
 
+async fn broker_of<'a>(call: &'a Call, handle: &'a str) -> &'a str {
+    forward::issuer(call, ReceiptHandle::parse(handle).ok().map(|handle| handle.broker_name)).await
+}
+
 pub(super) async fn ack(call: &Call, request: AckMessageRequest) -> Outcome<AckMessageResponse> {
     let (topic, group) = (call.topic(&request.topic, Actions::SUB)?, call.group(&request.group)?);
     ensure!((1..=MAX_ENTRIES).contains(&request.entries.len()), BadRequest, "an ack has 1 to {MAX_ENTRIES} entries");
-    let handles: Vec<_> = request.entries.iter().map(|entry| &*entry.receipt_handle).collect();
-    let results = with_in_flight(call, group, |mut in_flight| in_flight.ack_all(topic, &handles));
-    call.grpc.acknowledged(results.iter().flatten().copied().max().unwrap_or_default()).await?;
-    let entries = request.entries.into_iter().zip(results).map(|(entry, result)| AckMessageResultEntry {
+    let named = |entry: &'_ AckMessageEntry| {
+        ReceiptHandle::parse(&entry.receipt_handle).ok().map(|h| SmolStr::from(h.broker_name))
+    };
+    let mut parts: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (index, entry) in request.entries.into_iter().enumerate() {
+        parts.entry(named(&entry)).or_default().push((index, entry));
+    }
+    ensure!(parts.len() <= MAX_BROKERS, BadRequest, "an ack has handles of at most {MAX_BROKERS} brokers");
+    let (is_whole, mut results) = (parts.len() == 1, Vec::new());
+    for part in parts.into_values() {
+        let (indexes, entries): (Vec<_>, _) = part.into_iter().unzip();
+        let part = AckMessageRequest { group: request.group.clone(), topic: request.topic.clone(), entries };
+        let statuses = match ack_at_broker(call, topic, group, &part).await {
+            Err(status) if !is_whole => vec![status; indexes.len()],
+            statuses => statuses?,
+        };
+        results.extend(indexes.into_iter().zip(part.entries.into_iter().zip(statuses)));
+    }
+    results.sort_by_key(|(index, _)| *index);
+    let entries = results.into_iter().map(|(_, (entry, status))| AckMessageResultEntry {
         message_id: entry.message_id,
         receipt_handle: entry.receipt_handle,
-        status: Some(result.err().unwrap_or_else(Status::ok)),
+        status: Some(status),
     });
     let entries: Vec<_> = entries.collect();
     Ok(AckMessageResponse { status: Some(Status::of_entries(entries.iter().map(|entry| &entry.status))), entries })
+}
+
+/// The status of each entry of a request whose handles name one broker.
+async fn ack_at_broker(call: &Call, topic: &str, group: &str, request: &AckMessageRequest) -> Outcome<Vec<Status>> {
+    let handles: Vec<_> = request.entries.iter().map(|entry| &*entry.receipt_handle).collect();
+    let broker = broker_of(call, handles.first().unwrap_or(&"")).await;
+    if let Some(AckMessageResponse { status, entries }) = forward::to_broker(call, broker, request).await? {
+        if entries.len() != handles.len() {
+            return Err(status.unwrap_or_default());
+        }
+        return Ok(entries.into_iter().map(|entry| entry.status.unwrap_or_default()).collect());
+    }
+    let results = with_in_flight(call, group, |mut in_flight| in_flight.ack_all(topic, &handles));
+    call.grpc.acknowledged(results.iter().flatten().copied().max().unwrap_or_default()).await?;
+    Ok(results.into_iter().map(|result| result.err().unwrap_or_else(Status::ok)).collect())
 }
 
 pub(super) async fn change_invisible_duration(
@@ -115,6 +154,13 @@ pub(super) async fn change_invisible_duration(
         let (topic, group) = (call.topic(&request.topic, Actions::SUB)?, call.group(&request.group)?);
         let ms = request.invisible_duration.unwrap_or_default().ms();
         ensure!((0..=MAX_INVISIBLE_MS).contains(&ms), IllegalInvisibleTime, "an invisible duration is at most 12 h");
+        let broker = broker_of(call, &request.receipt_handle).await;
+        if let Some(ChangeInvisibleDurationResponse { status, receipt_handle }) =
+            forward::to_broker(call, broker, &request).await?
+        {
+            let status = status.unwrap_or_default();
+            return if status.code() == Code::Ok { Ok(receipt_handle) } else { Err(status) };
+        }
         let change =
             |handle: &_| pop_ack::change_invisible_time(&call.grpc.core, group, topic, handle, ms, request.suspend());
         let (handle, ticket) =
@@ -136,6 +182,9 @@ pub(super) async fn forward_to_dead_letter_queue(
 ) -> Outcome<StatusResponse> {
     let core = &call.grpc.core;
     let (topic, group) = (call.topic(&request.topic, Actions::SUB)?, call.group(&request.group)?);
+    if let Some(response) = forward::to_broker(call, broker_of(call, &request.receipt_handle).await, &request).await? {
+        return Ok(response);
+    }
     let forward = |handle: &_| pop_ack::dead_letter(core, group, topic, handle);
     let ticket = with_in_flight(call, group, |mut in_flight| in_flight.settle(&request.receipt_handle, forward))?;
     call.grpc.acknowledged(ticket).await?;

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use rocketmq_auth::{Actions, Resource};
-use rocketmq_broker_core::clients::channel::{CONGESTED_BYTES, ClientChannel, Notification};
+use rocketmq_broker_core::clients::channel::{ClientChannel, Notification};
 use rocketmq_codec::Refusal;
 
 use super::caller::Caller;
@@ -27,7 +27,7 @@ pub(crate) struct GrpcChannel {
 
 impl GrpcChannel {
     pub(super) fn new(call: &Call, client: &Arc<Client>) -> Arc<Self> {
-        let caller = Caller { peer: call.connection.peer, identity: call.identity.clone() };
+        let caller = Caller { peer: call.peer, identity: call.identity.clone() };
         let connection = Arc::downgrade(&call.connection);
         Arc::new(Self { client: Arc::clone(client), caller, is_cancelled: AtomicBool::new(false), connection })
     }
@@ -62,8 +62,7 @@ impl ClientChannel for GrpcChannel {
     }
 
     fn is_congested(&self) -> bool {
-        self.outbound_bytes() > CONGESTED_BYTES
-            || self.connection.upgrade().is_some_and(|connection| connection.is_congested())
+        self.client.is_congested() || self.connection.upgrade().is_some_and(|connection| connection.is_congested())
     }
 
     fn rebalances(&self) -> bool {

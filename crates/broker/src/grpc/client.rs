@@ -6,13 +6,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
+use rocketmq_broker_core::clients::channel::CONGESTED_BYTES;
 use rocketmq_codec::body::SubscriptionData;
 use rocketmq_env::Clock;
 use smol_str::SmolStr;
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinHandle;
 
 use super::leases::Leases;
-use super::proto::{ClientType, Command, TelemetryCommand, Ua};
+use super::proto::{ClientType, Command, Settings, TelemetryCommand, Ua};
 use super::status::{Outcome, ensure};
 
 const MAX_CLIENTS: usize = 65_536;
@@ -45,8 +47,6 @@ pub(super) struct ClientState {
     pub(super) last_seen: Duration,
     /// Whether the connection of that request has closed.
     pub(super) is_disconnected: Arc<AtomicBool>,
-    /// Until this real uptime, its access point is assumed to lead to this broker.
-    pub(super) access_point_until: Duration,
     /// The core wants it removed from its groups.
     pub(super) is_expired: bool,
     /// Its latest telemetry stream.
@@ -60,9 +60,30 @@ pub(super) struct ClientState {
     pub(super) published_topics: BTreeSet<String>,
     pub(super) group: Option<String>,
     pub(super) subscriptions: BTreeMap<String, SubscriptionData>,
+    /// The latest that it has sent.
+    pub(super) settings: Option<Box<Settings>>,
+    /// The brokers to which its receives were forwarded.
+    pub(super) received_from: BTreeSet<SmolStr>,
+    /// By the master's address.
+    pub(super) mirrors: HashMap<SmolStr, Mirror>,
+}
+
+/// A copy of a telemetry stream, to another master. Dropping it ends the stream.
+#[derive(Debug)]
+pub(super) struct Mirror(pub(super) JoinHandle<()>);
+
+impl Drop for Mirror {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
 }
 
 impl Client {
+    /// Whether too many commands wait for it to read them.
+    pub(super) fn is_congested(&self) -> bool {
+        self.queued_bytes.load(Ordering::Relaxed) > CONGESTED_BYTES
+    }
+
     /// Queues a command for its telemetry stream. False if it has none, or does not read it.
     pub(super) fn send(&self, command: TelemetryCommand) -> bool {
         let Some(stream) = self.state.lock().telemetry.clone() else { return false };

@@ -5,22 +5,30 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::time::Duration;
 
+use hyper::HeaderMap;
 use parking_lot::Mutex;
 use rocketmq_auth::{AccessControl, Actions, AuditKind, AuditLog, Denied, Resource};
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::names;
 use rocketmq_broker_core::ops::send::SendBatch;
 use rocketmq_broker_core::ops::tickets::{Ticket, when_acknowledged};
-use rocketmq_env::{Clock, SystemClock};
+use rocketmq_env::Clock;
 use rocketmq_remoting::Client as RemotingClient;
+use smol_str::SmolStr;
 use tokio::sync::{oneshot, watch};
 
 use super::client::{ClientKey, Clients};
-use super::memory::{Account, Pool};
+use super::directory::{Directory, SCHEME};
+use super::links::{Dialer, Links};
+use super::memory::{Account, Pool, Share};
 use super::proto::{self, Code, Status, name_of};
 use super::status::{Outcome, ensure};
+use crate::cluster::master_location::MasterLocation;
 use crate::cluster::topic_routes::TopicRoutes;
 use crate::identity::Identity;
+use crate::outgoing::Outgoing;
+
+pub(super) const SERVICE: &str = "/apache.rocketmq.v2.MessagingService/";
 
 /// The gRPC front end's own state.
 pub(crate) struct Grpc {
@@ -28,14 +36,16 @@ pub(crate) struct Grpc {
     pub(super) access: Arc<AccessControl>,
     pub(super) audit: Arc<AuditLog>,
     pub(super) clients: Clients,
-    pub(super) routes: TopicRoutes,
-    /// Where other brokers send clients to reach this one.
-    pub(super) advertisement: String,
-    /// Whether a route has named another broker with a gRPC port.
-    pub(super) has_peers: AtomicBool,
+    pub(super) broker_name: SmolStr,
+    /// The `host:port` at which other nodes reach this port.
+    pub(super) address: SmolStr,
+    pub(super) directory: Arc<Directory>,
+    pub(super) master: Arc<MasterLocation>,
+    pub(super) dialer: Dialer,
     /// The time of clients, whose deadlines and heartbeats do not follow a virtual clock.
     pub(super) real_time: Arc<dyn Clock>,
-    /// Round-robin counters for the queues of topics, by a hash of the topic.
+    /// Round-robin counters for the brokers and the queues of topics, by a hash of the topic.
+    pub(super) next_brokers: [AtomicU32; 32],
     pub(super) next_queues: [AtomicU32; 32],
     pub(super) requests: Arc<Pool>,
     pub(super) popped: Arc<Pool>,
@@ -50,17 +60,29 @@ impl Grpc {
         access: &Arc<AccessControl>,
         audit: &Arc<AuditLog>,
         name_server_client: &Arc<RemotingClient>,
+        master: &Arc<MasterLocation>,
+        outgoing: &Arc<Outgoing>,
         advertisement: String,
     ) -> Arc<Self> {
+        let broker_name = SmolStr::from(&core.config().broker_name);
+        let routes = TopicRoutes::new(Arc::clone(core), Arc::downgrade(name_server_client));
+        let (directory, real_time) = (Directory::new(routes, broker_name.clone()), Arc::clone(&master.real_time));
         Arc::new(Self {
+            dialer: Dialer {
+                directory: Arc::clone(&directory),
+                outgoing: Arc::clone(outgoing),
+                real_time: Arc::clone(&real_time),
+            },
             core: Arc::clone(core),
             access: Arc::clone(access),
             audit: Arc::clone(audit),
             clients: Clients::default(),
-            routes: TopicRoutes::new(Arc::clone(core), Arc::downgrade(name_server_client)),
-            advertisement,
-            has_peers: AtomicBool::new(false),
-            real_time: Arc::new(SystemClock::new()),
+            directory,
+            broker_name,
+            address: advertisement.trim_start_matches(SCHEME).into(),
+            master: Arc::clone(master),
+            real_time,
+            next_brokers: Default::default(),
             next_queues: Default::default(),
             requests: Pool::for_requests(),
             popped: Pool::for_popped_messages(),
@@ -109,6 +131,7 @@ pub(super) struct Connection {
     pub(super) responses: Arc<Account>,
     /// Reused by all sends.
     pub(super) batch: Mutex<SendBatch>,
+    pub(super) links: Links,
 }
 
 impl Connection {
@@ -119,22 +142,44 @@ impl Connection {
 }
 
 /// One call that has been authenticated.
+#[derive(Clone)]
 pub(super) struct Call {
     pub(super) grpc: Arc<Grpc>,
     pub(super) connection: Arc<Connection>,
     pub(super) method: &'static str,
+    pub(super) headers: HeaderMap,
+    /// The client's address, also if another node has forwarded the call.
+    pub(super) peer: SocketAddr,
+    /// It takes no further hop.
+    pub(super) is_forwarded: bool,
     pub(super) client: ClientKey,
     /// The remoting protocol's code for the client's language.
     pub(super) language: u8,
     /// The major, minor and patch version of its SDK.
     pub(super) version: Option<(u32, u32, u32)>,
-    /// How long the client waits for the response.
-    pub(super) timeout: Option<Duration>,
+    /// The real uptime at which the client stops waiting for the response.
+    pub(super) deadline: Option<Duration>,
     /// `None` without authentication.
     pub(super) identity: Option<Identity>,
 }
 
 impl Call {
+    pub(super) fn time_left(&self) -> Option<Duration> {
+        self.deadline.map(|deadline| deadline.saturating_sub(self.grpc.real_time.uptime()))
+    }
+
+    /// Counts a request that waits for another broker as an incomplete one.
+    pub(super) fn hold_request(&self, bytes: usize) -> Outcome<Share> {
+        let requests = &self.connection.requests;
+        if requests.is_full() { Err(self.incomplete_requests()) } else { Ok(requests.share(bytes)) }
+    }
+
+    pub(super) fn incomplete_requests(&self) -> Status {
+        let Pool { limit, connection_limit, .. } = *self.connection.requests.pool;
+        let held = format!("{connection_limit} bytes on this connection or {limit} on all");
+        Status::new(Code::TooManyRequests, format!("the incomplete requests exceed {held}; retry later"))
+    }
+
     /// Refuses a call whose response may be large, if the responses are far above the limit at which receives wait. Short of that,
     /// acks and sends go on.
     pub(super) fn check_reading(&self) -> Outcome<()> {
@@ -150,7 +195,7 @@ impl Call {
 
     /// Checks that the caller may do one of `actions` to `resource`.
     pub(super) fn authorize(&self, resource: Resource<'_>, actions: Actions) -> Outcome<()> {
-        let (Some(identity), peer) = (&self.identity, self.connection.peer) else { return Ok(()) };
+        let (Some(identity), peer) = (&self.identity, self.peer) else { return Ok(()) };
         identity.authorize(resource, actions, peer.ip()).map_err(|denied| self.grpc.deny(self.method, peer, &denied))
     }
 
@@ -174,4 +219,17 @@ impl Call {
         self.authorize(Resource::group(name), Actions::SUB)?;
         Ok(name)
     }
+}
+
+pub(super) fn header<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {
+    headers.get(name).and_then(|value| str::from_utf8(value.as_bytes()).ok())
+}
+
+/// The access key and the signature in `MQv2-HMAC-SHA1 Credential=KEY, SignedHeaders=x-mq-date-time, Signature=HEX`.
+pub(super) fn credentials(authorization: &str) -> (Option<&str>, &str) {
+    let (_, fields) = authorization.split_once(' ').unwrap_or_default();
+    let field = |name| fields.split(',').find_map(|field| field.trim().strip_prefix(name));
+    // Go appends a region and a service name; Python sends an empty key when it has none.
+    let access_key = field("Credential=").and_then(|key: &str| key.split('/').next()).filter(|key| !key.is_empty());
+    (access_key, field("Signature=").unwrap_or_default())
 }

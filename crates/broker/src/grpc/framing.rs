@@ -14,7 +14,6 @@ use tonic::metadata::GRPC_CONTENT_TYPE;
 use tonic_prost::ProstEncoder;
 
 use super::context::{Call, Connection};
-use super::memory::Pool;
 use super::proto::{Code, Status};
 use super::status::{Outcome, ensure};
 
@@ -60,16 +59,17 @@ pub(super) async fn read_message(call: &Call, mut body: Incoming, limit: usize) 
         }
     }
     ensure!(length <= limit + PREFIX_BYTES, PayloadTooLarge, "the request has {length} bytes; the limit is {limit}");
-    let Pool { limit: in_all, connection_limit, .. } = *account.pool;
-    ensure!(
-        !is_crowded,
-        TooManyRequests,
-        "the incomplete requests exceed {connection_limit} bytes on this connection or {in_all} on all; retry later"
-    );
+    if is_crowded {
+        return Err(call.incomplete_requests());
+    }
     if length > SMALL_BYTES {
         call.check_reading()?;
     }
-    let mut message = if joined.is_empty() { first } else { joined.into() };
+    unframe(if joined.is_empty() { first } else { joined.into() })
+}
+
+/// The one message of a body.
+pub(super) fn unframe(mut message: Bytes) -> Outcome<Bytes> {
     ensure!(message.len() >= PREFIX_BYTES, BadRequest, "the request has no message");
     ensure!(message.get_u8() == 0, Unsupported, "this broker does not accept compressed gRPC requests");
     ensure!(message.get_u32() as usize == message.len(), BadRequest, "the request must have exactly one whole message");
@@ -82,9 +82,34 @@ pub(super) fn decode<M: prost::Message + Default>(message: Bytes) -> Outcome<M> 
 
 /// A response with one message.
 pub(super) fn unary(connection: &Connection, message: &impl prost::Message) -> Response {
+    with_pieces(connection, false, [encoded(message)].into_iter())
+}
+
+/// A message with its prefix.
+pub(super) fn encoded(message: &impl prost::Message) -> Vec<u8> {
     let mut encoded = Vec::new();
     encode(message, &mut encoded);
-    with_pieces(connection, false, [encoded].into_iter())
+    encoded
+}
+
+/// The response of another broker. It is read only while the connection has room for unread responses.
+pub(super) fn passed_on(connection: &Connection, body: Incoming) -> Response {
+    let frames = stream::unfold((Arc::clone(&connection.responses), body), |(account, mut body)| async move {
+        account.room().await;
+        let count = |data: Bytes| {
+            account.progressed();
+            if data.len() > SMALL_BYTES { account.hold(data.into()) } else { data }
+        };
+        let frame = body.frame().await?.map(|frame| frame.map_data(count)).unwrap_or_else(|error| {
+            let mut trailers = HeaderMap::new();
+            // Its text is a valid header.
+            let _ =
+                tonic::Status::unavailable(format!("the master did not respond: {error}")).add_header(&mut trailers);
+            Frame::trailers(trailers)
+        });
+        Some((Ok::<_, tonic::Status>(frame), (account, body)))
+    });
+    with_body(Body::new(StreamBody::new(frames)))
 }
 
 /// A response with several messages, which are encoded as fast as the client reads. If they `may_inflate`, they also wait while

@@ -14,6 +14,7 @@ use rocketmq_env::sleep;
 use super::channel::GrpcChannel;
 use super::client::{Client, ClientState};
 use super::context::{Call, Grpc};
+use super::forward::presence;
 use super::proto::{
     ClientType, HeartbeatRequest, Language, NotifyClientTerminationRequest, Status, StatusResponse, name_of,
 };
@@ -104,19 +105,22 @@ pub(super) async fn heartbeat(call: &Call, request: HeartbeatRequest) -> Outcome
     if let Some(group) = known {
         call.authorize(Resource::group(&group), Actions::SUB)?;
     }
+    presence::announce(call, Arc::clone(&client), Some(request));
     register_client(call, &client)?;
     Ok(StatusResponse::ok())
 }
 
-pub(super) async fn terminate(call: &Call, _: NotifyClientTerminationRequest) -> Outcome<StatusResponse> {
+pub(super) async fn terminate(call: &Call, request: NotifyClientTerminationRequest) -> Outcome<StatusResponse> {
     if let Some(client) = call.grpc.clients.get(&call.client) {
         remove(&call.grpc, &client, true);
+        presence::repeat(call, &client, &request).await;
     }
     Ok(StatusResponse::ok())
 }
 
 fn remove(grpc: &Grpc, client: &Arc<Client>, has_shut_down: bool) {
     grpc.clients.remove(client);
+    client.state.lock().mirrors.clear();
     forget_clients(&grpc.core, &GrpcChannel::anonymous(client));
     client.leases.lock().release_all(&grpc.core, has_shut_down);
 }

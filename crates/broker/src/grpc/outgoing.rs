@@ -117,6 +117,11 @@ pub(super) fn transaction_id(physical_offset: i64) -> String {
     format!("{physical_offset:016X}")
 }
 
+/// The id of a transaction for a client that uses several brokers through one node.
+pub(super) fn with_broker(transaction_id: &str, broker: &str) -> String {
+    format!("{transaction_id}@{broker}")
+}
+
 /// The command that asks a producer about a half message, whose record has its real topic.
 pub(super) fn check_command(record: &[u8]) -> Result<Command, String> {
     let buffer = Bytes::copy_from_slice(record);

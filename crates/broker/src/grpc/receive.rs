@@ -1,4 +1,4 @@
-//! ReceiveMessage: a pop from all queues of this broker, whichever queue the request names.
+//! ReceiveMessage: a pop from all queues of the broker that the request names, whichever queue it names.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -19,6 +19,7 @@ use super::batch::{Batch, Receiver};
 use super::channel::GrpcChannel;
 use super::client::Client;
 use super::context::Call;
+use super::forward;
 use super::framing::{Response, listing};
 use super::leases::{LEASE_MS, MAX_LEASES};
 use super::membership::{MAX_TOPICS, register_client, touch};
@@ -62,6 +63,11 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
         if request.auto_renew { LEASE_MS } else { request.invisible_duration.unwrap_or_default().ms() };
     let is_valid = (MIN_INVISIBLE_MS..=MAX_INVISIBLE_MS).contains(&invisible_time);
     ensure!(is_valid, IllegalInvisibleTime, "the invisible duration of a receive must be between 10 s and 12 h");
+    // Earlier releases appended an address to the name.
+    let broker = queue.and_then(|queue| queue.broker.as_ref()?.name.split('@').next()).filter(|name| !name.is_empty());
+    if let Some(response) = from_master(call, broker.unwrap_or(&call.grpc.broker_name), &request).await? {
+        return Ok(response);
+    }
     let wait = wait_of(call, &request)?;
     let subscription = subscription_of(core, topic, request.filter_expression.as_ref())?;
     if tables::topic(core, topic).is_none() {
@@ -103,7 +109,10 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
             is_renewed: false,
             gives_up_at: None,
         };
-        let popped = pop_batch(call, &receiver, pop).await.map_err(|status| {
+        // A former master ends its waiting receives. The next one is forwarded, and SDKs pause after an error.
+        let popped = pop_batch(call, &receiver, pop).await;
+        let popped = popped.or_else(|status| if status_is_of_role(call, &status) { Ok(None) } else { Err(status) });
+        let popped = popped.map_err(|status| {
             // A permission that was revoked during the wait has a status of its own.
             let allowed = call.topic(queue.map_or(&None, |queue| &queue.topic), Actions::SUB);
             allowed.and_then(|_| call.group(&request.group)).err().unwrap_or(status)
@@ -117,6 +126,20 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
         }
         tokio::task::yield_now().await;
     }
+}
+
+/// `None` if this broker is that master.
+async fn from_master(call: &Call, broker: &str, request: &ReceiveMessageRequest) -> Outcome<Option<Response>> {
+    let (client, grpc) = (touch(call)?, &call.grpc);
+    // Before the response, so that heartbeats reach the master while the receive waits.
+    if (broker == grpc.broker_name || grpc.directory.has(broker).await) && !call.is_forwarded {
+        client.state.lock().received_from.insert(broker.into());
+    }
+    forward::streaming(call, broker, request).await
+}
+
+fn status_is_of_role(call: &Call, status: &Status) -> bool {
+    !call.grpc.core.is_master() && status.code() == Code::InternalServerError
 }
 
 /// Waits until earlier responses have been read. Returns false if the receive ends first.
@@ -150,7 +173,7 @@ fn wait_of(call: &Call, request: &ReceiveMessageRequest) -> Outcome<Duration> {
         let negative = |_| Status::new(Code::IllegalPollingTime, "long_polling_timeout cannot be negative");
         u64::try_from(asked.ms()).map(Duration::from_millis).map_err(negative)
     })?;
-    let before_deadline = call.timeout.map_or(MAX_WAIT, |timeout| timeout - DEADLINE_MARGIN.min(timeout / 2));
+    let before_deadline = call.time_left().map_or(MAX_WAIT, |timeout| timeout - DEADLINE_MARGIN.min(timeout / 2));
     Ok(asked.min(before_deadline).min(MAX_WAIT))
 }
 

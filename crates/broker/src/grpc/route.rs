@@ -1,12 +1,7 @@
-//! QueryRoute and QueryAssignment: which brokers have a topic, and where their gRPC ports are.
-//!
-//! A broker registers its gRPC address in the list of filter servers. Every name server, Apache's too, passes that list on in
-//! routes, and remoting clients have ignored it since 4.3.
+//! QueryRoute and QueryAssignment: which brokers have a topic. All of them are reached through the client's access point.
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use rocketmq_auth::{Actions, Resource};
 use rocketmq_broker_core::context::Core;
@@ -15,11 +10,12 @@ use rocketmq_broker_core::meta::topic::Topic;
 use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::names;
 use rocketmq_broker_core::ops::topics;
-use rocketmq_codec::body::{MASTER_ID, QueueData, TopicRouteData, perm};
+use rocketmq_codec::body::{QueueData, perm};
 use rocketmq_codec::language_code;
 use tokio::sync::oneshot;
 
-use super::context::{Call, Grpc};
+use super::context::Call;
+use super::directory::{SCHEME, grpc_address};
 use super::message_types::{ALL_TYPES, accepted_types};
 use super::proto::{
     self, Address, AddressScheme, Assignment, Broker, Code, Endpoints, MessageQueue, MessageType, Permission,
@@ -27,10 +23,6 @@ use super::proto::{
 };
 use super::status::{Outcome, ensure};
 
-const SCHEME: &str = "grpc://";
-const TOPIC_OF_EVERY_BROKER: &str = "SELF_TEST_TOPIC";
-/// SDKs refresh their routes every 30 s.
-const ROUTE_LIFETIME: Duration = Duration::from_secs(45);
 /// The queues of one broker in a response. The server picks the queue of a send or a receive, so clients need not know them all.
 const MAX_LISTED_QUEUES: i32 = 1_024;
 /// Every queue of a route repeats the endpoints of the request.
@@ -43,8 +35,8 @@ pub(crate) fn advertisement(core: &Core, port: u16) -> String {
     format!("{SCHEME}{}", host_and_port(&core.advertised().host, port))
 }
 
-fn endpoints_of(advertisement: &str) -> Option<Endpoints> {
-    let (host, port) = advertisement.strip_prefix(SCHEME)?.rsplit_once(':')?;
+fn endpoints_of(address: &str) -> Option<Endpoints> {
+    let (host, port) = address.rsplit_once(':')?;
     let host = host.trim_matches(['[', ']']);
     let scheme = match host.parse() {
         Ok(IpAddr::V4(_)) => AddressScheme::Ipv4,
@@ -69,7 +61,7 @@ fn not_found(topic: &str) -> Status {
 
 /// Whether the caller may auto-create a topic. As on the remoting port, that requires the permission to send to it.
 pub(super) fn may_create(call: &Call, topic: &str) -> bool {
-    let address = call.connection.peer.ip();
+    let address = call.peer.ip();
     call.identity
         .as_ref()
         .is_none_or(|identity| identity.authorize(Resource::topic(topic), Actions::PUB, address).is_ok())
@@ -84,33 +76,10 @@ fn access_point(endpoints: Option<Endpoints>) -> Outcome<Option<Endpoints>> {
     Ok(Some(endpoints))
 }
 
-/// How the caller reaches this broker. Its access point also works behind a mapped port, but may lead to another broker, unless that
-/// is ruled out by `leads_here` or because there is none.
-async fn own_endpoints(grpc: &Grpc, access_point: Option<Endpoints>, leads_here: bool) -> Option<Endpoints> {
-    if access_point.is_some() && (leads_here || !has_peers(grpc).await) {
-        return access_point;
-    }
-    endpoints_of(&grpc.advertisement)
-}
-
-/// Whether another broker with a gRPC port was ever seen. One that is down may still be a client's access point.
-async fn has_peers(grpc: &Grpc) -> bool {
-    if !grpc.has_peers.load(Ordering::Relaxed)
-        && let Some(route) = grpc.routes.lookup(TOPIC_OF_EVERY_BROKER).await
-        && route
-            .filter_server_table
-            .values()
-            .flatten()
-            .any(|each| each.starts_with(SCHEME) && *each != grpc.advertisement)
-    {
-        grpc.has_peers.store(true, Ordering::Relaxed);
-    }
-    grpc.has_peers.load(Ordering::Relaxed)
-}
-
 /// The brokers of a topic that gRPC clients can use, sorted by name.
-async fn find_brokers(call: &Call, topic: &str, own_endpoints: Option<Endpoints>) -> Outcome<Vec<(QueueData, Broker)>> {
-    let (core, routes) = (&call.grpc.core, &call.grpc.routes);
+async fn find_brokers(call: &Call, topic: &str, endpoints: Option<Endpoints>) -> Outcome<Vec<(QueueData, Broker)>> {
+    let (core, routes) = (&call.grpc.core, &call.grpc.directory);
+    let endpoints = access_point(endpoints)?.or_else(|| endpoints_of(&call.grpc.address));
     let mut route = routes.lookup(topic).await;
     if route.is_none() && tables::topic(core, topic).is_none() && may_create(call, topic) {
         if core.is_master() && own_topic(core, topic, true).is_ok() {
@@ -130,20 +99,11 @@ async fn find_brokers(call: &Call, topic: &str, own_endpoints: Option<Endpoints>
         return Err(not_found(topic));
     }
     queues.sort_by(|left, right| left.broker_name.cmp(&right.broker_name));
-    let locate = |data: QueueData| {
-        let is_own = data.broker_name == own_name && core.is_master();
-        let endpoints = if is_own { own_endpoints.clone() } else { master_endpoints(&route, &data.broker_name) }?;
-        let broker = Broker { name: data.broker_name.clone(), id: 0, endpoints: Some(endpoints) };
-        Some((data, broker))
-    };
-    let brokers: Vec<_> = queues.into_iter().filter_map(locate).collect();
-    ensure!(!brokers.is_empty(), HaNotAvailable, "no broker of topic {topic} has a master with grpcPort at the moment");
-    Ok(brokers)
-}
-
-fn master_endpoints(route: &TopicRouteData, broker_name: &str) -> Option<Endpoints> {
-    let broker = route.broker_datas.iter().find(|broker| broker.broker_name == broker_name)?;
-    route.filter_server_table.get(broker.broker_addrs.get(&MASTER_ID)?)?.iter().find_map(|each| endpoints_of(each))
+    // One without a master stays, because clients keep a route for longer than a failover takes.
+    queues.retain(|data| data.broker_name == own_name || grpc_address(&route, &data.broker_name).is_some());
+    ensure!(!queues.is_empty(), HaNotAvailable, "no broker of topic {topic} has a grpcPort");
+    let broker = |data: &QueueData| Broker { name: data.broker_name.clone(), id: 0, endpoints: endpoints.clone() };
+    Ok(queues.iter().map(|data| (data.clone(), broker(data))).collect())
 }
 
 /// Waits until the name servers know this broker's topics, so that all clients get the same route.
@@ -197,18 +157,7 @@ fn permission(data: &QueueData, id: i32) -> Permission {
 
 pub(super) async fn query_route(call: &Call, request: QueryRouteRequest) -> Outcome<QueryRouteResponse> {
     let topic = call.topic(&request.topic, Actions::PUB.or(Actions::SUB))?;
-    let (grpc, access_point) = (&call.grpc, access_point(request.endpoints)?);
-    // Clients ask their access point for routes. Of several addresses any may have led here, and in a replicated cluster one
-    // host name usually stands for all nodes.
-    let is_replicated = grpc.core.config().replication.controller_mode;
-    let leads_here = access_point.as_ref().is_some_and(|endpoints| {
-        endpoints.addresses.len() == 1 && !(is_replicated && endpoints.scheme() == AddressScheme::DomainName)
-    });
-    if leads_here {
-        let client = grpc.clients.get_or_add(&call.client, &*grpc.real_time)?;
-        client.state.lock().access_point_until = grpc.real_time.uptime() + ROUTE_LIFETIME;
-    }
-    let brokers = find_brokers(call, topic, own_endpoints(grpc, access_point, leads_here).await).await?;
+    let brokers = find_brokers(call, topic, request.endpoints).await?;
     let all = |data: &QueueData| 0..data.read_queue_nums.max(data.write_queue_nums);
     let message_queues = list_queues(call, &request.topic, &brokers, all)?;
     Ok(QueryRouteResponse { status: Some(Status::ok()), message_queues })
@@ -217,22 +166,10 @@ pub(super) async fn query_route(call: &Call, request: QueryRouteRequest) -> Outc
 /// POP needs no balancing: every member gets every broker, as its queue -1, or all queues if the group is FIFO.
 pub(super) async fn query_assignment(call: &Call, request: QueryAssignmentRequest) -> Outcome<QueryAssignmentResponse> {
     let (topic, group) = (call.topic(&request.topic, Actions::SUB)?, call.group(&request.group)?);
-    // Clients ask any broker of the route for assignments, but name their access point in the request.
-    let (grpc, access_point) = (&call.grpc, access_point(request.endpoints)?);
-    let client = grpc.clients.get(&call.client);
-    let leads_here = client.is_some_and(|client| client.state.lock().access_point_until > grpc.real_time.uptime());
-    let mut brokers = find_brokers(call, topic, own_endpoints(grpc, access_point, leads_here).await).await?;
+    let mut brokers = find_brokers(call, topic, request.endpoints).await?;
     brokers.retain(|(data, _)| data.perm & perm::READ != 0 && data.read_queue_nums > 0);
     ensure!(!brokers.is_empty(), Forbidden, "topic {topic} has no readable queue");
-    // The SDK for Node.js, which reports its language as HTTP, keeps receiving from a failed master unless the broker's
-    // name changes.
-    if call.language == language_code::HTTP && grpc.core.config().replication.controller_mode {
-        for (_, Broker { name, endpoints, .. }) in &mut brokers {
-            let addresses = endpoints.iter().flat_map(|endpoints| &endpoints.addresses);
-            name.extend(addresses.map(|address| format!("@{}:{}", address.host, address.port)));
-        }
-    }
-    let is_fifo = tables::group(&grpc.core, group).is_some_and(|group| group.consume_message_orderly);
+    let is_fifo = tables::group(&call.grpc.core, group).is_some_and(|group| group.consume_message_orderly);
     let ids = |data: &QueueData| if is_fifo { 0..data.read_queue_nums } else { -1..0 };
     let queues = list_queues(call, &request.topic, &brokers, ids)?.into_iter();
     let assignments = queues.map(|queue| Assignment { message_queue: Some(queue) }).collect();

@@ -1,22 +1,21 @@
 //! SendMessage and RecallMessage.
 
-use std::sync::atomic::Ordering;
-
 use bytes::{Buf, Bytes};
 use hyper::body::Incoming;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use rocketmq_auth::Actions;
-use rocketmq_broker_core::ops::recall::{RecallRequest, recall_timer};
+use rocketmq_broker_core::ops::recall::{RecallRequest, broker_of_handle, recall_timer};
 use rocketmq_broker_core::ops::send::{AddedSend, SendBatch, SendOptions, SendRequest};
 use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_codec::body::perm;
-use rocketmq_codec::message::java_string_hash;
 
 use super::context::Call;
+use super::forward::{self, Served};
 use super::framing::{MAX_REQUEST_BYTES, decode, read_message};
 use super::incoming::{Checked, check};
 use super::message_types::check_type;
-use super::outgoing::transaction_id;
+use super::outgoing::{transaction_id, with_broker};
+use super::placement;
 use super::proto::{
     Code, Message, MessageType, RecallMessageRequest, RecallMessageResponse, SendMessageRequest, SendMessageResponse,
     SendResultEntry, Status, name_of,
@@ -38,15 +37,37 @@ pub(super) async fn send(call: &Call, body: Incoming) -> Outcome<SendMessageResp
         _ => status,
     })?;
     check_structure(&request)?;
-    let SendMessageRequest { messages } = decode(request)?;
+    let request: SendMessageRequest = decode(request)?;
+    let (grpc, messages) = (&call.grpc, &request.messages);
     let Some(first) = messages.first() else { return Err(Status::new(Code::MessageCorrupted, "there is no message")) };
     let topic = call.topic(&first.topic, Actions::PUB)?;
     let has_one_topic = messages.iter().all(|message| name_of(&message.topic) == topic);
     ensure!(has_one_topic, MessageCorrupted, "the messages of one request must have the same topic");
-    let (entries, ticket) = store(call, topic, &messages, limit)?;
-    drop(messages);
-    call.grpc.acknowledged(ticket).await?;
-    Ok(SendMessageResponse { status: Some(Status::of_entries(entries.iter().map(|entry| &entry.status))), entries })
+    let targets = if call.is_forwarded { Default::default() } else { grpc.directory.targets(topic).await };
+    let brokers = placement::brokers(grpc, topic, &targets, messages)?;
+    let Served { broker, response } = forward::to_any(call, &brokers, &request).await?;
+    let mut response: SendMessageResponse = match response {
+        Some(response) => {
+            let SendMessageResponse { entries, .. } = &response;
+            if entries.iter().any(|entry| !entry.transaction_id.is_empty()) {
+                accept_checks(call, topic)?;
+            }
+            response
+        }
+        None => {
+            let (entries, ticket) = store(call, topic, messages, limit)?;
+            drop(request);
+            grpc.acknowledged(ticket).await?;
+            SendMessageResponse { status: Some(Status::of_entries(entries.iter().map(|entry| &entry.status))), entries }
+        }
+    };
+    // The commit may come through a node of another broker.
+    if targets.len() > 1 || broker != grpc.broker_name {
+        for entry in response.entries.iter_mut().filter(|entry| !entry.transaction_id.is_empty()) {
+            entry.transaction_id = with_broker(&entry.transaction_id, &broker);
+        }
+    }
+    Ok(response)
 }
 
 /// Limits what decoding allocates: an empty message or key takes two bytes in a request, and many more in memory.
@@ -130,14 +151,7 @@ fn add(call: &Call, batch: &mut SendBatch, topic: &str, checked: &Checked<'_>) -
         Forbidden,
         "topic {topic} has no writable queue on this broker"
     );
-    let queue_id = match checked.group {
-        Some(group) => consistent_hash(java_string_hash(group), config.write_queue_nums),
-        None => {
-            let counters = &call.grpc.next_queues;
-            let counter = &counters[java_string_hash(topic).cast_unsigned() as usize % counters.len()];
-            (counter.fetch_add(1, Ordering::Relaxed) % config.write_queue_nums.cast_unsigned()).cast_signed()
-        }
-    };
+    let queue_id = placement::queue(&call.grpc, topic, checked.group, config.write_queue_nums);
     if checked.message_type == MessageType::Transaction {
         accept_checks(call, topic)?;
     }
@@ -147,48 +161,23 @@ fn add(call: &Call, batch: &mut SendBatch, topic: &str, checked: &Checked<'_>) -
         properties: &checked.properties,
         body: &checked.body,
         born_timestamp: checked.born_ms,
-        peer: call.connection.peer,
+        peer: call.peer,
         options: SendOptions::default(),
     };
     let send = batch.add(core, &request)?;
     Ok((send, checked.message_type))
 }
 
-/// Jump consistent hashing with the generator of Guava's `Hashing.consistentHash`, so that a message group stays in its queue when
-/// this broker replaces Apache's broker and proxy.
-fn consistent_hash(hash: i32, buckets: i32) -> i32 {
-    let (mut state, mut bucket) = (i64::from(hash).cast_unsigned(), 0);
-    loop {
-        state = state.wrapping_mul(2_862_933_555_777_941_757).wrapping_add(1);
-        let fraction = f64::from(((state >> 33) as i32).wrapping_add(1)) / f64::from(1u32 << 31);
-        match (f64::from(bucket + 1) / fraction) as i32 {
-            next if (0..buckets).contains(&next) => bucket = next,
-            _ => return bucket,
-        }
-    }
-}
-
 pub(super) async fn recall(call: &Call, request: RecallMessageRequest) -> Outcome<RecallMessageResponse> {
     let (core, topic) = (&call.grpc.core, call.topic(&request.topic, Actions::PUB)?);
+    let broker = broker_of_handle(&request.recall_handle);
+    let broker = forward::issuer(call, broker.as_deref()).await;
+    if let Some(response) = forward::to_broker(call, broker, &request).await? {
+        return Ok(response);
+    }
     check_type(own_topic(core, topic, false)?.config(), MessageType::Delay)?;
-    let recall = RecallRequest {
-        topic,
-        handle: &request.recall_handle,
-        producer_group: Some(topic),
-        peer: call.connection.peer,
-    };
+    let recall = RecallRequest { topic, handle: &request.recall_handle, producer_group: Some(topic), peer: call.peer };
     let (message_id, ticket) = recall_timer(core, &recall)?;
     call.grpc.acknowledged(ticket).await?;
     Ok(RecallMessageResponse { status: Some(Status::ok()), message_id })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn message_groups_are_hashed_as_by_guava() {
-        let buckets: Vec<_> = (0..12).map(|hash| consistent_hash(hash, 100)).collect();
-        assert_eq!(buckets, [0, 55, 62, 8, 45, 59, 86, 97, 82, 59, 73, 37]);
-    }
 }

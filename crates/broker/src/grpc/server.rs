@@ -110,6 +110,7 @@ async fn run_connection(socket: TcpStream, peer: SocketAddr, grpc: Arc<Grpc>, ad
         popped: grpc.popped.account(),
         responses: grpc.responses.account(),
         batch: Default::default(),
+        links: Default::default(),
     });
     traffic::connected(&grpc.core);
     let mut is_idle = false;

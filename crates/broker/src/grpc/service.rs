@@ -1,5 +1,5 @@
-//! The method table, and the gate that every call passes: identity, client id, shutdown, role. Handlers check permissions, because
-//! the resources are in the request's message.
+//! The method table, and the gate that every call passes: identity, client id, shutdown. Handlers check permissions and find the
+//! master, because the resources are in the request's message.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,19 +12,20 @@ use hyper::{HeaderMap, Request};
 use rocketmq_codec::language_code;
 
 use super::client::ClientKey;
-use super::context::{Call, Connection, Grpc};
+use super::context::{Call, Connection, Grpc, SERVICE, credentials, header};
+use super::forward::origin;
 use super::framing::{MAX_REQUEST_BYTES, Response, decode, read_message, unary};
-use super::proto::{Code, Status, StatusResponse};
+use super::proto::{Status, StatusResponse};
 use super::status::{Outcome, ensure};
 use super::{ack, membership, receive, route, send, telemetry, transaction};
+use crate::cluster::master_location::Place;
 use crate::identity::Identity;
 
-const SERVICE: &str = "/apache.rocketmq.v2.MessagingService/";
 const MAX_CLIENT_ID_BYTES: usize = 512;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Class {
-    /// Moves messages. Needs a master that is not shutting down.
+    /// Moves messages. Refused during a shutdown.
     Data,
     /// Served by any broker until the connection closes.
     Control,
@@ -73,14 +74,18 @@ pub(super) fn serve(
 ) -> impl Future<Output = Response> + use<> {
     let (head, body) = request.into_parts();
     let name = head.uri.path().strip_prefix(SERVICE);
-    let handled = METHODS.iter().find(|(method, ..)| Some(*method) == name).map(|&(method, class, handler)| {
-        (method, admit(grpc, connection, method, class, &head.headers).map(|call| handler(call, body)))
+    // Apache's proxy does the same for PullMessage and the three methods about offsets.
+    let unknown = || tonic::Status::unimplemented("this broker does not have this method");
+    let found = METHODS.iter().find(|(method, ..)| Some(*method) == name).ok_or_else(unknown);
+    let handled = found.and_then(|&(method, class, handler)| {
+        check_addressee(grpc, class, &head.headers)?;
+        Ok((method, admit(grpc, connection, method, class, head.headers).map(|call| handler(call, body))))
     });
     let connection = Arc::clone(connection);
     async move {
-        // Apache's proxy does the same for PullMessage and the three methods about offsets.
-        let Some((method, handled)) = handled else {
-            return tonic::Status::unimplemented("this broker does not have this method").into_http();
+        let (method, handled) = match handled {
+            Ok(handled) => handled,
+            Err(refusal) => return refusal.into_http(),
         };
         async { handled?.await }.await.unwrap_or_else(|status| {
             tracing::debug!(method, peer = %connection.peer, code = status.code, "call refused");
@@ -89,14 +94,24 @@ pub(super) fn serve(
     }
 }
 
+/// Turns back a forwarded call that this broker cannot serve now. The node that forwarded it tries again.
+fn check_addressee(grpc: &Grpc, class: Class, headers: &HeaderMap) -> Result<(), tonic::Status> {
+    let can_serve = || grpc.master.place_of_forwarded() == Place::Here && !grpc.core.is_stopping();
+    match origin::addressee(headers) {
+        Some(broker) if broker != grpc.broker_name => Err(tonic::Status::unavailable("it is another broker")),
+        Some(_) if class == Class::Data && !can_serve() => Err(tonic::Status::unavailable("it is not the master now")),
+        _ => Ok(()),
+    }
+}
+
 fn admit(
     grpc: &Arc<Grpc>,
     connection: &Arc<Connection>,
     method: &'static str,
     class: Class,
-    headers: &HeaderMap,
+    headers: HeaderMap,
 ) -> Outcome<Call> {
-    let header = |name: &str| headers.get(name).and_then(|value| str::from_utf8(value.as_bytes()).ok());
+    let header = |name| header(&headers, name);
     let (core, config) = (&grpc.core, grpc.access.config());
     let identity = if config.authentication_enabled {
         let (access_key, signature) = credentials(header("authorization").unwrap_or_default());
@@ -113,32 +128,22 @@ fn admit(
     let id = header("x-mq-client-id").unwrap_or_default();
     let is_valid = (1..=MAX_CLIENT_ID_BYTES).contains(&id.len());
     ensure!(is_valid, ClientIdRequired, "the metadata x-mq-client-id must have 1 to {MAX_CLIENT_ID_BYTES} bytes");
-    if class == Class::Data {
-        ensure!(!core.is_stopping(), InternalServerError, "the broker is shutting down");
-        if !core.is_master() {
-            return Err(Status::new(Code::HaNotAvailable, core.not_master().remark));
-        }
-    }
-    let user = identity.as_ref().and_then(|identity| identity.user.as_ref()).map_or("", |user| user.name());
+    ensure!(class != Class::Data || !core.is_stopping(), InternalServerError, "the broker is shutting down");
+    let user = identity.as_ref().and_then(|identity| identity.user.as_deref());
+    let timeout = header("grpc-timeout").and_then(parse_timeout);
     Ok(Call {
         grpc: Arc::clone(grpc),
         connection: Arc::clone(connection),
         method,
-        client: ClientKey { user: user.into(), id: id.into() },
+        peer: origin::client_address(grpc, &headers, connection.peer, user)?,
+        is_forwarded: origin::addressee(&headers).is_some(),
+        client: ClientKey { user: user.map_or("", |user| user.name()).into(), id: id.into() },
         language: language_code::from_name(header("x-mq-language").unwrap_or_default()),
         version: header("x-mq-client-version").and_then(parse_version),
-        timeout: header("grpc-timeout").and_then(parse_timeout),
+        deadline: timeout.map(|timeout| grpc.real_time.uptime().saturating_add(timeout)),
         identity,
+        headers,
     })
-}
-
-/// The access key and the signature in `MQv2-HMAC-SHA1 Credential=KEY, SignedHeaders=x-mq-date-time, Signature=HEX`.
-fn credentials(authorization: &str) -> (Option<&str>, &str) {
-    let (_, fields) = authorization.split_once(' ').unwrap_or_default();
-    let field = |name| fields.split(',').find_map(|field| field.trim().strip_prefix(name));
-    // Go appends a region and a service name; Python sends an empty key when it has none.
-    let access_key = field("Credential=").and_then(|key: &str| key.split('/').next()).filter(|key| !key.is_empty());
-    (access_key, field("Signature=").unwrap_or_default())
 }
 
 fn parse_version(text: &str) -> Option<(u32, u32, u32)> {

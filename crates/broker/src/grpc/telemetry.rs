@@ -20,6 +20,7 @@ use tonic_prost::ProstDecoder;
 use super::channel::GrpcChannel;
 use super::client::Client;
 use super::context::Call;
+use super::forward::presence;
 use super::framing::{MAX_REQUEST_BYTES, Response, streaming};
 use super::membership::{MAX_TOPICS, register_client, touch};
 use super::proto::{
@@ -123,9 +124,11 @@ impl Telemetry {
         {
             let mut state = client.state.lock();
             (state.telemetry, state.user_agent) = (Some(self.sender.clone()), settings.user_agent.clone());
-            state.client_type = Some(settings.client_type());
+            (state.client_type, state.settings) = (Some(settings.client_type()), Some(settings.clone()));
+            state.mirrors.clear();
         }
-        register_client(&self.call, self.client.insert(client))?;
+        register_client(&self.call, self.client.insert(Arc::clone(&client)))?;
+        presence::announce(&self.call, client, None);
         (settings.backoff_policy, settings.metric) = (Some(backoff), Some(Metric::default()));
         Ok(settings)
     }
@@ -135,6 +138,7 @@ impl Telemetry {
         let Some(client) = self.client.clone() else { return };
         let own = client.state.lock().telemetry.take_if(|latest| latest.same_channel(&self.sender));
         if own.is_some() {
+            client.state.lock().mirrors.clear();
             forget_producers(&self.call.grpc.core, &GrpcChannel::anonymous(&client));
         }
         while let Ok(command) = self.commands.try_recv() {

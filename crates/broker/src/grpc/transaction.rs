@@ -1,9 +1,12 @@
 //! EndTransaction, and the choice of producers for transaction checks.
 
+use std::sync::Arc;
+
 use rocketmq_auth::Actions;
 use rocketmq_broker_core::ops::transaction::{self, EndRequest, Resolution};
 
 use super::context::Call;
+use super::forward::{self, presence};
 use super::membership::{MAX_TOPICS, register_client};
 use super::proto::{Code, EndTransactionRequest, Status, StatusResponse, TransactionResolution, TransactionSource};
 use super::status::Outcome;
@@ -15,11 +18,23 @@ pub(super) fn accept_checks(call: &Call, topic: &str) -> Outcome<()> {
         let topics = &mut client.state.lock().published_topics;
         topics.len() < MAX_TOPICS && !topics.contains(topic) && topics.insert(topic.to_owned())
     };
-    if is_new { register_client(call, &client) } else { Ok(()) }
+    if !is_new {
+        return Ok(());
+    }
+    client.state.lock().mirrors.clear();
+    presence::announce(call, Arc::clone(&client), None);
+    register_client(call, &client)
 }
 
-pub(super) async fn end(call: &Call, request: EndTransactionRequest) -> Outcome<StatusResponse> {
+pub(super) async fn end(call: &Call, mut request: EndTransactionRequest) -> Outcome<StatusResponse> {
     let (core, topic) = (&call.grpc.core, call.topic(&request.topic, Actions::PUB)?);
+    let given = std::mem::take(&mut request.transaction_id);
+    let (id, broker) = given.split_once('@').unzip();
+    let id = id.unwrap_or(&given);
+    id.clone_into(&mut request.transaction_id);
+    if let Some(response) = forward::to_broker(call, forward::issuer(call, broker).await, &request).await? {
+        return Ok(response);
+    }
     let invalid = || {
         let message = format!("this broker has no transaction with this id for that message of topic {topic}");
         Status::new(Code::InvalidTransactionId, message)

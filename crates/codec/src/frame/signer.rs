@@ -91,6 +91,16 @@ impl Signer {
         mac.verify_slice(claimed.get(..length).unwrap_or_default()).is_ok()
     }
 
+    /// The user that it signs as.
+    pub fn access_key(&self) -> &str {
+        &self.access_key
+    }
+
+    /// The signature that [`Signer::verify_hex`] accepts.
+    pub fn sign_hex(&self, content: &[u8]) -> String {
+        format!("{:X}", self.mac.clone().chain_update(content).finalize().into_bytes())
+    }
+
     /// Whether `signature` is the HMAC of `content` in hex of either case, as gRPC clients sign. Compared in constant time.
     pub fn verify_hex(&self, content: &[u8], signature: &str) -> bool {
         let digit = |byte: u8| char::from(byte).to_digit(16);

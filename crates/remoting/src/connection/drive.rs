@@ -99,7 +99,7 @@ impl Connection {
             let mut burst = Burst::new(input.unread(), limits.max_frame_bytes, limits.max_outbound_bytes, &mut reply);
             service.serve(self, &mut session, &mut burst);
             has_backlog = burst.has_backlog();
-            let (consumed, error) = burst.finish();
+            let (consumed, deferral, error) = burst.finish();
             input.consume(consumed);
             little_came = consumed < LITTLE_BYTES;
             self.send(&reply);
@@ -110,6 +110,10 @@ impl Connection {
             service.after_burst(self, &mut session);
             if let Some(error) = error {
                 return Err(CloseKind::MalformedFrame.because(format!("malformed frame: {error}")));
+            }
+            if let Some(wait) = deferral {
+                wait.await;
+                self.flush(writing).map_err(write_failed)?;
             }
             if input.ended && !has_backlog {
                 return Err(CloseKind::Normal.because(PEER_CLOSED));
@@ -129,7 +133,7 @@ impl Connection {
         };
         let ready = ready.map_err(|error| CloseKind::IoError.because(format!("socket failed: {error}")))?;
         if interest.is_writable() && ready.is_writable() {
-            self.flush(writing).map_err(|error| CloseKind::IoError.because(format!("{WRITE_FAILED}: {error}")))?;
+            self.flush(writing).map_err(write_failed)?;
         }
         Ok(interest.is_readable() && ready.is_readable())
     }
@@ -173,4 +177,8 @@ impl Connection {
         }
         Ok(ended)
     }
+}
+
+fn write_failed(error: std::io::Error) -> CloseReason {
+    CloseKind::IoError.because(format!("{WRITE_FAILED}: {error}"))
 }

@@ -6,8 +6,8 @@ mod drive;
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -108,6 +108,7 @@ impl Writing {
 pub struct Connection {
     id: u64,
     peer: SocketAddr,
+    forwarded_for: OnceLock<SocketAddr>,
     local: SocketAddr,
     stream: TcpStream,
     /// On an accepted connection it is set when the first byte arrives.
@@ -138,6 +139,7 @@ impl Connection {
         Ok(Arc::new(Self {
             id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
             peer: stream.peer_addr()?,
+            forwarded_for: OnceLock::new(),
             local: stream.local_addr()?,
             stream,
             encrypted: AtomicBool::new(tls.is_some()),
@@ -159,9 +161,19 @@ impl Connection {
         self.id
     }
 
-    /// The other end.
+    /// The other end, or the client that it [stands for](Self::forward_for).
     pub fn peer(&self) -> SocketAddr {
-        self.peer
+        *self.forwarded_for.get().unwrap_or(&self.peer)
+    }
+
+    /// Records that the other end only passes on the requests of `client`. Returns false if that was recorded before.
+    pub fn forward_for(&self, client: SocketAddr) -> bool {
+        self.forwarded_for.set(client).is_ok()
+    }
+
+    /// Whether the other end [stands for](Self::forward_for) a client.
+    pub fn is_forwarded(&self) -> bool {
+        self.forwarded_for.get().is_some()
     }
 
     /// This end.
@@ -299,7 +311,7 @@ impl Connection {
 
     /// Reads nothing more and closes the connection once the peer has taken all replies, those to the burst being served
     /// included.
-    pub(crate) fn finish(&self) {
+    pub fn finish(&self) {
         self.finishing.store(true, Ordering::Release);
         self.changed.notify_one();
     }

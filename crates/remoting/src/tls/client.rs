@@ -136,7 +136,7 @@ impl TlsClient {
         Ok(Some(Self { config: ConfigSource::Files(files), server_name: None }))
     }
 
-    pub(super) async fn config(&self) -> Arc<ClientConfig> {
+    pub(crate) async fn config(&self) -> Arc<ClientConfig> {
         match &self.config {
             ConfigSource::Fixed(config) => Arc::clone(config),
             ConfigSource::Files(files) => files.get().await,
@@ -144,7 +144,7 @@ impl TlsClient {
     }
 
     /// The name that the server at `address` (`host:port`) must have in its certificate.
-    pub(super) fn server_name(&self, address: &str) -> Result<ServerName<'static>, TlsError> {
+    pub(crate) fn server_name(&self, address: &str) -> Result<ServerName<'static>, TlsError> {
         match &self.server_name {
             Some(name) => Ok(name.clone()),
             None => {

@@ -173,8 +173,14 @@ impl Replicas {
         (self.rule != AckRule::MasterOnly).then(|| self.term.load(Ordering::Acquire))
     }
 
+    /// Whether this master refuses sends for lack of in-sync replicas.
+    #[inline]
+    pub fn are_too_few(&self) -> bool {
+        self.are_too_few.load(Ordering::Acquire)
+    }
+
     pub(crate) fn check_enough(&self) -> Result<(), Refusal> {
-        if !self.are_too_few.load(Ordering::Acquire) {
+        if !self.are_too_few() {
             return Ok(());
         }
         let (name, min) = (&self.broker_name, self.config.min_in_sync_replicas);

@@ -128,6 +128,7 @@ impl Member<'_> {
             let none = Assignment { epoch: standing.lock().epoch(), ..Assignment::default() };
             self.upstream.send_replace(None);
             runtime.demote(id, none.epoch)?;
+            self.api.node.master.role_changed();
             standing.lock().adopt(id, &none, core.clock.uptime());
             standing.lock().registered(None, core.clock.uptime());
         }
@@ -195,6 +196,7 @@ impl Member<'_> {
                 self.upstream.send_replace(None);
                 let promoted = runtime.promote(id, epoch, assigned.set.clone());
                 promoted.inspect_err(|_| standing.lock().failed_to_lead(core.clock.uptime()))?;
+                self.api.node.master.role_changed();
                 if core.writer.replicas.acks_alone() {
                     self.api.node.warn(ACKS_ALONE.to_owned());
                 }
@@ -202,6 +204,7 @@ impl Member<'_> {
             RoleChange::Follow(address) => {
                 self.upstream.send_replace(None);
                 runtime.demote(id, epoch)?;
+                self.api.node.master.role_changed();
                 self.upstream.send_replace(address.map(|address| (id, address)));
             }
         }

@@ -23,6 +23,7 @@ pub(super) struct MasterApi {
     /// It writes the changes of its tables to the log.
     pub(super) has_change_log: bool,
     pub(super) authenticates: bool,
+    pub(super) accepts_forwarded: bool,
     snapshots: AtomicU64,
 }
 
@@ -38,6 +39,7 @@ impl MasterApi {
             is_native: false,
             has_change_log: false,
             authenticates: false,
+            accepts_forwarded: false,
             snapshots: AtomicU64::new(0),
         };
         let info = api.ha_info("address").await?;
@@ -46,6 +48,7 @@ impl MasterApi {
         api.is_native = info.ext_field("tablesVersion").is_some();
         api.has_change_log = parsed(&info, "hasChangeLog") == Some(true);
         api.authenticates = parsed(&info, "authenticationEnabled") == Some(true);
+        api.accepts_forwarded = parsed(&info, "acceptsForwarded") == Some(true);
         Ok(api)
     }
 

@@ -48,9 +48,10 @@ pub(super) async fn follow(node: &Node, id: i64, address: Option<&str>) {
 /// Copies over one link until it fails. Nothing changes here before the master's log is known to continue this one.
 async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>) -> Attempt {
     let api = match address {
-        Some(address) => Some(MasterApi::connect(node, address, id).await?),
+        Some(address) => Some(MasterApi::connect(node, address, id).await.inspect_err(|_| node.master.lost())?),
         None => None,
     };
+    node.master.reached(address.filter(|_| api.as_ref().is_some_and(|api| api.accepts_forwarded)));
     let ha_address = node.config.master_address.first().or(api.as_ref().map(|api| &api.ha_address)).ok_or(NO_MASTER)?;
     let snapshot = Snapshot::fetch(api.as_ref()).await?;
     let mut receiver = open_link(node, id, ha_address, api.as_ref(), &snapshot).await?;

@@ -289,3 +289,23 @@ pub(crate) struct RecallMessageResponse {
     #[prost(string, tag = "2")]
     pub(crate) message_id: String,
 }
+
+impl Command {
+    /// What pairs a command with its result.
+    pub(crate) fn nonce(&mut self) -> Option<&mut String> {
+        match self {
+            Self::ThreadStackTrace(ThreadStackTrace { nonce, .. })
+            | Self::VerifyMessageResult(VerifyMessageResult { nonce })
+            | Self::PrintThreadStackTraceCommand(PrintThreadStackTraceCommand { nonce })
+            | Self::VerifyMessageCommand(VerifyMessageCommand { nonce, .. }) => Some(nonce),
+            Self::Settings(_) | Self::RecoverOrphanedTransactionCommand(_) => None,
+        }
+    }
+
+    pub(crate) fn with_nonce(mut self, nonce: String) -> Self {
+        if let Some(own) = self.nonce() {
+            *own = nonce;
+        }
+        self
+    }
+}

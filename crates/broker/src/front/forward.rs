@@ -1,0 +1,92 @@
+//! Passes the requests that need the master on to it. Apache's clients learn of a new master only when they refresh their routes.
+//!
+//! Each client connection gets a connection of its own to the master, which the node opens in the client's name. Frames pass through
+//! unchanged, so the master checks the client's own signature, keeps their order, and alone responds.
+
+use std::sync::Arc;
+
+use rocketmq_codec::{Command, Refusal, language_code, response_code};
+use rocketmq_remoting::Connection;
+use rocketmq_remoting::reply::{Asker, Handled, field, succeed_empty};
+
+use super::context::{Call, Front, Session};
+use super::link::{self, Link};
+use crate::cluster::master_location::Place;
+
+/// What becomes of a request.
+pub(super) enum Passage {
+    /// This broker serves or refuses it.
+    Local,
+    /// It waits, and so does everything behind it on its connection.
+    Wait,
+    Forward(Arc<str>),
+}
+
+#[inline]
+pub(super) fn passage(
+    front: &Front,
+    connection: &Connection,
+    session: &mut Session,
+    request: &Command<'_>,
+    is_forwardable: impl FnOnce() -> bool,
+) -> Passage {
+    let place = if connection.is_forwarded() { front.master.place_of_forwarded() } else { front.master.place() };
+    if place == Place::Here && session.link.is_none() || !is_forwardable() {
+        return Passage::Local;
+    }
+    // Our client finds a new master at once. What it then sends there would overtake what was forwarded.
+    let follows_masters = request.language == language_code::NODE_JS && !request.is_oneway();
+    if front.core.is_stopping() || follows_masters && place != Place::Changing {
+        return Passage::Local;
+    }
+    if let Some(link) = &session.link {
+        match &place {
+            Place::At(address) if link.leads_to(address) => {
+                return if link.has_room() { Passage::Forward(Arc::clone(address)) } else { Passage::Wait };
+            }
+            // Nothing may overtake the requests on it.
+            _ if link.awaits_responses() => return Passage::Wait,
+            _ => session.link = None,
+        }
+    }
+    match place {
+        Place::Here | Place::Nowhere => Passage::Local,
+        Place::Changing => Passage::Wait,
+        Place::At(address) => Passage::Forward(address),
+    }
+}
+
+/// Where a request goes, and its bytes.
+pub(super) struct Forwarding<'a> {
+    pub(super) master: Arc<str>,
+    pub(super) frame: &'a [u8],
+}
+
+pub(super) fn forward(call: Call<'_>, Forwarding { master, frame }: Forwarding<'_>) -> Handled {
+    let Call { front, connection, session, request, .. } = call;
+    let Front { core, refused_oneways, outgoing, .. } = front;
+    let open = || Link::open(connection, &core.config().broker_name, master, &front.master, refused_oneways, outgoing);
+    session.link.get_or_insert_with(open).push(request, frame)
+}
+
+/// The first request of a link: the connection stands for the client at this address from now on.
+pub(super) fn forward_for_client(Call { connection, request, out, .. }: Call<'_>) -> Handled {
+    let invalid = |remark| Refusal::new(response_code::INVALID_PARAMETER, remark);
+    let client = field(request, link::CLIENT_FIELD)?.parse().map_err(|_error| invalid("client must be ip:port"))?;
+    if !connection.forward_for(client) {
+        return Err(invalid("this connection stands for a client already"));
+    }
+    succeed_empty(request, out)
+}
+
+/// The controller is about to elect another master. The response tells it that no request would fail by that.
+pub(super) fn prepare_hand_over(Call { front, connection, request, .. }: Call<'_>) -> Handled {
+    let (asker, drained) = (Asker::of(connection, request), front.master.yield_role());
+    tokio::spawn(async move {
+        match drained.await {
+            true => asker.send(&asker.frame(response_code::SUCCESS, None, |_| {})),
+            false => asker.refuse(&Refusal::new(response_code::SYSTEM_BUSY, "requests are still in flight")),
+        }
+    });
+    Ok(())
+}

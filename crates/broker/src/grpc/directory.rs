@@ -1,0 +1,127 @@
+//! Which brokers have a topic, and where their masters' gRPC ports are. Calls use the latest route, and refresh it in the background.
+//!
+//! A broker registers its gRPC address in the list of filter servers. Every name server, Apache's too, passes that list on in
+//! routes, and remoting clients have ignored it since 4.3.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::RwLock;
+use rocketmq_codec::body::{MASTER_ID, TopicRouteData, perm};
+use smol_str::SmolStr;
+
+use crate::cluster::topic_routes::TopicRoutes;
+
+pub(super) const SCHEME: &str = "grpc://";
+const TOPIC_OF_EVERY_BROKER: &str = "SELF_TEST_TOPIC";
+const MAX_AGE: Duration = Duration::from_secs(1);
+/// Clients name the topics, so all are forgotten when they are this many.
+const MAX_TOPICS: usize = 100_000;
+
+/// A broker of a topic.
+#[derive(Debug)]
+pub(super) struct Target {
+    pub(super) name: SmolStr,
+    /// 0 if it is read-only.
+    pub(super) write_queues: i32,
+}
+
+struct Entry {
+    /// Sorted by name.
+    targets: Arc<[Target]>,
+    /// When the lookup of these began, and when the latest one did.
+    as_of: Instant,
+    asked_at: Instant,
+}
+
+pub(super) struct Directory {
+    routes: TopicRoutes,
+    own_name: SmolStr,
+    topics: RwLock<HashMap<SmolStr, Entry>>,
+    /// By broker name. One that name servers have forgotten keeps its last address, because they may just have restarted.
+    masters: RwLock<HashMap<SmolStr, Option<SmolStr>>>,
+}
+
+/// The `host:port` of the gRPC port of the broker at `address`.
+fn grpc_address_at<'r>(route: &'r TopicRouteData, address: &str) -> Option<&'r str> {
+    route.filter_server_table.get(address)?.iter().find_map(|each| each.strip_prefix(SCHEME))
+}
+
+/// That of any replica of a broker.
+pub(super) fn grpc_address<'r>(route: &'r TopicRouteData, broker_name: &str) -> Option<&'r str> {
+    let broker = route.broker_datas.iter().find(|broker| broker.broker_name == broker_name)?;
+    broker.broker_addrs.values().find_map(|address| grpc_address_at(route, address))
+}
+
+impl Directory {
+    pub(super) fn new(routes: TopicRoutes, own_name: SmolStr) -> Arc<Self> {
+        Arc::new(Self { routes, own_name, topics: RwLock::default(), masters: RwLock::default() })
+    }
+
+    /// Asks the name servers now.
+    pub(super) async fn lookup(&self, topic: &str) -> Option<Arc<TopicRouteData>> {
+        let (as_of, route) = (Instant::now(), self.routes.lookup(topic).await);
+        let mut topics = self.topics.write();
+        if topics.len() >= MAX_TOPICS {
+            topics.clear();
+        }
+        let entry = topics.entry(topic.into()).or_insert(Entry { targets: Arc::new([]), as_of, asked_at: as_of });
+        // A slow lookup must not undo a later one.
+        if let Some(route) = route.as_ref().filter(|_| as_of >= entry.as_of) {
+            (entry.targets, entry.as_of) = (self.targets_in(route), as_of);
+            if topic == TOPIC_OF_EVERY_BROKER {
+                self.masters.write().extend(route.broker_datas.iter().map(|broker| {
+                    let master = broker.broker_addrs.get(&MASTER_ID).and_then(|master| grpc_address_at(route, master));
+                    (broker.broker_name.as_str().into(), master.map(Into::into))
+                }));
+            }
+        }
+        route
+    }
+
+    fn targets_in(&self, route: &TopicRouteData) -> Arc<[Target]> {
+        let is_reachable = |name: &str| name == self.own_name || grpc_address(route, name).is_some();
+        let mut targets: Vec<_> = (route.queue_datas.iter())
+            .filter(|data| is_reachable(&data.broker_name))
+            .map(|data| Target {
+                name: data.broker_name.as_str().into(),
+                write_queues: if data.perm & perm::WRITE == 0 { 0 } else { data.write_queue_nums.clamp(0, 1 << 16) },
+            })
+            .collect();
+        targets.sort_by(|left, right| left.name.cmp(&right.name));
+        targets.into()
+    }
+
+    /// The brokers of a topic that have a gRPC port, sorted by name. Only the first call for a topic waits.
+    pub(super) async fn targets(self: &Arc<Self>, topic: &str) -> Arc<[Target]> {
+        self.recent(topic, MAX_AGE).await
+    }
+
+    async fn recent(self: &Arc<Self>, topic: &str, max_age: Duration) -> Arc<[Target]> {
+        let is_old = |entry: &Entry| entry.asked_at.elapsed() > max_age;
+        let cached = || self.topics.read().get(topic).map(|entry| (Arc::clone(&entry.targets), is_old(entry)));
+        let Some((targets, needs_refresh)) = cached() else {
+            self.lookup(topic).await;
+            return cached().map(|(targets, _)| targets).unwrap_or_default();
+        };
+        if needs_refresh && let Some(entry) = self.topics.write().get_mut(topic).filter(|entry| is_old(entry)) {
+            entry.asked_at = Instant::now();
+            let (this, topic) = (Arc::clone(self), SmolStr::from(topic));
+            tokio::spawn(async move { this.lookup(&topic).await });
+        }
+        targets
+    }
+
+    /// The gRPC address of a broker's master. `max_age` makes the next refresh come sooner.
+    pub(super) async fn master_of(self: &Arc<Self>, broker: &str, max_age: Option<Duration>) -> Option<SmolStr> {
+        self.recent(TOPIC_OF_EVERY_BROKER, max_age.unwrap_or(MAX_AGE)).await;
+        self.masters.read().get(broker).cloned().flatten()
+    }
+
+    /// Whether a name server has ever named this broker, or does so now.
+    pub(super) async fn has(&self, broker: &str) -> bool {
+        let is_known = || self.masters.read().contains_key(broker);
+        is_known() || self.lookup(TOPIC_OF_EVERY_BROKER).await.is_some() && is_known()
+    }
+}

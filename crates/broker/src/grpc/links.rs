@@ -1,0 +1,107 @@
+//! HTTP/2 connections to masters. Each client connection has its own, so that a master's limits for a connection, and what it does
+//! when one ends, apply to that client alone.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, Shared};
+use hyper::client::conn::http2::{Builder, SendRequest};
+use hyper::rt::Executor;
+use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
+use rocketmq_env::{Clock, sleep};
+use rocketmq_log::with_causes;
+use rocketmq_remoting::Http2Stream;
+use smol_str::SmolStr;
+use tokio::sync::watch;
+use tonic::body::Body;
+
+use super::directory::Directory;
+use crate::outgoing::Outgoing;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often a link checks that it leads to the master. A frozen one closes no connection.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+type Connecting = Shared<BoxFuture<'static, Result<SendRequest<Body>, String>>>;
+
+/// The links of one client connection: by broker name, with the master's address.
+#[derive(Debug, Default)]
+pub(super) struct Links(Mutex<HashMap<SmolStr, (SmolStr, Connecting)>>);
+
+/// What a link needs of its broker.
+#[derive(Clone)]
+pub(super) struct Dialer {
+    pub(super) directory: Arc<Directory>,
+    pub(super) outgoing: Arc<Outgoing>,
+    pub(super) real_time: Arc<dyn Clock>,
+}
+
+impl Links {
+    /// Calls that come together share one attempt to connect.
+    pub(super) fn get(&self, dialer: &Dialer, broker: &SmolStr, address: &SmolStr) -> Connecting {
+        let is_usable =
+            |link: &Connecting| link.peek().is_none_or(|sender| sender.as_ref().is_ok_and(|s| !s.is_closed()));
+        let mut links = self.0.lock();
+        if let Some((_, link)) = links.get(broker).filter(|(at, link)| at == address && is_usable(link)) {
+            return link.clone();
+        }
+        // A task, so that its timeout runs even while no call waits for it.
+        let connecting = tokio::spawn(connect(dialer.clone(), broker.clone(), address.clone()));
+        let link = connecting.map(|joined| joined.map_err(|error| error.to_string())?).boxed().shared();
+        links.insert(broker.clone(), (address.clone(), link.clone()));
+        link
+    }
+}
+
+async fn connect(dialer: Dialer, broker: SmolStr, address: SmolStr) -> Result<SendRequest<Body>, String> {
+    let stream = tokio::select! {
+        stream = Http2Stream::connect(&address, dialer.outgoing.tls.as_ref()) => stream.map_err(|error| error.to_string())?,
+        () = sleep(&dialer.real_time, CONNECT_TIMEOUT) => return Err(format!("no connection within {CONNECT_TIMEOUT:?}")),
+    };
+    let (closing, tasks) = watch::channel(false);
+    let handshake = Builder::new(LinkTasks(tasks.clone())).handshake(TokioIo::new(stream));
+    let (sender, connection) = handshake.await.map_err(|error| with_causes(&error))?;
+    // Calls in flight report its error themselves.
+    LinkTasks(tasks).execute(connection);
+    tokio::spawn(async move {
+        tokio::select! {
+            () = closing.closed() => {}
+            () = replaced(&dialer, &broker, &address) => closing.send_modify(|is_closing| *is_closing = true),
+        }
+    });
+    Ok(sender)
+}
+
+/// Runs the tasks of one link until they end, or the link is to be closed.
+#[derive(Clone)]
+struct LinkTasks(watch::Receiver<bool>);
+
+impl<F: Future + Send + 'static> Executor<F> for LinkTasks {
+    fn execute(&self, task: F) {
+        let mut closing = self.0.clone();
+        tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                _ = task => {}
+                _ = closing.changed() => {}
+            }
+        });
+    }
+}
+
+/// Resolves when the broker has had another master for two checks, so that a former one that runs has responded.
+async fn replaced(dialer: &Dialer, broker: &str, address: &str) {
+    let mut was_replaced = false;
+    loop {
+        sleep(&dialer.real_time, CHECK_INTERVAL).await;
+        let master = dialer.directory.master_of(broker, Some(CHECK_INTERVAL)).await;
+        let is_replaced = master.is_some_and(|master| master != address);
+        if is_replaced && was_replaced {
+            return;
+        }
+        was_replaced = is_replaced;
+    }
+}

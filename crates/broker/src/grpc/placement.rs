@@ -1,0 +1,78 @@
+//! The broker and the queue of a message. SDKs leave both to the server.
+
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use rocketmq_codec::message::java_string_hash;
+use smol_str::SmolStr;
+
+use super::context::Grpc;
+use super::directory::Target;
+use super::proto::Message;
+use super::status::{Outcome, ensure};
+
+/// The brokers that may store the messages of a send, best first. Without a writable one, this broker creates the topic or refuses.
+pub(super) fn brokers(grpc: &Grpc, topic: &str, targets: &[Target], messages: &[Message]) -> Outcome<Vec<SmolStr>> {
+    let writable = || targets.iter().filter(|target| target.write_queues > 0);
+    let count = writable().count();
+    if count < 2 {
+        return Ok(vec![writable().next().map_or(&grpc.broker_name, |target| &target.name).clone()]);
+    }
+    let queues = writable().fold(0i32, |sum, target| sum.saturating_add(target.write_queues));
+    let owner = |group: &str| {
+        let mut queue = consistent_hash(java_string_hash(group), queues);
+        writable().find_map(|target| {
+            queue -= target.write_queues;
+            (queue < 0).then_some(&target.name)
+        })
+    };
+    let groups = messages.iter().filter_map(|message| message.system_properties.as_ref()?.message_group.as_deref());
+    let mut owners = groups.filter(|group| !group.is_empty()).filter_map(owner);
+    if let Some(first) = owners.next() {
+        let is_one = owners.all(|other| other == first);
+        ensure!(
+            is_one,
+            MessageCorrupted,
+            "these message groups of topic {topic} are on different brokers; send them apart"
+        );
+        return Ok(vec![first.clone()]);
+    }
+    let first = next(&grpc.next_brokers, topic) as usize % count;
+    Ok(writable().cycle().skip(first).take(count).map(|target| target.name.clone()).collect())
+}
+
+/// One of this broker's `count` queues.
+pub(super) fn queue(grpc: &Grpc, topic: &str, group: Option<&str>, count: i32) -> i32 {
+    match group {
+        Some(group) => consistent_hash(java_string_hash(group), count),
+        None => (next(&grpc.next_queues, topic) % count.cast_unsigned()).cast_signed(),
+    }
+}
+
+fn next(counters: &[AtomicU32], topic: &str) -> u32 {
+    counters[java_string_hash(topic).cast_unsigned() as usize % counters.len()].fetch_add(1, Ordering::Relaxed)
+}
+
+/// Jump consistent hashing with the generator of Guava's `Hashing.consistentHash`, so that a message group stays in its queue when
+/// this broker replaces Apache's broker and proxy.
+fn consistent_hash(hash: i32, buckets: i32) -> i32 {
+    let (mut state, mut bucket) = (i64::from(hash).cast_unsigned(), 0);
+    loop {
+        state = state.wrapping_mul(2_862_933_555_777_941_757).wrapping_add(1);
+        let fraction = f64::from(((state >> 33) as i32).wrapping_add(1)) / f64::from(1u32 << 31);
+        match (f64::from(bucket + 1) / fraction) as i32 {
+            next if (0..buckets).contains(&next) => bucket = next,
+            _ => return bucket,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn message_groups_are_hashed_as_by_guava() {
+        let buckets: Vec<_> = (0..12).map(|hash| consistent_hash(hash, 100)).collect();
+        assert_eq!(buckets, [0, 55, 62, 8, 45, 59, 86, 97, 82, 59, 73, 37]);
+    }
+}

@@ -1,0 +1,17 @@
+//! How a broker connects to another one for a client.
+
+use rocketmq_auth::Credentials;
+use rocketmq_codec::Signer;
+use rocketmq_remoting::TlsClient;
+
+pub(crate) struct Outgoing {
+    pub(crate) tls: Option<TlsClient>,
+    /// The node's own credentials, with which it vouches for a client's address.
+    pub(crate) signer: Option<Signer>,
+}
+
+impl Outgoing {
+    pub(crate) fn new(tls: Option<TlsClient>, credentials: Option<&Credentials>) -> Self {
+        Self { tls, signer: credentials.map(|node| Signer::new(&node.access_key, node.secret_key.expose(), None)) }
+    }
+}
