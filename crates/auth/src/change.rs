@@ -50,7 +50,30 @@ pub enum ChangeError {
     Storage(#[from] SecurityError),
 }
 
+impl User {
+    /// Whether creating a user from `info` would give one with this password, type and status.
+    pub fn is_as_created(&self, info: &UserInfo, by_super_user: bool) -> bool {
+        let is_same = |new: User| {
+            (&new.password, new.is_super, new.is_enabled) == (&self.password, self.is_super, self.is_enabled)
+        };
+        // A caller must not be able to guess the password of a super user, whom it could not change either.
+        !self.is_node && (by_super_user || !self.is_super) && User::from_info(info).is_ok_and(is_same)
+    }
+}
+
 impl Change {
+    /// The name of the user that it concerns.
+    pub fn user_name(&self) -> &str {
+        match self {
+            Self::CreateUser(UserInfo { username, .. })
+            | Self::UpdateUser(UserInfo { username, .. })
+            | Self::DeleteUser(username) => username,
+            Self::PutAcl(AclInfo { subject, .. }) | Self::DeleteAcl { subject, .. } => {
+                subject.split_once(':').map_or(subject, |(_, name)| name)
+            }
+        }
+    }
+
     /// Returns the name of the affected user.
     pub(crate) fn apply(&self, users: &mut Users, by_super_user: bool) -> Result<String, ChangeError> {
         let (name, next) = self.result(users).map_err(ChangeError::Invalid)?;

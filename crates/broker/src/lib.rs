@@ -7,6 +7,7 @@
 
 mod broker;
 mod cluster;
+mod fields;
 mod front;
 mod grpc;
 mod identity;

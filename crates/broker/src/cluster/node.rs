@@ -9,7 +9,7 @@ use rocketmq_auth::{AccessControl, AuditLog, Credentials};
 use rocketmq_broker_core::config::ReplicationConfig;
 use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::role::{CoreParts, Runtime};
-use rocketmq_codec::{EncodeHeader, FrameWriter, response_code};
+use rocketmq_codec::response_code;
 use rocketmq_env::{Fs, sleep};
 use rocketmq_log::with_causes;
 use rocketmq_remoting::{Admission, ChannelOptions, Client, EventLoops, OwnedCommand, TlsClient};
@@ -110,15 +110,6 @@ impl Drop for Retry<'_> {
         if !self.node.runtime.core().is_stopping() {
             self.succeeded();
         }
-    }
-}
-
-/// Header fields by name.
-pub(super) struct Fields<'a>(pub(super) &'a [(&'a str, &'a str)]);
-
-impl EncodeHeader for Fields<'_> {
-    fn encode(&self, writer: &mut FrameWriter<'_>) {
-        self.0.iter().for_each(|(key, value)| writer.ext_str(key, value));
     }
 }
 

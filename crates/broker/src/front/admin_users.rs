@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rocketmq_auth::{AccessControl, AuditKind, Change, ChangeError};
+use rocketmq_auth::{AccessControl, AuditKind, Change, ChangeError, User};
 use rocketmq_broker_core::ops::access::enforce_revocations;
 use rocketmq_broker_core::ops::users::UserChange;
 use rocketmq_codec::body::{AclInfo, UserInfo};
@@ -10,8 +10,9 @@ use rocketmq_codec::{Command, Refusal, json, response_code};
 use rocketmq_remoting::reply::{Asker, Handled, field, json_body, succeed_with_body, succeed_with_json};
 use serde::Serialize;
 
-use super::context::Call;
+use super::context::{Call, Front};
 use super::deferred::respond_when_written;
+use super::shared_users::{BY_SUPER_USER, pass_on};
 
 pub(super) fn create_user(call: Call<'_>) -> Handled {
     apply(&call, Change::CreateUser(user_info(call.request)?))
@@ -84,15 +85,29 @@ fn user_info(request: &Command<'_>) -> Result<UserInfo, Refusal> {
 /// the caller takes this broker for the master.
 fn apply(call: &Call<'_>, change: Change) -> Handled {
     let Call { front, core, connection, request, user, .. } = *call;
-    let accepted = UserChange::begin(core, request.ext.get("asMaster") == Some("true"))?;
+    let first = front.first_group.get().map(|first| first.upgrade().ok_or_else(|| core.not_master())).transpose()?;
+    if let Some(first) = first.as_ref().filter(|first| !first.core.is_master()) {
+        return pass_on(call, Arc::clone(first), &change);
+    }
+    let (core, by_super_user) = (first.as_ref().map_or(core, |first| &first.core), request.ext.get(BY_SUPER_USER));
+    let needs_master = first.is_some() || by_super_user.is_some() || request.ext.get("asMaster") == Some("true");
+    let accepted = UserChange::begin(core, needs_master)?;
+    let user = user.filter(|_| by_super_user != Some("false"));
     let (core, access, audit) = (Arc::clone(core), Arc::clone(&front.access), Arc::clone(&front.audit));
     let (asker, caller, user) = (Asker::of(connection, request), call.caller(), user.cloned());
     let respond = respond_when_written(connection, request);
     let run = move || match access.apply(&change, user.as_deref()) {
         Ok(name) => {
+            first.inspect(|first| first.shared_users.applied(&change, core.clock().uptime()));
             enforce_revocations(&core);
             audit.record(AuditKind::Change, || format!("{caller} {change}"));
             accepted.confirm(name, respond);
+        }
+        // The first of the requests may still wait for its confirmation.
+        Err(ChangeError::Invalid(_))
+            if first.as_ref().is_some_and(|first| is_repeated(first, &change, user.as_deref())) =>
+        {
+            accepted.confirm(change.user_name().to_owned(), respond);
         }
         // The master, which gets the same request, says whether the change is valid.
         Err(ChangeError::Invalid(_)) if accepted.may_have_copied() && is_in_effect(&access, &change) => respond(Ok(())),
@@ -104,6 +119,17 @@ fn apply(call: &Call<'_>, change: Change) -> Handled {
         }
     };
     front.user_changes.push(run)
+}
+
+/// With several replica groups one master gets the requests that a tool sends to each. Whether this one asks for what is in effect.
+fn is_repeated(first: &Front, change: &Change, caller: Option<&User>) -> bool {
+    let by_super_user = caller.is_some_and(User::is_super);
+    match change {
+        Change::CreateUser(info) => {
+            first.access.users().get(&info.username).is_some_and(|user| user.is_as_created(info, by_super_user))
+        }
+        _ => first.shared_users.has_revoked(change, first.core.clock().uptime()),
+    }
 }
 
 /// Whether a change may have failed only because it has been made.

@@ -16,6 +16,7 @@ use super::client_calls::ClientCalls;
 use super::link::Link;
 use super::oneways::RefusedOneways;
 use super::serial_queue::SerialQueue;
+use super::shared_users::SharedUsers;
 use super::snapshots::Snapshots;
 use crate::cluster::master_location::MasterLocation;
 use crate::identity::Identity;
@@ -28,10 +29,11 @@ pub(super) const MAX_READINESS_CHECKS: usize = 16;
 pub(crate) struct Front {
     pub(super) core: Arc<Core>,
     pub(crate) access: Arc<AccessControl>,
-    /// For a further replica group: the front end of the first one in this process, whose users it shares.
-    pub(crate) first_group: OnceLock<Arc<Front>>,
+    /// With several replica groups: the front end of the first one in this process, whose users all share.
+    pub(crate) first_group: OnceLock<Weak<Front>>,
     pub(super) audit: Arc<AuditLog>,
     pub(crate) user_changes: SerialQueue,
+    pub(super) shared_users: SharedUsers,
     pub(super) snapshots: Snapshots,
     /// Notified when a controller reports that the role has changed.
     pub(crate) role_hint: Arc<Notify>,
@@ -61,6 +63,7 @@ impl Front {
             first_group: OnceLock::new(),
             audit,
             user_changes: SerialQueue::new(),
+            shared_users: SharedUsers::new(),
             snapshots: Snapshots::new(),
             role_hint: Arc::default(),
             client_calls,

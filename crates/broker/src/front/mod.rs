@@ -31,5 +31,6 @@ mod reply_message;
 mod send;
 mod serial_queue;
 mod service;
+mod shared_users;
 mod snapshots;
 mod table;

@@ -9,7 +9,8 @@ use rocketmq_remoting::{Client, OwnedCommand};
 use serde::de::DeserializeOwned;
 
 use crate::cluster::frames::GREETING;
-use crate::cluster::node::{Attempt, Fields, Node, parsed, successful};
+use crate::cluster::node::{Attempt, Node, parsed, successful};
+use crate::fields::Fields;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 

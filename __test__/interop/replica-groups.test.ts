@@ -1,0 +1,70 @@
+/** Apache's Java client and mqadmin, on their default settings, with three nodes of three replica groups. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Network } from '../../ts/cluster/network.js'
+import { Admin } from '../../ts/index.js'
+import { Cli } from '../integration/helpers/cli.js'
+import { brokersWith, onAll } from '../integration/helpers/replica-groups.js'
+import { JavaClient } from './helpers/java-client.js'
+import { TemporaryDirectory } from './helpers/owned.js'
+import { until } from './helpers/until.js'
+
+test("mqadmin changes topics once, and Java's client fails no send when a master is killed and moves back", async t => {
+  const directory = new TemporaryDirectory()
+  const network = await Network.open(3, directory.path, 3)
+  const nameServer = network.nameServerAddress
+  const start = (index: number): Cli => {
+    const { port, nameServerPort, dataDir } = network.nodes[index]!
+    const flags = ['--port', port, '--name-server-port', nameServerPort, '--data', dataDir, '--replica-groups', 3]
+    return new Cli(['broker', '--peers', nameServer.replaceAll(';', ','), ...flags.map(String)])
+  }
+  const nodes = [0, 1, 2].map(start)
+  t.after(async () => {
+    await Promise.all(nodes.map(node => node[Symbol.asyncDispose]()))
+    network.close()
+    directory[Symbol.dispose]()
+  })
+  await using admin = new Admin({ namesrvAddr: nameServer, onError: () => undefined })
+  await admin.start()
+  await using java = await JavaClient.start()
+  const untilSpread = (): Promise<boolean> =>
+    until('each node is a master', async () => {
+      const groups = await admin.replicas.list()
+      const { ready } = await admin.replicas.readiness(`127.0.0.1:${network.nodes[0]!.port}`)
+      return ready && groups.every(({ master }) => master?.preferred)
+    })
+  await untilSpread()
+
+  const mqadmin = async (...command: string[]): Promise<void> =>
+    assert.doesNotMatch(await java.mqadmin(...command, '-n', nameServer, '-c', 'DefaultCluster'), /Exception/)
+  for (const attributes of ['+queue.type=SimpleCQ,+message.type=FIFO', '-message.type']) {
+    await mqadmin('updateTopic', '-t', 'Changed', `-a=${attributes}`)
+  }
+  await onAll('one attribute', async broker => {
+    return Object.keys((await admin.topics.config('Changed', broker)).attributes).join() === 'queue.type'
+  })
+  await mqadmin('deleteTopic', '-t', 'Changed')
+  assert.deepEqual(await brokersWith(admin, 'Changed'), [])
+
+  // The first send creates the topic.
+  const report = await java.sendSteadily({ nameServer, topic: 'Orders', group: 'killed' })
+  const sendsWork = async (what: string): Promise<void> => {
+    let [acknowledged, longestPauseMs] = [0, 0]
+    for (let reports = 0; acknowledged < 100 || reports < 20; reports++) {
+      const part = await until('a send has ended', async () => {
+        const latest = await report()
+        return latest.acknowledged + latest.failures.length > 0 && latest
+      })
+      assert.deepEqual(part.failures, [], what)
+      acknowledged += part.acknowledged
+      longestPauseMs = Math.max(longestPauseMs, part.longestPauseMs)
+    }
+    t.diagnostic(`${what}: the longest pause was ${longestPauseMs} ms`)
+  }
+  await sendsWork('at first')
+  await nodes[1]![Symbol.asyncDispose]()
+  await sendsWork('after the kill')
+  nodes[1] = start(1)
+  await untilSpread()
+  await sendsWork('after the move back')
+})
