@@ -5,9 +5,10 @@ import { Admin, type Cluster, startCluster, startServer } from '../../ts/index.j
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from './helpers/clients.js'
-import { GROUPS, brokersWith, deleteTopic, messageCount, onAll, send } from './helpers/replica-groups.js'
+import { GROUPS, brokersWith, consumeModes, deleteTopic, messageCount, onAll, send } from './helpers/replica-groups.js'
 
 const onError = (): void => undefined
+const on = (broker: string): { brokers: string[] } => ({ brokers: [broker] })
 
 describe('a cluster of three replica groups', () => {
   let cluster: Cluster
@@ -65,17 +66,19 @@ describe('a cluster of three replica groups', () => {
     assert.deepEqual(await brokersWith(admin, '%RETRY%local'), ['broker-a'])
   })
 
-  it('shares a consumer group with what it may read, and forgets that with the group', async () => {
-    const on = (broker: string): { brokers: string[] } => ({ brokers: [broker] })
+  it('shares a consumer group with its modes and what it may read, and forgets those with the group', async () => {
     await admin.topics.create('Banned')
     await admin.groups.create('billing', { retryMaxTimes: 3 }, on('broker-c'))
     await admin.groups.readable('billing', 'Banned', false, on('broker-b'))
     await onAll('3 retries', async broker => (await admin.groups.config('billing', broker))?.retryMaxTimes === 3)
     await onAll('forbidden', async broker => !(await admin.groups.readable('billing', 'Banned', undefined, on(broker))))
+    await admin.groups.setConsumeMode('billing', 'Banned', 'POP', on('broker-c'))
+    await onAll('POP', async broker => (await consumeModes(await masterAddress(broker))).includes('billing'))
     await admin.groups.delete('billing', on('broker-a'))
     await admin.groups.create('billing', { retryMaxTimes: 5 }, on('broker-a'))
     await onAll('5 retries', async broker => (await admin.groups.config('billing', broker))?.retryMaxTimes === 5)
     assert.ok(await admin.groups.readable('billing', 'Banned'))
+    for (const broker of GROUPS) assert.doesNotMatch(await consumeModes(await masterAddress(broker)), /billing/)
   })
 
   it('deletes a topic everywhere, and loses nothing of a new one of that name', async () => {

@@ -30,18 +30,26 @@ export async function messageCount(admin: Admin, topic: string, broker?: string)
   return queues.reduce((sum, { minOffset, maxOffset }) => sum + maxOffset.subtract(minOffset).toNumber(), 0)
 }
 
-async function request(address: string, code: number, fields: Record<string, string>, body?: Buffer): Promise<void> {
+async function request(address: string, code: number, fields: Record<string, string>, body?: Buffer): Promise<string> {
   const response = await rawCommand(Number(address.split(':')[1]), code, fields, body)
   assert.equal(response.code, 0, response.remark ?? '')
+  return response.body.toString()
 }
 
 /** Sends a message to the broker at `address`, which creates the topic if it has none. */
-export function send(address: string, topic: string, queueId = 0): Promise<void> {
+export async function send(address: string, topic: string, queueId = 0): Promise<void> {
   const fields = { a: 'producers', b: topic, c: 'TBW102', d: '4', e: String(queueId), f: '0', g: '0', h: '0' }
-  return request(address, RequestCode.SEND_MESSAGE_V2, fields, Buffer.from(topic))
+  await request(address, RequestCode.SEND_MESSAGE_V2, fields, Buffer.from(topic))
 }
 
 /** Deletes a topic on the broker at `address` only, which `Admin` does not offer. */
-export function deleteTopic(address: string, topic: string): Promise<void> {
-  return request(address, RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
+export async function deleteTopic(address: string, topic: string): Promise<void> {
+  await request(address, RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
+}
+
+const GET_ALL_MESSAGE_REQUEST_MODE = 402
+
+/** The consume modes that are set on the broker at `address`, as JSON. */
+export function consumeModes(address: string): Promise<string> {
+  return request(address, GET_ALL_MESSAGE_REQUEST_MODE, {})
 }

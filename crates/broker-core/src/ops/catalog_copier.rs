@@ -12,8 +12,9 @@ use crate::services::runner::Attempt;
 
 /// Neighbors wake the service. This covers a change that was not visible yet then, and items that have to wait.
 const INTERVAL: Duration = Duration::from_millis(100);
-/// A comparison of large tables is followed by a pause this many times as long.
+/// A comparison of large tables is followed by a pause this many times as long, up to the limit.
 const PAUSE_FACTOR: u32 = 10;
+const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 struct Copier {
@@ -47,7 +48,7 @@ impl Copier {
             }
         }
         let ended = core.clock.uptime();
-        self.not_before = ended + (ended - began) * PAUSE_FACTOR;
+        self.not_before = ended + MAX_PAUSE.min((ended - began) * PAUSE_FACTOR);
         if let Some(failure) = failure {
             return Err(failure.into());
         }
