@@ -205,6 +205,8 @@ export interface NativeControllerOptions {
   index: number
   /** Where its state is stored. */
   directory: string
+  /** How many brokers run in this process, if there are any. Default: 1. */
+  brokers?: number
 }
 
 /** Whom requests are signed for. */

@@ -25,12 +25,13 @@ class Machines {
 
   private constructor(
     private readonly network: Network,
-    private readonly directory: string
+    private readonly directory: string,
+    private readonly replicaGroups: number
   ) {}
 
-  static async open(count: number): Promise<Machines> {
+  static async open(count: number, replicaGroups = 1): Promise<Machines> {
     const directory = mkdtempSync(join(tmpdir(), 'rocketmq-peers-'))
-    return new Machines(await Network.open(count, directory), directory)
+    return new Machines(await Network.open(count, directory, replicaGroups), directory, replicaGroups)
   }
 
   address = (machine: number): string => `127.0.0.1:${this.network.nodes[machine]!.nameServerPort}`
@@ -42,7 +43,10 @@ class Machines {
     const start = async (machine: number): Promise<void> => {
       const { dataDir, nameServerPort, port } = this.network.nodes[machine]!
       const options = { dataDir, nameServerPort, port, config: { ...SMALL_FILES, brokerName: 'broker-a', ...config } }
-      this.#running.set(machine, await startServer({ ...options, peers: peers.map(this.address) }))
+      this.#running.set(
+        machine,
+        await startServer({ ...options, peers: peers.map(this.address), replicaGroups: this.replicaGroups })
+      )
     }
     await Promise.all(machines.map(start))
   }
@@ -86,10 +90,14 @@ class Machines {
     await admin.peers.wait({ signal: AbortSignal.timeout(WAIT.timeoutMs) })
     assert.deepEqual(addresses(await admin.peers.list()), machines.map(this.address).toSorted())
     assert.deepEqual(addresses((await admin.replicas.get('broker-a')).replicas), machines.map(this.broker).toSorted())
+    const sizes = (await admin.replicas.list()).map(({ replicas }) => replicas.length)
+    assert.deepEqual(sizes, Array(this.replicaGroups).fill(machines.length))
+    // A producer may still be sending.
+    const acknowledged = [...this.#acknowledged]
     const hasAll = async (): Promise<boolean> => {
       const bodies = new Set<string>()
       for await (const { body } of admin.messages.read(topic)) bodies.add(body.toString())
-      return this.#acknowledged.every(body => bodies.has(body))
+      return acknowledged.every(body => bodies.has(body))
     }
     await until('every acknowledged message is stored', hasAll, WAIT)
   }
@@ -215,8 +223,16 @@ describe('changing the peers', { concurrency: 2, timeout: 180_000 }, () => {
     // They copy the log, but never join the in-sync set.
     await machines.start([1, 2], all, { asyncLearner: true })
     await machines.stop(0)
-    await machines.start([0], all)
+    await machines.start([0], all, { ackAloneUntilFirstCopy: false })
     await using admin = await machines.admin(0)
+    const untilRefused = async (): Promise<void> => {
+      await using producer = await startProducer({ nameServerAddress: machines.address(0) }, { onError })
+      const send = (): Promise<unknown> => producer.send({ topic, body: 'alone' }, { timeoutMs: 500 })
+      await until('a send is refused', () => assert.rejects(send, /minInSyncReplicas=2/).then(() => true), WAIT)
+    }
+    await untilRefused()
+    await machines.stop(0)
+    await machines.start([0], all)
     {
       await using _ = await machines.send(0)
       await using wait = machines.command('peers', 'wait', '--timeout', '3s')
@@ -235,8 +251,7 @@ describe('changing the peers', { concurrency: 2, timeout: 180_000 }, () => {
       await machines.stop(machine)
       await machines.start([machine], all, { asyncLearner: true })
     }
-    await using producer = await startProducer({ nameServerAddress: machines.address(0) }, { onError })
-    await assert.rejects(producer.send({ topic, body: 'alone' }))
+    await untilRefused()
     assert.equal((await admin.replicas.get('broker-a')).awaitsFirstCopy, undefined)
   })
 
@@ -257,7 +272,10 @@ describe('changing the peers', { concurrency: 2, timeout: 180_000 }, () => {
 
     await using refused = cli('peers', 'recover', machines.address(2))
     assert.equal(await refused.exited(), 1)
-    assert.match(refused.stdout, /complete +NO.*ends at byte [1-9].*in epoch 1.*last message +2.*given up +replica/s)
+    assert.match(
+      refused.stdout,
+      /complete +NO.*ends at byte [1-9].*in epoch [1-9].*last message +2.*given up +replica/s
+    )
     assert.match(refused.stderr, /confirm with --yes/)
 
     await using recover = cli('peers', 'recover', '--yes', machines.address(2))
@@ -266,6 +284,35 @@ describe('changing the peers', { concurrency: 2, timeout: 180_000 }, () => {
     await succeeds(recover)
     await using _ = await machines.send(0)
     await machines.assertCluster(0, 1, 2)
+  })
+
+  test('every replica group is covered by an addition, a removal and a recovery', async () => {
+    await using machines = await Machines.open(4, 2)
+    await machines.start([0, 1, 2])
+    await using admin = await machines.admin(0, 2)
+    await admin.peers.wait()
+    {
+      await using _ = await machines.send(0, 2)
+      await Promise.all([admin.peers.add([machines.address(3)]), machines.start([3], [0, 1, 2, 3])])
+      await using remove = machines.command('peers', 'remove', '--yes', machines.address(1))
+      await untilPrinted(remove, 'to be stopped')
+      await machines.stop(1)
+      await succeeds(remove)
+    }
+    await machines.assertCluster(0, 2, 3)
+    await machines.stop(0, 2, 3)
+    for (const machine of [0, 2]) rmSync(machines.data(machine), { recursive: true })
+    await machines.start([0, 2, 3])
+    const plan = await admin.peers.previewRecovery(machines.address(3))
+    assert.deepEqual(
+      plan.replicas.map(each => [each.brokerName, each.lostReplicas.length]),
+      [
+        ['broker-a', 2],
+        ['broker-b', 2]
+      ]
+    )
+    await admin.peers.recover(plan)
+    await machines.assertCluster(3, 2, 0)
   })
 
   test('a cluster that has been changed recovers onto new machines, but not with too few of them', async () => {

@@ -12,7 +12,7 @@ const SEEDS = {
   // The last one adds a batch listener.
   single: [...Array.from({ length: 19 }, (_, at) => at + 1), 41],
   // A run with replicas takes longer, so these are chosen to cover every step.
-  replicated: [4, 38, 101, 126, 160]
+  replicated: [1, 83, 126, 148, 236]
 }
 const SHRINK_MS = 90_000
 

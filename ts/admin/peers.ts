@@ -18,14 +18,15 @@ import type { ControllerCallOptions, ReplicaAdmin } from './replicas.js'
 import { type AdminCallOptions, type AdminRequests, hasResponseCode } from './requests.js'
 import { ResponseBody } from './response-body.js'
 
-const POLL_MS = 200
+/** A long wait polls less often, because each request for a change is a line in the audit log. */
+const POLL_MS = { first: 100, last: 1_000 }
 const DEFAULT_PORT = 9876
 /** `minInSyncReplicas` of a cluster. */
 const MIN_IN_SYNC = 2
 
 /** Options of a change of the peers. It has no timeout, because copying a log may take hours: pass a `signal`. */
 export interface PeerChangeOptions extends ControllerCallOptions {
-  /** Called several times a second while the change waits. */
+  /** Called about once a second, or more often, while the change waits. */
   readonly onProgress?: ((progress: PeerProgress) => void) | undefined
 }
 
@@ -208,14 +209,14 @@ export class PeerAdmin {
 
   /** Repeats `step` until it waits for nothing. */
   async #until(options: PeerChangeOptions, step: () => Promise<PeerProgress | undefined>): Promise<void> {
-    for (;;) {
+    for (let pauseMs = POLL_MS.first; ; pauseMs = Math.min(pauseMs * 1.2, POLL_MS.last)) {
       const progress = await step().catch((error: unknown) => {
         if (!isTemporary(error)) throw error
         return waitingFor(`the cluster (${toError(error).message})`)
       })
       if (progress === undefined) return
       options.onProgress?.(progress)
-      await abortable('changing the peers', new Promise(resolve => timers.setTimeout(resolve, POLL_MS)), options.signal)
+      await abortable('changing the peers', new Promise(resolve => timers.setTimeout(resolve, pauseMs)), options.signal)
     }
   }
 }

@@ -24,11 +24,12 @@ export class NameServer {
    * @throws ServerError if the address cannot be bound, or the directory, a setting or a certificate is unusable
    */
   static start(options: NameServerOptions = {}): Promise<NameServer> {
-    return NameServer.startWith(options, false)
+    return NameServer.startWith(options, 0)
   }
 
-  /** With `isEmbedded`, `configText` is that of the broker in this process. @internal */
-  static async startWith(options: NameServerOptions, isEmbedded: boolean): Promise<NameServer> {
+  /** With `brokers` in this process, `configText` is that of the first. @internal */
+  static async startWith(options: NameServerOptions, brokers: number): Promise<NameServer> {
+    const isEmbedded = brokers > 0
     const { tls, credentials, configText, host, port, dataDir, peers, advertise, onEvent, clock } = readOptions(
       'NameServer',
       NAME_SERVER_OPTIONS,
@@ -40,7 +41,7 @@ export class NameServer {
       if (dataDir === undefined || clock !== undefined)
         throw new ConfigError('option peers needs a dataDir (--data) and the system clock')
       const { index } = await findSelf(peers, [advertise, host], port)
-      controller = { peers: [...peers], index, directory: join(dataDir, 'controller') }
+      controller = { peers: [...peers], index, directory: join(dataDir, 'controller'), brokers }
     }
     try {
       return new NameServer(

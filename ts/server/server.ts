@@ -93,7 +93,7 @@ export class Server {
             onEvent: line => onEvent?.(`name server: ${line}`),
             clock
           },
-          true
+          plans.length
         )
         stopBeforeRemoval(storePathRootDir, nameServer.native)
       }

@@ -18,14 +18,14 @@ import { ensureTopic } from './topics.js'
 /** How long two faults last together, in real time: enough for an election. */
 const OVERLAP_MS = 500
 
-const ROLE = fc.constantFrom('master', 'master', 'slave', 'otherSlave')
-const OUTAGE: fc.Arbitrary<Outage> = fc.record({
+export const ROLE = fc.constantFrom('master', 'master', 'slave', 'otherSlave')
+export const OUTAGE: fc.Arbitrary<Outage> = fc.record({
   how: fc.constantFrom('stop', 'kill', 'kill', 'powerCut', 'powerCut', 'silentPowerCut'),
   seed: fc.nat(999)
 })
 const FAILOVER = fc.oneof(fc.constant('handOver'), OUTAGE)
 
-function replicaIn({ replicas }: World, role: 'master' | 'slave' | 'otherSlave'): Replica {
+export function replicaIn({ replicas }: World, role: 'master' | 'slave' | 'otherSlave'): Replica {
   return role === 'master' ? replicas.master : replicas.slaves[role === 'slave' ? 0 : 1]!
 }
 
@@ -41,7 +41,7 @@ function askController(world: World): Promise<Replica[]> {
  *
  * @param mayOverlap false if it could destroy the last complete copy, or needs a working group
  */
-function fault<Args extends object>(
+export function fault<Args extends object>(
   weight: number,
   args: fc.Arbitrary<Args>,
   mayOverlap: boolean,
@@ -65,7 +65,7 @@ function fault<Args extends object>(
   })
 }
 
-function handOver({ admin, wait }: World, { link }: Replica): Promise<unknown> {
+export function handOver({ admin, wait }: World, { link }: Replica): Promise<unknown> {
   return wait.retry('a hand-over', () => admin.replicas.handOver('broker', { to: link.address }))
 }
 

@@ -11,6 +11,7 @@ import { GROUP_STEPS, changeGroup } from './groups.js'
 import { GRPC_STEPS } from './grpc.js'
 import { MEMBER_STEPS } from './members.js'
 import { OFFSET_STEPS } from './offsets.js'
+import { PEER_STEPS } from './peers.js'
 import { POP_STEPS } from './pop.js'
 import { SEND_STEPS } from './sends.js'
 import { STALL_STEPS } from './stalls.js'
@@ -34,6 +35,7 @@ export const STEPS = {
   single: { ...WORK, ...DISTURBANCES },
   replicated: {
     ...WORK,
+    ...PEER_STEPS,
     changeGroup,
     passTime,
     stepClock,

@@ -16,7 +16,7 @@ export abstract class Cluster {
 
   constructor(
     public settings: Settings,
-    private readonly time: Timeline
+    protected readonly time: Timeline
   ) {}
 
   get namesrvAddr(): string {

@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
+import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net'
 
 const HOST = '127.0.0.1'
 const HEARTBEAT = /"clientID":"[^"@]*@([^"@]+)/
@@ -43,7 +43,8 @@ interface Connection {
 
 /** A TCP proxy in front of a server. It keeps its port while the server restarts, and can be cut or made to hang. */
 export class Link {
-  readonly #server = createServer({ noDelay: true }, socket => this.#accept(socket))
+  /** The last one serves. The others keep their ports, so that no other run gets them. */
+  readonly #servers: Server[] = []
   readonly #connections = new Set<Connection>()
   #target: number | undefined
   #hangs = false
@@ -52,11 +53,21 @@ export class Link {
   constructor(private readonly wiring?: Wiring) {}
 
   async listen(): Promise<void> {
-    await once(this.#server.listen(0, HOST), 'listening')
+    const server: Server = createServer({ noDelay: true }, socket =>
+      server === this.#servers.at(-1) ? this.#accept(socket) : socket.destroy()
+    )
+    await once(server.listen(0, HOST), 'listening')
+    this.#servers.push(server)
+  }
+
+  /** Gives it a new address. */
+  async move(): Promise<void> {
+    await this.listen()
+    this.dropConnections()
   }
 
   get port(): number {
-    return (this.#server.address() as AddressInfo).port
+    return (this.#servers.at(-1)!.address() as AddressInfo).port
   }
 
   get address(): string {
@@ -105,7 +116,7 @@ export class Link {
 
   close(): void {
     this.cut()
-    this.#server.close()
+    for (const server of this.#servers) server.close()
   }
 
   #accept(socket: Socket): void {

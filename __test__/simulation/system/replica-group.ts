@@ -26,7 +26,7 @@ export const ISOLATIONS = {
  * Heartbeats therefore keep coming, and to a replica a jump is a pause of its machine, in which its timeouts expire.
  */
 export class ReplicaGroup extends Cluster {
-  readonly machines: readonly Replica[]
+  readonly machines: Replica[]
   readonly idleTickMs = 0
   master: Replica
   epoch = 0
@@ -36,6 +36,11 @@ export class ReplicaGroup extends Cluster {
   incomplete: Replica | undefined
   readonly #controller: ServerProcess
   readonly #isolations = new Map<string, keyof typeof ISOLATIONS>()
+  readonly #create: (name: string) => Replica
+  /** Their links keep their ports. */
+  readonly #removed: Replica[] = []
+  #controllerPort = 0
+  #added = 0
   #flow: NodeJS.Timeout | undefined
 
   /** @param directory for the controller's files */
@@ -50,7 +55,8 @@ export class ReplicaGroup extends Cluster {
       isCut: (from: string, to: string) => this.#isCut(from, to, false) || this.#isCut(to, from, true),
       nameOf: (id: number) => this.machines.find(replica => replica.id === id)?.name
     }
-    this.machines = ['x', 'y', 'z'].map(name => new Replica(`node ${name}`, onEvent, network))
+    this.#create = name => new Replica(`node ${name}`, onEvent, network)
+    this.machines = ['x', 'y', 'z'].map(this.#create)
     this.master = this.machines[0]!
     this.#controller = new ServerProcess(event => onEvent(CONTROLLER, event))
   }
@@ -84,6 +90,7 @@ export class ReplicaGroup extends Cluster {
     const controller = { address: first.address, directory: this.directory }
     const { port } = await this.#controller.request({ ...start, controller })
     for (const link of [first, ...this.machines.map(each => each.controllerLink)]) link.forwardTo(port)
+    this.#controllerPort = port
     second.forwardTo((await this.#controller.request(start)).port)
   }
 
@@ -112,6 +119,23 @@ export class ReplicaGroup extends Cluster {
     replicationLink.forwardTo(haListenPort)
   }
 
+  /** Starts a further replica with an empty disk. */
+  async add(): Promise<void> {
+    const replica = this.#create(`node ${++this.#added}`)
+    await Promise.all(linksOf(replica).map(link => link.listen()))
+    replica.controllerLink.forwardTo(this.#controllerPort)
+    // In one tick, so that it misses no movement of the clocks.
+    this.machines.push(replica)
+    await replica.process.request({ command: 'setWallClock', ms: this.time.now.wall })
+    await this.startBroker(replica)
+  }
+
+  /** Takes a stopped replica out of the group. Its process stays until the end, because it may be moving its clock. */
+  remove(replica: Replica): void {
+    this.#removed.push(...this.machines.splice(this.machines.indexOf(replica), 1))
+    for (const link of linksOf(replica)) link.cut()
+  }
+
   /** Nothing is lost: what is sent meanwhile arrives after {@link reconnect}. */
   isolate({ name }: Replica, isolation: keyof typeof ISOLATIONS): void {
     this.#isolations.set(name, isolation)
@@ -127,6 +151,8 @@ export class ReplicaGroup extends Cluster {
   override close(): void {
     clearInterval(this.#flow)
     super.close()
+    for (const link of this.#removed.flatMap(linksOf)) link.close()
+    for (const { process } of this.#removed) process.kill()
     this.#controller.kill()
   }
 
@@ -134,6 +160,10 @@ export class ReplicaGroup extends Cluster {
     const isolation = this.#isolations.get(replica)
     return isolation !== undefined && other !== 'client' && ISOLATIONS[isolation](other, isIncoming)
   }
+}
+
+function linksOf({ link, replicationLink, controllerLink }: Replica): Link[] {
+  return [link, replicationLink, controllerLink]
 }
 
 async function freePort(): Promise<number> {

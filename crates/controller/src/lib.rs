@@ -21,7 +21,7 @@ mod state;
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
@@ -53,6 +53,8 @@ pub struct ControllerConfig {
     pub index: usize,
     /// Where the Raft log and snapshot are stored.
     pub directory: PathBuf,
+    /// For how many brokers [`Controller::set_store`] is called, if there are any.
+    pub brokers: usize,
 }
 
 /// Why a controller does not start.
@@ -70,6 +72,9 @@ pub type OnEvent = Arc<dyn Fn(String) + Send + Sync>;
 pub struct Controller {
     node: Arc<Node>,
     processes: Mutex<Processes>,
+    /// The first store, and how many there are.
+    first_store: OnceLock<Store>,
+    brokers: usize,
     started: Instant,
     runtime: Handle,
     in_flight: Arc<Semaphore>,
@@ -99,6 +104,7 @@ impl Controller {
             .ok_or_else(|| io::Error::other("another controller uses this directory"))?;
         let storage = Storage::open(fs, &config.directory, (&config).into(), &on_event)?;
         let runtime = Builder::new_current_thread().enable_time().build()?;
+        let brokers = config.brokers;
         let node = runtime.block_on(Node::start(config, storage, client, on_event))?;
         let (handle, (stop, stopped)) = (runtime.handle().clone(), oneshot::channel());
         let thread = std::thread::Builder::new().name("rocketmq-controller".to_owned()).spawn(move || {
@@ -111,6 +117,8 @@ impl Controller {
         Ok(Self {
             node,
             processes: Mutex::default(),
+            first_store: OnceLock::new(),
+            brokers,
             started: Instant::now(),
             runtime: handle,
             in_flight,
@@ -121,20 +129,27 @@ impl Controller {
     /// Describes the store of the broker in this process, with its `brokerName`; `None` if there is no such broker. No cluster is
     /// founded over a store that was a replica, and the first master is the store with the most messages.
     pub fn set_store(&self, store: Option<(&str, &StoreClaim<'_>)>) {
-        let broker = store.map(|(name, claim)| (name.to_owned(), (claim.address.to_string(), claim.replica_id)));
-        self.node.consensus.brokers.lock().extend(broker);
-        let mut known = self.node.consensus.store.lock();
-        // Only the first replica group of a node can have been a single broker.
-        if matches!(*known, Store::Open { .. }) {
+        let consensus = &self.node.consensus;
+        let Some((broker_name, claim)) = store else {
+            *consensus.store.lock() = Store::NoBroker;
             return;
-        }
-        *known = store.map_or(Store::NoBroker, |(broker_name, claim)| Store::Open {
+        };
+        // Only the first replica group of a node can have been a single broker.
+        let first = self.first_store.get_or_init(|| Store::Open {
             broker_name: broker_name.to_owned(),
             cluster: claim.cluster_id.as_deref().map(str::to_owned),
             was_replica: claim.cluster_id.is_some() || claim.replica_id.is_some() || claim.last_epoch > 0,
             replica_id: claim.replica_id,
             log_end: claim.log_end,
         });
+        let mut brokers = consensus.brokers.lock();
+        brokers.insert(broker_name.to_owned(), (claim.address.to_string(), claim.replica_id));
+        let are_all_open = brokers.len() >= self.brokers;
+        drop(brokers);
+        // A recovery has to know every replica that survives.
+        if are_all_open {
+            *consensus.store.lock() = first.clone();
+        }
     }
 
     /// Responds to a request in the background.

@@ -112,6 +112,8 @@ pub struct NativeControllerOptions {
     pub index: u32,
     /// Where its state is stored.
     pub directory: String,
+    /// How many brokers run in this process, if there are any. Default: 1.
+    pub brokers: Option<u32>,
 }
 
 /// Starts a name server, on the real time unless another clock is given. What administrators give it to keep lies in `data_dir`.
@@ -137,10 +139,11 @@ pub fn start_name_server(
     };
     // Peers are on other machines, so their certificates have to be verified.
     security.has_own_name_server &= controller.is_none();
-    let controller = controller.map(|NativeControllerOptions { peers, index, directory }| ControllerConfig {
+    let controller = controller.map(|NativeControllerOptions { peers, index, directory, brokers }| ControllerConfig {
         peers,
         index: index as usize,
         directory: directory.into(),
+        brokers: brokers.unwrap_or(1) as usize,
     });
     let events = Some(on_event.build_threadsafe_function::<String>().weak::<true>().build()?);
     Ok(AsyncTask::new(StartNameServer {

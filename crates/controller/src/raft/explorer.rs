@@ -195,7 +195,9 @@ impl World {
     }
 
     fn replace_disk(&mut self, at: usize, backup: Option<Disk>) {
-        let has_changed = self.disks.iter().any(|disk| !disk.roster().is_empty());
+        // Empty nodes cannot know of data outside their peers, so they get the longer list once there may be some.
+        let has_changed = self.disks.iter().any(|disk| !disk.roster().is_empty())
+            || self.disks[NODES..].iter().any(|disk| disk.greeting().has_joined());
         let peers = if at < NODES && !has_changed { NODES } else { MACHINES };
         let node = if self.by_position { 0 } else { self.unique() * (NODES * MACHINES) as u64 } + at as u64;
         self.disks[at] = match backup.filter(|disk| disk.greeting().has_joined()) {

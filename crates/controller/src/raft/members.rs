@@ -155,14 +155,17 @@ impl Consensus {
         loop {
             let (roster, cluster) = (self.storage.members().1, self.storage.cluster_id());
             let recorded: BTreeMap<_, _> = roster.nodes.into_iter().map(|(id, (address, _))| (id, address)).collect();
-            let node_at = async |address: &str| {
+            let process_at = async |address: &str| {
                 let peer = self.peers.greet(address, None, None, TIMEOUT).await.ok()?;
-                (peer.cluster == cluster).then_some(peer.node)
+                (peer.cluster == cluster).then_some((peer.node, peer.instance))
             };
             let check = async |address: &String| {
-                let id = node_at(address).await?;
+                let process @ (id, _) = process_at(address).await?;
                 let former = recorded.get(&id)?;
-                (node_at(former).await != Some(id)).then(|| (id, (former.clone(), address.clone())))
+                // Asked again, because a node with two names is also silent under the recorded one when it stops.
+                let has_moved = process_at(former).await.is_none_or(|(other, _)| other != id)
+                    && process_at(address).await == Some(process);
+                has_moved.then(|| (id, (former.clone(), address.clone())))
             };
             let is_unlisted =
                 |address: &&String| !recorded.is_empty() && recorded.values().all(|each| each != *address);

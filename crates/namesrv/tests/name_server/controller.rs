@@ -58,6 +58,7 @@ impl Cluster {
                 peers: self.peers.clone(),
                 index,
                 directory: self.directory_of(index),
+                brokers: 0,
             }),
             ..NameServerConfig::default()
         };

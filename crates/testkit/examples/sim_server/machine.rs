@@ -103,7 +103,7 @@ impl Machine {
     fn start_name_server(&mut self, is_real_time: bool, controller: Option<Controller>) -> Result<u16> {
         let mut config = NameServerConfig { listen: SocketAddr::from(([127, 0, 0, 1], 0)), ..Default::default() };
         if let Some(Controller { address, directory }) = controller {
-            config.controller = Some(ControllerConfig { peers: vec![address], index: 0, directory });
+            config.controller = Some(ControllerConfig { peers: vec![address], index: 0, directory, brokers: 0 });
             config.on_event = EventListener::new(|text| Output::Event { text }.send());
         }
         let clock: Arc<dyn Clock> = if is_real_time { Arc::new(SystemClock::new()) } else { self.clock.clone() };

@@ -1,4 +1,4 @@
-//! An operator adds, moves and removes nodes, at any moment and without waiting for a change to end. No node's `--peers` is updated.
+//! An operator adds, moves and removes nodes, at any moment and without waiting for a change to end. Nodes with data keep their `--peers`.
 
 use super::super::changing::{PeerChange, Planner};
 use super::*;
