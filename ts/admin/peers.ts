@@ -35,7 +35,7 @@ export interface PeerChangeOptions extends ControllerCallOptions {
  * and the port is 9876 by default.
  *
  * A change waits while nodes have to be started or stopped, and through elections. If it is aborted, the cluster stays valid, and
- * calling it again continues it. It rejects with BrokerError if the controllers refuse it, with RouteError if they have no leader at
+ * calling it again continues it. It rejects with BrokerError if the controllers refuse it, with ConnectionError if none can be reached at
  * first, and with NotSupportedError under Apache's controllers and those of earlier releases.
  */
 export class PeerAdmin {
@@ -58,7 +58,7 @@ export class PeerAdmin {
   /** Adds nodes, which have to be started with empty directories. Resolves once they vote, are in sync and serve routes. */
   async add(addresses: readonly string[], options: PeerChangeOptions = {}): Promise<void> {
     const added = addresses.map(peerAddress)
-    await this.#view(options)
+    await this.#firstView(options)
     for (const add of added) await this.#until(options, () => this.#change({ add }, options))
     await this.#untilSettled(added, options)
   }
@@ -71,7 +71,7 @@ export class PeerAdmin {
    */
   async remove(address: string, options: PeerChangeOptions = {}): Promise<void> {
     const remove = peerAddress(address)
-    const before = await this.#view(options)
+    const before = await this.#firstView(options)
     if (!before.peers.has(remove) && leftBehind(before, remove, []).length === 0)
       throw new InvalidArgumentError(`${remove} is not a peer; the peers are ${[...before.peers.keys()].join(',')}`)
     await this.#until(options, () => this.#vacate(remove, { remove }, options))
@@ -84,7 +84,7 @@ export class PeerAdmin {
    */
   async move(address: string, newAddress: string, options: PeerChangeOptions = {}): Promise<void> {
     const [from, to] = [peerAddress(address), peerAddress(newAddress)]
-    const before = await this.#view(options)
+    const before = await this.#firstView(options)
     await this.#until(options, () => this.#vacate(from, { move: { from, to } }, options))
     await this.#untilSettled([to], options)
     await this.#forgetReplicas(from, before, options)
@@ -134,11 +134,21 @@ export class PeerAdmin {
     await this.#untilSettled(undefined, options)
   }
 
+  /** Waits out an election, but not a wrong address. */
+  async #firstView(options: PeerChangeOptions): Promise<ClusterView> {
+    let view = await this.#view(options).catch((error: unknown) => {
+      if (error instanceof ConnectionError || !isTemporary(error)) throw error
+    })
+    await this.#until(options, async () => void (view ??= await this.#view(options)))
+    return view!
+  }
+
   async #view(options: ControllerCallOptions): Promise<ClusterView> {
     const address = await this.#replicas.leader(options)
     const leader = await controllerAt(this.#requests, address, options)
-    if (leader?.state === 'unreachable') throw new RouteError(`the leader at ${address} has stopped: ${leader.problem}`)
-    if (leader?.peers === undefined) {
+    if (leader === undefined || leader.state === 'unreachable')
+      throw new RouteError(`the leader at ${address} has stopped`)
+    if (leader.peers === undefined) {
       throw new NotSupportedError(
         `the controller at ${address} is Apache's or of an earlier release, and cannot change its peers; upgrade every node first`
       )
@@ -224,8 +234,12 @@ export class PeerAdmin {
 function isTemporary(error: unknown): boolean {
   return (
     [RouteError, ConnectionError, TimeoutError].some(type => error instanceof type) ||
-    hasResponseCode(error, ResponseCode.CONTROLLER_NOT_LEADER) ||
-    hasResponseCode(error, ResponseCode.CONTROLLER_INVALID_CLEAN_BROKER_METADATA)
+    hasResponseCode(
+      error,
+      ResponseCode.CONTROLLER_NOT_LEADER,
+      ResponseCode.SYSTEM_BUSY,
+      ResponseCode.CONTROLLER_INVALID_CLEAN_BROKER_METADATA
+    )
   )
 }
 
