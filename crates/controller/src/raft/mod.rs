@@ -85,9 +85,12 @@ fn random() -> u64 {
     RandomState::new().hash_one((SystemTime::now(), std::process::id()))
 }
 
+/// Raft, and the tasks that serve it.
+type Running = (Raft<Types, Storage>, JoinSet<()>);
+
 pub(crate) struct Consensus {
-    /// Raft and the tasks that serve it; `None` until this node has joined.
-    running: Mutex<Option<(Raft<Types, Storage>, JoinSet<()>)>>,
+    /// `None` until this node has joined.
+    running: Mutex<Option<Running>>,
     /// Why it has not joined yet.
     waiting: watch::Sender<Option<String>>,
     /// The cluster that has added this empty node.
