@@ -126,10 +126,16 @@ describe('the gRPC port of one of two brokers', () => {
     assert.deepEqual([released.bodies, bodies.length], [bodies, 1])
   })
 
-  it('sends to the remaining broker when the other has stopped', async () => {
+  it('sends to the remaining broker when the other has stopped, but moves no message group at once', async () => {
     await create('Left')
     await b.shutdown()
     for (const body of ['1', '2']) assert.equal((await client.send(message('Left', body))).status.code, 'OK')
+    await until('the route lacks it', async () => (await client.route('Left')).messageQueues.length === 8)
+    const ordered = Array.from({ length: 12 }, (_, index) =>
+      message('Left', 'x', { messageGroup: `customer ${index}` })
+    )
+    const codes = await Promise.all(ordered.map(async each => (await client.send(each)).status.code))
+    assert.deepEqual(new Set(codes), new Set(['OK', 'HA_NOT_AVAILABLE']))
   })
 })
 
@@ -148,7 +154,7 @@ it('the gRPC port of a node fails no call while the role moves, and keeps a mess
   const codes: string[] = []
   const handOvers = { areOver: false }
   const keepSending = async () => {
-    while (!handOvers.areOver) codes.push((await client.send(message('Busy', 'x'))).status.code)
+    while (!handOvers.areOver) codes.push((await client.send(message('Busy', 'x'))).status.message)
   }
   const senders = Promise.all([keepSending(), keepSending()])
   for (const next of [second!, third!, first, second!]) {

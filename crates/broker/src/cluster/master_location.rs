@@ -55,7 +55,7 @@ impl MasterLocation {
         if self.is_before(&self.yields_until) { Place::Changing } else { self.place_if_not_yielding() }
     }
 
-    /// Where a request goes that another replica has forwarded. It takes no second hop, and a hand-over waits for it.
+    /// Where a remoting request goes that another replica has forwarded. It takes no second hop, and a hand-over waits for it.
     pub(crate) fn place_of_forwarded(&self) -> Place {
         if self.core.meta.is_master() { self.place_if_not_yielding() } else { Place::Nowhere }
     }

@@ -5,17 +5,21 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use futures_util::future::OptionFuture;
 use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use rocketmq_broker_core::context::Core;
 use rocketmq_codec::body::{MASTER_ID, TopicRouteData};
 use rocketmq_codec::header::GetRouteInfoRequestHeader;
 use rocketmq_codec::{json, request_code, response_code};
+use rocketmq_env::{Clock, sleep};
 use rocketmq_remoting::Client;
 
 /// For each name server. A lookup may need two rounds, and clients wait for 3 s (`RebalanceImpl#QUERY_ASSIGNMENT_TIMEOUT`, and the
 /// SDKs).
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a lookup that has a usable route waits for a better one.
+const PATIENCE: Duration = Duration::from_millis(50);
 
 /// What one name server knows of a topic.
 enum Response {
@@ -57,35 +61,47 @@ pub(crate) struct TopicRoutes {
     core: Arc<Core>,
     /// Weak, because it owns the event loops whose tasks own this.
     client: Weak<Client>,
+    real_time: Arc<dyn Clock>,
     /// The latest route of each topic, for when no name server responds.
     latest: Mutex<HashMap<String, Arc<TopicRouteData>>>,
 }
 
 impl TopicRoutes {
-    pub(crate) fn new(core: Arc<Core>, client: Weak<Client>) -> Self {
-        Self { core, client, latest: Mutex::default() }
+    pub(crate) fn new(core: Arc<Core>, client: Weak<Client>, real_time: Arc<dyn Clock>) -> Self {
+        Self { core, client, real_time, latest: Mutex::default() }
     }
 
-    /// The route of a topic; `None` if it is unknown. All name servers are asked at once, so that one that hangs or has just
-    /// started does not matter. The first route in which every broker has a master wins.
+    /// The route of a topic; `None` if it is unknown. All name servers are asked at once, and the route with the most masters wins,
+    /// so that one that hangs, is isolated or has just started does not matter.
     pub(crate) async fn lookup(&self, topic: &str) -> Option<Arc<TopicRouteData>> {
         let (client, config) = (self.client.upgrade()?, Arc::clone(&self.core.config()));
         let ask = |address| request_route(&client, address, topic);
         let mut responses: FuturesUnordered<_> = config.namesrv_addrs.iter().map(String::as_str).map(ask).collect();
-        let (mut found, mut is_unknown) = (None, false);
-        while let Some(response) = responses.next().await {
-            is_unknown |= matches!(response, Response::UnknownTopic);
-            if let Response::Route(route) = response {
-                let has_masters = route.broker_datas.iter().all(|broker| broker.broker_addrs.contains_key(&MASTER_ID));
-                found = Some(Arc::new(route));
-                if has_masters {
-                    break;
+        let masters = |route: &TopicRouteData| {
+            route.broker_datas.iter().filter(|broker| broker.broker_addrs.contains_key(&MASTER_ID)).count()
+        };
+        let (mut found, mut is_unknown, mut patience) = (None::<TopicRouteData>, false, None);
+        loop {
+            let response = tokio::select! {
+                Some(()) = OptionFuture::from(patience.as_mut()) => break,
+                response = responses.next() => response,
+            };
+            match response {
+                None => break,
+                Some(Response::Route(route)) => {
+                    if masters(&route) == route.broker_datas.len() {
+                        patience.get_or_insert_with(|| sleep(&self.real_time, PATIENCE));
+                    }
+                    // Of equal ones this is the last, which came first.
+                    found =
+                        [route].into_iter().chain(found).max_by_key(|each| (masters(each), each.broker_datas.len()));
                 }
+                Some(other) => is_unknown |= matches!(other, Response::UnknownTopic),
             }
         }
         let mut latest = self.latest.lock();
         if let Some(route) = found {
-            latest.insert(topic.to_owned(), route);
+            latest.insert(topic.to_owned(), Arc::new(route));
         } else if is_unknown {
             latest.remove(topic);
         }

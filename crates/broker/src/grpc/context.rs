@@ -65,7 +65,8 @@ impl Grpc {
         advertisement: String,
     ) -> Arc<Self> {
         let broker_name = SmolStr::from(&core.config().broker_name);
-        let routes = TopicRoutes::new(Arc::clone(core), Arc::downgrade(name_server_client));
+        let routes =
+            TopicRoutes::new(Arc::clone(core), Arc::downgrade(name_server_client), Arc::clone(&master.real_time));
         let (directory, real_time) = (Directory::new(routes, broker_name.clone()), Arc::clone(&master.real_time));
         Arc::new(Self {
             dialer: Dialer {

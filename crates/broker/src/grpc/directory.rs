@@ -16,15 +16,19 @@ use crate::cluster::topic_routes::TopicRoutes;
 pub(super) const SCHEME: &str = "grpc://";
 const TOPIC_OF_EVERY_BROKER: &str = "SELF_TEST_TOPIC";
 const MAX_AGE: Duration = Duration::from_secs(1);
+/// Longer than `registerNameServerPeriod` is by default.
+const MAX_ABSENCE: Duration = Duration::from_secs(35);
 /// Clients name the topics, so all are forgotten when they are this many.
 const MAX_TOPICS: usize = 100_000;
 
 /// A broker of a topic.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Target {
     pub(super) name: SmolStr,
     /// 0 if it is read-only.
     pub(super) write_queues: i32,
+    /// Since when routes lack it. It keeps its message groups for a while, because a name server may just have restarted.
+    pub(super) missing_since: Option<Instant>,
 }
 
 struct Entry {
@@ -69,7 +73,7 @@ impl Directory {
         let entry = topics.entry(topic.into()).or_insert(Entry { targets: Arc::new([]), as_of, asked_at: as_of });
         // A slow lookup must not undo a later one.
         if let Some(route) = route.as_ref().filter(|_| as_of >= entry.as_of) {
-            (entry.targets, entry.as_of) = (self.targets_in(route), as_of);
+            (entry.targets, entry.as_of) = (self.targets_in(route, &entry.targets), as_of);
             if topic == TOPIC_OF_EVERY_BROKER {
                 self.masters.write().extend(route.broker_datas.iter().map(|broker| {
                     let master = broker.broker_addrs.get(&MASTER_ID).and_then(|master| grpc_address_at(route, master));
@@ -80,15 +84,22 @@ impl Directory {
         route
     }
 
-    fn targets_in(&self, route: &TopicRouteData) -> Arc<[Target]> {
+    fn targets_in(&self, route: &TopicRouteData, before: &[Target]) -> Arc<[Target]> {
         let is_reachable = |name: &str| name == self.own_name || grpc_address(route, name).is_some();
         let mut targets: Vec<_> = (route.queue_datas.iter())
             .filter(|data| is_reachable(&data.broker_name))
             .map(|data| Target {
                 name: data.broker_name.as_str().into(),
                 write_queues: if data.perm & perm::WRITE == 0 { 0 } else { data.write_queue_nums.clamp(0, 1 << 16) },
+                missing_since: None,
             })
             .collect();
+        for target in before {
+            let since = target.missing_since.unwrap_or_else(Instant::now);
+            if since.elapsed() < MAX_ABSENCE && targets.iter().all(|present| present.name != target.name) {
+                targets.push(Target { missing_since: Some(since), ..target.clone() });
+            }
+        }
         targets.sort_by(|left, right| left.name.cmp(&right.name));
         targets.into()
     }

@@ -36,8 +36,13 @@ pub(super) fn brokers(grpc: &Grpc, topic: &str, targets: &[Target], messages: &[
         );
         return Ok(vec![first.clone()]);
     }
-    let first = next(&grpc.next_brokers, topic) as usize % count;
-    Ok(writable().cycle().skip(first).take(count).map(|target| target.name.clone()).collect())
+    let present = writable().filter(|target| target.missing_since.is_none());
+    let mut names: Vec<_> = present.map(|target| target.name.clone()).collect();
+    match (next(&grpc.next_brokers, topic) as usize).checked_rem(names.len()) {
+        Some(first) => names.rotate_left(first),
+        None => names.push(grpc.broker_name.clone()),
+    }
+    Ok(names)
 }
 
 /// One of this broker's `count` queues.

@@ -29,15 +29,20 @@ const MAX_MESSAGES: usize = 4_096;
 /// The largest send whose buffer the connection reuses.
 const MAX_KEPT_BYTES: usize = 256 * 1024;
 
-pub(super) async fn send(call: &Call, body: Incoming) -> Outcome<SendMessageResponse> {
-    let core = &call.grpc.core;
-    let limit = core.max_message_bytes() + MAX_REQUEST_BYTES;
-    let request = read_message(call, body, limit).await.map_err(|status| match status.code() {
+fn max_bytes(call: &Call) -> usize {
+    call.grpc.core.max_message_bytes() + MAX_REQUEST_BYTES
+}
+
+pub(super) async fn read(call: &Call, body: Incoming) -> Outcome<SendMessageRequest> {
+    let request = read_message(call, body, max_bytes(call)).await.map_err(|status| match status.code() {
         Code::PayloadTooLarge => Status::new(Code::MessageBodyTooLarge, status.message),
         _ => status,
     })?;
     check_structure(&request)?;
-    let request: SendMessageRequest = decode(request)?;
+    decode(request)
+}
+
+pub(super) async fn send(call: &Call, request: SendMessageRequest) -> Outcome<SendMessageResponse> {
     let (grpc, messages) = (&call.grpc, &request.messages);
     let Some(first) = messages.first() else { return Err(Status::new(Code::MessageCorrupted, "there is no message")) };
     let topic = call.topic(&first.topic, Actions::PUB)?;
@@ -55,7 +60,7 @@ pub(super) async fn send(call: &Call, body: Incoming) -> Outcome<SendMessageResp
             response
         }
         None => {
-            let (entries, ticket) = store(call, topic, messages, limit)?;
+            let (entries, ticket) = store(call, topic, messages, max_bytes(call))?;
             drop(request);
             grpc.acknowledged(ticket).await?;
             SendMessageResponse { status: Some(Status::of_entries(entries.iter().map(|entry| &entry.status))), entries }

@@ -31,25 +31,39 @@ enum Class {
     Control,
 }
 
-type Handler = fn(Call, Incoming) -> BoxFuture<'static, Outcome<Response>>;
+type Handler = fn(Call, Class, Incoming) -> BoxFuture<'static, Outcome<Response>>;
 
-/// A handler for a function from a request message to a response message.
-macro_rules! unary {
-    ($function:path) => {
-        |call, body| {
-            async move { Ok(unary(&call.connection, &$function(&call, read(&call, body).await?).await?)) }.boxed()
+/// A handler that reads a request and responds to it.
+macro_rules! handler {
+    ($read:path, |$call:ident, $request:ident| $respond:expr) => {
+        |$call, class, body| {
+            async move {
+                let $request = $read(&$call, body).await?;
+                // The role may have begun to change while the request arrived.
+                match check_addressee(&$call.grpc, class, &$call.headers) {
+                    Ok(()) => $respond,
+                    Err(refusal) => Ok(refusal.into_http()),
+                }
+            }
+            .boxed()
         }
     };
 }
 
+/// A handler for a function from a request message to a response message.
+macro_rules! unary {
+    ($function:path) => {
+        unary!(read, $function)
+    };
+    ($read:path, $function:path) => {
+        handler!($read, |call, request| Ok(unary(&call.connection, &$function(&call, request).await?)))
+    };
+}
+
 const METHODS: &[(&str, Class, Handler)] = &[
-    ("SendMessage", Class::Data, |call, body| {
-        async move { Ok(unary(&call.connection, &send::send(&call, body).await?)) }.boxed()
-    }),
+    ("SendMessage", Class::Data, unary!(send::read, send::send)),
     ("AckMessage", Class::Data, unary!(ack::ack)),
-    ("ReceiveMessage", Class::Data, |call, body| {
-        async move { receive::receive(&call, read(&call, body).await?).await }.boxed()
-    }),
+    ("ReceiveMessage", Class::Data, handler!(read, |call, request| receive::receive(&call, request).await)),
     ("ChangeInvisibleDuration", Class::Data, unary!(ack::change_invisible_duration)),
     ("ForwardMessageToDeadLetterQueue", Class::Data, unary!(ack::forward_to_dead_letter_queue)),
     ("EndTransaction", Class::Data, unary!(transaction::end)),
@@ -58,8 +72,8 @@ const METHODS: &[(&str, Class, Handler)] = &[
     ("QueryAssignment", Class::Control, unary!(route::query_assignment)),
     ("Heartbeat", Class::Control, unary!(membership::heartbeat)),
     ("NotifyClientTermination", Class::Control, unary!(membership::terminate)),
-    ("Telemetry", Class::Control, |call, body| async move { telemetry::open(call, body) }.boxed()),
-    ("SyncLiteSubscription", Class::Control, |_, _| async { Err(Status::no_lite_topics()) }.boxed()),
+    ("Telemetry", Class::Control, |call, _, body| async move { telemetry::open(call, body) }.boxed()),
+    ("SyncLiteSubscription", Class::Control, |_, _, _| async { Err(Status::no_lite_topics()) }.boxed()),
 ];
 
 async fn read<M: prost::Message + Default>(call: &Call, body: Incoming) -> Outcome<M> {
@@ -79,7 +93,7 @@ pub(super) fn serve(
     let found = METHODS.iter().find(|(method, ..)| Some(*method) == name).ok_or_else(unknown);
     let handled = found.and_then(|&(method, class, handler)| {
         check_addressee(grpc, class, &head.headers)?;
-        Ok((method, admit(grpc, connection, method, class, head.headers).map(|call| handler(call, body))))
+        Ok((method, admit(grpc, connection, method, class, head.headers).map(|call| handler(call, class, body))))
     });
     let connection = Arc::clone(connection);
     async move {
@@ -96,7 +110,7 @@ pub(super) fn serve(
 
 /// Turns back a forwarded call that this broker cannot serve now. The node that forwarded it tries again.
 fn check_addressee(grpc: &Grpc, class: Class, headers: &HeaderMap) -> Result<(), tonic::Status> {
-    let can_serve = || grpc.master.place_of_forwarded() == Place::Here && !grpc.core.is_stopping();
+    let can_serve = || grpc.master.place() == Place::Here && !grpc.core.is_stopping();
     match origin::addressee(headers) {
         Some(broker) if broker != grpc.broker_name => Err(tonic::Status::unavailable("it is another broker")),
         Some(_) if class == Class::Data && !can_serve() => Err(tonic::Status::unavailable("it is not the master now")),
