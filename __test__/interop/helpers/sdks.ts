@@ -13,7 +13,8 @@ const PYTHON_SDK = 'rocketmq-python-client==5.1.2'
 const drivers = join(repositoryRoot, '__test__', 'interop', 'sdks')
 
 export const SDK_LANGUAGES = ['Java', 'Python', 'Node.js', 'Go'] as const
-export type SdkLanguage = (typeof SDK_LANGUAGES)[number]
+/** The driver for Rust knows only plain sends and simple consumers. */
+export type SdkLanguage = (typeof SDK_LANGUAGES)[number] | 'Rust'
 
 /** The class path of the SDK for Java and the programs that use it; Maven fetches it on first use. */
 export const javaSdkClassPath = (): Promise<string> => ownClassPath(join(drivers, 'java-sdk'))
@@ -39,6 +40,14 @@ export async function goSdkDriver(): Promise<string> {
   const program = join(repositoryRoot, '.cache', `go-sdk-driver${process.platform === 'win32' ? '.exe' : ''}`)
   await promisify(execFile)('go', ['build', '-buildvcs=false', '-o', program, '.'], { cwd: join(drivers, 'go-sdk') })
   return program
+}
+
+async function rustSdkDriver(): Promise<string> {
+  const target = join(repositoryRoot, '.cache', 'rust-sdk')
+  await promisify(execFile)('cargo', ['build', '--quiet', '--locked', '--target-dir', target], {
+    cwd: join(drivers, 'rust-sdk')
+  })
+  return join(target, 'debug', 'rust-sdk-driver')
 }
 
 export interface SdkMessage {
@@ -96,6 +105,8 @@ export class Sdk implements AsyncDisposable {
       command = ['python3', join(drivers, 'driver.py')]
     } else if (language === 'Go') {
       command = [await goSdkDriver()]
+    } else if (language === 'Rust') {
+      command = [await rustSdkDriver()]
     }
     const onEvent = (event: object) => {
       const { name, message } = event as { name: string; message: Received }

@@ -39,7 +39,8 @@ export class NodeProcess {
   constructor(
     readonly index: number,
     readonly plan: NodePlan,
-    private readonly settings: BrokerProperties = {}
+    private readonly settings: BrokerProperties = {},
+    private readonly flags: readonly string[] = []
   ) {
     this.address = `127.0.0.1:${plan.port}`
   }
@@ -50,8 +51,8 @@ export class NodeProcess {
     const { dataDir, peers, port, nameServerPort } = this.plan
     const config = writeProperties(`${dataDir}.conf`, {
       ...SETTINGS,
-      ...this.settings,
-      haAdvertisedPort: (this.#tearingProxy.address() as AddressInfo).port
+      haAdvertisedPort: (this.#tearingProxy.address() as AddressInfo).port,
+      ...this.settings
     })
     const flags = [
       '--peers',
@@ -63,11 +64,16 @@ export class NodeProcess {
       '--data',
       dataDir,
       '-c',
-      config
+      config,
+      ...this.flags
     ]
     const log = openSync(`${dataDir}.log`, 'a')
     this.#child = spawn(process.execPath, [program, 'broker', ...flags.map(String)], { stdio: ['ignore', log, log] })
     closeSync(log)
+  }
+
+  get pid(): number {
+    return this.#child!.pid!
   }
 
   get isRunning(): boolean {
@@ -92,6 +98,6 @@ export class NodeProcess {
   }
 
   residentMegabytes(): number {
-    return Math.round(Number(execFileSync('ps', ['-o', 'rss=', '-p', String(this.#child!.pid)])) / 1024)
+    return Math.round(Number(execFileSync('ps', ['-o', 'rss=', '-p', String(this.pid)])) / 1024)
   }
 }

@@ -1,0 +1,127 @@
+/**
+ * Three nodes on this machine: what forwarding costs, how CPU is shared with one replica group and with three, and idle memory.
+ *
+ * `node build/benches/cluster.js [rounds: 3] [seconds to measure: 3]`; Linux only.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { connect as connectHttp2 } from 'node:http2'
+import { connect } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { framed, message } from '../__test__/integration/helpers/grpc.js'
+import { sendFields } from '../__test__/integration/helpers/stale-client.js'
+import { ProcessCluster } from '../__test__/interop/helpers/process-cluster.js'
+import { until } from '../__test__/interop/helpers/until.js'
+import type { NodeProcess } from '../__test__/long/failover/processes.js'
+import { Producer, encodeFrame } from '../ts/index.js'
+import { RequestCode } from '../ts/remoting/request-code.js'
+import { cpuSeconds, memoryOf } from './e2e/process-usage.js'
+
+const [rounds = 3, seconds = 3] = process.argv.slice(2).map(Number)
+const [topic, body, IN_FLIGHT] = ['Load', Buffer.alloc(1024, 'x'), 256]
+const FILES = { mappedFileSizeCommitLog: 2 ** 30 }
+
+/** Sends until `isOver`, and returns how many sends were acknowledged. */
+type Load = (isOver: () => boolean) => Promise<number>
+
+/** Frames that are encoded once, as a client of Apache's with an old route sends them. */
+const remoting =
+  ({ plan }: NodeProcess): Load =>
+  async isOver => {
+    const head = {
+      serializeType: 'ROCKETMQ',
+      code: RequestCode.SEND_MESSAGE_V2,
+      language: 0,
+      version: 493,
+      flag: 0
+    } as const
+    const frames = Array.from({ length: IN_FLIGHT }, (_, opaque) =>
+      encodeFrame({ ...head, opaque, extFields: sendFields(topic), body })
+    )
+    const socket = connect({ host: '127.0.0.1', port: plan.port, noDelay: true })
+    socket.write(Buffer.concat(frames))
+    let [unread, count, open] = [Buffer.alloc(0), 0, IN_FLIGHT]
+    for await (const chunk of socket) {
+      unread = Buffer.concat([unread, chunk])
+      const next = []
+      for (; unread.length >= 4 && unread.length >= 4 + unread.readInt32BE(); count++, open--) {
+        assert.equal(unread.readInt16BE(8), 0)
+        next.push(frames[unread.readInt32BE(13)]!)
+        unread = unread.subarray(4 + unread.readInt32BE())
+      }
+      if (!isOver()) {
+        open += next.length
+        socket.write(Buffer.concat(next))
+      }
+      if (open === 0) break
+    }
+    return count
+  }
+
+const grpc =
+  ({ plan }: NodeProcess): Load =>
+  async isOver => {
+    const session = connectHttp2(`http://127.0.0.1:${plan.grpcPort}`)
+    const request = framed('SendMessage', { messages: [message(topic, body)] })
+    const path = '/apache.rocketmq.v2.MessagingService/SendMessage'
+    const count = await inParallel(isOver, async () => {
+      const stream = session.request({ ':method': 'POST', ':path': path, 'x-mq-client-id': 'load' }).end(request)
+      const [response] = (await once(stream, 'data')) as [Buffer]
+      assert.ok(response.includes('OK'), String(response))
+    })
+    session.destroy()
+    return count
+  }
+
+async function inParallel(isOver: () => boolean, send: () => Promise<unknown>): Promise<number> {
+  let count = 0
+  const sendOn = async (): Promise<void> => {
+    for (; !isOver(); count++) await send()
+  }
+  await Promise.all(Array.from({ length: IN_FLIGHT }, sendOn))
+  return count
+}
+
+async function measure(name: string, { nodes }: ProcessCluster, load: Load): Promise<void> {
+  const [before, start] = [nodes.map(({ pid }) => cpuSeconds(pid)), performance.now()]
+  const count = await load(() => performance.now() - start > seconds * 1000)
+  const rate = Math.round(count / ((performance.now() - start) / 1000))
+  const micros = nodes.map(({ pid }, index) => (((cpuSeconds(pid) - before[index]!) / count) * 1e6).toFixed(1))
+  console.log(`${name.padEnd(22)}${String(rate).padStart(8)} a second, CPU of the nodes ${micros.join(', ')} µs each`)
+}
+
+async function prepare(cluster: ProcessCluster, groups: number): Promise<Producer> {
+  await until('each master is on its node', async () => {
+    const masters = (await cluster.admin.replicas.list()).map(({ master }) => master?.address)
+    const ports = cluster.nodes.map(({ plan }, index) => `127.0.0.1:${plan.port + 10 * index}`)
+    return groups === 1 || String(masters) === String(ports)
+  })
+  await cluster.createTopic(topic)
+  await sleep(3_000)
+  console.log(
+    `idle with ${groups}: ${cluster.nodes.map(({ pid }) => Math.round(memoryOf(pid).residentMb)).join(', ')} MB`
+  )
+  const producer = new Producer({ namesrvAddr: cluster.network.nameServerAddress, producerGroup: 'load' })
+  await producer.start()
+  return producer
+}
+
+async function main(): Promise<void> {
+  await using one = await ProcessCluster.start(1, FILES)
+  await one.master()
+  await one.handOver(one.nodes[0]!)
+  await using three = await ProcessCluster.start(3, FILES)
+  await using toOne = await prepare(one, 1)
+  await using toThree = await prepare(three, 3)
+  const [master, slave] = one.nodes as [NodeProcess, NodeProcess]
+  for (let round = 0; round < rounds; round++) {
+    await measure('remoting, direct', one, remoting(master))
+    await measure('remoting, forwarded', one, remoting(slave))
+    await measure('gRPC, direct', one, grpc(master))
+    await measure('gRPC, forwarded', one, grpc(slave))
+    await measure('our client, 1 group', one, isOver => inParallel(isOver, () => toOne.send({ topic, body })))
+    await measure('our client, 3 groups', three, isOver => inParallel(isOver, () => toThree.send({ topic, body })))
+  }
+}
+
+void main()
