@@ -20,6 +20,8 @@ pub(super) const TICK: Duration = Duration::from_millis(100);
 const STEPS_WITH_FAULTS: u64 = 2_500;
 /// Longer than a master that its slaves did not reach is passed over.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(90);
+/// Longer than a message is delayed, together with the election that it causes.
+const IN_FLIGHT: Duration = Duration::from_secs(5);
 /// Longer than the longest probation.
 const RETURN_LIMIT: Duration = Duration::from_secs(1_100);
 /// Longer than the shortest one.
@@ -164,7 +166,11 @@ impl World {
 
     /// Without faults the role returns to the preferred machine, unless an operator has chosen another, and then it stays.
     fn role_settles(&mut self, preferred: usize) -> Checked {
-        let deadline = self.now + RETURN_LIMIT;
+        // A registration that was delayed still costs a master its role.
+        let (arrived, deadline) = (self.now + IN_FLIGHT, self.now + RETURN_LIMIT);
+        while self.now < arrived {
+            self.step(false)?;
+        }
         while !self.oracle.is_held && self.group.master != self.machines[preferred].disk.id {
             if self.now > deadline {
                 return Err("the role does not return to the preferred replica".to_owned());
