@@ -90,7 +90,13 @@ impl World {
             if if is_silent { self.now > wire.worked + LINK_TIMEOUT } else { has_ended } {
                 self.close(index)?;
             } else if !is_silent {
-                self.wires[index].worked = self.now;
+                let wire = &mut self.wires[index];
+                wire.worked = self.now;
+                // Only these reports let a slave rejoin that caught up while it was being removed, if nothing is written.
+                let is_due = self.now.as_millis().is_multiple_of(self.config.link_heartbeat_interval.as_millis());
+                if is_due && !self.has_faults && wire.sent.is_some() {
+                    wire.reports.push_back(wire.reported);
+                }
                 self.transmit(index)?;
             }
         }
