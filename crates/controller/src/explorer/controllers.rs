@@ -120,7 +120,9 @@ impl World {
         let is_reachable = |id| matches!(self.liveness[0].status(BROKER_NAME, id), Status::Alive(report) if report.impairment != Some(Impairment::NoController));
         let has_complete_copy = self.machines.iter().any(|machine| {
             let is_running = machine.process.as_ref().is_some_and(|process| process.is_registered());
-            let is_available = |id| self.oracle.holders.contains(&id) || is_running && is_reachable(id);
+            // A backup can have records that the disk had lost, while the last heartbeat still stands for that disk.
+            let is_known = |id| !(machine.has_unseen_disk && self.liveness[0].is_alive(BROKER_NAME, id));
+            let is_available = |id| self.oracle.holders.contains(&id) && is_known(id) || is_running && is_reachable(id);
             machine.disk.id.is_some_and(is_available) && self.oracle.is_complete(&machine.disk.log)
         });
         let is_preferred = match change {

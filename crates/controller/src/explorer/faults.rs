@@ -98,7 +98,7 @@ impl World {
         self.stop(index, how);
         let machine = &mut self.machines[index];
         machine.backup.take_if(|backup| backup.id != disk.id);
-        (machine.disk, machine.is_in_doubt) = (disk, true);
+        (machine.disk, machine.is_in_doubt, machine.has_unseen_disk) = (disk, true, true);
         self.note(format!("machine {index} gets {what}"));
     }
 

@@ -48,6 +48,8 @@ pub(super) struct Machine {
     pub(super) is_full: bool,
     /// The controller has yet to learn that the log may have lost records.
     pub(super) is_in_doubt: bool,
+    /// Its disk was replaced, and it has not started since.
+    pub(super) has_unseen_disk: bool,
     pub(super) process: Option<Process>,
 }
 
@@ -94,7 +96,7 @@ impl World {
         let (pid, machine) = (self.unique(), &mut self.machines[index]);
         let mut runs = machine.disk.runs.clone();
         let confirmed = runs.start(pid, !machine.disk.has_abort_file, self.is_sync_flush);
-        machine.disk.has_abort_file = true;
+        (machine.disk.has_abort_file, machine.has_unseen_disk) = (true, false);
         if !machine.is_full {
             machine.disk.runs = runs.clone();
         }
