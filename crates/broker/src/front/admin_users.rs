@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use super::context::{Call, Front};
 use super::deferred::respond_when_written;
-use super::shared_users::{BY_SUPER_USER, pass_on};
+use super::user_relay::{BY_SUPER_USER, pass_on};
 
 pub(super) fn create_user(call: Call<'_>) -> Handled {
     apply(&call, Change::CreateUser(user_info(call.request)?))

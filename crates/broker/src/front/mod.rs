@@ -34,3 +34,4 @@ mod service;
 mod shared_users;
 mod snapshots;
 mod table;
+mod user_relay;
