@@ -10,6 +10,8 @@ import { StaleClient, sendFields } from './helpers/stale-client.js'
 
 const FORWARD_FOR_CLIENT = 21_020
 const onError = (): void => undefined
+const logOffsetOf = ({ extFields }: { extFields: Readonly<Record<string, string>> }) =>
+  String(Number.parseInt(extFields['msgId']!.slice(-16), 16))
 
 describe('a node of a cluster that is not the master', () => {
   let cluster: Cluster
@@ -63,8 +65,6 @@ describe('a node of a cluster that is not the master', () => {
       assert.equal(response.code, 0, `${code}: ${response.remark}`)
       return response
     }
-    const logOffsetOf = ({ extFields }: { extFields: Readonly<Record<string, string>> }) =>
-      String(Number.parseInt(extFields['msgId']!.slice(-16), 16))
 
     const half = await client.send(topic, 'half', { f: '4', i: 'TRAN_MSG\u0001true\u0002PGROUP\u0001stale\u0002' })
     client.oneway(RequestCode.END_TRANSACTION, {
