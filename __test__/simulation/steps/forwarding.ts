@@ -7,7 +7,7 @@ import { followElections } from '../oracle/replicas.js'
 import type { Replica } from '../system/replica.js'
 import type { World } from '../world.js'
 import { INDEX, pick, step } from './define.js'
-import { checkKeyOrder } from './sends.js'
+import { checkOrder } from './sends.js'
 import { TOPIC, ensureTopic } from './topics.js'
 
 /** In real time. An isolated master responds only when it is reconnected. */
@@ -29,7 +29,6 @@ class StaleSender implements Disposable {
 
   send(topic: string): void {
     const message = this.world.model.createMessage({ topic })
-    message.key = topic
     this.messages.push(message)
     this.#outcomes.push(this.#track(message).catch((error: Error) => error.message))
   }
@@ -39,7 +38,7 @@ class StaleSender implements Disposable {
     const timer = setTimeout(() => this[Symbol.dispose](), TIMEOUT_MS)
     const outcomes = await this.world.wait.during('a send by an old route', Promise.all(this.#outcomes))
     clearTimeout(timer)
-    checkKeyOrder(this.messages)
+    checkOrder(this.messages, ({ spec }) => spec.topic)
     return outcomes.filter(outcome => outcome !== undefined)
   }
 

@@ -86,10 +86,14 @@ export async function send(
   return messages
 }
 
-export function checkKeyOrder(messages: readonly SentMessage[]): void {
+/** The messages that have the same key must be stored in the order of the list. */
+export function checkOrder(
+  messages: readonly SentMessage[],
+  keyOf: (message: SentMessage) => string | undefined
+): void {
   const last = new Map<string, number>()
   for (const message of messages) {
-    const { key, position } = message
+    const [key, { position }] = [keyOf(message), message]
     if (key === undefined || position === undefined) continue
     const lane = `${key} ${position.queueId}`
     if (position.offset < (last.get(lane) ?? 0)) throw new Violation('order', `${message} overtook an earlier send`)
@@ -103,6 +107,6 @@ export const SEND_STEPS = {
   send: step(
     12,
     fc.record({ how: HOW, count: fc.integer({ min: 1, max: 12 }), message: MESSAGE }),
-    async (world, { how, count, message }) => checkKeyOrder(await send(world, how, count, message))
+    async (world, { how, count, message }) => checkOrder(await send(world, how, count, message), ({ key }) => key)
   )
 }
