@@ -67,7 +67,7 @@ __declspec(dllexport) int ProcessPrng(void *bytes, unsigned long long count) { r
 /** Wine 8 refuses the delay of TCP keep-alive, which `fetch` sets, and then the connection fails. */
 const NO_KEEP_ALIVE = "process.binding('tcp_wrap').TCP.prototype.setKeepAlive = () => 0\n"
 
-const envOf = prefix => ({ WINEPREFIX: prefix, WINEDEBUG: '-all', LC_ALL: 'C.UTF-8', WINETEMP: 'T:\\' })
+const envOf = prefix => ({ WINEPREFIX: prefix, WINEDEBUG: '-all', LC_ALL: 'C.UTF-8' })
 const stopIn = prefix => spawnSync('wineserver', ['-k'], { env: { ...process.env, ...envOf(prefix) } })
 
 export function windows() {
@@ -88,8 +88,10 @@ export function windows() {
   const temporary = mkdtempSync('/dev/shm/rocketmq-native-wine-')
   rmSync(join(prefix, 'dosdevices/t:'), { force: true })
   symlinkSync(temporary, join(prefix, 'dosdevices/t:'))
-  const preload = join(prefix, 'no-keep-alive.cjs')
-  writeFileSync(preload, NO_KEEP_ALIVE)
+  mkdirSync(join(temporary, 'Temp'))
+  const preload = join(prefix, 'preload.cjs')
+  // Wine takes TEMP from its registry, whatever the environment says.
+  writeFileSync(preload, `process.env.TEMP = 'T:\\\\Temp'\n${NO_KEEP_ALIVE}`)
   const stop = () => {
     stopIn(prefix)
     rmSync(temporary, { recursive: true, force: true, maxRetries: 5 })
