@@ -60,7 +60,7 @@ impl Row {
         use rocketmq_codec::request_code::*;
         match self.class {
             Class::Send | Class::Data => self.needs_master(code),
-            _ => [QUERY_CONSUMER_OFFSET, UPDATE_CONSUMER_OFFSET, LOCK_BATCH_MQ, UNLOCK_BATCH_MQ].contains(&code),
+            _ => [UPDATE_CONSUMER_OFFSET, LOCK_BATCH_MQ, UNLOCK_BATCH_MQ].contains(&code),
         }
     }
 

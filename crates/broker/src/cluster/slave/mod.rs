@@ -63,7 +63,7 @@ async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>
             if receiver.report()? {
                 retry.succeeded();
             }
-            receiver.receive().await?;
+            receiver.receive().await.inspect_err(|_| node.master.lost())?;
         }
     };
     tokio::select! {

@@ -82,7 +82,7 @@ fn a_slave_has_each_change_when_it_is_confirmed() {
     assert_eq!([b.lock("second"), b.lock("first")], [false, true]);
     assert_eq!((b.commit("2"), b.offset()), (SUCCESS, Some(0)), "the reset waits for a pull");
     controller.until_in_sync(&[1, 2]);
-    assert!(!a.lock("first"), "a former master grants nothing");
+    assert_eq!([a.lock("second"), a.lock("first")], [false, true], "a former master asks the new one");
     assert_eq!(b.delete_topic(), SUCCESS);
     assert_eq!((a.queues_of("T"), a.offset(), a.call(GET_MAX_OFFSET, &QUEUE).number("offset")), (None, None, 0));
 }
@@ -231,10 +231,11 @@ fn the_next_master_finishes_a_deletion_that_was_interrupted() {
 }
 
 #[test]
-fn a_slave_keeps_no_group_of_its_own_and_takes_no_seek() {
+fn a_slave_keeps_no_group_of_its_own_and_passes_a_seek_on() {
     let (_controller, a, b) = pair("");
     assert_eq!(b.peer().heartbeat("client", "Own", "T").code, SUCCESS);
     let groups = |replica: &Replica| replica.call(GET_ALL_SUBSCRIPTIONGROUP_CONFIG, &[]).number("totalGroupNum");
     assert_eq!((groups(&b), b.queues_of("%RETRY%Own")), (groups(&a), None));
-    assert_eq!([a.send("a"), a.commit("1"), b.commit("0")], [SUCCESS, SUCCESS, SERVICE_NOT_AVAILABLE]);
+    assert_eq!([a.send("a"), a.commit("1"), b.commit("0")], [SUCCESS; 3]);
+    assert_eq!(a.offset(), Some(0));
 }

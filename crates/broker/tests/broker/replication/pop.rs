@@ -15,7 +15,6 @@ fn the_new_master_knows_what_is_in_flight_and_takes_its_handles() {
     ["acked", "acked later", "failed", "new"].into_iter().for_each(|body| assert_eq!(a.send(body), SUCCESS));
     let popped = a.peer().pop(&[FOR_AN_HOUR[0], ("maxMsgNums", "3")]);
     a.peer().ack(&popped[0]);
-    assert_eq!(b.call(POP_MESSAGE, &pop_fields(&[])).code, SERVICE_NOT_AVAILABLE);
     controller.0.lock().cut_off.insert(1);
     let fs = a.power_cut();
     controller.elect(2, &b);
