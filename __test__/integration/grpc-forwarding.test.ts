@@ -1,6 +1,7 @@
 /** One gRPC port serves the queues of every broker, wherever its master is. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
+import { setTimeout as pause } from 'node:timers/promises'
 import { Admin, type Server, startCluster, startServer } from '../../ts/index.js'
 import { tlsFixture } from '../interop/helpers/secured-flags.js'
 import { until } from '../interop/helpers/until.js'
@@ -82,6 +83,20 @@ describe('the gRPC port of one of two brokers', () => {
     assert.ok((await countsOf('Ordered')).every(count => count > 0))
     const mixed = await client.send(...groups.map(messageGroup => message('Ordered', 'x', { messageGroup })))
     assert.match(mixed.status.message, /on different brokers/)
+  })
+
+  it('follows a change of the queues with the first send after a pause, and keeps the groups of an ordered topic', async () => {
+    await Promise.all([create('Grown'), admin.nameServers.updateConfig({ orderMessageEnable: 'true' })])
+    await admin.topics.create('Fixed', { order: true, attributes: { 'message.type': 'FIFO' } })
+    const groups = Array.from({ length: 12 }, (_, index) => ({ messageGroup: `customer ${index}` }))
+    const codesOf = (topic: string) =>
+      Promise.all(groups.map(async group => (await client.send(message(topic, 'x', group))).status.code))
+    assert.deepEqual(new Set(await codesOf('Fixed')), new Set(['OK']))
+    for (const topic of ['Grown', 'Fixed']) await admin.topics.update(topic, { perm: 4 }, { brokers: ['b'] })
+    // The pause is the subject: without calls, nothing refreshes the port's routes.
+    await pause(3_100)
+    assert.deepEqual(new Set(await codesOf('Grown')), new Set(['OK']))
+    assert.deepEqual(new Set(await codesOf('Fixed')), new Set(['OK', 'FORBIDDEN']))
   })
 
   it('ends transactions and recalls timers on both, also through the other port', async () => {

@@ -3,7 +3,7 @@
 //! A broker registers its gRPC address in the list of filter servers. Every name server, Apache's too, passes that list on in
 //! routes, and remoting clients have ignored it since 4.3.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -25,10 +25,12 @@ const MAX_TOPICS: usize = 100_000;
 #[derive(Debug, Clone)]
 pub(super) struct Target {
     pub(super) name: SmolStr,
-    /// 0 if it is read-only.
-    pub(super) write_queues: i32,
-    /// Since when routes lack it. It keeps its message groups for a while, because a name server may just have restarted.
-    pub(super) missing_since: Option<Instant>,
+    /// Whether it takes messages without a message group.
+    pub(super) is_writable: bool,
+    /// Its share of the message groups.
+    pub(super) ordered_queues: i32,
+    /// Since when routes lack it. It keeps its share for a while, because a name server may just have restarted.
+    missing_since: Option<Instant>,
 }
 
 struct Entry {
@@ -37,6 +39,8 @@ struct Entry {
     /// When the lookup of these began, and when the latest one did.
     as_of: Instant,
     asked_at: Instant,
+    /// When a lookup last ended, with a route or without.
+    checked_at: Instant,
 }
 
 pub(super) struct Directory {
@@ -70,7 +74,13 @@ impl Directory {
         if topics.len() >= MAX_TOPICS {
             topics.clear();
         }
-        let entry = topics.entry(topic.into()).or_insert(Entry { targets: Arc::new([]), as_of, asked_at: as_of });
+        let entry = topics.entry(topic.into()).or_insert(Entry {
+            targets: Arc::new([]),
+            as_of,
+            asked_at: as_of,
+            checked_at: as_of,
+        });
+        entry.checked_at = Instant::now();
         // A slow lookup must not undo a later one.
         if let Some(route) = route.as_ref().filter(|_| as_of >= entry.as_of) {
             (entry.targets, entry.as_of) = (self.targets_in(route, &entry.targets), as_of);
@@ -85,27 +95,48 @@ impl Directory {
     }
 
     fn targets_in(&self, route: &TopicRouteData, before: &[Target]) -> Arc<[Target]> {
-        let is_reachable = |name: &str| name == self.own_name || grpc_address(route, name).is_some();
-        let mut targets: Vec<_> = (route.queue_datas.iter())
-            .filter(|data| is_reachable(&data.broker_name))
-            .map(|data| Target {
-                name: data.broker_name.as_str().into(),
-                write_queues: if data.perm & perm::WRITE == 0 { 0 } else { data.write_queue_nums.clamp(0, 1 << 16) },
-                missing_since: None,
-            })
-            .collect();
+        let mut targets = BTreeMap::new();
         for target in before {
             let since = target.missing_since.unwrap_or_else(Instant::now);
-            if since.elapsed() < MAX_ABSENCE && targets.iter().all(|present| present.name != target.name) {
-                targets.push(Target { missing_since: Some(since), ..target.clone() });
+            if since.elapsed() < MAX_ABSENCE {
+                targets
+                    .insert(&*target.name, Target { is_writable: false, missing_since: Some(since), ..target.clone() });
             }
         }
-        targets.sort_by(|left, right| left.name.cmp(&right.name));
-        targets.into()
+        let present = |name: &str, is_writable, ordered_queues: i32| Target {
+            name: name.into(),
+            is_writable,
+            ordered_queues: ordered_queues.clamp(0, 1 << 16),
+            missing_since: None,
+        };
+        let is_reachable = |name: &str| name == self.own_name || grpc_address(route, name).is_some();
+        for data in route.queue_datas.iter().filter(|data| is_reachable(&data.broker_name)) {
+            let queues = if data.perm & perm::WRITE == 0 { 0 } else { data.write_queue_nums };
+            targets.insert(&data.broker_name, present(&data.broker_name, queues > 0, queues));
+        }
+        // `broker-a:8;broker-b:8` fixes the shares, whatever becomes of those brokers.
+        let fixed = route.order_topic_conf.iter().flat_map(|text| text.split(';'));
+        let fixed: Vec<_> = fixed
+            .filter_map(|part| part.split_once(':'))
+            .filter_map(|(name, count)| Some((name, count.parse().ok()?)))
+            .collect();
+        if !fixed.is_empty() {
+            targets.values_mut().for_each(|target| target.ordered_queues = 0);
+        }
+        for (name, count) in fixed {
+            let is_writable = targets.get(name).is_some_and(|target| target.is_writable);
+            targets.insert(name, present(name, is_writable, count));
+        }
+        targets.into_values().collect()
     }
 
-    /// The brokers of a topic that have a gRPC port, sorted by name. Only the first call for a topic waits.
+    /// The brokers of a topic that have a gRPC port, sorted by name. The first call after a pause waits for the name servers, because
+    /// an old route would send a message group to another broker than the next call does.
     pub(super) async fn targets(self: &Arc<Self>, topic: &str) -> Arc<[Target]> {
+        let is_outdated = self.topics.read().get(topic).is_some_and(|entry| entry.checked_at.elapsed() > 3 * MAX_AGE);
+        if is_outdated {
+            self.lookup(topic).await;
+        }
         self.recent(topic, MAX_AGE).await
     }
 

@@ -12,16 +12,14 @@ use super::status::{Outcome, ensure};
 
 /// The brokers that may store the messages of a send, best first. Without a writable one, this broker creates the topic or refuses.
 pub(super) fn brokers(grpc: &Grpc, topic: &str, targets: &[Target], messages: &[Message]) -> Outcome<Vec<SmolStr>> {
-    let writable = || targets.iter().filter(|target| target.write_queues > 0);
-    let count = writable().count();
-    if count < 2 {
-        return Ok(vec![writable().next().map_or(&grpc.broker_name, |target| &target.name).clone()]);
+    if let [] | [_] = targets {
+        return Ok(vec![targets.first().map_or(&grpc.broker_name, |target| &target.name).clone()]);
     }
-    let queues = writable().fold(0i32, |sum, target| sum.saturating_add(target.write_queues));
+    let queues = targets.iter().fold(0i32, |sum, target| sum.saturating_add(target.ordered_queues));
     let owner = |group: &str| {
         let mut queue = consistent_hash(java_string_hash(group), queues);
-        writable().find_map(|target| {
-            queue -= target.write_queues;
+        targets.iter().find_map(|target| {
+            queue -= target.ordered_queues;
             (queue < 0).then_some(&target.name)
         })
     };
@@ -36,8 +34,8 @@ pub(super) fn brokers(grpc: &Grpc, topic: &str, targets: &[Target], messages: &[
         );
         return Ok(vec![first.clone()]);
     }
-    let present = writable().filter(|target| target.missing_since.is_none());
-    let mut names: Vec<_> = present.map(|target| target.name.clone()).collect();
+    let mut names: Vec<_> =
+        targets.iter().filter(|target| target.is_writable).map(|target| target.name.clone()).collect();
     match (next(&grpc.next_brokers, topic) as usize).checked_rem(names.len()) {
         Some(first) => names.rotate_left(first),
         None => names.push(grpc.broker_name.clone()),

@@ -30,7 +30,10 @@ pub(super) async fn send(
     *request.headers_mut() = origin::headers(call, method, broker).map_err(unsendable)?;
     let response = sender.try_send_request(request).await.map_err(|mut failed| match failed.take_message() {
         Some(_) => Missed::NotTaken("it has closed the connection".to_owned()),
-        None => Missed::Lost(with_causes(&failed.into_error())),
+        None => Missed::Lost(match failed.into_error() {
+            error if error.is_user() || error.is_canceled() => "another replica has taken its role".to_owned(),
+            error => with_causes(&error),
+        }),
     })?;
     // Statuses of the protocol are in the body, so this one is from before the method.
     match tonic::Status::from_header_map(response.headers()) {
