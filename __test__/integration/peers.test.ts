@@ -129,6 +129,7 @@ describe('changing the peers', { concurrency: 2, timeout: 180_000 }, () => {
       await machines.start([3, 4], [0, 1, 2, 3, 4])
       await succeeds(add)
       assert.match(add.stderr, /give that list to the clients/)
+      assert.doesNotMatch(add.stderr, /peers recover/)
       await machines.stop(0, 1)
     }
     await machines.stop(2)
@@ -141,7 +142,7 @@ describe('changing the peers', { concurrency: 2, timeout: 180_000 }, () => {
     assert.match(doctor.stdout, /the cluster's peers differ from the --peers of/)
   })
 
-  test('five nodes become three, also without the master and the leader, but not two', async () => {
+  test('five nodes become three, also without the master and the leader and after an interruption, but not two', async () => {
     await using machines = await Machines.open(5)
     await machines.start([0, 1, 2, 3, 4])
     await using admin = await machines.admin(0, 1, 2, 3, 4)
@@ -149,13 +150,22 @@ describe('changing the peers', { concurrency: 2, timeout: 180_000 }, () => {
     await admin.replicas.handOver('broker-a', { to: machines.broker(1) })
     {
       await using _ = await machines.send(2, 3, 4)
-      await using remove = machines.command('peers', 'remove', '--yes', machines.address(1), machines.address(0))
-      for (const machine of [1, 0]) {
-        await untilPrinted(remove, `waiting for the node at ${machines.address(machine)} to be stopped`)
-        assert.notEqual((await admin.replicas.get('broker-a')).master?.address, machines.broker(machine))
-        await machines.stop(machine)
+      const words = ['peers', 'remove', '--yes', machines.address(1), machines.address(0)]
+      {
+        await using interrupted = machines.command(...words)
+        await untilPrinted(interrupted, `waiting for the node at ${machines.address(1)} to be stopped`)
+        assert.notEqual((await admin.replicas.get('broker-a')).master?.address, machines.broker(1))
+        await machines.stop(1)
+        await untilPrinted(interrupted, `removed ${machines.address(1)}`)
       }
+      await using remove = machines.command(...words)
+      await untilPrinted(remove, `waiting for the node at ${machines.address(0)} to be stopped`)
+      assert.notEqual((await admin.replicas.get('broker-a')).master?.address, machines.broker(0))
+      await machines.stop(0)
       await succeeds(remove)
+      assert.ok(remove.stderr.includes(`skipped ${machines.address(1)}`), remove.stderr)
+      await using again = machines.command(...words)
+      assert.equal(await again.exited(), 1)
       await assert.rejects(admin.peers.remove(machines.address(2)), /needs 3 nodes/)
       await assert.rejects(admin.peers.remove(machines.address(0)), /is not a peer/)
       await machines.stop(2)
@@ -201,7 +211,7 @@ describe('changing the peers', { concurrency: 2, timeout: 180_000 }, () => {
     await machines.assertCluster(4, 5, 6, 7)
   })
 
-  test('a node of another cluster, and a second name of a peer, are refused', async () => {
+  test('a node of another cluster, a second name of a peer and a broker port are refused, and a needless move says so', async () => {
     await using machines = await Machines.open(6)
     await Promise.all([machines.start([0, 1, 2]), machines.start([3, 4, 5])])
     await using admin = await machines.admin(0)
@@ -212,6 +222,10 @@ describe('changing the peers', { concurrency: 2, timeout: 180_000 }, () => {
     await assert.rejects(admin.peers.add([alias]), /has the directory of the peer/)
     await assert.rejects(admin.peers.move('127.0.0.1:1', machines.address(3)), /is not a peer/)
     await assert.rejects(admin.peers.previewRecovery(machines.address(0)), /nothing to recover/)
+    await assert.rejects(admin.peers.add([machines.broker(3)]), /is a broker's port, not a name server's/)
+    await using move = cli('peers', 'move', machines.broker(0), machines.address(1), '-n', machines.address(0))
+    await succeeds(move)
+    assert.match(move.stderr, /nothing had to be moved/)
     assert.equal((await admin.peers.list()).length, 3)
   })
 
@@ -270,6 +284,8 @@ describe('changing the peers', { concurrency: 2, timeout: 180_000 }, () => {
     for (const machine of [0, 1]) rmSync(machines.data(machine), { recursive: true })
     await until('it has no quorum', () => admin.peers.previewRecovery(machines.address(2)), WAIT)
 
+    assert.deepEqual(addresses(await admin.peers.list()), [0, 1, 2].map(machines.address).toSorted())
+
     await using refused = cli('peers', 'recover', machines.address(2))
     assert.equal(await refused.exited(), 1)
     assert.match(
@@ -277,6 +293,10 @@ describe('changing the peers', { concurrency: 2, timeout: 180_000 }, () => {
       /complete +NO.*ends at byte [1-9].*in epoch [1-9].*last message +2.*given up +replica/s
     )
     assert.match(refused.stderr, /confirm with --yes/)
+
+    await using early = cli('peers', 'recover', '--yes', '--timeout', '1s', machines.address(2))
+    assert.equal(await early.exited(), 1)
+    assert.match(early.stderr, /timed out .*\); run it again to continue/)
 
     await using recover = cli('peers', 'recover', '--yes', machines.address(2))
     await untilPrinted(recover, 'to run with an empty directory')

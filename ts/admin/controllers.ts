@@ -40,6 +40,20 @@ export async function surveyControllers(
   return reports.map(({ status }) => status)
 }
 
+/**
+ * A controller's problem, for a cluster that has a leader. The controller itself cannot tell joining, or being cut off, from the loss of
+ * a majority, so it advises a recovery, which would give up the other nodes' data.
+ */
+export function problemUnder(
+  leader: ControllerStatus,
+  { address, state, problem }: ControllerStatus
+): string | undefined {
+  const isCatchingUp = state === 'learner' || (state === 'follower' && leader.joining?.includes(address))
+  if (isCatchingUp) return undefined
+  const sentences = problem?.split('. ').filter(sentence => !sentence.includes('peers recover'))
+  return sentences?.join('. ') || undefined
+}
+
 /** `undefined` if the server there runs no controller. */
 export async function controllerAt(
   requests: AdminRequests,

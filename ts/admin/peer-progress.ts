@@ -1,6 +1,8 @@
 import { MASTER_ID, parseClusterInfo } from '../route/topic-route-data.js'
 import { RequestCode } from '../remoting/request-code.js'
+import { problemUnder } from './controllers.js'
 import type { ControllerStatus, ReplicaGroup } from './failover-state.js'
+import { groupGaps } from './node-layout.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
 import { ResponseBody } from './response-body.js'
 
@@ -34,7 +36,7 @@ export function waitingFor(what: string): PeerProgress {
   return { waitingFor: what, copies: [] }
 }
 
-/** What keeps these peers from voting, being in sync and serving routes; `undefined` if nothing does. */
+/** What keeps these peers from voting, being in sync in every group and serving routes; `undefined` if nothing does. */
 export async function progressOf(
   requests: AdminRequests,
   { leader, peers, groups }: ClusterView,
@@ -45,10 +47,17 @@ export async function progressOf(
     const peer = peers.get(address)
     if (peer === undefined) return waitingFor(`${address} to be a peer`)
     const votes = (peer.state === 'leader' || peer.state === 'follower') && !leader.joining?.includes(address)
-    if (!votes || !peer.hasQuorum)
-      return waitingFor(`the controller at ${address} to vote (${peer.problem ?? 'it is catching up'})`)
+    if (!votes || !peer.hasQuorum) {
+      // An empty node advises the very change that is under way.
+      const isEmpty = peer.state === 'waiting' && peer.clusterId === undefined
+      const why = isEmpty ? 'it is joining; if that lasts, run `doctor`' : problemUnder(leader, peer)
+      return waitingFor(`the controller at ${address} to vote (${why ?? 'it is catching up'})`)
+    }
     if (peer.brokers === undefined) return waitingFor(`the node at ${address} to open its store`)
   }
+  const gap = groupGaps([...peers.values()], groups).find(({ address }) => addresses.includes(address))
+  if (gap !== undefined)
+    return waitingFor(`the node at ${gap.address} to run ${gap.brokerNames.join(', ')} (${gap.remedy})`)
   const copies: Promise<LogCopy>[] = []
   for (const broker of addresses.flatMap(address => peers.get(address)!.brokers!)) {
     const group = groups.find(({ replicas }) => replicas.some(({ address, alive }) => alive && address === broker))

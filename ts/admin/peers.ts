@@ -10,9 +10,9 @@ import {
 } from '../errors.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { timers } from '../timers.js'
-import { controllerAt } from './controllers.js'
+import { controllerAt, problemUnder } from './controllers.js'
 import type { ControllerStatus } from './failover-state.js'
-import { type ClusterView, type PeerProgress, progressOf, waitingFor } from './peer-progress.js'
+import { type ClusterView, type PeerProgress, logOf, progressOf, waitingFor } from './peer-progress.js'
 import { type RecoveryPlan, planRecovery } from './peer-recovery.js'
 import type { ControllerCallOptions, ReplicaAdmin } from './replicas.js'
 import { type AdminCallOptions, type AdminRequests, hasResponseCode } from './requests.js'
@@ -29,6 +29,9 @@ export interface PeerChangeOptions extends ControllerCallOptions {
   /** Called about once a second, or more often, while the change waits. */
   readonly onProgress?: ((progress: PeerProgress) => void) | undefined
 }
+
+/** Lets the command tell a node that an interrupted run has removed from other mistakes. @internal */
+export class UnknownPeerError extends InvalidArgumentError {}
 
 /**
  * The nodes of a cluster that was started with `--peers`; `admin.peers`. A node is named by `host` or `host:port` of its name server,
@@ -47,18 +50,27 @@ export class PeerAdmin {
     this.#replicas = replicas
   }
 
-  /** The controller of each peer, by the address at which the leader knows it. */
+  /** The controller of each peer, by the address at which the leader knows it. Without a leader, as the nodes report themselves. */
   async list(options: ControllerCallOptions = {}): Promise<ControllerStatus[]> {
-    const { leader, peers } = await this.#view(options)
-    return [...peers.values()].map(peer =>
-      peer.state === 'follower' && leader.joining?.includes(peer.address) ? { ...peer, state: 'learner' } : peer
-    )
+    try {
+      const { leader, peers } = await this.#view(options)
+      return [...peers.values()].map(peer => ({
+        ...peer,
+        state: peer.state === 'follower' && leader.joining?.includes(peer.address) ? 'learner' : peer.state,
+        problem: leader.hasQuorum ? problemUnder(leader, peer) : peer.problem
+      }))
+    } catch (error) {
+      const controllers = isTemporary(error) ? await this.#replicas.controllers(options) : []
+      if (controllers.length === 0) throw error
+      return controllers
+    }
   }
 
   /** Adds nodes, which have to be started with empty directories. Resolves once they vote, are in sync and serve routes. */
   async add(addresses: readonly string[], options: PeerChangeOptions = {}): Promise<void> {
     const added = addresses.map(peerAddress)
     await this.#firstView(options)
+    await Promise.all(added.map(address => this.#refuseBrokerPort(address, options)))
     for (const add of added) await this.#until(options, () => this.#change({ add }, options))
     await this.#untilSettled(added, options)
   }
@@ -73,7 +85,7 @@ export class PeerAdmin {
     const remove = peerAddress(address)
     const before = await this.#firstView(options)
     if (!before.peers.has(remove) && leftBehind(before, remove, []).length === 0)
-      throw new InvalidArgumentError(`${remove} is not a peer; the peers are ${[...before.peers.keys()].join(',')}`)
+      throw new UnknownPeerError(`${remove} is not a peer; the peers are ${[...before.peers.keys()].join(',')}`)
     await this.#until(options, () => this.#vacate(remove, { remove }, options))
     await this.#forgetReplicas(remove, before, options)
   }
@@ -81,13 +93,17 @@ export class PeerAdmin {
   /**
    * Gives a peer a new address. If it runs, this hands over its master roles and waits until it is stopped. It then waits for a node at
    * the new address, with the peer's directory or an empty one, until that votes and is in sync.
+   *
+   * @returns false if nothing had to be moved, because only the new address was a peer
    */
-  async move(address: string, newAddress: string, options: PeerChangeOptions = {}): Promise<void> {
+  async move(address: string, newAddress: string, options: PeerChangeOptions = {}): Promise<boolean> {
     const [from, to] = [peerAddress(address), peerAddress(newAddress)]
     const before = await this.#firstView(options)
+    await this.#refuseBrokerPort(to, options)
     await this.#until(options, () => this.#vacate(from, { move: { from, to } }, options))
     await this.#untilSettled([to], options)
     await this.#forgetReplicas(from, before, options)
+    return before.peers.has(from)
   }
 
   /** Resolves once every peer votes, is in sync and serves routes. It also waits for a cluster that is being founded. */
@@ -132,6 +148,15 @@ export class PeerAdmin {
       })
     }
     await this.#untilSettled(undefined, options)
+  }
+
+  /** The change would wait for ever for a name server on that port. */
+  async #refuseBrokerPort(address: string, options: AdminCallOptions): Promise<void> {
+    if ((await controllerAt(this.#requests, address, options)) !== undefined) return
+    if ((await logOf(this.#requests, address, options).catch(() => undefined)) === undefined) return
+    throw new InvalidArgumentError(
+      `${address} is a broker's port, not a name server's; name a node as in --peers (port ${DEFAULT_PORT} by default)`
+    )
   }
 
   /** Waits out an election, but not a wrong address. */

@@ -32,6 +32,26 @@ export function terminalWidth(): number {
   return process.stdout.columns || Infinity
 }
 
+/** Breaks a line at spaces, and indents the continuations. A word that is too long stays whole, so that it can be copied. */
+export function wrapped(line: string, width: number): string[] {
+  const indent = ' '.repeat(line.length - line.trimStart().length + 2)
+  const lines: string[] = []
+  let current = ''
+  for (const word of line.match(/ *[^ ]+/g) ?? []) {
+    if (current === '' || current.length + word.length <= width) current += word
+    else {
+      lines.push(current)
+      current = indent + word.trimStart()
+    }
+  }
+  return [...lines, current]
+}
+
+/** Writes a line to standard error, wrapped if that is a terminal. */
+export function printErrorWrapped(line: string): void {
+  wrapped(line, process.stderr.columns || Infinity).forEach(printError)
+}
+
 /** The `onError` of a client: prints a background error as a warning. */
 export function warn(error: Error, doing: string): void {
   printError(`warning: ${doing}: ${inFlagTerms(error.message)}`)

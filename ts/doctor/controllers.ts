@@ -1,13 +1,16 @@
-import type { ControllerStatus } from '../admin/failover-state.js'
+import { problemUnder } from '../admin/controllers.js'
+import type { ControllerStatus, ReplicaGroup } from '../admin/failover-state.js'
+import { crowdedMasters, groupGaps } from '../admin/node-layout.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 
 /** A finding for each controller and each broker that they refuse, and one if they belong to different clusters. */
 export function judgeControllers(controllers: readonly ControllerStatus[]): Finding[] {
   const refusals = [...new Set(controllers.flatMap(controller => controller.refusals ?? []))]
+  const leader = controllers.find(({ state, hasQuorum }) => state === 'leader' && hasQuorum)
   const findings = [
-    ...controllers.map(judge),
-    ...judgePeers(controllers),
+    ...controllers.map(each => judge(leader === undefined ? each : { ...each, problem: problemUnder(leader, each) })),
+    ...judgePeers(controllers, leader),
     ...refusals.map(why => fault('a controller refuses a broker', why))
   ]
   const members = controllers.filter(({ clusterId }) => clusterId !== undefined)
@@ -19,9 +22,17 @@ export function judgeControllers(controllers: readonly ControllerStatus[]): Find
   ]
 }
 
+/** Nodes that lack replica groups, and masters that are not spread. Both are warnings, because a rolling restart passes through them. */
+export function judgeLayout(controllers: readonly ControllerStatus[], groups: readonly ReplicaGroup[]): Finding[] {
+  const gaps = groupGaps(controllers, groups).map(({ address, brokerNames, remedy }) =>
+    warning(`node ${address} has no replica of ${brokerNames.join(', ')}, which other nodes run`, remedy)
+  )
+  const crowded = crowdedMasters(controllers, groups)
+  return crowded === undefined ? gaps : [...gaps, warning(crowded.what, crowded.remedy)]
+}
+
 /** A change of the peers that has not ended, and nodes that were started with other peers. */
-function judgePeers(controllers: readonly ControllerStatus[]): Finding[] {
-  const leader = controllers.find(({ state, hasQuorum }) => state === 'leader' && hasQuorum)
+function judgePeers(controllers: readonly ControllerStatus[], leader: ControllerStatus | undefined): Finding[] {
   if (leader?.peers === undefined) return []
   const findings = (leader.joining ?? []).map(address =>
     warning(

@@ -1,10 +1,10 @@
 import type { Admin } from '../admin/admin.js'
-import type { Replica, ReplicaGroup } from '../admin/failover-state.js'
+import type { ControllerStatus, Replica, ReplicaGroup } from '../admin/failover-state.js'
 import { RouteError } from '../errors.js'
 import type { BrokerData } from '../route/topic-route-data.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
 import { size } from '../format.js'
-import { judgeControllers } from './controllers.js'
+import { judgeControllers, judgeLayout } from './controllers.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 
@@ -14,10 +14,11 @@ const CHECK_LINK =
 
 /** Whether slaves keep up, and whether a failover would succeed. */
 export async function examineReplication(admin: Admin, brokers: readonly BrokerData[]): Promise<Finding[]> {
+  const controllers = admin.replicas.controllers()
   const findings = await Promise.all([
     examineLag(admin),
-    admin.replicas.controllers().then(judgeControllers),
-    examineGroups(admin, brokers),
+    controllers.then(judgeControllers),
+    examineGroups(admin, brokers, controllers),
     ...brokers.map(broker => examineLinks(admin, broker))
   ])
   return findings.flat()
@@ -45,9 +46,17 @@ async function examineLinks(admin: Admin, { brokerName, brokerAddrs }: BrokerDat
   ]
 }
 
-async function examineGroups(admin: Admin, brokers: readonly BrokerData[]): Promise<Finding[]> {
+async function examineGroups(
+  admin: Admin,
+  brokers: readonly BrokerData[],
+  controllers: Promise<ControllerStatus[]>
+): Promise<Finding[]> {
   try {
-    return (await admin.replicas.list()).flatMap(group => [...judge(group), ...judgePlacement(group)])
+    const groups = await admin.replicas.list()
+    return [
+      ...groups.flatMap(group => [...judge(group), ...judgePlacement(group)]),
+      ...judgeLayout(await controllers, groups)
+    ]
   } catch (error) {
     // Other errors mean that there is no controller, or that a name server fails, which has its own finding.
     if (!(error instanceof RouteError)) return []

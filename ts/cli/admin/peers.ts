@@ -7,7 +7,7 @@ import { grouped, size } from '../../format.js'
 import { duration, hosts } from '../arguments.js'
 import { ProgressBar } from '../progress-bar.js'
 import { table } from '../table.js'
-import { print } from '../terminal.js'
+import { print, printErrorWrapped, terminalWidth, wrapped } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
 import {
   addDefaultCommand,
@@ -36,7 +36,16 @@ const MAX_TIMEOUT_MS = 2 ** 31 - 1
 const NOTES = `
 A node is named by host or host:port of its name server, as in --peers. A change
 says when to start or stop a node. Interrupt it at any time, and run it again to
-continue.`
+continue. Only "recover" differs, once the cluster has its new id: see its help.`
+
+const RECOVERY_NOTES = `
+If it is interrupted before the cluster has its new id, run it again. After
+that, wait until "replicas" shows the survivor's replicas as alive, and run
+"replicas remove" on the lost ones.`
+
+const RUN_AGAIN = 'run it again to continue'
+const FINISH_RECOVERY =
+  'run "replicas remove" on the lost replicas that "replicas" still lists, once it shows the survivor\'s as alive'
 
 /** `rocketmq-native peers` */
 export function peersCommand(): Command {
@@ -55,9 +64,7 @@ export function peersCommand(): Command {
     changeCommand('move', 'give a node a new address, with its data or empty')
       .argument('<from>', 'its address until now')
       .argument('<to>', 'its new address')
-      .action((from: string, to: string, options: Options) =>
-        change(options, (admin, call) => admin.peers.move(from, to, call))
-      ),
+      .action(move),
     changeCommand('remove', 'remove nodes and their replicas, one at a time')
       .argument('<nodes...>', 'the nodes that leave')
       .addOption(yesOption())
@@ -69,6 +76,7 @@ export function peersCommand(): Command {
       .argument('<survivor>', 'that node')
       .option('--dry-run', 'only print what may be lost')
       .addOption(yesOption())
+      .addHelpText('after', RECOVERY_NOTES)
       .action(recover)
   ]
   for (const each of changes)
@@ -87,19 +95,36 @@ async function list(options: Options): Promise<void> {
           peers.map(({ address, state, brokers }) => [address, state, brokers?.join(' ') || '-']),
           width
         ),
-        ...peers.flatMap(({ address, problem }) => (problem === undefined ? [] : [`${address}: ${problem}`]))
+        ...peers.flatMap(({ address, problem }) =>
+          problem === undefined ? [] : wrapped(`${address}: ${problem}`, width)
+        )
       ]
     )
   )
+}
+
+async function move(from: string, to: string, options: Options): Promise<void> {
+  await change(options, async (admin, call) => {
+    if (!(await admin.peers.move(from, to, call)))
+      printErrorWrapped(`nothing had to be moved: ${from} is not a peer, and ${to} is one already`)
+  })
 }
 
 async function remove(given: string[], options: Options): Promise<void> {
   const nodes = given.flatMap(hosts)
   await confirm(`Remove ${nodes.join(', ')} from the cluster? A removed node can return only empty.`, options)
   await change(options, async (admin, call) => {
+    const { UnknownPeerError } = await import('../../admin/peers.js')
+    let skipped = 0
     for (const node of nodes) {
-      await admin.peers.remove(node, call)
-      done(`removed ${node}`)
+      try {
+        await admin.peers.remove(node, call)
+        done(`removed ${node}`)
+      } catch (error) {
+        // An interrupted run may have removed it. If that explains all names, a mistake is more likely.
+        if (!(error instanceof UnknownPeerError) || ++skipped === nodes.length) throw error
+        done(`skipped ${node}, which is not a peer`)
+      }
     }
   })
 }
@@ -108,10 +133,21 @@ async function recover(survivor: string, given: Options): Promise<void> {
   // The name servers of the environment may be the lost ones.
   const options = { ...given, nameServer: [/:\d+$/.test(survivor) ? survivor : `${survivor}:9876`] }
   const plan = await withAdmin(options, admin => admin.peers.previewRecovery(survivor))
-  for (const line of describe(plan)) print(line)
+  for (const line of describe(plan).flatMap(each => wrapped(each, terminalWidth()))) print(line)
   if (options.dryRun) return
   await confirm(`Recover the cluster from ${plan.address}?`, options)
-  await change(options, (admin, call) => admin.peers.recover(plan, call))
+  await change(
+    options,
+    (admin, call) => admin.peers.recover(plan, call),
+    admin => restOfRecovery(admin, plan)
+  )
+}
+
+/** A cluster that has its new id has nothing to recover, so running the command again would not remove the lost replicas. */
+async function restOfRecovery(admin: Admin, { address, clusterId }: RecoveryPlan): Promise<string> {
+  const now = (await admin.replicas.controllers()).find(each => each.address === address)?.clusterId
+  if (now === undefined) return `if the cluster has its new id, ${FINISH_RECOVERY}; otherwise ${RUN_AGAIN}`
+  return now === clusterId ? RUN_AGAIN : `the cluster has its new id: ${FINISH_RECOVERY}`
 }
 
 function describe({ address, clusterId, lostPeers, replicas, waitingFor }: RecoveryPlan): string[] {
@@ -122,7 +158,7 @@ function describe({ address, clusterId, lostPeers, replicas, waitingFor }: Recov
       '',
       `${brokerName}: replica ${id} survives`,
       complete
-        ? '  complete      yes, when it last heard from the others; what they acknowledged later is lost'
+        ? '  complete      yes, at its last contact; messages acknowledged later are lost'
         : '  complete      NO: acknowledged messages after its log end are lost',
       `  log           ends at byte ${grouped(logEnd)}, in epoch ${epoch}`,
       `  last message  ${clock(lastMessageTimestamp)}`,
@@ -134,22 +170,32 @@ function describe({ address, clusterId, lostPeers, replicas, waitingFor }: Recov
   ]
 }
 
-/** Runs a change with its progress on standard error, and prints the peers afterwards. */
-async function change(options: Options, run: (admin: Admin, call: PeerChangeOptions) => Promise<void>): Promise<void> {
+/**
+ * Runs a change with its progress on standard error, and prints the peers afterwards.
+ *
+ * @param rest what to do after a timeout
+ */
+async function change(
+  options: Options,
+  run: (admin: Admin, call: PeerChangeOptions) => Promise<void>,
+  rest?: (admin: Admin) => Promise<string>
+): Promise<void> {
   await withAdmin(options, async admin => {
     using display = new ProgressDisplay()
     const { timeout } = options
     const signal = timeout === undefined ? undefined : AbortSignal.timeout(Math.min(timeout, MAX_TIMEOUT_MS))
-    await run(admin, { signal, onProgress: display.update }).catch((error: unknown) => {
+    await run(admin, { signal, onProgress: display.update }).catch(async (error: unknown) => {
       if (signal?.aborted !== true) throw error
-      throw new Error(`timed out while waiting for ${display.waitingFor ?? 'the cluster'}; run it again to continue`)
+      throw new Error(
+        `timed out while waiting for ${display.waitingFor ?? 'the cluster'}; ${(await rest?.(admin)) ?? RUN_AGAIN}`
+      )
     })
     display.end()
     const peers = await admin.peers.list()
     print(`the peers are ${peers.map(({ address }) => address).join(',')}`)
     const outdated = peers.filter(peer => peer.hasOutdatedPeers).map(({ address }) => address)
     if (outdated.length > 0)
-      done(`give that list to the clients, and to ${outdated.join(', ')} before their next start`)
+      printErrorWrapped(`give that list to the clients, and to ${outdated.join(', ')} before their next start`)
   })
 }
 
@@ -164,7 +210,7 @@ class ProgressDisplay {
       this.#bar = new ProgressBar()
       this.#reportedMs = -Infinity
       this.waitingFor = waitingFor
-      done(`waiting for ${waitingFor}`)
+      printErrorWrapped(`waiting for ${waitingFor}`)
     }
     if (copies.length === 0) return
     if (process.stderr.isTTY) {

@@ -1,7 +1,9 @@
 import { Command } from 'commander'
+import { crowdedMasters } from '../../admin/node-layout.js'
 import { addresses, whole } from '../arguments.js'
 import { size } from '../../format.js'
 import { table } from '../table.js'
+import { printErrorWrapped } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
 import {
   addDefaultCommand,
@@ -108,9 +110,13 @@ async function handOver(broker: string, options: Options): Promise<void> {
 }
 
 async function balance(options: Options): Promise<void> {
-  const moved = await withAdmin(options, admin => admin.replicas.balance(options))
-  for (const { brokerName, master } of moved) done(`${master?.address} is the master of ${brokerName}`)
-  if (moved.length === 0) done('no master has to move to a node that runs')
+  await withAdmin(options, async ({ replicas }) => {
+    const moved = await replicas.balance(options)
+    for (const { brokerName, master } of moved) done(`${master?.address} is the master of ${brokerName}`)
+    const crowded = crowdedMasters(...(await Promise.all([replicas.controllers(options), replicas.list(options)])))
+    if (crowded !== undefined) printErrorWrapped(`warning: ${crowded.what}; ${crowded.remedy}`)
+    else if (moved.length === 0) done('no master has to move to a node that runs')
+  })
 }
 
 async function remove(broker: string, id: number, options: Options): Promise<void> {
