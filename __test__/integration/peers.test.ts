@@ -172,6 +172,8 @@ describe('changing the peers', { concurrency: 2, timeout: 180_000 }, () => {
     }
     await machines.start([2], [2, 3, 4])
     await machines.assertCluster(2, 3, 4)
+    await machines.start([0], [0, 2, 3, 4])
+    await assert.rejects(admin.peers.add([machines.address(0)]), /has the directory of a former peer/)
   })
 
   test('a node moves with a copy of its directory, and another moves empty', async () => {
@@ -353,5 +355,12 @@ describe('changing the peers', { concurrency: 2, timeout: 180_000 }, () => {
     await machines.start([0, 4, 5, 6])
     await admin.peers.recover(await admin.peers.previewRecovery(machines.address(0)))
     await machines.assertCluster(6, 5, 4, 0)
+
+    // The lost nodes turn up, and elect a master of their own. Their peers include the survivor.
+    await machines.start([1, 2, 3], [0, 1, 2, 3])
+    await using lost = await startProducer({ nameServerAddress: machines.address(1) }, { onError })
+    await until('the lost nodes have a master', () => lost.send({ topic, body: 'astray' }), WAIT)
+    const routed = (await admin.brokers.list()).flatMap(each => [...each.brokerAddrs.values()])
+    assert.deepEqual(routed.toSorted(), [0, 4, 5, 6].map(machines.broker).toSorted())
   })
 })

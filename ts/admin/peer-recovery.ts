@@ -1,4 +1,4 @@
-import { InvalidArgumentError } from '../errors.js'
+import { ConnectionError, InvalidArgumentError, TimeoutError } from '../errors.js'
 import { RequestCode } from '../remoting/request-code.js'
 import { logOf } from './peer-progress.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
@@ -34,6 +34,11 @@ export interface RecoveryPlan {
   /** The other peers, which have to run with empty directories. */
   readonly lostPeers: readonly string[]
   readonly replicas: readonly SurvivingReplica[]
+  /**
+   * Replicas that do not respond, of the groups that have none on this node. If one became master after the node last heard from
+   * the others, what only it has is lost.
+   */
+  readonly silentReplicas: readonly { readonly brokerName: string; readonly id: number; readonly address: string }[]
   /** What the recovery would wait for now. */
   readonly waitingFor: string | undefined
 }
@@ -50,6 +55,9 @@ export async function planRecovery(
     clusterId: body.text('clusterId'),
     lostPeers: body.texts('lostPeers'),
     replicas: await Promise.all(body.objects('groups').map(group => survivorOf(requests, group, options))),
+    silentReplicas: (
+      await Promise.all(body.objects('otherGroups').map(group => silentReplicasOf(requests, group, options)))
+    ).flat(),
     waitingFor: body.text('waitingFor') || undefined
   }
 }
@@ -61,17 +69,12 @@ async function survivorOf(
 ): Promise<SurvivingReplica> {
   const [brokerName, id, address] = [group.text('brokerName'), group.number('survivor'), group.text('address')]
   const log = await logOf(requests, address, options)
-  const { body } = await requests.invoke(address, RequestCode.GET_BROKER_EPOCH_CACHE, {}, options)
-  const epoch = ResponseBody.parse('the epochs', body).objects('epochList').at(-1)?.number('epoch') ?? 0
+  const epoch = await lastEpochOf(requests, address, options)
   const replicas = group
     .objects('replicas')
     .map(each => ({ id: each.number('id'), address: each.text('address'), complete: each.flag('complete') }))
   const own = replicas.find(each => each.id === id)
-  if (own === undefined || epoch > group.number('masterEpoch')) {
-    throw new InvalidArgumentError(
-      `the controller of this node does not know replica ${id} of ${brokerName} in epoch ${epoch}, so it could not elect it: recover from another node, or found a new cluster from this store (docs/membership.md)`
-    )
-  }
+  if (own === undefined || epoch > group.number('masterEpoch')) throw missedElection(brokerName, id, epoch)
   return {
     brokerName,
     id,
@@ -82,4 +85,33 @@ async function survivorOf(
     lastMessageTimestamp: log.lastTimestamp,
     lostReplicas: replicas.filter(each => each !== own)
   }
+}
+
+async function silentReplicasOf(
+  requests: AdminRequests,
+  group: ResponseBody,
+  options: AdminCallOptions
+): Promise<RecoveryPlan['silentReplicas']> {
+  const brokerName = group.text('brokerName')
+  const checked = group.objects('replicas').map(async replica => {
+    const [id, address] = [replica.number('id'), replica.text('address')]
+    const epoch = await lastEpochOf(requests, address, options).catch((error: unknown) => {
+      if (!(error instanceof ConnectionError || error instanceof TimeoutError)) throw error
+    })
+    if (epoch === undefined) return [{ brokerName, id, address }]
+    if (epoch > group.number('masterEpoch')) throw missedElection(brokerName, id, epoch)
+    return []
+  })
+  return (await Promise.all(checked)).flat()
+}
+
+async function lastEpochOf(requests: AdminRequests, address: string, options: AdminCallOptions): Promise<number> {
+  const { body } = await requests.invoke(address, RequestCode.GET_BROKER_EPOCH_CACHE, {}, options)
+  return ResponseBody.parse('the epochs', body).objects('epochList').at(-1)?.number('epoch') ?? 0
+}
+
+function missedElection(brokerName: string, id: number, epoch: number): InvalidArgumentError {
+  return new InvalidArgumentError(
+    `the controller of this node does not know replica ${id} of ${brokerName} in epoch ${epoch}, so it could elect one that lacks messages: recover from another node, or found a new cluster from that replica's store (docs/membership.md)`
+  )
 }

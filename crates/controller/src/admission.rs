@@ -88,6 +88,11 @@ impl Applicant<'_> {
                 CONTROLLER_BROKER_NEED_TO_BE_REGISTERED,
                 format!("has the store of replica {id} of {broker_name}, which was removed. {KEPT}"),
             ),
+            // It may have been frozen as the master meanwhile.
+            None if id < group.next_id() => refuse(
+                CONTROLLER_BROKER_ID_INVALID,
+                format!("has the store of replica {id} of {broker_name}, which was removed. {KEPT}"),
+            ),
             Some(replica) if (registers && has_twin) || (!registers && replica.address != claim.address) => refuse(
                 CONTROLLER_BROKER_ID_INVALID,
                 format!(

@@ -214,6 +214,11 @@ impl Controller {
         self.node.consensus.has_quorum()
     }
 
+    /// Whether the cluster had this id before an operator recovered it from one node.
+    pub fn has_given_up(&self, cluster_id: &str) -> bool {
+        self.node.consensus.storage.cluster().is_some_and(|own| own.id != cluster_id && own.has_had(cluster_id))
+    }
+
     /// Without a quorum: the replica id of the master at `address`, if it belongs to a group of this controller and may have been
     /// replaced since `epoch`.
     pub fn doubtful_master(&self, broker_name: &str, address: &str, epoch: i64) -> Option<i64> {

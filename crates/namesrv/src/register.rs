@@ -13,7 +13,7 @@ use crate::awaited::tell;
 use crate::kept::ORDER_TOPIC_CONFIG;
 use crate::limits;
 use crate::processor::NameServerService;
-use crate::route::Registration;
+use crate::route::{BrokerAddrInfo, Registration};
 
 /// Brokers from this version on register with a [`RegisterBrokerBody`] (V3_0_11).
 const VERSION_REGISTER_BROKER_BODY: i32 = 37;
@@ -61,11 +61,27 @@ impl NameServerService {
         Ok(())
     }
 
+    /// Nodes that were given up may come back and elect a master of their own, which must not attract this cluster's clients. The
+    /// survivor's broker registers again once it has the new id.
+    fn check_cluster(&self, header: &RegisterBrokerRequestHeader<'_>) -> Handled {
+        let (Some(controller), Some(id)) = (&self.controller, &header.cluster_id) else { return Ok(()) };
+        if !controller.has_given_up(id) {
+            return Ok(());
+        }
+        let address = BrokerAddrInfo::new(&header.cluster_name, &header.broker_addr);
+        self.tables.write().unregister_broker(&address, &header.broker_name);
+        Err(Refusal::system_error(format!(
+            "the broker at {} has a store of cluster {id}, which was recovered under a new id; unless it is the survivor, stop it",
+            header.broker_addr
+        )))
+    }
+
     fn apply_registration(&self, from: &Arc<Connection>, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
         let header: RegisterBrokerRequestHeader<'_> = header(request)?;
         if header.body_crc32 != 0 && header.body_crc32 != body_crc(request.body) {
             return Err(Refusal::system_error("crc32 not match"));
         }
+        self.check_cluster(&header)?;
         let mut body = decode_register_body(request, header.compressed)?;
         check_size(&body)?;
         let version = &mut body.topic_config_serialize_wrapper.data_version;

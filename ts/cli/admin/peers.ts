@@ -150,10 +150,10 @@ async function restOfRecovery(admin: Admin, { address, clusterId }: RecoveryPlan
   return now === clusterId ? RUN_AGAIN : `the cluster has its new id: ${FINISH_RECOVERY}`
 }
 
-function describe({ address, clusterId, lostPeers, replicas, waitingFor }: RecoveryPlan): string[] {
+function describe({ address, clusterId, lostPeers, replicas, silentReplicas, waitingFor }: RecoveryPlan): string[] {
   return [
     `cluster ${clusterId || 'without an id'} continues from ${address} alone`,
-    `the directories of ${lostPeers.join(', ')} are given up, and refused if they turn up again`,
+    `every other directory is given up; ${lostPeers.join(', ')} must run with empty ones`,
     ...replicas.flatMap(({ brokerName, id, complete, epoch, logEnd, lastMessageTimestamp, lostReplicas }) => [
       '',
       `${brokerName}: replica ${id} survives`,
@@ -165,6 +165,11 @@ function describe({ address, clusterId, lostPeers, replicas, waitingFor }: Recov
       ...lostReplicas.map(
         lost => `  given up      replica ${lost.id} at ${lost.address}${lost.complete ? ', which was complete' : ''}`
       )
+    ]),
+    ...silentReplicas.flatMap(({ brokerName, id, address: silent }) => [
+      '',
+      `${brokerName}: replica ${id} at ${silent} does not respond`,
+      '  start it first: what only it has is lost'
     ]),
     ...(waitingFor === undefined ? [] : ['', `the recovery will wait for ${waitingFor}`])
   ]

@@ -278,6 +278,7 @@ impl Registrar {
 
     async fn register(&self, address: &str, body: &[u8], all_topics: bool) -> Result<(), String> {
         let config = Arc::clone(&self.meta.config());
+        let cluster_id = self.meta.cluster_id.lock().clone();
         let header = RegisterBrokerRequestHeader {
             broker_name: config.broker_name.as_str().into(),
             broker_addr: self.broker_addr.as_str().into(),
@@ -290,6 +291,7 @@ impl Registrar {
             body_crc32: body_crc(body),
             zone_name: None,
             all_topics: Some(all_topics),
+            cluster_id: cluster_id.map(Into::into),
         };
         let answer = self.call(address, request_code::REGISTER_BROKER, &header, body).await?;
         if answer.code != response_code::SUCCESS {

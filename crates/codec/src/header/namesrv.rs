@@ -30,6 +30,8 @@ headers! {
         zone_name: Option<Cow<'a, str>> = "__ZONE_NAME",
         /// An extension: whether the body lists all of the broker's topics, so that any others are removed.
         all_topics: Option<bool> = "allTopics",
+        /// An extension: the id of the cluster that the broker's store belongs to.
+        cluster_id: Option<Cow<'a, str>> = "clusterId",
     }
 
     /// Response header of 103, `RegisterBrokerResponseHeader.java`.

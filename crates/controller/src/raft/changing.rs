@@ -46,6 +46,8 @@ pub(super) enum Objection {
     NoMajorityLeft,
     EarlierRelease(String),
     Foreign(String),
+    /// It has this cluster's data, but its replicas were forgotten.
+    Removed(String),
     /// The node at the first address is the peer at the second.
     AlreadyPeer(String, String),
     NoSuchPeer(String),
@@ -124,6 +126,9 @@ impl Planner<'_> {
         }
         if self.membership.nodes.contains_key(&peer.node) {
             return Err(Objection::AlreadyPeer(address.to_owned(), self.membership.address(peer.node).to_owned()));
+        }
+        if peer.has_joined() {
+            return Err(Objection::Removed(address.to_owned()));
         }
         Ok(peer)
     }

@@ -207,6 +207,9 @@ fn describe(objection: &Objection, responses: &Responses) -> String {
         Objection::Foreign(address) => format!(
             "the node at {address} has the data of another cluster; check the address, or start it with an empty directory"
         ),
+        Objection::Removed(address) => {
+            format!("the node at {address} has the directory of a former peer; start it with an empty directory")
+        }
         Objection::AlreadyPeer(address, peer) if address == peer => format!("{address} is a peer already"),
         Objection::AlreadyPeer(address, peer) => format!(
             "the node at {address} has the directory of the peer {peer}; use `peers move`, or start it with an empty directory"

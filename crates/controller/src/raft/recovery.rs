@@ -13,6 +13,7 @@ use super::Consensus;
 use super::format::{Greeting, Store};
 use super::joining::{Obstacle, Step};
 use super::network::Responses;
+use crate::state::Group;
 
 /// It takes one round of greetings and one write.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -30,10 +31,12 @@ pub(crate) struct RecoveryRequest {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RecoveryStatus {
     cluster_id: String,
-    /// The other peers, whose directories are given up.
+    /// The other peers, which must run with empty directories.
     lost_peers: Vec<String>,
     /// The groups that have a replica in this process.
     groups: Vec<GroupStatus>,
+    /// The groups that have none, as under a standalone controller.
+    other_groups: Vec<OtherGroup>,
     /// `None` if the recovery can begin, or is done.
     waiting_for: Option<String>,
 }
@@ -50,10 +53,24 @@ struct GroupStatus {
 }
 
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct OtherGroup {
+    broker_name: String,
+    master_epoch: i32,
+    replicas: Vec<ReplicaStatus>,
+}
+
+#[derive(Serialize)]
 struct ReplicaStatus {
     id: i64,
     address: String,
     complete: bool,
+}
+
+fn replicas_of(group: &Group) -> Vec<ReplicaStatus> {
+    let replicas = group.replicas.iter();
+    let status = |id, address: &str| ReplicaStatus { id, address: address.to_owned(), complete: group.is_complete(id) };
+    replicas.map(|(id, replica)| status(*id, &replica.address)).collect()
 }
 
 impl Consensus {
@@ -82,7 +99,9 @@ impl Consensus {
         }
         let mut lost_peers = self.address_book().peers();
         lost_peers.retain(|address| *address != self.own_address);
-        let mut status = RecoveryStatus { cluster_id, lost_peers, groups: self.own_groups(), waiting_for };
+        let groups = self.own_groups();
+        let other_groups = self.other_groups(&groups);
+        let mut status = RecoveryStatus { cluster_id, lost_peers, groups, other_groups, waiting_for };
         if request.cluster_id.is_some() && status.waiting_for.is_none() {
             self.must_recover.store(true, Ordering::Relaxed);
             self.rejoin();
@@ -105,7 +124,10 @@ impl Consensus {
                     Some(Ok(peer)) if peer.store == Store::Opening => "it is opening its store",
                     _ => "it has data; if that is newer, recover from it instead",
                 };
-                format!("the node at {address} to run with an empty directory ({state})")
+                let book = self.address_book();
+                let is_outdated = book.is_recorded() && !book.peers().contains(address);
+                let remedy = if is_outdated { ", or this node to be restarted with the present --peers" } else { "" };
+                format!("the node at {address} to run with an empty directory ({state}){remedy}")
             }
             Obstacle::RecoveryNeedsReplacement(address) => format!(
                 "this node to be started with --peers that include the member {address}, or replace it while it is stopped"
@@ -119,20 +141,27 @@ impl Consensus {
         let describe = |(broker_name, survivor): (String, i64)| {
             let group = groups.remove(&broker_name).unwrap_or_default();
             let (address, _) = self.brokers.lock().get(&broker_name)?.clone();
-            let replicas = group.replicas.iter().map(|(id, replica)| ReplicaStatus {
-                id: *id,
-                address: replica.address.clone(),
-                complete: group.is_complete(*id),
-            });
             Some(GroupStatus {
                 broker_name,
                 master_epoch: group.epochs.master,
                 survivor,
                 address,
-                replicas: replicas.collect(),
+                replicas: replicas_of(&group),
             })
         };
         self.own_replicas().into_iter().filter_map(describe).collect()
+    }
+
+    fn other_groups(&self, own: &[GroupStatus]) -> Vec<OtherGroup> {
+        let groups = self.storage.latest().state.groups.into_iter();
+        groups
+            .filter(|(name, _)| own.iter().all(|group| group.broker_name != *name))
+            .map(|(broker_name, group)| OtherGroup {
+                broker_name,
+                master_epoch: group.epochs.master,
+                replicas: replicas_of(&group),
+            })
+            .collect()
     }
 
     /// The broker name and id of each replica in this process. A store that was new at the start has got its id since.

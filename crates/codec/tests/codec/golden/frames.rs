@@ -340,6 +340,7 @@ fn client_topic_and_broker_headers_decode_and_encode_like_apaches() {
             body_crc32: 123_456,
             zone_name: None,
             all_topics: None,
+            cluster_id: None,
         },
         None,
         false
