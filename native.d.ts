@@ -244,6 +244,14 @@ export interface NativeLogPositions {
   flushed: bigint
 }
 
+/** A broker's place in a process that runs several replica groups. */
+export interface NativePlacement {
+  /** The broker names of all groups, the first one first. */
+  groups: Array<string>
+  /** Whether the master role of its group belongs on this node. */
+  isPreferred: boolean
+}
+
 /** What the index says of a key. */
 export interface NativeQuery {
   /** Places of the messages, ascending. */
@@ -251,14 +259,6 @@ export interface NativeQuery {
   /** Store timestamp and place of the last message that is indexed; both 0 if there is none. */
   lastUpdateTimestamp: number
   lastUpdateOffset: bigint
-}
-
-/** A broker's place in a process that runs several replica groups. */
-export interface NativePlacement {
-  /** The broker names of all groups, the first one first. */
-  groups: Array<string>
-  /** Whether the master role of its group belongs on this node. */
-  isPreferred: boolean
 }
 
 /** A stored message record. */

@@ -25,6 +25,8 @@ pub(crate) enum NoMaster {
     CompleteAreDown(Vec<i64>),
     /// No replica is known to be complete, and these may have the longest log.
     UnverifiedAreDown(Vec<i64>),
+    /// These are down, and may have messages.
+    OnlyEmptyAreAlive(Vec<i64>),
     NoneAlive,
 }
 
@@ -43,6 +45,12 @@ impl fmt::Display for NoMaster {
                 f,
                 "all in-sync replicas stopped uncleanly, and replicas {ids:?} may have the longest log; start them. {REMOVE}"
             ),
+            Self::OnlyEmptyAreAlive(ids) => {
+                write!(
+                    f,
+                    "the replicas that run are empty, and replicas {ids:?} may have messages; start them. {REMOVE}"
+                )
+            }
             Self::NoneAlive => f.write_str("no replica is alive; start one"),
         }
     }
@@ -119,8 +127,10 @@ impl Election<'_> {
         };
         let is_down = |id: &i64| self.status(*id) == Status::Dead;
         none_of(group.unverified.iter().copied().filter(is_down), NoMaster::UnverifiedAreDown)?;
+        // Once an operator has removed all that were in sync, as in a recovery, any of the rest may have the longest log.
+        let may_be_longest = |id: &i64| group.unverified.is_empty() || group.unverified.contains(id);
         let is_awaited = |id: &i64| match self.status(*id) {
-            Status::Alive(report) => !is_final(&report) && (is_listening(&report) || group.unverified.contains(id)),
+            Status::Alive(report) => !is_final(&report) && (is_listening(&report) || may_be_longest(id)),
             Status::Unknown => group.epochs.master > 0,
             Status::Dead => false,
         };
@@ -130,7 +140,12 @@ impl Election<'_> {
             (report.position, is_fit, group.unverified.contains(&id), report.priority, report.is_preferred, Reverse(id))
         };
         let longest = self.alive().filter(|(_, report)| is_final(report)).max_by_key(rank);
-        longest.map(|(id, _)| id).ok_or(NoMaster::NoneAlive)
+        let (id, Report { position: (_, log_end), .. }) = longest.ok_or(NoMaster::NoneAlive)?;
+        if log_end == 0 && group.epochs.master > 0 {
+            let down = group.replicas.keys().copied().filter(|id| is_down(id) && may_be_longest(id));
+            none_of(down, NoMaster::OnlyEmptyAreAlive)?;
+        }
+        Ok(id)
     }
 
     /// A replica that could accept sends, if the master cannot. Both must have been so for a while: replicas notice a common
@@ -270,23 +285,28 @@ mod tests {
         for tenth in tenths {
             liveness.advance(Duration::from_millis(tenth * 100));
             for &id in ids {
-                let header = BrokerHeartbeatRequestHeader {
-                    cluster_name: "c".into(),
-                    broker_addr: "".into(),
-                    broker_name: "b".into(),
-                    broker_id: Some(id),
-                    epoch: Some(1),
-                    max_offset: Some(id),
-                    confirm_offset: None,
-                    heartbeat_timeout_mills: Some(1000),
-                    election_priority: None,
-                    min_in_sync_replicas: Some(2),
-                    idle_epoch: None,
-                    impairment: full.contains(&id).then_some(Impairment::CannotWrite),
-                    is_preferred: Some(id == PREFERRED),
-                };
+                let impairment = full.contains(&id).then_some(Impairment::CannotWrite);
+                let header = BrokerHeartbeatRequestHeader { impairment, ..heartbeat(id) };
                 liveness.record(id.unsigned_abs(), &header);
             }
+        }
+    }
+
+    fn heartbeat(id: i64) -> BrokerHeartbeatRequestHeader<'static> {
+        BrokerHeartbeatRequestHeader {
+            cluster_name: "c".into(),
+            broker_addr: "".into(),
+            broker_name: "b".into(),
+            broker_id: Some(id),
+            epoch: Some(1),
+            max_offset: Some(id),
+            confirm_offset: None,
+            heartbeat_timeout_mills: Some(1000),
+            election_priority: None,
+            min_in_sync_replicas: Some(2),
+            idle_epoch: None,
+            impairment: None,
+            is_preferred: Some(id == PREFERRED),
         }
     }
 
@@ -308,6 +328,26 @@ mod tests {
             liveness.disconnected(expected.unsigned_abs());
         }
         assert_eq!(winner(&liveness), None);
+    }
+
+    #[test]
+    fn an_empty_replica_does_not_win_against_a_survivor_that_is_deaf_or_down() {
+        let remove = Change::Remove { ids: [1, 2].into(), based_on: group().epochs };
+        let mut group = group().changed(remove).unwrap();
+        group.in_sync.clear();
+        let mut liveness = Liveness::default();
+        let report = |liveness: &mut Liveness, id: i64, log_end, idle_epoch, impairment| {
+            let header =
+                BrokerHeartbeatRequestHeader { max_offset: Some(log_end), idle_epoch, impairment, ..heartbeat(id) };
+            liveness.record(id.unsigned_abs(), &header);
+            Election { broker_name: "b", group: &group, liveness }.winner()
+        };
+        let _ = report(&mut liveness, 4, 0, None, None);
+        let deaf = report(&mut liveness, 3, 900, Some(0), Some(Impairment::NoController));
+        assert_eq!(deaf, Err(NoMaster::Listening(vec![3])));
+        liveness.disconnected(3);
+        assert_eq!(report(&mut liveness, 4, 0, None, None), Err(NoMaster::OnlyEmptyAreAlive(vec![3])));
+        assert_eq!(report(&mut liveness, 3, 900, None, None), Ok(3));
     }
 
     #[test]
