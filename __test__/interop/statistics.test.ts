@@ -167,6 +167,7 @@ describe('of the same work', () => {
       'bindAddress',
       'droppedMessages',
       'lastDropReason',
+      'latestMessageTimeStamp',
       'sendObstacle',
       'sendObstacleDescription',
       'stalledServices',
