@@ -305,6 +305,8 @@ export interface NativeSendTemplate {
   batch: boolean
   /** SEND_REPLY_MESSAGE_V2 instead of SEND_MESSAGE_V2. */
   reply?: boolean
+  /** SEND_MESSAGE_ONCE instead of either other code. */
+  once?: boolean
   maxReconsumeTimes?: number
   /** Apache's namespace of the second kind: a field of every request (`NamespaceRpcHook.java`). */
   namespaceV2?: string

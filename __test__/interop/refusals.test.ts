@@ -64,6 +64,15 @@ function codesOf(error: SendError): number[] {
 }
 
 describe("a send that Apache's broker refuses", () => {
+  it('for its deduplication id says so, and stores nothing', async () => {
+    const message = { topic: 'Identified', body: 'x', deduplicationId: 'a' }
+    const { messageQueue } = await producer.send({ ...message, deduplicationId: undefined })
+    const refusal = { code: 'RMQ_NOT_SUPPORTED', message: /broker-apache .* cannot deduplicate.* topic Identified/ }
+    await assert.rejects(producer.send(message, messageQueue), refusal)
+    await assert.rejects(producer.send([message, message], messageQueue), refusal)
+    assert.equal((await producer.send({ topic: 'Identified', body: 'x' }, messageQueue)).queueOffset.toNumber(), 1)
+  })
+
   it('for its size fails with the code of the broker, and is not repeated', async () => {
     const topic = 'TooLarge'
     await producer.send({ topic, body: 'small' })

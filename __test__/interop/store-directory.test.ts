@@ -66,7 +66,7 @@ function change(storeDirectory: string): void {
       writeQueueNums: 5,
       topicSysFlag: 1,
       topicFilterType: 'MULTI_TAG',
-      attributes: { 'message.type': 'FIFO', 'queue.type': 'SimpleCQ' }
+      attributes: { 'message.type': 'FIFO', 'queue.type': 'SimpleCQ', 'deduplication.window.ms': '5000' }
     }
     dataVersion.counter = 1234
   })

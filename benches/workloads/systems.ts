@@ -88,6 +88,13 @@ export function natsVersion(): string {
   }
 }
 
+/** Starts JetStream. `client` is the directory of the package `nats`. */
+export async function startNats() {
+  const client = await installPackages('nats@2.29.3')
+  const server = await program('nats-server', (port, path) => ['-a', '127.0.0.1', '-p', port, '-js', '-sd', path])
+  return { ...server, client }
+}
+
 const ourClient = (nameServer: string) => Load.node('rocketmq', nameServer)
 
 const SERVERS: Record<SystemName, () => Promise<Server>> = {
@@ -95,9 +102,8 @@ const SERVERS: Record<SystemName, () => Promise<Server>> = {
   apache: async () => rocketmq(await startApache(), nameServer => Load.java(nameServer)),
   mixed: async () => rocketmq(await startApache(), ourClient),
   async nats() {
-    const client = await installPackages('nats@2.29.3')
-    const server = await program('nats-server', (port, path) => ['-a', '127.0.0.1', '-p', port, '-js', '-sd', path])
-    return { ...server, startLoad: async () => Load.node('nats', server.address, client) }
+    const server = await startNats()
+    return { ...server, startLoad: async () => Load.node('nats', server.address, server.client) }
   },
   async bare() {
     const script = join(__dirname, 'bare-server.js')

@@ -14,6 +14,7 @@ interface Options extends ConnectionFlags {
   readonly tags?: string
   readonly keys?: string
   readonly orderingKey?: string
+  readonly deduplicationId?: string
   readonly property?: Readonly<Record<string, string>>
   /** In milliseconds. */
   readonly delay?: number
@@ -38,6 +39,7 @@ export function sendCommand(): Command {
     .option('--tags <tag>', 'tag, for consumers to filter by')
     .option('--keys <keys>', 'lookup keys, separated by spaces')
     .option('--ordering-key <key>', 'messages with the same key go to one queue, in order')
+    .option('--deduplication-id <id>', 'the topic stores one message with this id in its window')
     .option('-p, --property <name=value>', 'user property; can be repeated', pairs)
     .option('--delay <duration>', 'deliver after this time: 30s, 10m, 2h or 1d', duration)
     .addOption(
@@ -62,11 +64,14 @@ async function run(body: string | undefined, options: Options): Promise<void> {
     options.tags,
     options.keys,
     options.orderingKey,
+    options.deduplicationId,
     ...Object.entries(options.property ?? {}).flat()
   ]) {
     // Node.js replaces invalid UTF-8 in arguments with U+FFFD.
     if (text?.includes('\ufffd')) throw new Error('an argument is not valid UTF-8; use standard input for other bytes')
   }
+  if (options.deduplicationId !== undefined && body === undefined)
+    throw new Error('--deduplication-id needs a body: all lines after the first would be its duplicates')
   const { Producer } = await import('../producer/producer.js')
   await using producer = new Producer({
     namesrvAddr: options.nameServer,
@@ -96,14 +101,16 @@ async function send(producer: Producer, body: string | Buffer, options: Options)
     tags,
     keys,
     orderingKey,
+    deduplicationId,
     property: properties,
     delay: delayMs,
     delayLevel: delayTimeLevel,
     count
   } = options
-  const message = { topic, body, tags, keys, orderingKey, properties, delayMs, delayTimeLevel }
+  const message = { topic, body, tags, keys, orderingKey, deduplicationId, properties, delayMs, delayTimeLevel }
   for (let i = 0; i < count; i++) {
-    const { sendStatus, msgId, messageQueue, queueOffset } = await producer.send(message)
-    print(`${sendStatus} ${msgId} ${messageQueue.brokerName} ${messageQueue.queueId} ${queueOffset.toString()}`)
+    const { sendStatus, msgId, messageQueue, queueOffset, duplicate } = await producer.send(message)
+    const place = `${messageQueue.brokerName} ${messageQueue.queueId} ${queueOffset.toString()}`
+    print(`${sendStatus} ${msgId} ${place}${duplicate === true ? ' duplicate' : ''}`)
   }
 }

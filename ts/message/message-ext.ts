@@ -214,6 +214,11 @@ export class MessageExt {
     return this.#property(MessageConst.KEYS)
   }
 
+  /** The `deduplicationId` that it was sent with, if any. */
+  get deduplicationId(): string | undefined {
+    return this.#property(MessageConst.DEDUPLICATION_ID)
+  }
+
   /** The ordering key, if it has one. */
   get orderingKey(): string | undefined {
     return this.#property(MessageConst.SHARDING_KEY)

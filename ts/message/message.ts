@@ -33,6 +33,11 @@ export interface MessageInit<Body = MessageBody> {
    * process them in order. Java's `SelectMessageQueueByHash` selects the same queue for the same string.
    */
   orderingKey?: string | undefined
+  /**
+   * The broker stores one message with this id within the topic's window, 2 minutes by default, and acknowledges the others with
+   * `duplicate: true`. At most 256 bytes. Apache's broker refuses such a send.
+   */
+  deduplicationId?: string | undefined
   /** User properties, which SQL92 filters can test. See {@link Message.putUserProperty}. */
   properties?: Readonly<Record<string, string>> | ReadonlyMap<string, string> | undefined
   /** An application-defined signed 32-bit integer. @default 0 */
@@ -66,6 +71,7 @@ const FIELDS = new Fields('a message', [
   'tags',
   'keys',
   'orderingKey',
+  'deduplicationId',
   'properties',
   'flag',
   'waitStoreMsgOK',
@@ -130,6 +136,7 @@ export class Message {
     if (init.deliverTimeMs !== undefined) this.deliverTimeMs = init.deliverTimeMs
     if (init.deliverAt !== undefined) this.deliverTimeMs = Number(init.deliverAt)
     if (init.properties !== undefined) this.#putUserProperties(init.properties)
+    if (init.deduplicationId !== undefined) this.deduplicationId = init.deduplicationId
   }
 
   /** The body. An assigned string is encoded as UTF-8. */
@@ -172,6 +179,16 @@ export class Message {
   set orderingKey(key: string | undefined) {
     if (key === undefined || key === '') this.#properties?.delete(MessageConst.SHARDING_KEY)
     else this.#put(MessageConst.SHARDING_KEY, checkPropertyText('orderingKey', key))
+  }
+
+  /** See {@link MessageInit.deduplicationId}; undefined for none. */
+  get deduplicationId(): string | undefined {
+    return this.#properties?.get(MessageConst.DEDUPLICATION_ID)
+  }
+  set deduplicationId(id: string | undefined) {
+    this.#properties?.delete(MessageConst.DEDUPLICATION)
+    if (id === undefined) this.#properties?.delete(MessageConst.DEDUPLICATION_ID)
+    else this.#put(MessageConst.DEDUPLICATION_ID, checkDeduplicationId(id))
   }
 
   /** The level of the delay, from 1; 0 for none. */
@@ -361,6 +378,27 @@ export class Message {
   }
 }
 
+const MAX_DEDUPLICATION_ID_BYTES = 256
+
+/** An empty id is probably a missing value, and the broker would ignore it. */
+function checkDeduplicationId(id: string): string {
+  checkPropertyText('deduplicationId', id)
+  const isTooLong = id.length * 3 > MAX_DEDUPLICATION_ID_BYTES && Buffer.byteLength(id) > MAX_DEDUPLICATION_ID_BYTES
+  if (!isTooLong && !isBlank(id)) return id
+  throw new InvalidArgumentError(
+    `deduplicationId must not be blank or have more than ${MAX_DEDUPLICATION_ID_BYTES} bytes: ${quoted(id)}`
+  )
+}
+
+/** The id that the broker has to check, which that of a deliberate copy is not. */
+export function idToCheck(message: Message): string | undefined {
+  const id = message.deduplicationId
+  return id === undefined || message.getProperty(MessageConst.DEDUPLICATION) !== undefined ? undefined : id
+}
+
+/** The stamp of a message that is sent again on purpose. */
+const COPY = 'copy'
+
 function checkFlag(flag: number): number {
   if (flag === (flag | 0)) return flag
   throw new InvalidArgumentError(`flag must be a signed 32-bit integer, not ${quoted(flag)}`)
@@ -399,6 +437,8 @@ export function messageFromStored({ tags, keys, orderingKey, properties = {}, ..
     if (isUserName && isStorable(value)) putUnchecked(message, name, value)
     else message.putUserProperty(name, value)
   }
+  const wasChecked = message.getProperty(MessageConst.DEDUPLICATION) !== undefined
+  if (wasChecked || message.deduplicationId !== undefined) putUnchecked(message, MessageConst.DEDUPLICATION, COPY)
   return message
 }
 

@@ -36,7 +36,11 @@ export const MessageConst = {
   /** The receipt handle of a message that was revived after its invisible time. */
   POP_CK: 'POP_CK',
   /** Why the last attempt to consume the message failed (`failure.ts`). An extension: Apache treats it as a user property. */
-  FAILURE: '__FAILURE'
+  FAILURE: '__FAILURE',
+  /** The message's `deduplicationId`. An extension, which other clients set as a user property. */
+  DEDUPLICATION_ID: '__DEDUPLICATION_ID',
+  /** The broker's stamp on a message that it has checked for a duplicate. A message that is sent with it is a deliberate copy. */
+  DEDUPLICATION: '__DEDUPLICATION'
 } as const
 
 /** The `MSG_TYPE` of a reply (`common/MixAll.java`). */
@@ -54,7 +58,7 @@ export const RESERVED_PROPERTIES: ReadonlySet<string> = new Set(
     'EXTEND_UNIQ_INFO INSTANCE_ID CORRELATION_ID REPLY_TO_CLIENT TTL ARRIVE_TIME PUSH_REPLY_TIME CLUSTER MSG_TYPE',
     'INNER_MULTI_QUEUE_OFFSET TIMER_DELAY_MS TIMER_DELAY_SEC TIMER_DELIVER_MS TIMER_ENQUEUE_MS TIMER_DEQUEUE_MS',
     'TIMER_ROLL_TIMES TIMER_OUT_MS TIMER_DEL_UNIQKEY TIMER_DELAY_LEVEL __BORNHOST BORN_TIMESTAMP DLQ_ORIGIN_TOPIC',
-    'DLQ_ORIGIN_MESSAGE_ID __CRC32# _SYS_MSG_PRIORITY_ __LITE_TOPIC'
+    'DLQ_ORIGIN_MESSAGE_ID __CRC32# _SYS_MSG_PRIORITY_ __LITE_TOPIC __RETRIED'
   ].flatMap(line => line.split(' '))
 )
 

@@ -40,7 +40,7 @@ import type { SendArguments } from './send/arguments.js'
 import { hasCallback, readLimits, readSendArguments } from './send/arguments.js'
 import type { MessageList, Sendable } from './send/content.js'
 import { checkedMessages, isList, toMessage } from './send/content.js'
-import { sendByKey } from './batch/keyed-batch.js'
+import { hasDestination, sendByKey } from './batch/keyed-batch.js'
 import type { SendBatchOptions } from './batch/send-batch.js'
 import { sendInParts } from './batch/send-batch.js'
 import { SendOrder } from './send/order.js'
@@ -178,7 +178,8 @@ export class Producer<Body = MessageBody> {
    * @throws InvalidArgumentError if the message is invalid
    * @throws RouteError if the topic has no route
    * @throws SendError if all attempts failed
-   * @throws NotSupportedError if the message has a timer and the broker is older than 5.0
+   * @throws NotSupportedError if the message has a timer and the broker is older than 5.0, or it has a `deduplicationId`
+   *   and the broker is Apache's
    * @throws BusyError if the back-pressure limits are reached (see `backPressureForAsyncSendNum`)
    * @throws TimeoutError, AbortedError, ClientStateError
    */
@@ -261,11 +262,10 @@ export class Producer<Body = MessageBody> {
     const list = checkedMessages([...messages], this.#config)
     const send = (part: readonly Message[], mq: MessageQueue | undefined): Promise<SendResult[]> =>
       sendInParts(part, maxBytes, async each => (await sending.send(each, mq === undefined ? read : { ...read, mq }))!)
-    if (read.mq !== undefined || !list.some(message => message.orderingKey !== undefined)) return send(list, undefined)
+    if (read.mq !== undefined || !list.some(hasDestination)) return send(list, undefined)
     const { table } = sending.context
     const { topic } = list[0]!
-    const { messageQueues } = table.get(topic) ?? (await table.find(topic))
-    return sendByKey(list, messageQueues, send)
+    return sendByKey(list, table.get(topic) ?? (await table.find(topic)), send)
   }
 
   /**

@@ -32,9 +32,8 @@ export class PublishTable implements ProducerInner {
   #lastTopic: string | undefined
   #lastInfo: TopicPublishInfo | undefined
   #refreshedMs = 0
-  readonly #templates = new Map<string, SendTemplate>()
-  readonly #batchTemplates = new Map<string, SendTemplate>()
-  readonly #replyTemplates = new Map<string, SendTemplate>()
+  /** By the kind of send, and by queue. */
+  readonly #templates: Map<string, SendTemplate>[] = []
 
   constructor(instance: ClientInstance, config: ProducerConfig, status?: ClientStatus) {
     this.status = status
@@ -142,15 +141,15 @@ export class PublishTable implements ProducerInner {
   }
 
   /** The header template for sends to a queue. */
-  template(mq: MessageQueue, batch: boolean, reply = false): SendTemplate {
-    const plain = !batch && !reply
+  template(mq: MessageQueue, batch: boolean, reply = false, once = false): SendTemplate {
+    const plain = !batch && !reply && !once
     const kept = plain ? templateOf(mq, this.#number) : undefined
     if (kept !== undefined) return kept as SendTemplate
     const brokerName = this.brokerNameOf(mq)
     // A logical queue may move to another broker.
     const isMoving = brokerName !== mq.brokerName
     const key = isMoving ? `${mq.key}@${brokerName}` : mq.key
-    const templates = batch ? this.#batchTemplates : reply ? this.#replyTemplates : this.#templates
+    const templates = (this.#templates[Number(batch) + 2 * Number(reply) + 4 * Number(once)] ??= new Map())
     let template = templates.get(key)
     if (template === undefined) {
       const { producerGroup, createTopicKey, defaultTopicQueueNums, unitMode } = this.#config
@@ -163,7 +162,8 @@ export class PublishTable implements ProducerInner {
         brokerName,
         unitMode,
         batch,
-        reply
+        reply,
+        once
       })
       templates.set(key, template)
     }

@@ -54,6 +54,11 @@ export interface SendResult {
   readonly regionId: string
   /** Whether the broker has message trace enabled. */
   readonly traceOn: boolean
+  /**
+   * For a message with a `deduplicationId`: whether an earlier send has stored it. The ids and the position are then those of that
+   * first copy. For a batch, whether that holds for all its messages.
+   */
+  readonly duplicate?: boolean
 }
 
 /** Called when a send completes, with an error or a result. */

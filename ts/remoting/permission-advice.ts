@@ -7,6 +7,7 @@ const ACTIONS: Readonly<Record<string, readonly number[]>> = {
     RequestCode.SEND_MESSAGE,
     RequestCode.SEND_MESSAGE_V2,
     RequestCode.SEND_BATCH_MESSAGE,
+    RequestCode.SEND_MESSAGE_ONCE,
     RequestCode.SEND_REPLY_MESSAGE_V2,
     RequestCode.END_TRANSACTION,
     RequestCode.RECALL_MESSAGE

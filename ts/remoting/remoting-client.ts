@@ -142,7 +142,7 @@ export class RemotingClient {
     const template = this.#native.sendTemplate(
       namespaceV2 === undefined ? fields : { ...fields, namespaceV2 }
     ) as SendTemplate
-    if (this.#hooks !== undefined) this.#templates[template] = fields
+    this.#templates[template] = fields
     return template
   }
 
@@ -152,11 +152,14 @@ export class RemotingClient {
    */
   send(address: string, template: SendTemplate, fields: SendFields, timeoutMs: number, pending: SendWaiter): void {
     const channel = this.#channel(address)
-    if (this.#hooks === undefined) {
+    const hooks = this.#hooks
+    if (hooks === undefined && fields.retryAgeMs === undefined) {
       channel.writer.send(this.#register(pending), timeoutMs, template, fields)
     } else {
-      const request = this.#hooks.before(address, this.#sendRequest(template, fields))
-      const token = this.#register(new HookedSend(pending, this.#hooks, address, request))
+      const plain = this.#sendRequest(template, fields)
+      const hooked = hooks?.before(address, plain)
+      const request = hooked ?? plain
+      const token = this.#register(hooked === undefined ? pending : new HookedSend(pending, hooks!, address, hooked))
       channel.writer.invoke(token, timeoutMs, request.code, this.#withCommon(request.extFields), request.body)
     }
     this.#submitSoon(channel)

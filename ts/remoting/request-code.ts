@@ -63,6 +63,8 @@ export const RequestCode = {
   UPDATE_NAMESRV_CONFIG: 318,
   GET_NAMESRV_CONFIG: 319,
   SEND_BATCH_MESSAGE: 320,
+  /** An extension: a send with deduplication ids, which a broker that would ignore them refuses. */
+  SEND_MESSAGE_ONCE: 21022,
   QUERY_CONSUME_QUEUE: 321,
   RESUME_CHECK_HALF_MESSAGE: 323,
   SEND_REPLY_MESSAGE_V2: 325,
@@ -103,8 +105,19 @@ export const RequestCode = {
   BATCH_ACK_MESSAGE: 200151
 } as const
 
-/** The request code for a single message, a batch, or a reply. */
-export function sendCodeOf({ batch, reply = false }: { readonly batch: boolean; readonly reply?: boolean }): number {
+/** What decides the request code of a send. */
+export interface SendKind {
+  /** True for SEND_BATCH_MESSAGE (320): the body is a sequence of encoded messages. */
+  readonly batch: boolean
+  /** True for SEND_REPLY_MESSAGE_V2 (325): the broker pushes it to the client that waits for it. */
+  readonly reply?: boolean
+  /** True for SEND_MESSAGE_ONCE, whether it is a batch or not. */
+  readonly once?: boolean
+}
+
+/** The request code of a send. */
+export function sendCodeOf({ batch, reply = false, once = false }: SendKind): number {
+  if (once) return RequestCode.SEND_MESSAGE_ONCE
   if (reply) return RequestCode.SEND_REPLY_MESSAGE_V2
   return batch ? RequestCode.SEND_BATCH_MESSAGE : RequestCode.SEND_MESSAGE_V2
 }

@@ -1,7 +1,7 @@
 import type { ExtField, SendFields, SendTemplateFields } from './types.js'
 
 /**
- * The header of a send as fields, for the paths that do not encode it in Rust: with hooks, and for the client's own
+ * The header of a send as fields, for the paths that do not encode it in Rust: with hooks, for retries, and for the client's own
  * messages (`remoting/protocol/header/SendMessageRequestHeaderV2.java`).
  */
 export function sendMessageV2Fields(template: SendTemplateFields, fields: SendFields): Record<string, ExtField> {
@@ -19,6 +19,7 @@ export function sendMessageV2Fields(template: SendTemplateFields, fields: SendFi
     k: template.unitMode,
     l: template.maxReconsumeTimes,
     m: template.batch,
-    n: template.brokerName
+    n: template.brokerName,
+    retryAge: fields.retryAgeMs
   }
 }

@@ -1,6 +1,7 @@
 import type Long from 'long'
 import type { RocketMQError } from '../errors.js'
 import type { SentProperties } from '../message/sent-properties.js'
+import type { SendKind } from './request-code.js'
 import type { RPCHook } from './rpc-hook.js'
 import type { SessionCredentials } from './session-credentials.js'
 import type { TlsSettings } from './tls-settings.js'
@@ -66,7 +67,7 @@ export interface PullListener {
 }
 
 /** The parts of a send request's header that stay the same from message to message (SendMessageRequestHeaderV2). */
-export interface SendTemplateFields {
+export interface SendTemplateFields extends SendKind {
   readonly producerGroup: string
   readonly topic: string
   readonly defaultTopic: string
@@ -74,10 +75,6 @@ export interface SendTemplateFields {
   readonly queueId: number
   readonly brokerName: string
   readonly unitMode: boolean
-  /** True for SEND_BATCH_MESSAGE (320): the body is a sequence of encoded messages. */
-  readonly batch: boolean
-  /** True for SEND_REPLY_MESSAGE_V2 (325): the broker pushes it to the client that waits for it. */
-  readonly reply?: boolean
   readonly maxReconsumeTimes?: number
 }
 
@@ -95,6 +92,8 @@ export interface SendFields {
   readonly properties: string | SentProperties
   readonly body: Uint8Array
   readonly reconsumeTimes: number
+  /** Set if an earlier attempt may have arrived: how long before this one arrives at most, in milliseconds. */
+  readonly retryAgeMs?: number | undefined
 }
 
 /** Called exactly once, by one of its three methods, when a send has ended. Implemented by the producer, once per send. */

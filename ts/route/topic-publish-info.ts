@@ -1,8 +1,9 @@
-import type { MessageQueue } from '../message/message-queue.js'
+import { MessageQueue } from '../message/message-queue.js'
+import { brokerOfId } from './deduplication-id.js'
 import type { LogicalQueues } from './logical-queues.js'
 import { NO_BROKER, realBroker } from './logical-queues.js'
 import type { TopicRouteData } from './topic-route-data.js'
-import { publishQueues } from './topic-route-data.js'
+import { publishQueues, writableBrokers } from './topic-route-data.js'
 
 /** A producer's view of a topic: its writable queues and the round-robin position. */
 export class TopicPublishInfo {
@@ -14,6 +15,8 @@ export class TopicPublishInfo {
   isChecked = false
   /** Set for a static topic. */
   readonly #logical: readonly LogicalQueues[] | undefined
+  readonly #brokerNames: readonly string[]
+  readonly #queuesByBroker = new Map<string, readonly MessageQueue[]>()
   /** The last index used. It starts at random, so that producers do not all begin with the same queue. */
   #index = Math.floor(Math.random() * 0x1_0000_0000) | 0
 
@@ -21,6 +24,7 @@ export class TopicPublishInfo {
     this.topic = topic
     this.messageQueues = publishQueues(topic, route)
     this.#logical = route.logicalQueues
+    this.#brokerNames = writableBrokers(topic, route)
   }
 
   /** Whether there is a queue to write to. */
@@ -46,11 +50,28 @@ export class TopicPublishInfo {
     const queues = this.messageQueues
     for (let tries = 0; tries < queues.length; tries++) {
       const queue = this.#next(queues)
-      const brokerName = this.#logical === undefined ? queue.brokerName : realBroker(this.#logical, queue)
+      const brokerName = this.#brokerOf(queue)
       if (brokerName === lastBrokerName || brokerName === NO_BROKER) continue
       if (passes === undefined || passes(brokerName)) return queue
     }
     return undefined
+  }
+
+  /** The broker that a deduplication id belongs to; undefined if there is no choice. */
+  brokerOfId(id: string): string | undefined {
+    return this.#brokerNames.length > 1 ? brokerOfId(this.#brokerNames, id) : undefined
+  }
+
+  /** A random queue of one broker. If that has no master now, its first. */
+  selectOn(brokerName: string): MessageQueue {
+    let own = this.#queuesByBroker.get(brokerName)
+    own ??= this.messageQueues.filter(queue => this.#brokerOf(queue) === brokerName)
+    this.#queuesByBroker.set(brokerName, own)
+    return own[Math.floor(Math.random() * own.length)] ?? new MessageQueue(this.topic, brokerName, 0)
+  }
+
+  #brokerOf(queue: MessageQueue): string {
+    return this.#logical === undefined ? queue.brokerName : realBroker(this.#logical, queue)
   }
 
   /** Restarts the rotation at a random position (`#resetIndex`). */

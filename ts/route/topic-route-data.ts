@@ -182,6 +182,16 @@ export function publishQueues(topic: string, route: TopicRouteData): MessageQueu
   )
 }
 
+/** The brokers that take a topic's sends, also those that have no master at the moment. */
+export function writableBrokers(topic: string, route: TopicRouteData): string[] {
+  const writable = route.queueDatas.filter(({ perm }) => (perm & PermName.WRITE) !== 0)
+  const counts =
+    route.orderTopicConf === undefined
+      ? writable.map((data): QueueCount => [data.brokerName, data.writeQueueNums])
+      : orderedCounts(topic, route.orderTopicConf)
+  return counts.filter(([, count]) => count > 0).map(([brokerName]) => brokerName)
+}
+
 function orderedCounts(topic: string, orderTopicConf: string): QueueCount[] {
   const what = `orderTopicConf of topic ${topic} (broker:queues;broker:queues, set by mqadmin updateOrderConf)`
   return orderTopicConf.split(';').map(part => {

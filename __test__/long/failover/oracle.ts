@@ -43,6 +43,11 @@ export function judge(load: Load, dataDirs: readonly string[]): void {
   }
   const isGone = ([name, place]: Sighting): boolean => stored.get(place) !== name
   const names = new Set(stored.values())
+  const copies = new Map<string, number>()
+  for (const name of stored.values()) copies.set(name, (copies.get(name) ?? 0) + 1)
+  // A new master may deliver a waiting message again, so only the others count.
+  const twice = [...copies].filter(([name, count]) => count > 1 && /^(plain|keyed)/.test(name))
+  assertNone(twice, 'sends were stored twice')
   // An acknowledgement by a deposed master names a place that the final log has given to another message.
   assertNone(load.placed.filter(isGone), 'acknowledged sends are not where they were stored')
   assertNone(load.consumed.filter(isGone), 'consumed messages were truncated')

@@ -3,9 +3,16 @@ import type { SentMessage } from '../model/message.js'
 import type { World } from '../world.js'
 import { clientOptions } from './options.js'
 
-export function toInit({ spec, body, key }: SentMessage): MessageInit {
+export function toInit({ spec, body, key, deduplicationId }: SentMessage): MessageInit {
   const tags = spec.filtered ? 'other' : 'wanted'
-  return { topic: spec.topic, body, tags, properties: { kind: tags }, ...(key && { orderingKey: key }) }
+  return {
+    topic: spec.topic,
+    body,
+    tags,
+    properties: { kind: tags },
+    deduplicationId,
+    ...(key && { orderingKey: key })
+  }
 }
 
 /** The response of the local transaction, and of each check. */

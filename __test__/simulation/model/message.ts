@@ -29,6 +29,7 @@ type Fate = 'optional' | 'required' | 'cancelled' | 'orphaned' | 'deleted'
 export class SentMessage {
   fate: Fate = 'optional'
   key?: string
+  deduplicationId?: string
   /** Where the broker acknowledged to have stored it, unless it waits. */
   position?: { readonly queueId: number; readonly offset: number }
   /** A range, because the delay of a level can change at a restart. */
@@ -81,7 +82,7 @@ export class SentMessage {
   }
 
   toString(): string {
-    const { spec, key, position, delay, transaction } = this
-    return `message ${this.id} ${JSON.stringify({ ...spec, key, position, delay, transaction })}`
+    const { spec, key, deduplicationId, position, delay, transaction } = this
+    return `message ${this.id} ${JSON.stringify({ ...spec, key, deduplicationId, position, delay, transaction })}`
   }
 }

@@ -1,3 +1,4 @@
+import type { SentMessage } from '../model/message.js'
 import type { Subscriber } from '../model/subscriber.js'
 import { type QueueLog, type Topic, keyOf } from '../model/topic.js'
 import { RETENTION_MS } from '../system/settings.js'
@@ -17,6 +18,7 @@ export function audit(world: World): Promise<void> {
       const offsets = await Promise.all(subscribers.map(each => readOffsets(world, each, topic)))
       await readTopic(world, topic, subscribers)
       checkNoneResurrected(topic)
+      checkStoredOnce(world, topic)
       for (const [at, subscriber] of subscribers.entries()) {
         for (const [queue, offset] of offsets[at]!) {
           if (world.mode === 'replicated') excuseReportedExpiry(world, subscriber, queue, offset)
@@ -52,6 +54,16 @@ async function readOffsets({ admin }: World, subscriber: Subscriber, topic: Topi
 function checkNoneResurrected(topic: Topic): void {
   const message = topic.messages.find(({ fate }) => fate === 'deleted')
   if (message !== undefined) throw new Violation('cancelled', `${message} is back after its topic was deleted`)
+}
+
+/** A crash can make the broker deliver a waiting message again. */
+function checkStoredOnce({ model }: World, topic: Topic): void {
+  const seen = new Set<SentMessage>()
+  for (const message of topic.messages) {
+    const isExcused = (message.delay ?? message.transaction) !== undefined && message.id < model.masterChangedAt
+    if (seen.has(message) && !isExcused) throw new Violation('once', `${message} is stored twice`)
+    seen.add(message)
+  }
 }
 
 /** Each replica deletes its files itself, so the master may still have what an earlier one has reported as expired. */

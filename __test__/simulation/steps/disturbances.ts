@@ -38,6 +38,7 @@ export async function withSends(world: World, count: number, disturb: () => Prom
   for (let round = 0; round < count; round++) {
     for (const topic of world.model.topics.keys()) {
       const message = world.model.createMessage({ topic })
+      if (round % 2 === 1) message.deduplicationId = `id-${message.id}`
       sends.push(track(world, message, producer.send(toInit(message))))
     }
     await sleep(1)

@@ -5,6 +5,7 @@ import { replicasAgree, sendsAreAccepted } from '../oracle/replicas.js'
 import type { Mode, World } from '../world.js'
 import type { StepDefinition } from './define.js'
 import { DISTURBANCES } from './disturbances.js'
+import { DUPLICATE_STEPS } from './duplicates.js'
 import { FAILOVER_STEPS } from './failovers.js'
 import { FORWARDING_STEPS } from './forwarding.js'
 import { GROUP_STEPS, changeGroup } from './groups.js'
@@ -21,6 +22,7 @@ import { WAITING_STEPS } from './waiting.js'
 const WORK = {
   ...SEND_STEPS,
   ...WAITING_STEPS,
+  ...DUPLICATE_STEPS,
   ...MEMBER_STEPS,
   ...OFFSET_STEPS,
   ...POP_STEPS,

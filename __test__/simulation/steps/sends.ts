@@ -25,6 +25,7 @@ const singly: Send = (producer, messages) => messages.map(message => producer.se
 const SENDS = {
   plain: singly,
   keyed: singly,
+  identified: singly,
   autoBatch: singly,
   selector: (producer, messages) => messages.map((message, at) => producer.send(message, selectMessageQueueByHash, at)),
   queue: (producer, messages) => {
@@ -81,6 +82,7 @@ export async function send(
     world.model.createMessage(at ? { topic: spec.topic } : spec)
   )
   if (how === 'keyed') for (const [at, message] of messages.entries()) message.key = `key-${at % 2}`
+  if (how === 'identified') for (const message of messages) message.deduplicationId = `id-${message.id}`
   const sends = SENDS[how](producer, messages.map(toInit)).map((sent, at) => track(world, messages[at]!, sent))
   await world.wait.during('a send', Promise.all(sends))
   return messages
@@ -101,7 +103,7 @@ export function checkOrder(
   }
 }
 
-const HOW = fc.constantFrom(...(Object.keys(SENDS) as (keyof typeof SENDS)[]), 'keyed', 'keyed')
+const HOW = fc.constantFrom(...(Object.keys(SENDS) as (keyof typeof SENDS)[]), 'keyed', 'keyed', 'identified')
 
 export const SEND_STEPS = {
   send: step(

@@ -3,6 +3,7 @@ import * as fc from 'fast-check'
 import { TOPICS } from '../model/model.js'
 import { Topic } from '../model/topic.js'
 import { dueMessagesAreStored } from '../oracle/convergence.js'
+import { DEDUPLICATION_WINDOW_MS } from '../system/settings.js'
 import type { World } from '../world.js'
 import { step } from './define.js'
 import { confirm, drain, repairDisk } from './recovery.js'
@@ -20,7 +21,9 @@ export async function createTopic(world: World, name: string, queues: number): P
   await repairDisk(world)
   await confirm(world, `creating topic ${name}`, async () => {
     const { topics } = world.admin
-    if (!(await brokerHas(world, name))) await topics.create(name, { readQueueNums: queues, writeQueueNums: queues })
+    const attributes = { 'deduplication.window.ms': String(DEDUPLICATION_WINDOW_MS) }
+    const settings = { readQueueNums: queues, writeQueueNums: queues, attributes }
+    if (!(await brokerHas(world, name))) await topics.create(name, settings)
     await topics.route(name)
   })
   world.model.confirmed.set(`topic ${name}`, { readQueueNums: queues, writeQueueNums: queues })

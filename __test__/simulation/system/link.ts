@@ -48,6 +48,7 @@ export class Link {
   readonly #connections = new Set<Connection>()
   #target: number | undefined
   #hangs = false
+  #holdsSendResponses = false
   #stalledClient: string | undefined
 
   constructor(private readonly wiring?: Wiring) {}
@@ -103,6 +104,12 @@ export class Link {
     this.release()
   }
 
+  /** Holds back a connection's responses from the first one to a send on. */
+  holdSendResponses(holds: boolean): void {
+    this.#holdsSendResponses = holds
+    this.release()
+  }
+
   /** Like {@link hang}, for the connections of one client, from their first heartbeat on. `undefined` ends it. */
   stall(instanceName: string | undefined): void {
     this.#stalledClient = instanceName
@@ -132,9 +139,11 @@ export class Link {
     const client = (): string | undefined => (name ??= firstBytes && wiring?.clientOf(firstBytes))
     const isBlocked = (from?: string, to?: string): boolean =>
       this.#hangs || isStalled() || (from !== undefined && to !== undefined && wiring!.isCut(from, to))
+    let hasSent = false
+    server.on('data', (bytes: Buffer) => (hasSent ||= bytes.includes('MSG_REGION') && bytes.includes('queueOffset')))
     const flows = [
       new Flow(socket, server, () => isBlocked(client(), wiring?.server)),
-      new Flow(server, socket, () => isBlocked(wiring?.server, client()))
+      new Flow(server, socket, () => (this.#holdsSendResponses && hasSent) || isBlocked(wiring?.server, client()))
     ]
     const connection = { flows, client }
     this.#connections.add(connection)

@@ -2,6 +2,8 @@ import * as fc from 'fast-check'
 import { HOUR } from '../model/time.js'
 
 export const RETENTION_MS = HOUR
+/** It outlasts most outages. */
+export const DEDUPLICATION_WINDOW_MS = RETENTION_MS / 2
 export const LOG_FILE_BYTES = 128 * 1024
 export const TRANSACTION_CHECK_MAX = 15
 

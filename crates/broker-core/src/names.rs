@@ -17,6 +17,8 @@ pub const AUTO_CREATE_TOPIC_KEY_TOPIC: &str = "TBW102";
 pub const RMQ_SYS_SCHEDULE_TOPIC: &str = "SCHEDULE_TOPIC_XXXX";
 /// Where messages of transactions wait that are not decided yet.
 pub const TRANS_HALF_TOPIC: &str = "RMQ_SYS_TRANS_HALF_TOPIC";
+/// The topics whose messages name the topic that they go to after a wait.
+pub(crate) const WAITING_TOPICS: [&str; 3] = [RMQ_SYS_SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC];
 /// Holds the op messages that mark half messages as ended.
 pub const TRANS_OP_TOPIC: &str = "RMQ_SYS_TRANS_OP_HALF_TOPIC";
 /// Holds half messages whose outcome no producer could report.

@@ -48,6 +48,7 @@ fn send_request(out: &mut Vec<u8>, serialize_type: SerializeType, signer: Option
         max_reconsume_times: None,
         batch: Some(false),
         broker_name: Some("broker-a".into()),
+        retry_age: None,
     };
     let mut writer = FrameWriter::begin(out, serialize_type, Head::request(310, 77));
     if let Some(signer) = signer {
@@ -67,6 +68,7 @@ fn send_response(out: &mut Vec<u8>, serialize_type: SerializeType, host: &HostAd
         queue_offset: 123_456,
         transaction_id: Some("7F00000100002A9F4B3C000000000001".into()),
         batch_uniq_id: None,
+        positions: None,
         recall_handle: None,
     };
     let mut writer = FrameWriter::begin(out, serialize_type, Head::response(0, 77));

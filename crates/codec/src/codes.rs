@@ -181,6 +181,8 @@ pub mod request_code {
     pub const FORWARD_FOR_CLIENT: i32 = 21_020;
     /// Not Apache's.
     pub const PREPARE_HAND_OVER: i32 = 21_021;
+    /// Not Apache's: 310 for messages with a deduplication id, so that a broker that would ignore the id refuses them.
+    pub const SEND_MESSAGE_ONCE: i32 = 21_022;
     pub const UPDATE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_001;
     pub const REMOVE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_002;
     pub const GET_COLD_DATA_FLOW_CTR_INFO: i32 = 2_003;

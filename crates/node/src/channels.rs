@@ -75,6 +75,8 @@ pub struct NativeSendTemplate {
     pub batch: bool,
     /// SEND_REPLY_MESSAGE_V2 instead of SEND_MESSAGE_V2.
     pub reply: Option<bool>,
+    /// SEND_MESSAGE_ONCE instead of either other code.
+    pub once: Option<bool>,
     pub max_reconsume_times: Option<i32>,
     /// Apache's namespace of the second kind: a field of every request (`NamespaceRpcHook.java`).
     pub namespace_v2: Option<String>,
@@ -172,6 +174,7 @@ impl Handler {
         if stored
             && let Ok(header) = response.header::<SendMessageResponseHeader<'_>>()
             && header.recall_handle.is_none()
+            && header.positions.is_none()
             && header.batch_uniq_id.is_none()
             // The short form has no room for another than that of the message.
             && header.transaction_id.as_deref().is_none_or(|answered| id.is_some() && end_of(answered) == id)
@@ -434,8 +437,10 @@ impl NativeChannels {
             max_reconsume_times: template.max_reconsume_times,
             batch: Some(template.batch),
             broker_name: Some(template.broker_name.as_str().into()),
+            retry_age: None,
         };
         let code = match (template.batch, template.reply) {
+            _ if template.once == Some(true) => request_code::SEND_MESSAGE_ONCE,
             (true, _) => request_code::SEND_BATCH_MESSAGE,
             (false, Some(true)) => request_code::SEND_REPLY_MESSAGE_V2,
             (false, _) => request_code::SEND_MESSAGE_V2,

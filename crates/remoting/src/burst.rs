@@ -55,6 +55,11 @@ impl<'a> Burst<'a> {
         self.is_paused = true;
     }
 
+    /// As [`pause`](Self::pause), and the last command comes again.
+    pub fn repeat(&mut self) {
+        (self.consumed, self.is_paused) = (self.last, true);
+    }
+
     /// The bytes of the last command.
     pub fn last_frame(&self) -> &'a [u8] {
         self.bytes.get(self.last..self.consumed).unwrap_or_default()

@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use rocketmq_codec::message::{
-    MAX_PROPERTIES_BYTES, MAX_TOPIC_BYTES, RecordError, RecordFields, body_crc, decode_record, encode_record,
-    properties, sys_flag,
+    MAX_PROPERTIES_BYTES, MAX_TOPIC_BYTES, RecordError, RecordFields, RecordParts, body_crc, decode_record,
+    encode_record, properties, sys_flag,
 };
 
 use crate::commit_log::BLANK_BYTES;
@@ -92,6 +92,29 @@ impl PutBatch {
             self.bytes.truncate(first.record.start);
             self.entries.truncate(len);
         }
+    }
+
+    /// Removes the messages with these indexes, which ascend.
+    pub fn remove(&mut self, indexes: impl Iterator<Item = usize>) {
+        let (mut indexes, mut index, mut end) = (indexes.peekable(), 0, 0);
+        // The next message of a batch request takes the place of its first.
+        let mut may_join = true;
+        self.entries.retain_mut(|entry| {
+            let is_kept = indexes.next_if_eq(&index).is_none();
+            (index, may_join) = (index + 1, may_join && entry.joined);
+            if is_kept {
+                self.bytes.copy_within(entry.record.clone(), end);
+                (entry.record, entry.joined) = (end..end + entry.record.len(), may_join);
+                (end, may_join) = (entry.record.end, true);
+            }
+            is_kept
+        });
+        self.bytes.truncate(end);
+    }
+
+    /// Its records. They have their positions once they are stored.
+    pub fn records(&self) -> impl Iterator<Item = RecordParts<'_>> {
+        self.entries.iter().filter_map(|entry| RecordParts::of(self.bytes.get(entry.record.clone())?).ok())
     }
 
     /// The offsets of message `index` after a successful put; `None` if there is no such message.

@@ -45,6 +45,7 @@ mod store;
 mod tags;
 mod topic_directories;
 mod unit;
+mod walk;
 
 pub use batch::PutBatch;
 pub use config::{FlushDiskType, RetentionConfig, StoreConfig};

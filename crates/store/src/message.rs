@@ -32,7 +32,7 @@ pub struct PutMessage<'a> {
 }
 
 /// Where a message went.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PutOutcome {
     /// Offset in its queue; 0 for prepared and rollback messages, which take no slot.
     pub queue_offset: i64,

@@ -432,7 +432,7 @@ impl MessageStore {
 
     /// Runs `read`, and fails if the store is closed: a read that races with closing may find files missing, so its
     /// result is unreliable.
-    fn while_open<T>(&self, read: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
+    pub(crate) fn while_open<T>(&self, read: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
         let check_open = || if self.closed.load(Ordering::Acquire) { Err(StoreError::Closed) } else { Ok(()) };
         check_open()?;
         let found = read();

@@ -27,6 +27,8 @@ export class AccumulatedBatch {
   readonly #callbacks: ResultListener<SendResult>[] = []
   #keys: Set<string> | undefined
   #keysLength = 0
+  /** See `SendContent`. */
+  deduplicationIds: string[] | undefined
 
   /**
    * @param startMs when its first message was sent

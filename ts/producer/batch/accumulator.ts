@@ -5,13 +5,14 @@ import { AbortedError, SendError, asRocketMQError } from '../../errors.js'
 import { BatchEncoder, batchBytesAtMost, messagesOf } from '../../message/batch.js'
 import { nextUniqueCount, uniqueIdHead } from '../../message/message-id.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { Message } from '../../message/message.js'
+import { Message, idToCheck } from '../../message/message.js'
 import { MAX_PROPERTIES_BYTES, MessageConst } from '../../message/properties.js'
 import { checkedPropertiesRest } from '../../message/sent-properties.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { AccumulatedBatch } from './accumulated-batch.js'
 import type { ResultListener } from '../callback.js'
 import type { ProducerConfig } from '../options.js'
+import type { PublishTable } from '../publish-table.js'
 import type { SendArguments } from '../send/arguments.js'
 import type { SendContent } from '../send/content.js'
 import { encodedBatchContent } from '../send/content.js'
@@ -55,16 +56,19 @@ class Lane {
     readonly key: string,
     readonly topic: string,
     readonly mq: MessageQueue | undefined,
+    /** The broker of the messages' deduplication ids; empty if any will do, and undefined if they have none. */
+    readonly home: string | undefined,
     readonly tags: string | undefined,
     readonly waitStoreMsgOK: boolean,
     readonly forCallbacks: boolean
   ) {}
 
-  takes(message: Message, mq: MessageQueue | undefined, forCallbacks: boolean): boolean {
+  takes(message: Message, mq: MessageQueue | undefined, home: string | undefined, forCallbacks: boolean): boolean {
     return (
       this.topic === message.topic &&
       this.tags === message.tags &&
       this.mq === mq &&
+      this.home === home &&
       this.forCallbacks === forCallbacks &&
       this.waitStoreMsgOK === message.waitStoreMsgOK
     )
@@ -89,6 +93,7 @@ export class Accumulator {
   /** Bodies of at least this size are sent individually. */
   readonly #maxBodyBytes: number
   readonly #sendBatch: SendBatch
+  readonly #table: PublishTable
   readonly #lanes = new Map<string, Lane>()
   readonly #encoders: BatchEncoder[] = []
   /** For each explicitly chosen queue, the lane of its last message. */
@@ -97,7 +102,8 @@ export class Accumulator {
   #scheduled: Lane[] = []
   #batchedBytes = 0
 
-  constructor(config: ProducerConfig, sendBatch: SendBatch) {
+  constructor(config: ProducerConfig, table: PublishTable, sendBatch: SendBatch) {
+    this.#table = table
     this.#config = config
     this.#maxBytes = Math.min(config.batchMaxBytes, config.maxMessageSize)
     this.#maxBodyBytes = Math.min(config.compressMsgBodyOverHowmuch, this.#maxBytes / 2)
@@ -121,7 +127,8 @@ export class Accumulator {
       (message.orderingKey?.length ?? 0) < MAX_LABEL_LENGTH &&
       !message.topic.startsWith(RETRY_PREFIX) &&
       message.getProperty(MessageConst.PRODUCER_GROUP) === undefined &&
-      message.getProperty(MessageConst.MESSAGE_TYPE) === undefined
+      message.getProperty(MessageConst.MESSAGE_TYPE) === undefined &&
+      (message.deduplicationId === undefined || this.#table.get(message.topic) !== undefined)
     )
   }
 
@@ -165,7 +172,9 @@ export class Accumulator {
     const properties = checkedPropertiesRest(message)
     const idHead = uniqueIdHead(nowMs)
     const count = nextUniqueCount()
-    const lane = this.#lane(message, mq, callback !== undefined)
+    const id = idToCheck(message)
+    const home = id === undefined ? undefined : this.#homeOf(id, message.topic, mq)
+    const lane = this.#lane(message, mq, home, callback !== undefined)
     const bytes = batchBytesAtMost(message, properties)
     const { keys, orderingKey } = message
     // Apache's proxy treats the whole batch as either FIFO or normal messages.
@@ -178,6 +187,8 @@ export class Accumulator {
     const batch = (lane.open ??= this.#newBatch(nowMs, orderingKey))
     batch.encoder.append(message, idHead, count, properties)
     if (keys !== undefined) batch.addKeys(keys)
+    // One stands for all of its lane, also if the brokers change before the batch is sent.
+    if (id !== undefined) batch.deduplicationIds ??= [id]
     const promise = batch.add(idHead, count, callback)
     if (batch.count >= batchMaxMessages || batch.encoder.used >= this.#maxBytes) this.#launch(lane)
     else if (!lane.scheduled) this.#schedule(lane)
@@ -194,14 +205,18 @@ export class Accumulator {
     for (const lane of this.#laneOfQueue.values()) if (lane.open !== undefined) this.#launch(lane)
   }
 
-  #lane(message: Message, mq: MessageQueue | undefined, forCallbacks: boolean): Lane {
+  #homeOf(id: string, topic: string, mq: MessageQueue | undefined): string {
+    return (mq === undefined ? this.#table.get(topic)?.brokerOfId(id) : undefined) ?? ''
+  }
+
+  #lane(message: Message, mq: MessageQueue | undefined, home: string | undefined, forCallbacks: boolean): Lane {
     const last = this.#lastLane
-    if (last?.takes(message, mq, forCallbacks) === true) return last
+    if (last?.takes(message, mq, home, forCallbacks) === true) return last
     const { topic, tags = '', waitStoreMsgOK } = message
-    const key = `${mq?.key ?? topic}\u0001${tags}\u0001${waitStoreMsgOK}\u0001${forCallbacks}`
+    const key = `${mq?.key ?? topic}\u0001${tags}\u0001${waitStoreMsgOK}\u0001${forCallbacks}\u0001${home}`
     let lane = this.#lanes.get(key)
     if (lane === undefined) {
-      lane = new Lane(key, topic, mq, message.tags, waitStoreMsgOK, forCallbacks)
+      lane = new Lane(key, topic, mq, home, message.tags, waitStoreMsgOK, forCallbacks)
       this.#lanes.set(key, lane)
     }
     this.#lastLane = lane
@@ -295,13 +310,13 @@ export class Accumulator {
   /** `ProduceAccumulator.java#MessageAccumulation.batch`. */
   #contentOf(
     { topic, tags, waitStoreMsgOK }: Lane,
-    { encoder, startMs, keys, orderingKey }: AccumulatedBatch
+    { encoder, startMs, keys, orderingKey, deduplicationIds }: AccumulatedBatch
   ): SendContent {
     const body = encoder.copy()
     encoder.reset()
     if (this.#encoders.length < SPARE_ENCODERS) this.#encoders.push(encoder)
     const outer = new Message({ topic, body, tags, waitStoreMsgOK, orderingKey })
     if (keys !== undefined) outer.setKeys([...keys])
-    return encodedBatchContent(outer, '', this.#config, startMs)
+    return encodedBatchContent(outer, '', deduplicationIds, this.#config, startMs)
   }
 }

@@ -1,12 +1,14 @@
 import { RocketMQError } from '../../errors.js'
 import type { Message } from '../../message/message.js'
+import { idToCheck } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { queueOfOrderingKey } from '../../route/ordering-key.js'
+import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import { PartialBatchError } from './send-batch.js'
 import type { SendResult } from '../types.js'
 
 /**
- * Sends each message to the queue of its ordering key; those without a key go together to any queue.
+ * Sends each message to the queue of its ordering key, or else to the broker of its deduplication id. The others go together to any queue.
  *
  * @param send sends a subset in order, as {@link sendInParts} does
  * @returns the results, in input order
@@ -14,14 +16,14 @@ import type { SendResult } from '../types.js'
  */
 export async function sendByKey(
   messages: readonly Message[],
-  queues: readonly MessageQueue[],
+  info: TopicPublishInfo,
   send: (messages: readonly Message[], mq: MessageQueue | undefined) => Promise<readonly SendResult[]>
 ): Promise<SendResult[]> {
-  const places = new Map<MessageQueue | undefined, number[]>()
-  for (const [place, { orderingKey }] of messages.entries()) {
-    const mq = orderingKey === undefined ? undefined : queueOfOrderingKey(queues, orderingKey)
-    const known = places.get(mq)
-    if (known === undefined) places.set(mq, [place])
+  const places = new Map<MessageQueue | string | undefined, number[]>()
+  for (const [place, message] of messages.entries()) {
+    const to = destinationOf(message, info)
+    const known = places.get(to)
+    if (known === undefined) places.set(to, [place])
     else known.push(place)
   }
   const results: SendResult[] = []
@@ -32,12 +34,12 @@ export async function sendByKey(
       stored.push(at[index]!)
     }
   }
-  for (const [mq, at] of places) {
+  for (const [to, at] of places) {
     try {
       note(
         await send(
           at.map(place => messages[place]!),
-          mq
+          typeof to === 'string' ? undefined : to
         ),
         at
       )
@@ -57,4 +59,16 @@ export async function sendByKey(
     }
   }
   return results
+}
+
+/** Whether the message decides where it goes. */
+export function hasDestination(message: Message): boolean {
+  return message.orderingKey !== undefined || idToCheck(message) !== undefined
+}
+
+/** A queue, or the name of a broker. */
+function destinationOf(message: Message, info: TopicPublishInfo): MessageQueue | string | undefined {
+  if (message.orderingKey !== undefined) return queueOfOrderingKey(info.messageQueues, message.orderingKey)
+  const id = idToCheck(message)
+  return id === undefined ? undefined : info.brokerOfId(id)
 }

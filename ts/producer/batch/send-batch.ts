@@ -1,8 +1,9 @@
 import Long from 'long'
 import { RocketMQError, SendError } from '../../errors.js'
 import type { Message } from '../../message/message.js'
-import type { MessageQueue } from '../../message/message-queue.js'
+import { MessageQueue } from '../../message/message-queue.js'
 import { splitBatch } from '../../message/batch.js'
+import { positionsOf } from '../send/answer.js'
 import type { SendOptions, SendResult } from '../types.js'
 
 /** Options of `sendBatch()`. `timeoutMs` applies to each request. */
@@ -79,6 +80,22 @@ export function splitSendResult(result: SendResult, count: number): SendResult[]
 
 /** One message's part of a batch's result. Batches have no recall handle. */
 export function partOf(result: SendResult, index: number, msgId: string, offsetMsgId: string): SendResult {
+  const part = consecutivePart(result, index, msgId, offsetMsgId)
+  if (result.duplicate === undefined) return part
+  const position = positionsOf(result)?.[index]
+  if (position === undefined) return Object.assign(part, { duplicate: false })
+  const [queueId, queueOffset, firstId] = position
+  const { topic, brokerName } = result.messageQueue
+  return {
+    ...part,
+    msgId: firstId || msgId,
+    messageQueue: new MessageQueue(topic, brokerName, queueId),
+    queueOffset: Long.fromString(queueOffset),
+    duplicate: firstId !== undefined
+  }
+}
+
+function consecutivePart(result: SendResult, index: number, msgId: string, offsetMsgId: string): SendResult {
   return {
     sendStatus: result.sendStatus,
     msgId,

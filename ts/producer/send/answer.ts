@@ -1,5 +1,5 @@
 import Long from 'long'
-import { ProtocolError } from '../../errors.js'
+import { ProtocolError, shortened } from '../../errors.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import type { RemotingCommand } from '../../remoting/types.js'
 import type { SendResult, SendStatus } from '../types.js'
@@ -25,7 +25,7 @@ export function readSendResult(
     const what = `queueId ${queueId}, queueOffset ${queueOffset}, msgId ${msgId}`
     return new ProtocolError(`broker ${mq.brokerName} returned an invalid send response: ${what}`)
   }
-  return {
+  const result = {
     sendStatus,
     msgId: batchUniqId ?? sentId,
     offsetMsgId: msgId,
@@ -36,8 +36,46 @@ export function readSendResult(
     regionId: MSG_REGION === undefined || MSG_REGION === '' ? DEFAULT_REGION : MSG_REGION,
     traceOn: TRACE_ON !== 'false'
   }
+  const { positions } = fields
+  return positions === undefined ? result : withPositions(result, positions)
+}
+
+/** Where one message of a send is stored. `firstId` is the `msgId` of its first copy, if an earlier send has stored that. */
+export type Position = readonly [queueId: number, queueOffset: string, firstId?: string]
+
+const positionsByResult = new WeakMap<SendResult, readonly Position[]>()
+
+/** The positions of a result's messages, if they are not consecutive because one was a duplicate. */
+export function positionsOf(result: SendResult): readonly Position[] | undefined {
+  return result.duplicate === undefined ? undefined : positionsByResult.get(result)
+}
+
+function withPositions(result: SendResult, text: string): SendResult | ProtocolError {
+  const positions = parsePositions(text)
+  if (positions?.length !== result.offsetMsgId.split(',').length) {
+    return new ProtocolError(`broker ${result.messageQueue.brokerName} returned invalid positions: ${shortened(text)}`)
+  }
+  const ids = result.msgId === '' ? [] : result.msgId.split(',')
+  const msgId = ids.map((id, index) => positions[index]?.[2] || id).join(',')
+  const described = { ...result, msgId, duplicate: positions.every(([, , firstId]) => firstId !== undefined) }
+  positionsByResult.set(described, positions)
+  return described
+}
+
+function parsePositions(text: string): readonly Position[] | undefined {
+  try {
+    const parsed: unknown = JSON.parse(text)
+    return Array.isArray(parsed) && parsed.every(isPosition) ? parsed : undefined
+  } catch {
+    // The caller reports it.
+    return undefined
+  }
 }
 
 function isWhole(text: string | undefined): text is string {
   return text !== undefined && /^-?\d{1,19}$/.test(text)
+}
+
+function isPosition(each: unknown): boolean {
+  return Array.isArray(each) && Number.isInteger(each[0]) && typeof each[1] === 'string' && isWhole(each[1])
 }

@@ -23,6 +23,21 @@ export function nextQueue(
 }
 
 /**
+ * The broker that has to get these deduplication ids; undefined if the topic has only one.
+ *
+ * @throws InvalidArgumentError if they belong to several
+ */
+export function brokerOfIds(info: TopicPublishInfo, ids: readonly string[]): string | undefined {
+  const brokerName = info.brokerOfId(ids[0]!)
+  const other = brokerName === undefined ? undefined : ids.find(id => info.brokerOfId(id) !== brokerName)
+  if (other === undefined) return brokerName
+  throw new InvalidArgumentError(
+    `the deduplication ids ${quoted(ids[0])} and ${quoted(other)} belong to different brokers, but a batch goes to one; ` +
+      'use sendBatch(), which splits messages by broker'
+  )
+}
+
+/**
  * Returns the queue chooser if the caller named no queue: the call's selector, with its result validated, or the
  * message's ordering key. The send then makes one attempt, on that queue (`DefaultMQProducerImpl.java#sendSelectImpl`).
  */

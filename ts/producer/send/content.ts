@@ -3,7 +3,7 @@ import { checkMessage, checkMessageContent, checkSendTopic } from '../../client/
 import { InvalidArgumentError, toError } from '../../errors.js'
 import { checkBatch, encodeBatch } from '../../message/batch.js'
 import type { MessageInit } from '../../message/message.js'
-import { Message } from '../../message/message.js'
+import { Message, idToCheck } from '../../message/message.js'
 import { MessageExt } from '../../message/message-ext.js'
 import { createUniqueId, nextUniqueCount, uniqueIdHead, uniqueIdTail } from '../../message/message-id.js'
 import {
@@ -52,6 +52,8 @@ export interface SendContent {
   readonly reply: boolean
   /** Whether the body still has to be compressed; `sysFlag` already marks it as compressed. */
   readonly compress: boolean
+  /** Those that the broker has to check; undefined for none. */
+  readonly deduplicationIds: readonly string[] | undefined
 }
 
 /** Whether a batch is given. */
@@ -79,6 +81,7 @@ function sendAgain(received: MessageExt): Message {
   for (const [name, value] of received.properties) {
     if (!RESERVED_PROPERTIES.has(name)) message.putUserProperty(name, value)
   }
+  message.deduplicationId = undefined
   return message
 }
 
@@ -116,6 +119,8 @@ export function messageContent(
   const reply = message.getProperty(MessageConst.MESSAGE_TYPE) === REPLY_MESSAGE_FLAG
   const properties = new SentProperties(message, idHead, count)
   const timer = message.delayed && message.delayTimeLevel === 0
+  const id = idToCheck(message)
+  if (id !== undefined && reply) throw new InvalidArgumentError('a reply cannot have a deduplicationId')
   const content = {
     topic,
     sysFlag,
@@ -127,7 +132,8 @@ export function messageContent(
     batch: false,
     timer,
     reply,
-    compress
+    compress,
+    deduplicationIds: id === undefined ? undefined : [id]
   }
   return inNamespace(content, config)
 }
@@ -159,7 +165,12 @@ export function batchContent<Body>(
   const messages = checkedMessages(given, config)
   const { topic, waitStoreMsgOK, orderingKey } = messages[0]!
   const { body, uniqueIds } = encodeBatch(messages, nowMs, config.maxMessageSize)
-  return encodedBatchContent(new Message({ topic, body, waitStoreMsgOK, orderingKey }), uniqueIds, config, nowMs)
+  let ids: string[] | undefined
+  for (const message of messages) {
+    const id = idToCheck(message)
+    if (id !== undefined) (ids ??= []).push(id)
+  }
+  return encodedBatchContent(new Message({ topic, body, waitStoreMsgOK, orderingKey }), uniqueIds, ids, config, nowMs)
 }
 
 /**
@@ -169,11 +180,17 @@ export function batchContent<Body>(
  *   because Apache's proxy checks a FIFO topic against the header alone
  * @param msgId the value of `SendResult.msgId`
  */
-export function encodedBatchContent(outer: Message, msgId: string, config: ProducerConfig, nowMs: number): SendContent {
+export function encodedBatchContent(
+  outer: Message,
+  msgId: string,
+  deduplicationIds: readonly string[] | undefined,
+  config: ProducerConfig,
+  nowMs: number
+): SendContent {
   const { topic, body } = outer
   const uniqueId = createUniqueId(nowMs)
   const properties = outer.encodeProperties(uniqueId)
-  const flags = { batch: true, timer: false, reply: false, compress: false }
+  const flags = { batch: true, timer: false, reply: false, compress: false, deduplicationIds }
   return inNamespace({ topic, sysFlag: 0, flag: 0, properties, body, msgId, uniqueId, ...flags }, config)
 }
 

@@ -80,3 +80,10 @@ export function noTimersError(brokerName: string, topic: string): NotSupportedEr
     `broker ${brokerName} is older than 5.0 and has no timers, so it would deliver this message to topic ${topic} at once: use delayTimeLevel, or upgrade the broker`
   )
 }
+
+/** The error for a message with a deduplication id whose broker has refused the request for such messages. */
+export function noDeduplicationError(brokerName: string, topic: string): NotSupportedError {
+  return new NotSupportedError(
+    `broker ${brokerName} is Apache's or of an earlier release and cannot deduplicate, so it has not stored this message to topic ${topic}: send it without a deduplicationId, or use a current broker of this package`
+  )
+}

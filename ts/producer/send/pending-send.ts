@@ -22,8 +22,8 @@ import type { MQFaultStrategy } from '../../route/fault-strategy.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import type { ResultListener } from '../callback.js'
 import type { BrokerVersions, VersionLookup } from './broker-versions.js'
-import { nextQueue } from './choose-queue.js'
-import { awaitFailover, suggestsFailover, waitsForBroker } from './failover.js'
+import { brokerOfIds, nextQueue } from './choose-queue.js'
+import { awaitFailover, mayHaveArrived, suggestsFailover, waitsForBroker } from './failover.js'
 import { noteFailure } from './fault-tolerance.js'
 import type { ProducerConfig } from '../options.js'
 import type { HookOwner, ProducerHooks } from '../hooks.js'
@@ -31,13 +31,16 @@ import type { PublishTable } from '../publish-table.js'
 import { DEFAULT_REGION, readSendResult } from './answer.js'
 import type { SendContent } from './content.js'
 import { batchPropertiesFor4x } from './content.js'
-import { addAttempt, noTimersError, sendError, unsentError } from './failure.js'
+import { addAttempt, noDeduplicationError, noTimersError, sendError, unsentError } from './failure.js'
 import type { HeldSend, SendOrder } from './order.js'
 import type { SendObserver } from './observer.js'
 import type { SendResult } from '../types.js'
 import { SendStatus, sendStatusOf } from '../types.js'
 import type { WaitingSend, WaitingSends } from './waiting.js'
 import { timers } from '../../timers.js'
+
+/** How long a retry is assumed to be under way at most. The broker reads so much more of its log to find the original. */
+const MAX_TRANSIT_MS = 10_000
 
 let nextSerial = 0
 
@@ -86,6 +89,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   properties: SendContent['properties']
   body: Buffer
   readonly reconsumeTimes = 0
+  /** Set once an attempt may have arrived, so that the broker looks for its message. */
+  retryAgeMs: number | undefined = undefined
   /** The bytes that `BackPressure` counts as in flight; negative if the send is not admitted. */
   admittedBytes = -1
   readonly #context: Sender
@@ -95,6 +100,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   readonly #batch: boolean
   readonly #timer: boolean
   readonly #reply: boolean
+  readonly #ids: SendContent['deduplicationIds']
   readonly #oneway: boolean
   readonly #timeoutMs: number
   readonly #signal: AbortSignal | undefined
@@ -110,6 +116,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   #askedToGo = false
   /** Queues to choose from again; undefined when the caller chose the queue. */
   #info: TopicPublishInfo | undefined
+  /** Whether it stays with its broker, because only that one would recognize a duplicate. */
+  #stays = false
   #choose: ChooseQueue | undefined
   #mq: MessageQueue | undefined
   /** By the monotonic clock, like all durations here. */
@@ -142,6 +150,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     this.#batch = content.batch
     this.#timer = content.timer
     this.#reply = content.reply
+    this.#ids = content.deduplicationIds
     this.#oneway = oneway
     this.#timeoutMs = timeoutMs
     this.#signal = signal
@@ -247,9 +256,13 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     if (sendStatus === undefined) {
       const brokerName = this.#brokerName
       const address = this.#context.instance.routes.masterAddress(brokerName) ?? brokerName
-      this.onFailed(
-        new BrokerError(response.code, response.remark, address, sendCodeOf({ batch: this.#batch, reply: this.#reply }))
-      )
+      const once = this.#ids !== undefined
+      const code = sendCodeOf({ batch: this.#batch, reply: this.#reply, once })
+      // The master has stored it, but its replicas have not confirmed that.
+      if (response.extFields['msgId'] !== undefined) this.#noteArrival()
+      const isUnknown = once && response.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED
+      if (isUnknown) this.fail(noDeduplicationError(brokerName, this.#topic))
+      else this.onFailed(new BrokerError(response.code, response.remark, address, code))
       return
     }
     const result = readSendResult(response.extFields, sendStatus, this.#mq!, this.#msgId)
@@ -282,8 +295,15 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     if (faults !== undefined) {
       noteFailure(faults, this.#brokerName, nowMs - this.#attemptStartMs, error, this.#callback !== undefined)
     }
+    if (mayHaveArrived(error)) this.#noteArrival()
     if (suggestsFailover(error)) this.#lookForMaster(error)
     this.#attemptFailed(error, nowMs)
+  }
+
+  /** A broker that is not replaced when it fails would use up the timeout, so then the send may still move on. */
+  #noteArrival(): void {
+    this.retryAgeMs = 0
+    this.#stays ||= this.#context.instance.masters.failsOver(this.#brokerName)
   }
 
   #lookForMaster(error: RocketMQError): void {
@@ -338,19 +358,21 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   }
 
   #startAmong(info: TopicPublishInfo): void {
-    if (this.#choose === undefined) {
-      this.#info = info
-      this.#attempt(nextQueue(this.#context, info))
-      return
-    }
     let mq: MessageQueue
     try {
-      mq = this.#choose(info.messageQueues)
+      mq = this.#choose === undefined ? this.#firstQueue(info) : this.#choose(info.messageQueues)
     } catch (error) {
       this.fail(asRocketMQError(error))
       return
     }
     this.#attempt(mq)
+  }
+
+  #firstQueue(info: TopicPublishInfo): MessageQueue {
+    this.#info = info
+    const home = this.#ids === undefined ? undefined : brokerOfIds(info, this.#ids)
+    this.#stays = home !== undefined
+    return home === undefined ? nextQueue(this.#context, info) : info.selectOn(home)
   }
 
   #attempt(mq: MessageQueue): void {
@@ -425,7 +447,9 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     try {
       const to = instance.sendAddress(address)
       if (this.#observer !== undefined) this.properties = this.#observer.attempt(mq, to, this.body.length)
-      const template = table.template(mq, this.#batch, this.#reply)
+      const template = table.template(mq, this.#batch, this.#reply, this.#ids !== undefined)
+      if (this.retryAgeMs !== undefined)
+        this.retryAgeMs = Math.ceil(timers.now() - this.#startMs + Math.min(timeoutMs, MAX_TRANSIT_MS))
       const fields: SendFields =
         this.#version?.isBefore5 === true
           ? { ...this, properties: batchPropertiesFor4x(String(this.properties)) }
@@ -461,7 +485,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     const last = this.#mq!
     const info = this.#context.table.get(this.#topic) ?? this.#info
     const mq =
-      this.#info === undefined || info === undefined
+      this.#info === undefined || info === undefined || this.#stays
         ? last
         : nextQueue(this.#context, info, this.#brokerName, this.#callback === undefined)
     const brokerName = this.#context.table.brokerNameOf(mq)
@@ -469,7 +493,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
       this.#attemptStartMs = nowMs
       this.#attempt(mq)
     } else if (this.#notStoreOk === undefined) {
-      const what = this.#info === undefined ? brokerKey(brokerName) : this.#topic
+      const what = this.#info === undefined || this.#stays ? brokerKey(brokerName) : this.#topic
       this.#waitFor(
         what,
         () => this.#retry(timers.now(), false),
@@ -573,7 +597,9 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   #stored(result: SendResult): void {
     if (this.#settled) return
     this.#noteEnd()
+    if (this.#ids !== undefined) (result as { duplicate?: boolean }).duplicate ??= false
     if (result.sendStatus !== SendStatus.SEND_OK && this.#mayStoreElsewhere()) {
+      this.#noteArrival()
       this.#notStoreOk = result
       if (this.#observer !== undefined) this.#observer.attemptEnded(undefined, result)
       const error = new ProtocolError(`broker ${result.messageQueue.brokerName} stored it with ${result.sendStatus}`)

@@ -1,4 +1,4 @@
-import { AbortedError } from '../../errors.js'
+import { AbortedError, InvalidArgumentError } from '../../errors.js'
 import type { Message } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { Accumulator } from '../batch/accumulator.js'
@@ -93,6 +93,11 @@ export class Sending<Body> {
         ? batchContent(given as readonly Sendable<Body>[], config, nowMs)
         : this.#messageContent(message, nowMs)
     if (mq !== undefined && mq.topic !== content.topic) throw wrongTopic(mq, content.topic)
+    if (oneway && content.deduplicationIds !== undefined) {
+      throw new InvalidArgumentError(
+        'a one-way send cannot have a deduplicationId, because a broker that does not support it could not say so: use send()'
+      )
+    }
     if (signal?.aborted === true) throw new AbortedError(`the send to topic ${content.topic}`, signal)
     const timeoutMs = args.timeoutMs ?? config.sendMsgTimeout
     const observer =
@@ -128,7 +133,7 @@ export class Sending<Body> {
 
   #newAccumulator(): Accumulator {
     const { context } = this
-    return new Accumulator(context.config, (content, startMs, mq, callback) => {
+    return new Accumulator(context.config, this.context.table, (content, startMs, mq, callback) => {
       const { sendMsgTimeout } = context.config
       const pending = new PendingSend(context, content, startMs, sendMsgTimeout, undefined, callback, false, undefined)
       return this.#begin(pending, sendMsgTimeout, callback, mq, undefined) as Promise<SendResult> | undefined

@@ -96,7 +96,8 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
   /**
    * Stores a half message, runs the local transaction, and sends its outcome to the broker. If the local transaction
    * throws, the state is `UNKNOW` and the result has the error. If the half message was not flushed or replicated as
-   * configured, it is rolled back and the local transaction does not run.
+   * configured, it is rolled back and the local transaction does not run. Nor does it run if a message with the same
+   * `deduplicationId` is committed already: the result then has `duplicate: true` and the state `COMMIT_MESSAGE`.
    *
    * @param message must not be delayed; the local transaction gets a copy with its `transactionId`
    * @param execute the local transaction. @default the listener's `executeLocalTransaction`
@@ -176,6 +177,8 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
       [MessageConst.PRODUCER_GROUP]: super.options.producerGroup
     })
     const sent = await this.send(half)
+    if (sent.duplicate === true)
+      return { ...sent, localTransactionState: LocalTransactionState.COMMIT_MESSAGE, localTransactionError: undefined }
     const context = this.#context!
     this.#announce(context, half.topic)
     half.transactionId = sent.msgId

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use super::deduplication;
+
 /// Attribute values by name.
 pub type Attributes = BTreeMap<String, String>;
 
@@ -114,6 +116,8 @@ fn verify_topic_attribute(key: &str, value: Option<&str>, is_new: bool) -> Resul
             Err("message.type=LITE: this broker does not support lite topics".to_owned())
         }
         MESSAGE_TYPE => one_of(&MESSAGE_TYPES),
+        deduplication::WINDOW => value.map_or(Ok(()), |value| deduplication::window_ms(value).map(drop)),
+        deduplication::RETRIES => one_of(&["true", "false"]),
         "reserve.time" => Err("Update topic reserveTime not supported".to_owned()),
         _ => Err(format!("unsupported key: {key}")),
     }

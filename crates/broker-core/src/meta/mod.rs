@@ -4,6 +4,7 @@ pub mod advertised;
 pub mod attributes;
 pub mod checkpoint;
 pub(crate) mod consumer_filters;
+pub(crate) mod deduplication;
 pub mod delay_offsets;
 pub(crate) mod generation;
 pub(crate) mod groups;

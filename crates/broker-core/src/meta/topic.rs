@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use rocketmq_codec::body::TopicConfig;
 use rocketmq_store::{MessageStore, QueueHandle, StoreError};
 
+use super::deduplication::Policy;
 use crate::stats::topic::TopicStats;
 
 /// Maximum number of cached queue handles per topic. The queue count comes from a client or a file, up to `i32::MAX`,
@@ -29,12 +30,18 @@ pub struct Topic {
     /// Created on first use, and shared by all versions.
     stats: OnceLock<Arc<TopicStats>>,
     is_system: bool,
+    deduplication: Policy,
 }
 
 impl Topic {
     pub(super) fn new(config: TopicConfig, since: u64, is_system: bool) -> Self {
         let (queues, more_queues, stats) = Default::default();
-        Self { config, since, queues, more_queues, stats, is_system }
+        let deduplication = Policy::of(&config.attributes);
+        Self { config, since, queues, more_queues, stats, is_system, deduplication }
+    }
+
+    pub(crate) fn deduplication(&self) -> Policy {
+        self.deduplication
     }
 
     /// The next version.

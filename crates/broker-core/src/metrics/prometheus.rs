@@ -111,9 +111,10 @@ fn write_transactions(core: &Core, page: &mut Page, topics: &[std::sync::Arc<Top
     for (topic, count) in core.stats.half_messages.lock().counts() {
         metric.add(&[("topic", &topic)], count as f64);
     }
-    let ends: [Total; 2] = [
+    let ends: [Total; 3] = [
         ("rocketmq_commit_messages_total", "Committed transactions", |stats| stats.commits.total()),
         ("rocketmq_rollback_messages_total", "Rolled back transactions", |stats| stats.rollbacks.total()),
+        ("rocketmq_duplicate_messages_total", "Duplicates that were not stored", |stats| stats.duplicates.total()),
     ];
     for (name, help, total) in ends {
         let mut metric = page.metric(name, Kind::Counter, help);

@@ -18,7 +18,10 @@ use crate::group::retries;
 use crate::meta::topic::Topic;
 use crate::names;
 use crate::pipeline::batch::Batch;
+use crate::pipeline::deduplication::marks::{Marker, may_be_marked};
 use crate::pipeline::delivery::store_error;
+use crate::pipeline::duplicates::Checks;
+pub use crate::pipeline::duplicates::{Duplicate, FirstCopy};
 use crate::pipeline::parsed_properties::{PRIORITY, push};
 use crate::pipeline::sender_properties::Setter;
 use crate::pipeline::writer::Ticket;
@@ -44,14 +47,23 @@ pub struct SendBatch {
 /// A send in a [`SendBatch`].
 #[derive(Debug)]
 pub struct AddedSend {
-    /// The queue that it is for.
-    pub queue_id: i32,
-    /// Its recall handle, if it is a timer message.
-    pub recall_handle: Option<String>,
+    queue_id: i32,
+    recall_handle: Option<String>,
     no_wait: bool,
     awaits_topic: bool,
     messages: Range<usize>,
     uniq_key: Range<usize>,
+}
+
+/// What the response to a stored send says about it, or about its first copy.
+#[derive(Debug)]
+pub struct Receipt<'a> {
+    /// The queue of its first message.
+    pub queue_id: i32,
+    /// Its unique id.
+    pub uniq_key: Option<&'a str>,
+    /// Its recall handle, if it is a timer message.
+    pub recall_handle: Option<Cow<'a, str>>,
 }
 
 impl AddedSend {
@@ -96,17 +108,39 @@ impl SendBatch {
 
     /// Where the messages of a stored send went.
     pub fn outcomes(&self, send: &AddedSend) -> impl Iterator<Item = PutOutcome> {
-        send.messages.clone().filter_map(|index| self.batch.records.outcome(index))
+        send.messages.clone().filter_map(|index| self.batch.outcome(index))
     }
 
-    /// The unique id of a send.
-    pub fn uniq_key(&self, send: &AddedSend) -> Option<&str> {
-        self.uniq_keys.get(send.uniq_key.clone()).filter(|key| !key.is_empty())
+    /// For each message of a stored send: its queue, and what stands for it if it is a duplicate.
+    pub fn fates(&self, send: &AddedSend) -> impl Iterator<Item = (i32, Option<&Duplicate>)> {
+        let duplicates = send.messages.clone().map(|index| self.batch.fate(index).ok());
+        duplicates.map(|duplicate| (duplicate.map_or(send.queue_id, |it| it.first.queue_id), duplicate))
+    }
+
+    /// Whether any message of any send was a duplicate.
+    pub fn has_duplicates(&self) -> bool {
+        !self.batch.duplicates.is_empty()
+    }
+
+    /// The receipt of a stored send.
+    #[inline]
+    pub fn receipt<'a>(&'a self, core: &Core, send: &'a AddedSend) -> Receipt<'a> {
+        let uniq_key = self.uniq_keys.get(send.uniq_key.clone()).filter(|key| !key.is_empty());
+        let Ok(Duplicate { first, .. }) = self.batch.fate(send.messages.start) else {
+            let recall_handle = send.recall_handle.as_deref().map(Cow::Borrowed);
+            return Receipt { queue_id: send.queue_id, uniq_key, recall_handle };
+        };
+        Receipt {
+            queue_id: first.queue_id,
+            uniq_key: if send.messages.len() == 1 { first.unique_id() } else { uniq_key },
+            recall_handle: RecallHandle::text_for(&core.meta.config().broker_name, &first.properties).map(Cow::Owned),
+        }
     }
 
     /// The topic that a send is stored in.
     pub fn topic(&self, send: &AddedSend) -> String {
-        self.batch.records.topic(send.messages.start)
+        let fate = self.batch.fate(send.messages.start);
+        fate.map_or_else(|index| self.batch.records.topic(index), |duplicate| duplicate.first.topic.clone())
     }
 
     /// Forgets the sends.
@@ -125,6 +159,9 @@ impl SendBatch {
         request: &SendRequest<'_>,
     ) -> Result<(i32, Option<(PutOutcome, Ticket)>), Refusal> {
         let (topic, queue_id) = self.target(core, request, core.meta.topics.generation())?;
+        if properties::get(request.properties, properties::name::DEDUPLICATION_ID).is_some() {
+            return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, "a reply cannot have a deduplication id"));
+        }
         if !core.meta.config().store_reply_message_enable {
             return Ok((queue_id, None));
         }
@@ -207,6 +244,10 @@ impl SendBatch {
             }
         }
         let uniq_key = self.keep_uniq_key(core, parsed.uniq_key.take());
+        if let Some(marker) = marker(core, topic, request, parsed.is_half, source) {
+            let has_stamp = marker.mark(source, request.options.flag, request.body, &mut self.properties)?;
+            self.batch.checks = checks_with(core, self.batch.checks, request, has_stamp)?;
+        }
         let waits_in = queue_of_sent(core, &parsed, request, topic.name(), queue_id, &mut self.properties)?;
         let queue = match waits_in {
             Some((topic, queue_id)) => core.store.queue(topic, queue_id).map(Cow::Owned),
@@ -286,7 +327,13 @@ impl SendBatch {
         let common = message_to(core, &queue, request, topic);
         for element in batch::iter(request.body) {
             let pushed = element.map_err(|_malformed| core.writer.message_illegal()).and_then(|element| {
-                let properties = &*sender.permitted(&element.properties);
+                let mut properties = sender.permitted(&element.properties);
+                if let Some(marker) = marker(core, topic, request, false, &properties) {
+                    let has_stamp =
+                        marker.mark(&element.properties, element.flag, element.body, properties.to_mut())?;
+                    self.batch.checks = checks_with(core, self.batch.checks, request, has_stamp)?;
+                }
+                let properties = &*properties;
                 let message = PutMessage { flag: element.flag, body: element.body, properties, ..common };
                 let pushed = if self.batch.records.len() == first {
                     self.batch.records.push(&core.store, &message)
@@ -318,6 +365,35 @@ impl SendBatch {
 /// Serves the held pulls and pops for which messages have arrived. `buffer` is reused for their records.
 pub fn wake_consumers(core: &Core, buffer: &mut Vec<u8>) {
     core.waiters.wake_arrived(buffer);
+}
+
+/// Reads a part of the log that a retry has to be compared with. The retry is to be added once this returns true; until then, others
+/// should get their turn between the calls.
+pub fn prepare_retry(core: &Core, age_ms: u64) -> Result<bool, Refusal> {
+    core.writer.deduplication.prepare_retry(age_ms)
+}
+
+/// `None` for a message that deduplication leaves alone. Failed messages are sent again on purpose.
+#[inline]
+fn marker(core: &Core, topic: &Topic, request: &SendRequest<'_>, is_half: bool, properties: &str) -> Option<Marker> {
+    let (policy, is_retry) = (topic.deduplication(), request.options.retry_age_ms.is_some());
+    let is_concerned = is_retry || policy.covers_retries || may_be_marked(properties);
+    (is_concerned && !names::holds_failed_messages(request.topic)).then(|| Marker {
+        policy,
+        now_ms: core.clock.now_ms(),
+        is_half,
+        is_retry,
+    })
+}
+
+fn checks_with(core: &Core, checks: Checks, request: &SendRequest<'_>, has_stamp: bool) -> Result<Checks, Refusal> {
+    if has_stamp {
+        // Here, so that the other sends of the batch do not fail with it.
+        core.writer.deduplication.check_ready()?;
+    }
+    let SendOptions { retry_age_ms, skips_committed, .. } = request.options;
+    let (has_stamps, retry_age_ms) = (checks.has_stamps || has_stamp, checks.retry_age_ms.max(retry_age_ms));
+    Ok(Checks { has_stamps, retry_age_ms, skips_committed, ..checks })
 }
 
 /// Builds a message, without properties, from a send.

@@ -40,4 +40,8 @@ pub struct SendOptions<'a> {
     pub default_topic_queue_nums: i32,
     /// Whether a created topic is marked as a unit's.
     pub unit_mode: bool,
+    /// An earlier attempt may have arrived, at most this long before.
+    pub retry_age_ms: Option<u64>,
+    /// Whether the sender runs no local transaction when a half message turns out to be a duplicate.
+    pub skips_committed: bool,
 }

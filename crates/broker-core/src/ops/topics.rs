@@ -10,6 +10,7 @@ use super::catalog::{Edit, has_messages_from};
 use crate::context::Core;
 use crate::event::BrokerEvent;
 use crate::meta::attributes::drop_those_in_effect;
+use crate::meta::deduplication::check_window;
 use crate::meta::journal::Key;
 use crate::meta::routes::Published;
 use crate::meta::static_topics::is_served;
@@ -103,6 +104,8 @@ fn check_topics(core: &Core, configs: &[TopicConfig]) -> Result<(), Refusal> {
         limits::check_queues(topic, config.read_queue_nums)?;
         limits::check_queues(topic, config.write_queue_nums)?;
         core.meta.topics.check_attributes(config).map_err(Refusal::system_error)?;
+        let log_retention = core.meta.config().store.retention.file_reserved_time;
+        check_window(&config.attributes, log_retention).map_err(|cause| invalid(format!("topic {topic}: {cause}")))?;
     }
     core.meta.topics.check_room(configs, 0)?;
     core.writer.check_confirmable()

@@ -10,7 +10,9 @@ use super::access::visit_record;
 use crate::context::Core;
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
+use crate::pipeline::deduplication::marks::mark_committed;
 use crate::pipeline::delivery::{Delivery, read_record};
+use crate::pipeline::duplicates::Checks;
 use crate::pipeline::half_message::{immunity_ms, origin, prepared_ms};
 use crate::pipeline::routing::destination;
 use crate::pipeline::writer::Ticket;
@@ -107,6 +109,8 @@ fn store_end(core: &Core, half: &MessageRecord<'_>, is_commit: bool) -> Result<T
         for waited in [name::REAL_TOPIC, name::REAL_QUEUE_ID, name::TRANSACTION_PREPARED_QUEUE_OFFSET] {
             properties::remove(&mut text, waited);
         }
+        let (has_stamps, commits_retry) = mark_committed(&mut text, core.clock.now_ms());
+        delivery.batch.checks = Checks { has_stamps, commits_retry, is_commit, ..Checks::default() };
         delivery.schedule(InnerMessage {
             sys_flag: sys_flag::with_transaction_type(half.sys_flag, sys_flag::TRANSACTION_COMMIT),
             prepared_transaction_offset: half.physical_offset,

@@ -2,9 +2,11 @@
 
 use rocketmq_codec::message::properties::name;
 use rocketmq_codec::message::{HostAddr, MAX_PROPERTIES_BYTES, MessageRecord, properties};
-use rocketmq_store::{MessageStore, PutBatch, PutError, PutMessage, QueueHandle};
+use rocketmq_store::{MessageStore, PutBatch, PutError, PutMessage, PutOutcome, QueueHandle};
 
+use super::duplicates::{Checks, Duplicate};
 use crate::meta::topic::Topic;
+use crate::names;
 use crate::stats::puts::Puts;
 
 /// A batch that held more than this frees its memory when it is cleared.
@@ -85,6 +87,9 @@ pub(crate) struct Batch {
     pub(crate) puts: Puts,
     /// One of its topics is not on disk yet.
     pub(crate) has_new_topic: bool,
+    pub(crate) checks: Checks,
+    /// In the order of their indexes, which count all records that were added.
+    pub(crate) duplicates: Vec<Duplicate>,
 }
 
 impl Batch {
@@ -121,6 +126,41 @@ impl Batch {
         Ok(())
     }
 
+    /// Removes records that are stored already.
+    pub(crate) fn leave_out(&mut self, duplicates: Vec<Duplicate>) {
+        if duplicates.is_empty() {
+            return;
+        }
+        let records: Vec<_> = self.records.records().collect();
+        for Duplicate { index, first, .. } in duplicates.iter().rev() {
+            let is_half = records[*index].topic == names::TRANS_HALF_TOPIC.as_bytes();
+            self.puts.remove(*index, records[*index].record.len(), is_half.then_some(&first.topic));
+        }
+        self.records.remove(duplicates.iter().map(|duplicate| duplicate.index));
+        self.duplicates = duplicates;
+    }
+
+    /// Once the batch is stored, gives its duplicates the positions of first copies that were in it.
+    pub(crate) fn locate_first_copies(&mut self) {
+        for at in 0..self.duplicates.len() {
+            if let Some(outcome) = self.duplicates[at].in_batch.and_then(|index| self.outcome(index)) {
+                self.duplicates[at].first.outcome = outcome;
+            }
+        }
+    }
+
+    /// The duplicate that the record with this index is, or else its index among the remaining ones.
+    #[inline]
+    pub(crate) fn fate(&self, index: usize) -> Result<&Duplicate, usize> {
+        let found = self.duplicates.binary_search_by_key(&index, |duplicate| duplicate.index);
+        found.map(|at| &self.duplicates[at]).map_err(|before| index - before)
+    }
+
+    /// Where a record or its first copy is stored.
+    pub(crate) fn outcome(&self, index: usize) -> Option<PutOutcome> {
+        self.fate(index).map_or_else(|index| self.records.outcome(index), |duplicate| Some(duplicate.first.outcome))
+    }
+
     pub(crate) fn clear(&mut self) {
         if self.records.byte_len() > KEEP_BYTES {
             self.records = PutBatch::new();
@@ -128,6 +168,6 @@ impl Batch {
             self.records.clear();
         }
         self.puts.clear();
-        self.has_new_topic = false;
+        (self.has_new_topic, self.checks, self.duplicates) = Default::default();
     }
 }

@@ -13,6 +13,7 @@ use rocketmq_store::{FlushDiskType, MessageStore, PutError, StoreError};
 
 use super::acks::{OnAck, PendingAcks};
 use super::batch::Batch;
+use super::deduplication::Deduplication;
 use super::replicas::Replicas;
 use super::store_times::StoreTimes;
 use super::waiters::QueueWaiters;
@@ -70,6 +71,7 @@ pub struct Writer {
     /// The other copies of the log.
     pub replicas: Arc<Replicas>,
     pub(crate) acks: PendingAcks,
+    pub(crate) deduplication: Deduplication,
     pub(crate) store_times: StoreTimes,
     /// Timer slots that take no more messages, as time / precision.
     pub(crate) congested_slots: Mutex<BTreeSet<i64>>,
@@ -87,6 +89,7 @@ impl Writer {
         meta: Arc<Meta>,
         stats: Arc<BrokerStats>,
         waiters: Arc<QueueWaiters>,
+        deduplication: Deduplication,
     ) -> Self {
         let acks = PendingAcks::new(&meta.config());
         let (store_times, congested_slots, writable, recording, store_failed) = Default::default();
@@ -99,6 +102,7 @@ impl Writer {
             waiters,
             replicas,
             acks,
+            deduplication,
             store_times,
             congested_slots,
             writable,
@@ -109,7 +113,13 @@ impl Writer {
 
     /// Allows or fences writes; waits for the appends in flight.
     pub(crate) fn set_writable(&self, writable: bool) {
+        if writable {
+            self.deduplication.set_writer(true);
+        }
         *self.writable.write() = writable;
+        if !writable {
+            self.deduplication.set_writer(false);
+        }
     }
 
     /// Stores all messages of a batch, or none. The caller wakes the queue waiters afterwards.
@@ -122,6 +132,15 @@ impl Writer {
     }
 
     pub(super) fn put(&self, batch: &mut Batch) -> Result<Ticket, Refusal> {
+        let ticket = self.deduplication.put(batch, |batch| self.store_new(batch))?;
+        for topic in batch.duplicates.iter().filter_map(|duplicate| self.meta.topics.select(&duplicate.first.topic)) {
+            topic.stats().duplicates.add(1, 1, 0);
+        }
+        Ok(ticket)
+    }
+
+    /// The ticket covers the whole log, and so the first copies of the batch's duplicates too.
+    fn store_new(&self, batch: &mut Batch) -> Result<Ticket, Refusal> {
         let began_ms = self.clock.now_ms();
         let writable = self.writable.read();
         if !*writable {
@@ -131,6 +150,9 @@ impl Writer {
         if batch.puts.has_sends() {
             self.replicas.check_enough()?;
             self.acks.check_slaves()?;
+        }
+        if batch.records.is_empty() {
+            return Ok(self.ticket(self.store.max_physical_offset()));
         }
         let stored = self.store.put(&mut batch.records);
         let stored = stored

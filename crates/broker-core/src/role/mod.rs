@@ -65,7 +65,10 @@ impl Runtime {
             neighbors.wake();
             write_changes(last)
         };
+        let (ids, indexed) = (Parker::new(clock), Arc::clone(writer));
+        writer.deduplication.set_service(ids.unparker());
         let housekeeping = vec![
+            start_service("deduplication", ids, stats, move |last| indexed.deduplication.round(last))?,
             start_service("expiry", expiry, stats, expire)?,
             start_service("stats", Parker::new(clock), stats, counters)?,
             start_service("offsets", Parker::new(clock), stats, offsets)?,

@@ -26,6 +26,7 @@ use crate::names;
 use crate::persist::config_file::ConfigFile;
 use crate::persist::table_file::TableFile;
 use crate::pipeline::change_log;
+use crate::pipeline::deduplication::Deduplication;
 use crate::pipeline::half_message::LatestEnds;
 use crate::pipeline::parsed_properties::BrokerProperties;
 use crate::pipeline::waiters::QueueWaiters;
@@ -113,7 +114,9 @@ fn assemble(
     let waiters = Arc::new(QueueWaiters::new(config.max_held_pulls));
     let listener = Arc::clone(&waiters);
     store.set_arrival_listener(Arc::new(move |arrivals| listener.note_arrivals(arrivals)));
-    let writer = Arc::new(Writer::new(clock.clone(), store.clone(), meta.clone(), stats.clone(), waiters.clone()));
+    let deduplication = Deduplication::open(fs, clock.clone(), store.clone(), &meta)?;
+    let writer = Writer::new(clock.clone(), store.clone(), meta.clone(), stats.clone(), waiters.clone(), deduplication);
+    let writer = Arc::new(writer);
     runs.iter().for_each(|runs| waiters.set_confirmed(runs.confirmed_before().min(store.max_physical_offset())));
     writer.store_times.observe(&store, &*clock);
     replay::recover(&writer).map_err(|refusal| BrokerError::Replication(refusal.remark))?;

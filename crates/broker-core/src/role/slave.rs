@@ -37,8 +37,7 @@ impl Runtime {
                 copied.has_changes = true;
                 return true;
             }
-            let waits =
-                [names::RMQ_SYS_SCHEDULE_TOPIC, names::TIMER_TOPIC, names::TRANS_HALF_TOPIC].contains(&&*record.topic);
+            let waits = names::WAITING_TOPICS.contains(&&*record.topic);
             let (topic, queue_id) =
                 waits.then(|| destination(&record.properties)).flatten().unwrap_or((&record.topic, record.queue_id));
             if known.0 != topic {
@@ -122,11 +121,11 @@ impl Runtime {
         text: String,
         shorten: impl Fn(&MessageStore) -> Result<(), StoreError>,
     ) -> Result<(), String> {
-        let Core { store, meta, waiters, timers, latest_ends, clock, .. } = &*self.core;
+        let Core { store, meta, waiters, timers, latest_ends, clock, writer, .. } = &*self.core;
         self.has_foreign_progress.store(true, Ordering::Release);
         waiters.log_truncated(end);
         let cut = || -> Attempt {
-            shorten(store)?;
+            writer.deduplication.truncating(end, || shorten(store))?;
             meta.rewind_change_position(store.max_physical_offset());
             latest_ends.clear();
             timers.iter().try_for_each(|timers| timers.lock().log_truncated())?;

@@ -47,8 +47,7 @@ impl Puts {
             }
         }
         // The messages of a batch count as equal in size.
-        let size = bytes / messages.max(1);
-        let class = SIZE_BOUNDS.iter().take_while(|bound| size > **bound).count();
+        let class = size_class(bytes / messages.max(1));
         if let Some(count) = self.runs.last_mut().and_then(|run| run.sizes.get_mut(class)) {
             *count += messages;
         }
@@ -62,6 +61,26 @@ impl Puts {
         self.queue_ids.push(queue_id);
     }
 
+    /// Takes back the message with this index, but not its request. `half_for` is the topic of a half message.
+    pub(crate) fn remove(&mut self, index: usize, bytes: usize, half_for: Option<&str>) {
+        let mut before = 0;
+        let is_its = |run: &&mut Run| {
+            before += run.messages;
+            before > index as u64
+        };
+        if let Some(run) = self.runs.iter_mut().find(is_its) {
+            (run.messages, run.bytes) = (run.messages - 1, run.bytes.saturating_sub(bytes as u64));
+            let own = Some(size_class(bytes as u64)).filter(|class| run.sizes[*class] > 0);
+            // Those of a batch were counted by their average.
+            if let Some(class) = own.or_else(|| run.sizes.iter().position(|count| *count > 0)) {
+                run.sizes[class] -= 1;
+            }
+        }
+        if let Some(at) = self.halves.iter().position(|topic| Some(topic.as_str()) == half_for) {
+            self.halves.swap_remove(at);
+        }
+    }
+
     /// Whether any of them came from a producer.
     pub(crate) fn has_sends(&self) -> bool {
         !self.queue_ids.is_empty()
@@ -73,4 +92,8 @@ impl Puts {
         self.queue_ids.clear();
         self.halves.clear();
     }
+}
+
+fn size_class(size: u64) -> usize {
+    SIZE_BOUNDS.iter().take_while(|bound| size > **bound).count()
 }

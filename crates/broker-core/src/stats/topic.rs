@@ -27,6 +27,8 @@ pub struct TopicStats {
     /// Transactions for it that were committed, and those that were rolled back.
     pub(crate) commits: StatsItem,
     pub(crate) rollbacks: StatsItem,
+    /// Messages that were not stored, because a first copy was.
+    pub(crate) duplicates: StatsItem,
     /// How many milliseconds the puts to a queue took.
     put_latencies: [StatsItem; INLINE_QUEUES],
     more_put_latencies: RwLock<BTreeMap<i32, Box<StatsItem>>>,

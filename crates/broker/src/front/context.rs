@@ -116,6 +116,8 @@ pub(crate) struct Session {
     /// The sends of the current read, and how to respond to each.
     pub(super) batch: SendBatch,
     pub(super) pending_sends: Vec<PendingSend>,
+    /// The current request has done a part of its work, and comes again after the other connections had their turn.
+    pub(super) is_unfinished: bool,
     /// Records of the current pull.
     pub(super) records: Vec<u8>,
     pub(super) channel: Option<Arc<dyn ClientChannel>>,

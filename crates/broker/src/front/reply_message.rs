@@ -43,6 +43,7 @@ pub(super) fn send_reply_message(Call { front, core, connection, session, reques
                 queue_offset: stored.map_or(0, |(at, _)| at.queue_offset),
                 transaction_id: None,
                 batch_uniq_id: None,
+                positions: None,
                 recall_handle: None,
             });
             write_broker_fields(&core.config(), frame);

@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rocketmq_broker_core::config::BrokerConfig;
+use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops;
 use rocketmq_broker_core::ops::recall::{RecallRequest, recall_timer};
-use rocketmq_broker_core::ops::send::{SendBatch, SendOptions, SendRequest};
+use rocketmq_broker_core::ops::send::{
+    AddedSend, Duplicate, Receipt, SendBatch, SendOptions, SendRequest, prepare_retry,
+};
 use rocketmq_broker_core::ops::send_back::send_back;
 use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_broker_core::ops::transaction::{EndRequest, Resolution};
@@ -15,10 +18,11 @@ use rocketmq_codec::header::{
     RecallMessageResponseHeader, SendMessageRequestHeader, SendMessageRequestHeaderV2, SendMessageResponseHeader,
 };
 use rocketmq_codec::message::message_id::offset_id;
-use rocketmq_codec::message::{HostAddr, sys_flag};
+use rocketmq_codec::message::sys_flag;
 use rocketmq_codec::{Command, FrameWriter, Head, Refusal, SerializeType, request_code, response_code};
 use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::{Handled, answer, field, header};
+use serde_json::Value;
 
 use super::context::{Call, Front, PendingSend, Session};
 use super::deferred::{acknowledge, send_when_acknowledged};
@@ -58,12 +62,23 @@ pub(super) fn send_request<'a>(
             default_topic: &header.default_topic,
             default_topic_queue_nums: header.default_topic_queue_nums,
             unit_mode: header.unit_mode == Some(true),
+            retry_age_ms: header.retry_age.map(i64::unsigned_abs),
+            skips_committed: false,
         },
     }
 }
 
 pub(super) fn send_message(Call { core, connection, session, request, .. }: Call<'_>) -> Handled {
-    let added = session.batch.add(core, &send_request(&send_header(request)?, request.body, connection))?;
+    let header = send_header(request)?;
+    let mut send = send_request(&header, request.body, connection);
+    if let Some(age_ms) = send.options.retry_age_ms
+        && !prepare_retry(core, age_ms)?
+    {
+        session.is_unfinished = true;
+        return Ok(());
+    }
+    send.options.skips_committed = request.code == request_code::SEND_MESSAGE_ONCE;
+    let added = session.batch.add(core, &send)?;
     let (opaque, serialize_type, is_oneway) = (request.opaque, request.serialize_type, request.is_oneway());
     session.pending_sends.push(PendingSend { opaque, serialize_type, is_oneway, added });
     Ok(())
@@ -83,7 +98,7 @@ pub(super) fn store_batch(front: &Front, connection: &Arc<Connection>, session: 
             Ok(ticket) => {
                 let ticket = send.added.ticket(*ticket);
                 let target = if ticket.is_ready() { &mut *out } else { deferred.entry(ticket).or_default() };
-                write_send_reply(&config, &core.advertised().store_host, batch, &send, target);
+                write_send_reply(core, &config, batch, &send, target);
             }
             Err(refusal) if send.is_oneway => front.refused_oneways.note(&batch.topic(&send.added), refusal),
             Err(refusal) => write_send_refusal(&config, refusal, send.serialize_type, send.opaque, out),
@@ -95,7 +110,8 @@ pub(super) fn store_batch(front: &Front, connection: &Arc<Connection>, session: 
     batch.clear();
 }
 
-fn write_send_reply(config: &BrokerConfig, host: &HostAddr, batch: &SendBatch, send: &PendingSend, out: &mut Vec<u8>) {
+fn write_send_reply(core: &Core, config: &BrokerConfig, batch: &SendBatch, send: &PendingSend, out: &mut Vec<u8>) {
+    let host = &core.advertised().store_host;
     let mut outcomes = batch.outcomes(&send.added).peekable();
     let Some(first) = outcomes.next() else {
         let refusal = Refusal::system_error("store putMessage return null");
@@ -111,15 +127,17 @@ fn write_send_reply(config: &BrokerConfig, host: &HostAddr, batch: &SendBatch, s
             ids.push_str(&offset_id(host, outcome.physical_offset));
         }
     }
-    let uniq_key = batch.uniq_key(&send.added);
+    let has_duplicate = batch.has_duplicates() && batch.fates(&send.added).any(|(_, duplicate)| duplicate.is_some());
+    let Receipt { queue_id, uniq_key, recall_handle } = batch.receipt(core, &send.added);
     let mut frame = FrameWriter::begin(out, send.serialize_type, Head::response(response_code::SUCCESS, send.opaque));
     frame.header(&SendMessageResponseHeader {
         msg_id: if ids.is_empty() { first_id.as_str().into() } else { ids.as_str().into() },
-        queue_id: send.added.queue_id,
+        queue_id,
         queue_offset: first.queue_offset,
         transaction_id: uniq_key.map(Into::into),
         batch_uniq_id: None,
-        recall_handle: send.added.recall_handle.as_deref().map(Into::into),
+        recall_handle,
+        positions: has_duplicate.then(|| positions(batch, &send.added).into()),
     });
     write_broker_fields(config, &mut frame);
     if let Err(error) = frame.finish() {
@@ -127,6 +145,16 @@ fn write_send_reply(config: &BrokerConfig, host: &HostAddr, batch: &SendBatch, s
         // returned.
         write_send_refusal(config, &Refusal::system_error(error), send.serialize_type, send.opaque, out);
     }
+}
+
+fn positions(batch: &SendBatch, send: &AddedSend) -> String {
+    let position = |((queue_id, duplicate), offset): ((i32, Option<&Duplicate>), i64)| {
+        let first_id =
+            duplicate.filter(|it| it.is_repeat).map(|it| Value::from(it.first.unique_id().unwrap_or_default()));
+        [queue_id.into(), offset.to_string().into()].into_iter().chain(first_id).collect::<Value>()
+    };
+    let offsets = batch.outcomes(send).map(|outcome| outcome.queue_offset);
+    batch.fates(send).zip(offsets).map(position).collect::<Value>().to_string()
 }
 
 /// A refusal of a send; its response carries the broker's fields like every other.

@@ -47,6 +47,10 @@ impl Service for Front {
             let (before, is_local) = (burst.reply.len(), forwarding.is_none());
             let call = Call { front: self, core, connection, session, request, out: burst.reply, user: None };
             let handled = admit(call, row.as_ref(), forwarding);
+            if std::mem::take(&mut session.is_unfinished) {
+                burst.repeat();
+                break;
+            }
             if handled.is_err() || request.is_oneway() {
                 burst.reply.truncate(before);
             }

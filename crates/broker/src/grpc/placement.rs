@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use rocketmq_codec::message::java_string_hash;
+use rocketmq_codec::message::properties::name;
 use smol_str::SmolStr;
 
 use super::context::Grpc;
@@ -34,6 +35,21 @@ pub(super) fn brokers(grpc: &Grpc, topic: &str, targets: &[Target], messages: &[
         );
         return Ok(vec![first.clone()]);
     }
+    let ids = messages.iter().filter_map(|message| message.user_properties.get(name::DEDUPLICATION_ID));
+    let mut homes = ids.filter_map(|id| {
+        // One whose master is away keeps its ids.
+        let candidates = targets.iter().filter(|target| target.ordered_queues > 0);
+        candidates.map(|target| &target.name).max_by_key(|name| (affinity(id, name), *name))
+    });
+    if let Some(first) = homes.next() {
+        let is_one = homes.all(|other| other == first);
+        ensure!(
+            is_one,
+            MessageCorrupted,
+            "these deduplication ids of topic {topic} belong to different brokers; send the messages apart"
+        );
+        return Ok(vec![first.clone()]);
+    }
     let mut names: Vec<_> =
         targets.iter().filter(|target| target.is_writable).map(|target| target.name.clone()).collect();
     match (next(&grpc.next_brokers, topic) as usize).checked_rem(names.len()) {
@@ -49,6 +65,17 @@ pub(super) fn queue(grpc: &Grpc, topic: &str, group: Option<&str>, count: i32) -
         Some(group) => consistent_hash(java_string_hash(group), count),
         None => (next(&grpc.next_queues, topic) % count.cast_unsigned()).cast_signed(),
     }
+}
+
+/// A deduplication id belongs to the broker with the highest value, here and in our client. A new broker so takes only its share.
+fn affinity(id: &str, broker_name: &str) -> u32 {
+    // The finalizer of MurmurHash3.
+    let mix = |mut hash: u32| {
+        hash = (hash ^ hash >> 16).wrapping_mul(0x85EB_CA6B);
+        hash = (hash ^ hash >> 13).wrapping_mul(0xC2B2_AE35);
+        hash ^ hash >> 16
+    };
+    mix(java_string_hash(id).cast_unsigned() ^ mix(java_string_hash(broker_name).cast_unsigned()))
 }
 
 fn next(counters: &[AtomicU32], topic: &str) -> u32 {

@@ -129,12 +129,13 @@ fn store(call: &Call, topic: &str, messages: &[Message], limit: usize) -> Outcom
         };
         let outcome = batch.outcomes(&send).next();
         let half = outcome.filter(|_| message_type == MessageType::Transaction);
+        let receipt = batch.receipt(&call.grpc.core, &send);
         SendResultEntry {
             status: Some(Status::ok()),
-            message_id,
+            message_id: receipt.uniq_key.map_or(message_id, Into::into),
             transaction_id: half.map(|half| transaction_id(half.physical_offset)).unwrap_or_default(),
             offset: outcome.map_or(0, |outcome| outcome.queue_offset),
-            recall_handle: send.recall_handle.unwrap_or_default(),
+            recall_handle: receipt.recall_handle.unwrap_or_default().into_owned(),
         }
     });
     let entries = entries.collect();

@@ -66,6 +66,8 @@ headers! {
         batch: Option<bool> = "m",
         /// The broker the message is for, by name.
         broker_name: Option<Cow<'a, str>> = "n",
+        /// An extension: an earlier attempt may have arrived, at most this many milliseconds before.
+        retry_age: Option<i64> = "retryAge",
     }
 
     /// Response header of 10, 310 and 320, `SendMessageResponseHeader.java`. The Java client also reads the ext fields `MSG_REGION`
@@ -83,6 +85,9 @@ headers! {
         batch_uniq_id: Option<Cow<'a, str>> = "batchUniqId",
         /// The handle for recalling a timer message.
         recall_handle: Option<Cow<'a, str>> = "recallHandle",
+        /// An extension, if a message was a duplicate: JSON with `[queueId, "queueOffset"]` for each message. One that repeats another
+        /// send has the unique id of its first copy as a third element.
+        positions: Option<Cow<'a, str>> = "positions",
     }
 
     /// Request header of RECALL_MESSAGE (370), `RecallMessageRequestHeader.java`.
@@ -140,6 +145,7 @@ impl<'a> From<SendMessageRequestHeader<'a>> for SendMessageRequestHeaderV2<'a> {
             max_reconsume_times: long.max_reconsume_times,
             batch: long.batch,
             broker_name: None,
+            retry_age: None,
         }
     }
 }

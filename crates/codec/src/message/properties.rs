@@ -20,6 +20,12 @@ pub mod name {
     pub const KEYS: &str = "KEYS";
     /// Whether the sender waits for the store.
     pub const WAIT: &str = "WAIT";
+    /// An extension: the application's id, of which a topic stores one message within its window.
+    pub const DEDUPLICATION_ID: &str = "__DEDUPLICATION_ID";
+    /// An extension: the broker's stamp on a message that it has checked for a duplicate.
+    pub const DEDUPLICATION: &str = "__DEDUPLICATION";
+    /// An extension: the broker's mark on a message that a retry has stored.
+    pub const RETRIED: &str = "__RETRIED";
     /// Delay level.
     pub const DELAY: &str = "DELAY";
     /// Topic of a message on its way through a retry topic.

@@ -208,6 +208,11 @@ impl<'a> RecordParts<'a> {
         i64_at(self.record, PHYSICAL_OFFSET_AT).unwrap_or_default()
     }
 
+    /// Milliseconds since the epoch at the producer.
+    pub fn born_timestamp(&self) -> i64 {
+        i64_at(self.record, SYS_FLAG_AT + 4).unwrap_or_default()
+    }
+
     /// Milliseconds since the epoch at the broker.
     pub fn store_timestamp(&self) -> i64 {
         i64_at(self.record, store_timestamp_at(self.sys_flag)).unwrap_or_default()

@@ -72,7 +72,7 @@ fn a_second_name_in_the_header_or_the_properties_redirects_nothing() {
     let mut user = secured.user("shop", ALL_BUT_PAYROLL);
     secured.root.update_topic("Payroll", "1", "1");
     let repeated = [send_fields("T", "0", ""), vec![("b", "Payroll"), ("topic", "T")]].concat();
-    for code in [SEND_MESSAGE_V2, SEND_BATCH_MESSAGE, SEND_REPLY_MESSAGE_V2] {
+    for code in [SEND_MESSAGE_V2, SEND_BATCH_MESSAGE, SEND_MESSAGE_ONCE, SEND_REPLY_MESSAGE_V2] {
         assert_eq!(user.call(code, &repeated, b"x").code, NO_PERMISSION);
         assert_refused(&user.call(code, &[("b", "Payroll"), ("topic", "T")], b"x"), "Topic:Payroll");
     }

@@ -175,6 +175,7 @@ fn send_headers_decode_and_encode_like_apaches() {
             queue_offset: 99,
             transaction_id: Some("7F00000100002A9F4B3C000000000001".into()),
             batch_uniq_id: None,
+            positions: None,
             recall_handle: None,
         },
         None,

@@ -1,0 +1,79 @@
+/** Sends that are repeated: by the producer because a response was lost, and by the application with a deduplication id. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import * as fc from 'fast-check'
+import { toInit } from '../clients/producers.js'
+import type { SentMessage } from '../model/message.js'
+import { Violation } from '../oracle/violation.js'
+import { DEDUPLICATION_WINDOW_MS } from '../system/settings.js'
+import type { World } from '../world.js'
+import { INDEX, pick, step } from './define.js'
+import { SEND_STEPS, track } from './sends.js'
+import { ensureTopic } from './topics.js'
+import { WAITING_STEPS } from './waiting.js'
+
+/** Drops the connections to the master once it has had time to store what `send` sends. */
+async function losingResponses({ cluster }: World, send: () => Promise<void> | void): Promise<void> {
+  const { link } = cluster.master
+  const sent = send()
+  link.holdSendResponses(true)
+  await sleep(80)
+  link.dropConnections()
+  link.holdSendResponses(false)
+  await sent
+}
+
+function withLostResponses<Args>({ args, run }: ReturnType<typeof step<Args>>) {
+  return step(2, args, (world, chosen) => losingResponses(world, () => run(world, chosen)))
+}
+
+async function sendAgain(world: World, original: SentMessage): Promise<void> {
+  const { model, trace, wait } = world
+  const { topic } = original.spec
+  await ensureTopic(world, topic)
+  const earlier = model.messagesOf({ name: topic }).filter(each => each.deduplicationId === original.deduplicationId)
+  const message = model.createMessage({ topic })
+  message.deduplicationId = original.deduplicationId!
+  const sent = (await world.producers.plain()).send(toInit(message))
+  const result = await wait.during(
+    'a send',
+    sent.catch(() => undefined)
+  )
+  const stored = earlier.filter(({ fate }) => fate === 'required' || fate === 'optional')
+  if (result?.duplicate !== true) {
+    const isInWindow = ({ sentAt }: SentMessage) => model.time.mostSince(sentAt) < DEDUPLICATION_WINDOW_MS - MARGIN_MS
+    const first = stored.find(each => each.fate === 'required' && isInWindow(each))
+    if (result !== undefined && first !== undefined) throw new Violation('once', `${message} repeats ${first}`)
+    return track(world, message, sent)
+  }
+  trace.count('duplicate', String(message))
+  message.fate = 'cancelled'
+  // The response promises what that of the first copy would have.
+  const body = await wait.retry('reading the first copy', async () => {
+    const { messageQueue, queueOffset } = result
+    for await (const each of world.admin.messages.readRange(messageQueue, queueOffset, queueOffset.add(1)))
+      return each.body
+    throw new Error(`there is no first copy of ${message} at offset ${queueOffset}`)
+  })
+  const first = stored.find(each => each.body === body.toString())
+  if (first === undefined || model.time.leastSince(first.acknowledgedAt) > DEDUPLICATION_WINDOW_MS + MARGIN_MS) {
+    if (first?.fate !== 'optional') throw new Violation('stored', `${message} is new, but was taken for a duplicate`)
+  }
+  if (first.fate === 'optional') await track(world, first, sent)
+}
+
+/** The clocks of replicas also flow with real time. */
+const MARGIN_MS = 120_000
+
+export const DUPLICATE_STEPS = {
+  sendLosingResponses: withLostResponses(SEND_STEPS.send),
+  timerLosingResponses: withLostResponses(WAITING_STEPS.sendTimer),
+  transactionLosingResponses: withLostResponses(WAITING_STEPS.transaction),
+
+  /** Repeats one of the latest ids, whatever has become of its send. */
+  sendAgain: step(8, fc.record({ message: INDEX, losesResponse: fc.boolean() }), async (world, args) => {
+    const identified = [...world.model.messages.values()].filter(each => each.deduplicationId !== undefined)
+    const original = pick(identified.slice(-6), args.message)
+    if (original === undefined) return
+    await (args.losesResponse ? losingResponses(world, () => sendAgain(world, original)) : sendAgain(world, original))
+  })
+}

@@ -1,0 +1,205 @@
+//! The directory `deduplication/`: the runs of the index, and a manifest that lists them and says up to where they cover the log.
+//!
+//! A run is durable before the manifest names it, and is deleted after the manifest has dropped it.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{io, mem};
+
+use parking_lot::Mutex;
+use rocketmq_codec::json;
+use rocketmq_env::{Fs, OpenMode};
+use rocketmq_store::config_file::ConfigFile;
+use rocketmq_store::{MessageStore, StoreError};
+use serde::{Deserialize, Serialize};
+
+use super::run::{Entry, Run, Summary, merged};
+use super::{Index, seconds};
+
+/// The manifest follows the log in steps of this size, which bounds what a start has to read. At a stop the step is smaller.
+const CHECKPOINT_BYTES: i64 = 256 << 20;
+const LAST_CHECKPOINT_BYTES: i64 = 16 << 20;
+/// Memory for filters. A run without one costs each lookup a few reads.
+const MAX_FILTER_BYTES: u64 = 64 << 20;
+/// This many runs of similar size are merged, unless the result would have more entries than the limit.
+const MERGED_RUNS: usize = 4;
+const MAX_RUN_ENTRIES: u64 = 32_000_000;
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Manifest {
+    position: i64,
+    last_retry_ms: i64,
+    runs: Vec<Summary>,
+}
+
+#[derive(Debug)]
+pub(in super::super) struct Files {
+    fs: Arc<dyn Fs>,
+    directory: PathBuf,
+    manifest: ConfigFile,
+    /// The index's runs cover the log up to here, and with its sealed table up to `sealed_position`.
+    position: i64,
+    sealed_position: i64,
+    /// Whether the manifest differs from that.
+    is_outdated: bool,
+    last_number: u64,
+}
+
+impl Files {
+    /// Without usable files the index is built from the records that were stored since `needed_from_ms`. The text says what was wrong
+    /// with them.
+    pub(in super::super) fn load(
+        fs: &Arc<dyn Fs>,
+        root: &Path,
+        store: &MessageStore,
+        needed_from_ms: i64,
+    ) -> Result<(Self, Index, Option<String>), StoreError> {
+        let directory = root.join("deduplication");
+        let manifest = ConfigFile::new(Arc::clone(fs), directory.join("manifest.json"));
+        let (fs, (position, sealed_position, is_outdated, last_number)) = (Arc::clone(fs), Default::default());
+        let mut files = Self { fs, directory, manifest, position, sealed_position, is_outdated, last_number };
+        let (loaded, damage) = files.read().map_or_else(|error| (None, Some(error.to_string())), |it| (it, None));
+        let (index, end) = (loaded.unwrap_or_default(), store.max_physical_offset());
+        let position = index.followed.map_or_else(|| store.position_at_time(needed_from_ms), Ok)?;
+        (files.position, files.is_outdated) = (position.min(end), position > end || damage.is_some());
+        files.last_number = index.runs.iter().map(|run| run.summary.number).max().unwrap_or_default();
+        let followed = Some(files.position);
+        Ok((files, Index { followed, ..index }, damage))
+    }
+
+    fn read(&self) -> io::Result<Option<Index>> {
+        let Some(loaded) = self.manifest.load(json::from_slice::<Manifest>)? else { return Ok(None) };
+        let Manifest { position, last_retry_ms, runs } = loaded.value;
+        let open = |summary: Summary| Run::open(self.fs.open(&self.path(summary.number), OpenMode::Read)?, summary);
+        let mut runs = runs.into_iter().map(open).collect::<io::Result<Vec<_>>>()?;
+        choose_filters(&mut runs)?;
+        Ok(Some(Index { runs, followed: Some(position), last_retry_ms, ..Index::default() }))
+    }
+
+    fn path(&self, number: u64) -> PathBuf {
+        self.directory.join(format!("{number:020}"))
+    }
+
+    /// Does what is due of writing the table, merging and deleting. `index` is locked only for moments.
+    pub(in super::super) fn maintain(
+        &mut self,
+        index: &Mutex<Index>,
+        store: &MessageStore,
+        now_ms: i64,
+        is_last: bool,
+    ) -> io::Result<()> {
+        let now = seconds(now_ms);
+        let (sealed, mut runs) = {
+            let index = &mut *index.lock();
+            // What a power cut takes from the log is replaced by other records.
+            let position = index.position(store).min(store.flushed_physical_offset());
+            let step = if is_last { LAST_CHECKPOINT_BYTES } else { CHECKPOINT_BYTES };
+            let is_due = index.should_be_written() || position - self.position >= step;
+            if is_due && index.sealed.is_none() {
+                (index.sealed, self.sealed_position) = (Some(Arc::new(mem::take(&mut index.table))), position);
+            }
+            (index.sealed.clone(), index.runs.clone())
+        };
+        let count = runs.len();
+        runs.retain(|run| run.summary.until > now);
+        if let Some(table) = sealed {
+            let entries = table.iter().map(|(key, &(position, until))| Entry { key: *key, position, until });
+            let mut entries: Vec<_> = entries.filter(|entry| entry.until > now).collect();
+            entries.sort_unstable_by_key(|entry| entry.key);
+            if !entries.is_empty() {
+                runs.push(self.write(entries.len() as u64, entries.into_iter().map(Ok))?);
+            }
+            self.install(index, runs.clone())?;
+            (index.lock().sealed, self.position) = (None, self.sealed_position);
+        } else if runs.len() < count {
+            self.install(index, runs.clone())?;
+        }
+        self.save(index)?;
+        let parts = if is_last { Vec::new() } else { due_for_merge(&runs) };
+        if parts.len() > 1 {
+            let needed = merged(&parts).filter(|entry| entry.as_ref().ok().is_none_or(|entry| entry.until > now));
+            runs.retain(|run| parts.iter().all(|part| part.summary.number != run.summary.number));
+            runs.push(self.write(parts.iter().map(|part| part.summary.count).sum(), needed)?);
+            self.install(index, runs)?;
+        }
+        self.save(index)
+    }
+
+    fn write(&mut self, most: u64, entries: impl Iterator<Item = io::Result<Entry>>) -> io::Result<Run> {
+        self.fs.create_dir_all_durably(&self.directory)?;
+        let (number, path) = (self.last_number + 1, self.path(self.last_number + 1));
+        let run = Run::write(self.fs.open(&path, OpenMode::CreateTruncate)?, number, most, entries);
+        // On a full disk its space is needed. If this fails too, the next attempt reuses the name.
+        let run = run.inspect_err(|_| drop(self.fs.remove_file(&path)))?;
+        self.fs.sync_dir(&self.directory)?;
+        self.last_number = number;
+        Ok(run)
+    }
+
+    fn install(&mut self, index: &Mutex<Index>, mut runs: Vec<Run>) -> io::Result<()> {
+        choose_filters(&mut runs)?;
+        mem::swap(&mut index.lock().runs, &mut runs);
+        self.is_outdated = true;
+        Ok(())
+    }
+
+    /// Writes the manifest, and deletes the runs that it does not list.
+    fn save(&mut self, index: &Mutex<Index>) -> io::Result<()> {
+        if !self.is_outdated {
+            return Ok(());
+        }
+        let manifest = {
+            let Index { runs, last_retry_ms, .. } = &*index.lock();
+            let runs = runs.iter().map(|run| run.summary).collect();
+            Manifest { position: self.position, last_retry_ms: *last_retry_ms, runs }
+        };
+        self.fs.create_dir_all_durably(&self.directory)?;
+        self.manifest.persist(&json::to_vec(&manifest))?;
+        for entry in self.fs.read_dir(&self.directory)? {
+            let number = entry.name.to_str().and_then(|name| name.parse().ok());
+            let number = number.filter(|number| self.path(*number).ends_with(&entry.name));
+            if let Some(number) = number.filter(|number| manifest.runs.iter().all(|run| run.number != *number)) {
+                self.fs.remove_file(&self.path(number))?;
+            }
+        }
+        self.is_outdated = false;
+        Ok(())
+    }
+
+    /// To be called before the log is truncated, so that no start skips the records that replace its end.
+    pub(in super::super) fn rewind(&mut self, index: &Mutex<Index>, end: i64) -> io::Result<()> {
+        self.sealed_position = self.sealed_position.min(end);
+        if end >= self.position {
+            return Ok(());
+        }
+        (self.position, self.is_outdated) = (end, true);
+        self.save(index)
+    }
+}
+
+/// Keeps the filters of the smallest runs in memory, because each run costs a lookup the same without one.
+fn choose_filters(runs: &mut [Run]) -> io::Result<()> {
+    runs.sort_by_key(|run| run.summary.count);
+    let mut bytes = 0;
+    for run in runs {
+        bytes += run.summary.filter_bytes;
+        if bytes > MAX_FILTER_BYTES {
+            run.filter = None;
+        } else if run.filter.is_none() {
+            run.filter = Some(Arc::new(run.read_filter()?));
+        }
+    }
+    Ok(())
+}
+
+fn due_for_merge(runs: &[Run]) -> Vec<Run> {
+    let tier = |run: &Run| (run.summary.count >> 16).max(1).ilog(MERGED_RUNS as u64);
+    let is_crowded = |wanted: &u32| runs.iter().filter(|run| tier(run) == *wanted).count() >= MERGED_RUNS;
+    let (lowest, mut entries) = (runs.iter().map(tier).filter(is_crowded).min(), 0);
+    let fits = |run: &&Run| {
+        entries += run.summary.count;
+        entries <= MAX_RUN_ENTRIES
+    };
+    runs.iter().filter(|run| Some(tier(run)) == lowest).take_while(fits).cloned().collect()
+}

@@ -1,0 +1,231 @@
+//! Stores a message once, although it is sent again: by a retry of our client, with the same id, or by any client to a topic that asks
+//! for it.
+//!
+//! Everything here is derived from the commit log. A batch that needs it is looked up and appended under one lock, so that two
+//! attempts cannot both pass. Other batches do not take that lock.
+
+mod index;
+pub(crate) mod marks;
+mod recent;
+mod search;
+
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use index::{Files, Index};
+use marks::{LATE_ORIGINAL_MS, Marked};
+use parking_lot::{Mutex, RwLock};
+use recent::Recent;
+use rocketmq_codec::{Refusal, response_code};
+use rocketmq_env::{Clock, Fs, Unparker};
+use rocketmq_store::{MessageStore, StoreError};
+use search::Search;
+
+use super::batch::Batch;
+use super::delivery::store_error;
+use super::duplicates::Duplicate;
+use crate::event::BrokerEvent;
+use crate::meta::Meta;
+use crate::meta::deduplication::DEFAULT_WINDOW_MS;
+
+/// How much of the log is read before others get their turn.
+const STEP_BYTES: u64 = 16 << 20;
+/// A broker takes up writing only once it has indexed its log, unless more than this is missing.
+const MAX_AWAITED_BYTES: i64 = 1 << 30;
+const ROUND: Duration = Duration::from_millis(500);
+
+type Attempt<T = ()> = Result<T, Box<dyn std::error::Error>>;
+
+pub(crate) struct Deduplication {
+    clock: Arc<dyn Clock>,
+    store: Arc<MessageStore>,
+    /// The locks are taken in this order.
+    files: Mutex<Files>,
+    index: Mutex<Index>,
+    recent: Mutex<Recent>,
+    /// Read-locked while a send is stored unchecked, so that a retry can wait for those in flight.
+    unchecked: RwLock<()>,
+    /// Until this time any send may be the late original of a stored retry.
+    expects_originals_until_ms: AtomicI64,
+    is_writer: AtomicBool,
+    /// Whether sends with a stamp can be checked.
+    is_ready: AtomicBool,
+    service: OnceLock<Unparker>,
+}
+
+impl Deduplication {
+    pub(crate) fn open(
+        fs: &Arc<dyn Fs>,
+        clock: Arc<dyn Clock>,
+        store: Arc<MessageStore>,
+        meta: &Meta,
+    ) -> Result<Self, StoreError> {
+        let windows = meta.topics.all().into_iter().map(|topic| topic.deduplication().window_ms);
+        let needed_from_ms = clock.now_ms().saturating_sub(windows.fold(DEFAULT_WINDOW_MS, i64::max));
+        let (files, index, damage) = Files::load(fs, &meta.config().store.root, &store, needed_from_ms)?;
+        if let Some(damage) = damage {
+            let cause = format!("{damage}; the ids are read from the commit log again");
+            meta.config().events.emit(BrokerEvent::Repaired { files: "deduplication/", cause });
+        }
+        let recent = Mutex::new(Recent::new(&store, clock.uptime()));
+        let (unchecked, expects_originals_until_ms, is_writer, is_ready, service) = Default::default();
+        let (files, index) = (Mutex::new(files), Mutex::new(index));
+        Ok(Self {
+            clock,
+            store,
+            files,
+            index,
+            recent,
+            unchecked,
+            expects_originals_until_ms,
+            is_writer,
+            is_ready,
+            service,
+        })
+    }
+
+    pub(crate) fn set_service(&self, service: Unparker) {
+        self.service.get_or_init(|| service);
+    }
+
+    /// Says whether all records come through [`put`](Self::put) from now on.
+    pub(crate) fn set_writer(&self, is_writer: bool) {
+        let index = &mut *self.index.lock();
+        self.is_writer.store(is_writer, Ordering::Relaxed);
+        index.resume_following(&self.store);
+        self.publish(index);
+        if is_writer && self.store.max_physical_offset() - index.position(&self.store) <= MAX_AWAITED_BYTES {
+            // The service continues after a failure, and reports it.
+            while !index.is_full() && self.follow(index).is_ok_and(|is_done| !is_done) {}
+        }
+        self.service.get().inspect(|service| service.unpark());
+    }
+
+    fn follow(&self, index: &mut Index) -> Result<bool, StoreError> {
+        let is_done = index.follow(&self.store, STEP_BYTES, self.is_writer.load(Ordering::Relaxed));
+        self.publish(index);
+        is_done
+    }
+
+    fn publish(&self, index: &Index) {
+        self.is_ready.store(index.is_current() && !index.is_full(), Ordering::Relaxed);
+        if index.last_retry_ms > 0 {
+            self.expect_originals(index.last_retry_ms);
+        }
+    }
+
+    fn expect_originals(&self, retried_ms: i64) {
+        self.expects_originals_until_ms.fetch_max(retried_ms.saturating_add(LATE_ORIGINAL_MS), Ordering::Relaxed);
+    }
+
+    fn expects_originals(&self) -> bool {
+        let until_ms = self.expects_originals_until_ms.load(Ordering::Relaxed);
+        until_ms > 0 && self.clock.now_ms() < until_ms
+    }
+
+    /// One round of the service: follows the log, and writes the files.
+    pub(crate) fn round(&self, is_last: bool) -> Attempt<Duration> {
+        self.recent.lock().tick(&self.store, self.clock.uptime());
+        let is_done = {
+            let index = &mut *self.index.lock();
+            index.is_full() || self.follow(index)?
+        };
+        if is_last {
+            // The files cover only what is flushed. Closing the store reports a failure.
+            let _ = self.store.flush();
+        }
+        let written = self.files.lock().maintain(&self.index, &self.store, self.clock.now_ms(), is_last);
+        written.map_err(|error| format!("the files in deduplication/ cannot be written: {error}"))?;
+        self.publish(&self.index.lock());
+        Ok(if is_done { ROUND } else { Duration::ZERO })
+    }
+
+    /// Runs `shorten`, which truncates the log at `end`.
+    pub(crate) fn truncating(&self, end: i64, shorten: impl FnOnce() -> Result<(), StoreError>) -> Attempt {
+        let mut files = self.files.lock();
+        files.rewind(&self.index, end)?;
+        shorten()?;
+        self.index.lock().log_truncated(self.store.max_physical_offset());
+        self.recent.lock().log_truncated(self.store.max_physical_offset());
+        Ok(())
+    }
+
+    /// Refuses a message with a stamp while it could not be checked.
+    #[inline]
+    pub(crate) fn check_ready(&self) -> Result<(), Refusal> {
+        // A broker that takes no writes has its own refusal.
+        if self.is_ready.load(Ordering::Relaxed) || !self.is_writer.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        self.check_index(&self.index.lock())
+    }
+
+    fn check_index(&self, index: &Index) -> Result<(), Refusal> {
+        let cause = if index.is_full() {
+            "it has not written the earlier ids to deduplication/ yet; if this lasts, its log says why".to_owned()
+        } else if index.is_current() || !self.is_writer.load(Ordering::Relaxed) {
+            return Ok(());
+        } else {
+            let left = self.store.max_physical_offset() - index.position(&self.store);
+            format!("it is reading the earlier ids from its commit log, and has {} MiB left", left >> 20)
+        };
+        let remark = format!("the broker cannot deduplicate this message now: {cause}. Send it again later");
+        Err(Refusal::new(response_code::SYSTEM_BUSY, remark))
+    }
+
+    /// Reads one step of the log that a retry has to be compared with. Returns whether the rest is small enough for [`put`](Self::put).
+    pub(crate) fn prepare_retry(&self, age_ms: u64) -> Result<bool, Refusal> {
+        let (store, recent) = (&self.store, &mut *self.recent.lock());
+        let range = (recent.start_of(store, age_ms).map_err(store_error)?, store.max_physical_offset());
+        Ok(!recent.read_more(store, range, STEP_BYTES, self.clock.uptime()).map_err(store_error)?)
+    }
+
+    /// Calls `store` with the records of the batch that are new, which may be none. The batch keeps what stands for the others.
+    pub(crate) fn put<T>(
+        &self,
+        batch: &mut Batch,
+        store: impl FnOnce(&mut Batch) -> Result<T, Refusal>,
+    ) -> Result<T, Refusal> {
+        let checks = batch.checks;
+        let has_marks = checks.has_stamps || checks.retry_age_ms.is_some() || checks.commits_retry;
+        if !has_marks {
+            if !checks.is_commit && !batch.puts.has_sends() {
+                return store(batch);
+            }
+            let _unchecked = self.unchecked.read();
+            if !self.expects_originals() {
+                return store(batch);
+            }
+        }
+        let index = &mut *self.index.lock();
+        if checks.has_stamps {
+            self.check_index(index)?;
+        }
+        batch.leave_out(self.duplicates(index, batch)?);
+        let stored = store(batch)?;
+        batch.locate_first_copies();
+        if has_marks {
+            batch.records.records().for_each(|record| index.add(&Marked::of(record), false));
+            self.publish(index);
+        }
+        if index.should_be_written() {
+            self.service.get().inspect(|service| service.unpark());
+        }
+        Ok(stored)
+    }
+
+    fn duplicates(&self, index: &Index, batch: &Batch) -> Result<Vec<Duplicate>, Refusal> {
+        let (store, checks, now_ms) = (&*self.store, batch.checks, self.clock.now_ms());
+        let recent = &mut *self.recent.lock();
+        if let Some(age_ms) = checks.retry_age_ms {
+            // An original is then in the log, or waits for this batch.
+            self.expect_originals(now_ms);
+            drop(self.unchecked.write());
+            let range = (recent.start_of(store, age_ms).map_err(store_error)?, store.max_physical_offset());
+            while recent.read_more(store, range, 0, self.clock.uptime()).map_err(store_error)? {}
+        }
+        let expects_originals = self.expects_originals();
+        Search { store, index, recent, checks, expects_originals, now_ms }.duplicates(&batch.records)
+    }
+}

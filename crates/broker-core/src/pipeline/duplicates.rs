@@ -1,0 +1,63 @@
+//! What a batch asks of deduplication, and what it gets back.
+
+use rocketmq_codec::message::properties::{self, name};
+use rocketmq_codec::message::{RecordParts, decode_record};
+use rocketmq_store::PutOutcome;
+
+use super::routing::destination;
+use crate::names;
+
+/// What the records of a batch are looked up for.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Checks {
+    /// One has a stamp.
+    pub(crate) has_stamps: bool,
+    /// One is a retry, whose first attempt was at most this long ago.
+    pub(crate) retry_age_ms: Option<u64>,
+    /// It commits a half message, and whether that was a retry.
+    pub(crate) is_commit: bool,
+    pub(crate) commits_retry: bool,
+    /// Its sender runs no local transaction for a duplicate, and so needs no half message to end.
+    pub(crate) skips_committed: bool,
+}
+
+/// A record that was left out of its batch.
+#[derive(Debug)]
+pub struct Duplicate {
+    pub(crate) index: usize,
+    /// The index of the first copy, if that is in the same batch.
+    pub(crate) in_batch: Option<usize>,
+    /// Whether the first copy comes from another send, and not from an earlier attempt of this one.
+    pub is_repeat: bool,
+    /// What stands for it.
+    pub first: FirstCopy,
+}
+
+/// A stored message, as the response to its send has described it.
+#[derive(Debug, Default)]
+pub struct FirstCopy {
+    pub(crate) outcome: PutOutcome,
+    pub(crate) topic: String,
+    /// The queue that it is for, after any wait.
+    pub queue_id: i32,
+    pub(crate) properties: String,
+}
+
+impl FirstCopy {
+    pub(crate) fn of(parts: &RecordParts<'_>) -> Option<Self> {
+        let (record, _) = decode_record(parts.record, false).ok()?;
+        let waits_for = destination(&record.properties).filter(|_| names::WAITING_TOPICS.contains(&&*record.topic));
+        let (topic, queue_id) = waits_for.unwrap_or((&record.topic, record.queue_id));
+        let outcome = PutOutcome {
+            queue_offset: record.queue_offset,
+            physical_offset: record.physical_offset,
+            store_timestamp: record.store_timestamp,
+        };
+        Some(Self { outcome, topic: topic.to_owned(), queue_id, properties: record.properties.to_string() })
+    }
+
+    /// The id that its sender gave it.
+    pub fn unique_id(&self) -> Option<&str> {
+        properties::get(&self.properties, name::UNIQ_KEY)
+    }
+}
