@@ -373,6 +373,7 @@ export interface NativeVerifyReport {
   wasClean: boolean
   records: number
   logBytes: number
+  archivedRecords: number
   queues: number
   units: number
   indexItems: number

@@ -14,6 +14,7 @@ use crate::commit_log::{CommitLog, MAPPED_READ_BYTES};
 use crate::disk::Disk;
 use crate::dispatch::{Dispatcher, Progress};
 use crate::health::End;
+use crate::history::History;
 use crate::index::Index;
 use crate::pending_writes::PendingWrites;
 use crate::queue_syncer::QueueSyncer;
@@ -39,6 +40,7 @@ pub(crate) struct Background {
     pub(crate) retention: RwLock<RetentionConfig>,
     pub(crate) disk: Disk,
     pub(crate) index: Arc<Index>,
+    pub(crate) history: Arc<History>,
     /// The store is read-only: no file is deleted, not even from its in-memory view.
     pub(crate) keeps_files: AtomicBool,
     /// Remaining rounds that delete expired files at any hour.

@@ -73,8 +73,8 @@ impl DeletedTopics {
         self.change(|table| table.values_mut().for_each(|deleted_to| *deleted_to = end.min(*deleted_to)))
     }
 
-    /// Durably records that `topics` were deleted when the log ended at `end`. Drops entries with no records left in
-    /// the log, which starts at `log_start`.
+    /// Durably records that `topics` were deleted when the log ended at `end`. Drops entries with no records left:
+    /// there are none before `log_start`.
     pub(crate) fn add(&self, topics: &[&str], end: i64, log_start: i64) -> Result<(), StoreError> {
         self.change(|table| {
             table.retain(|_, end| *end > log_start);
@@ -133,16 +133,17 @@ impl MessageStore {
         self.queues.health.ensure_running()?;
         self.dispatcher.drain();
         if !self.is_deleted(topic, end - 1) {
-            self.deleted_topics.add(&[topic], end, self.min_physical_offset())?;
+            self.deleted_topics.add(&[topic], end, self.history.start())?;
         }
         let mut queues = self.queues.of_topic(topic);
         queues.retain(|queue| queue.max_physical_offset() <= end);
         self.commit_log
             .exclusively(|_, offsets| queues.iter().for_each(|queue| offsets.set_closed(queue.slot(), true)));
-        self.queues.destroy(topic, &queues)
+        self.queues.destroy(topic, &queues)?;
+        self.history.forget_deleted(topic)
     }
 
-    /// Deletes the queues of topics with their files, durably. A topic that is used again starts at offset 0. Returns how
+    /// Deletes the queues of topics with their files and archived messages, durably. A topic that is used again starts at offset 0. Returns how
     /// many of the topics had queues.
     ///
     /// A put through a handle of a deleted queue fails as a whole with [`StoreError::TopicDeleted`];
@@ -169,18 +170,19 @@ impl MessageStore {
             slots.iter().for_each(|slot| offsets.set_closed(*slot, true));
             (queues, slots, end)
         });
-        if let Err(error) = self.deleted_topics.add(&topics, end, self.min_physical_offset()) {
+        if let Err(error) = self.deleted_topics.add(&topics, end, self.history.start()) {
             self.commit_log.exclusively(|_, offsets| closed.iter().for_each(|slot| offsets.set_closed(*slot, false)));
             return Err(error);
         }
         self.dispatcher.drain();
         for (topic, queues) in topics.iter().zip(&queues) {
             self.queues.destroy(topic, queues)?;
+            self.history.forget_deleted(topic)?;
         }
         Ok(topics.len())
     }
 
-    /// Removes queues of which all messages are gone from the commit log, with their files; the next message gets offset 0.
+    /// Removes queues of which all messages are gone from the commit log and the archive, with their files; the next message gets offset 0.
     /// Returns the topics that lost a queue. (`ConsumeQueueStore#cleanExpired`)
     pub fn clean_expired_queues(&self, is_kept: impl Fn(&str) -> bool) -> Result<BTreeSet<String>, StoreError> {
         let _guard = self.deleting.lock();
@@ -189,7 +191,8 @@ impl MessageStore {
         let log_start = self.min_physical_offset();
         let mut removed = BTreeSet::new();
         for queue in self.queues.all() {
-            let is_expired = || queue.has_only_expired(log_start) && !is_kept(queue.topic());
+            let is_expired =
+                || queue.has_only_expired(log_start) && queue.archive_end() == 0 && !is_kept(queue.topic());
             let closed = is_expired()
                 && self.commit_log.exclusively(|_, offsets| {
                     // Messages that wait for their units are newer.

@@ -51,6 +51,23 @@ pub enum StoreError {
         /// Where they are.
         directory: PathBuf,
     },
+    /// A manifest of the archive fails its checksum.
+    #[error("{} is damaged: run `store rebuild`, which restores it from the archive's other files", file.display())]
+    DamagedManifest {
+        /// The manifest.
+        file: PathBuf,
+    },
+    /// Messages that outlive a commit log file could not be copied from it.
+    #[error(
+        "the commit log file at {log_file} is kept, because messages with a longer retention cannot be copied from it"
+    )]
+    NotArchived {
+        /// Where the file starts.
+        log_file: i64,
+        /// Why not.
+        #[source]
+        source: Box<StoreError>,
+    },
     /// An invalid setting.
     #[error("{name} = {value}: {why}")]
     Config {

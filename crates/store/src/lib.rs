@@ -1,4 +1,4 @@
-//! The message store: commit log, consume queues, index, offsets by time, configuration files.
+//! The message store: commit log, consume queues, index, archive, offsets by time, configuration files.
 //!
 //! Files, names and bytes are those of Apache RocketMQ 5.5.0; a directory written by either opens in the other.
 //!
@@ -9,12 +9,14 @@
 
 #![forbid(unsafe_code)]
 
+mod archive;
 mod background;
 mod batch;
 mod checkpoint;
 mod commit_log;
 mod config;
 pub mod config_file;
+mod cutoffs;
 mod deletion;
 mod directory;
 mod disk;
@@ -23,6 +25,7 @@ mod epochs;
 mod error;
 mod get;
 mod health;
+mod history;
 mod index;
 mod inspect;
 mod light;
@@ -47,6 +50,7 @@ mod topic_directories;
 mod unit;
 mod walk;
 
+pub use archive::Description as ObjectDescription;
 pub use batch::PutBatch;
 pub use config::{FlushDiskType, RetentionConfig, StoreConfig};
 pub use disk::DiskUsage;
@@ -54,6 +58,7 @@ pub use dispatch::ArrivalListener;
 pub use epochs::{Epoch, EpochFile, begin_epoch, common_end};
 pub use error::{PutError, StoreError};
 pub use get::{Boundary, GetResult, GetStatus, MessageFilter, QueueEntry, Reads, TagFilter};
+pub use history::{Keep, RemovalCause, RetentionRules, TopicUsage};
 pub use index::{IndexKey, QueryResult};
 pub use inspect::{Fault, VerifyReport, rebuild, verify};
 pub use log_read::LogRead;
@@ -65,4 +70,4 @@ pub use rocketmq_codec::message::HostAddr;
 pub use rocketmq_log::{FlushDone, FlushError};
 pub use runs::{RunFile, Runs};
 pub use size_limits::SizeLimits;
-pub use store::MessageStore;
+pub use store::{IncomingObject, MessageStore, ObjectName};

@@ -11,6 +11,7 @@ use rocketmq_log::LogReader;
 
 use crate::StoreError;
 use crate::checkpoint::Checkpoint;
+use crate::cutoffs::Cutoffs;
 use crate::deletion::DeletedTopics;
 use crate::directory::write_abort;
 use crate::queues::Queues;
@@ -22,6 +23,7 @@ pub(crate) struct PendingWrites {
     pub(crate) fs: Arc<dyn Fs>,
     pub(crate) root: PathBuf,
     pub(crate) deleted_topics: Arc<DeletedTopics>,
+    pub(crate) cutoffs: Arc<Cutoffs>,
     pub(crate) recovered: Recovered,
 }
 
@@ -29,6 +31,7 @@ impl PendingWrites {
     /// Can be retried after a full disk. Any other failure needs a restart, because a failed sync may have lost data.
     pub(crate) fn write(&self, log: &LogReader, queues: &Queues, checkpoint: &Checkpoint) -> Result<(), StoreError> {
         self.deleted_topics.cap(log.end() as i64)?;
+        self.cutoffs.save()?;
         // What recovery found or truncated may be only in the page cache. We record the flushed position, so there is
         // little to sync; Apache's broker does not.
         if let Some(flushed) = checkpoint.values().flushed_position {

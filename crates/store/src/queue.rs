@@ -3,6 +3,7 @@
 //! Units are readable as soon as they are appended: the newest are in a tail in memory, which a background thread writes to
 //! the files. What a crash takes from the tail is rebuilt from the commit log. (`ConsumeQueue`)
 
+mod bounds;
 mod buffered;
 mod expire;
 pub(crate) mod ext;
@@ -18,6 +19,7 @@ use rocketmq_env::prefetch;
 use rocketmq_log::{LogError, Segments, SyncBatch};
 use smol_str::SmolStr;
 
+use bounds::Bounds;
 use buffered::BufferedSegments;
 pub use handle::QueueHandle;
 pub(crate) use recovery::{Durability, Head, Kept};
@@ -58,6 +60,7 @@ pub struct Queue {
     pub(crate) is_unsynced: AtomicBool,
     /// Whether it is on the list of queues with a full file.
     pub(crate) has_full_file: AtomicBool,
+    bounds: Bounds,
 }
 
 #[derive(Debug)]
@@ -107,6 +110,7 @@ impl Queue {
             syncing: Mutex::new(()),
             is_unsynced: AtomicBool::new(false),
             has_full_file: AtomicBool::new(false),
+            bounds: Bounds::default(),
         }
     }
 
@@ -135,7 +139,7 @@ impl Queue {
         prefetch(Arc::as_ptr(self).cast());
     }
 
-    /// First readable offset.
+    /// The first offset in the log.
     pub(crate) fn min_offset(&self) -> i64 {
         self.state.lock().min_position / UNIT_BYTES as i64
     }
@@ -145,7 +149,7 @@ impl Queue {
         self.state.lock().units.end() / UNIT_BYTES as i64
     }
 
-    /// Min and max offset as a consistent snapshot.
+    /// Min and max offset in the log, as a consistent snapshot. Readers get [`readable`](Queue::readable).
     pub(crate) fn offsets(&self) -> (i64, i64) {
         let state = self.state.lock();
         (state.min_position / UNIT_BYTES as i64, state.units.end() / UNIT_BYTES as i64)

@@ -4,7 +4,7 @@ use rocketmq_codec::message::RecordParts;
 use rocketmq_codec::{i32_at, i64_at};
 use rocketmq_log::{Cursor, LogError, LogReader};
 
-use crate::get::{Boundary, GetResult, GetStatus, MessageFilter, Reads};
+use crate::get::{GetResult, GetStatus, MessageFilter, Reads};
 use crate::light::is_light;
 use crate::queue::Queue;
 use crate::queue::ext::Window;
@@ -56,15 +56,13 @@ struct Loop<'a> {
     ext: Window,
 }
 
-/// Passes messages to `each`, which returns whether it can use them ([`is_whole`]). (`DefaultMessageStore#getMessage`)
-pub(crate) fn get(
-    log: &LogReader,
+/// The result of a get before anything is read: `NoMatchedMessage` if the queue has its offset. Also returns the offset at which a
+/// scan stops, and the request within the configured limits. (`DefaultMessageStore#getMessage`)
+pub(crate) fn begin<'a>(
     limits: &SizeLimits,
-    queue: &Queue,
-    get: Get<'_>,
-    mut each: impl FnMut(&[u8]) -> bool,
-) -> Result<GetResult, StoreError> {
-    let (min_offset, max_offset) = queue.offsets();
+    (min_offset, max_offset): (i64, i64),
+    get: Get<'a>,
+) -> (GetResult, i64, Get<'a>) {
     let offset = get.offset;
     let (status, next_begin_offset) = if max_offset == 0 {
         (GetStatus::NoMessageInQueue, 0)
@@ -78,15 +76,25 @@ pub(crate) fn get(
         (GetStatus::NoMatchedMessage, offset)
     };
     let result = GetResult { min_offset, max_offset, ..GetResult::empty(status, next_begin_offset) };
-    if status != GetStatus::NoMatchedMessage {
-        return Ok(result);
-    }
     let scan_units =
         limits.max_filter_message_bytes().max(get.max_count.saturating_mul(UNIT_BYTES)).div_ceil(UNIT_BYTES);
+    let scan_end = offset.saturating_add(i64::try_from(scan_units).unwrap_or(i64::MAX)).min(max_offset);
+    let max_bytes = get.max_bytes.clamp(100, MAX_PULL_BYTES).min(limits.max_transfer_bytes());
+    (result, scan_end, Get { max_bytes, ..get })
+}
+
+/// Continues after [`begin`]: passes messages from the log to `each`, which returns whether it can use them ([`is_whole`]).
+pub(crate) fn get(
+    log: &LogReader,
+    queue: &Queue,
+    get: Get<'_>,
+    scan_end: i64,
+    result: GetResult,
+    mut each: impl FnMut(&[u8]) -> bool,
+) -> Result<GetResult, StoreError> {
     let units_per_file = queue.units_per_file();
-    let file_end = offset - offset % units_per_file + units_per_file;
-    let scan_end = offset.saturating_add(i64::try_from(scan_units).unwrap_or(i64::MAX)).min(file_end).min(max_offset);
-    let get = Get { max_bytes: get.max_bytes.clamp(100, MAX_PULL_BYTES).min(limits.max_transfer_bytes()), ..get };
+    let file_end = get.offset - get.offset % units_per_file + units_per_file;
+    let scan_end = scan_end.min(file_end);
     let mut state = Loop { log, queue, get, result, expired_below: None, ext: Window::default() };
     let mut reader = log.cursor();
     let mut buffer = [[0; UNIT_BYTES]; CHUNK_UNITS];
@@ -99,6 +107,13 @@ pub(crate) fn get(
         let wanted = wanted.min(CHUNK_UNITS).min(usize::try_from(scan_end - next).unwrap_or(CHUNK_UNITS));
         let read = queue.read(next, &mut buffer[..wanted])?;
         if read == 0 {
+            // The units have expired meanwhile, or the offset lies in a gap between the archive and the log.
+            let first = queue.min_offset();
+            if next < first {
+                let gone =
+                    GetResult { status: GetStatus::MessageWasRemoving, next_begin_offset: first, ..state.result };
+                return Ok(if state.result.count > 0 { state.result } else { gone });
+            }
             return Ok(GetResult { status: GetStatus::OffsetFoundNull, next_begin_offset: file_end, ..state.result });
         }
         for (index, bytes) in buffer[..read].iter().enumerate() {
@@ -207,7 +222,11 @@ impl Loop<'_> {
 
 /// Passes a unit's record, if it exists, to `show`, and returns whether it was accepted. A corrupt unit or record must
 /// not make the response unparseable or return the wrong message.
-fn visit_record(reader: &mut Cursor<'_>, unit: Unit, show: impl FnOnce(&[u8]) -> bool) -> Result<bool, LogError> {
+pub(crate) fn visit_record(
+    reader: &mut Cursor<'_>,
+    unit: Unit,
+    show: impl FnOnce(&[u8]) -> bool,
+) -> Result<bool, LogError> {
     let (Ok(offset), Ok(size)) = (u64::try_from(unit.physical_offset), usize::try_from(unit.size)) else {
         return Ok(false);
     };
@@ -252,12 +271,6 @@ pub(crate) fn record_at(log: &LogReader, offset: i64, out: &mut Vec<u8>) -> Resu
     Ok(copied.is_some())
 }
 
-/// Store timestamp of the message at `offset` of the queue.
-pub(crate) fn store_timestamp_at(log: &LogReader, queue: &Queue, offset: i64) -> Result<Option<i64>, StoreError> {
-    let Some(unit) = queue.unit_at(offset)? else { return Ok(None) };
-    Ok(record_head(&mut log.cursor(), unit.physical_offset)?.map(|head| head.store_timestamp))
-}
-
 /// When the message of a unit was stored.
 enum StoreTime {
     At(i64),
@@ -278,17 +291,15 @@ fn timestamp_of(log: &LogReader, reader: &mut Cursor<'_>, queue: &Queue, offset:
     ))
 }
 
-/// The queue offset for a timestamp. Timestamps never decrease along a queue, so one binary search over all its units
-/// gives what Apache finds by choosing a file first. (`ConsumeQueue#getOffsetInQueueByTime`)
-pub(crate) fn offset_by_time(
+/// The offset of a queue's first message in the log whose store timestamp `is_reached`. Timestamps never decrease along a queue, so
+/// one binary search over all its units gives what Apache finds by choosing a file first. (`ConsumeQueue#getOffsetInQueueByTime`)
+pub(crate) fn first_by_time(
     log: &LogReader,
     queue: &Queue,
-    timestamp: i64,
-    boundary: Boundary,
+    is_reached: impl Fn(i64) -> bool,
 ) -> Result<i64, StoreError> {
-    let (min, max) = queue.offsets();
     let mut reader = log.cursor();
-    let (mut low, mut high) = (min, max);
+    let (mut low, mut high) = queue.offsets();
     while low < high {
         let middle = low + (high - low) / 2;
         let (mut at, mut found) = (middle, StoreTime::Damaged);
@@ -296,11 +307,10 @@ pub(crate) fn offset_by_time(
             found = timestamp_of(log, &mut reader, queue, at)?;
             at += 1;
         }
-        let is_before = match (found, boundary) {
-            (StoreTime::At(stored), Boundary::Lower) => stored < timestamp,
-            (StoreTime::At(stored), Boundary::Upper) => stored <= timestamp,
-            (StoreTime::Gone, _) => true,
-            (StoreTime::Damaged, _) => false,
+        let is_before = match found {
+            StoreTime::At(stored) => !is_reached(stored),
+            StoreTime::Gone => true,
+            StoreTime::Damaged => false,
         };
         if is_before {
             low = at;
@@ -308,8 +318,5 @@ pub(crate) fn offset_by_time(
             high = middle;
         }
     }
-    Ok(match boundary {
-        Boundary::Lower => low,
-        Boundary::Upper => (low - 1).max(min),
-    })
+    Ok(low)
 }

@@ -1,5 +1,5 @@
 //! Retention: deletes commit log files by age, disk usage and total size; then the consume queue files that point to
-//! them. (`DefaultMessageStore.CleanCommitLogService`, `ConsumeQueueStore.CleanConsumeQueueService`)
+//! them. Messages that outlive a file are copied to the archive first. (`DefaultMessageStore.CleanCommitLogService`, `ConsumeQueueStore.CleanConsumeQueueService`)
 //!
 //! Runs on the housekeeping thread in small steps, so that its other work continues in between.
 
@@ -13,6 +13,7 @@ use rocketmq_log::with_causes;
 use crate::background::{Background, LOG_FLUSH_TIMEOUT};
 use crate::disk::DiskUsage;
 use crate::error::ignore_disk_full;
+use crate::history::{Archiving, Progress};
 use crate::queue::Queue;
 use crate::{RetentionConfig, StoreError};
 
@@ -24,6 +25,9 @@ pub(crate) const MANUAL_ROUNDS: u32 = 20;
 
 /// Queues checked in one step.
 const QUEUES_PER_STEP: usize = 256;
+
+/// On a full disk an archive this many times smaller than the log is spared while the log can shrink: it would free little.
+const SMALL_ARCHIVE: u64 = 10;
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -53,6 +57,7 @@ pub(crate) struct Retention {
     cleaned_to: i64,
     /// What went wrong first in this round.
     failure: Option<String>,
+    archiving: Archiving,
 }
 
 #[derive(Debug)]
@@ -71,7 +76,8 @@ enum Work {
 impl Retention {
     /// Deletes nothing before a minute has passed.
     pub(crate) fn new(now: Duration) -> Self {
-        Self { first_round_at: now + FIRST_ROUND_AFTER, next_round_at: now, round: None, cleaned_to: 0, failure: None }
+        let (first_round_at, archiving) = (now + FIRST_ROUND_AFTER, Archiving::default());
+        Self { first_round_at, next_round_at: now, round: None, cleaned_to: 0, failure: None, archiving }
     }
 
     /// When there is something to do, on the clock's uptime.
@@ -108,6 +114,10 @@ impl Retention {
             self.next_round_at = self.next_round_at.min(self.first_round_at);
             return Ok(());
         }
+        if let Err(error) = store.history.archive.tidy() {
+            self.failure = Some(with_causes(&error));
+        }
+        self.archiving.begin_round();
         let manual = &store.manual_rounds;
         let is_manual = manual.fetch_update(Ordering::AcqRel, Ordering::Acquire, |left| left.checked_sub(1)).is_ok();
         let max_used = u32::from(config.disk_max_used_space_ratio.clamp(10, 95));
@@ -124,10 +134,19 @@ impl Retention {
         files_left: usize,
     ) -> Result<(), StoreError> {
         let usage = store.disk.check()?;
-        let Some(reason) = reason_to_delete_first(store, &usage, expired, files_left)? else {
-            return self.begin_queues(store, now);
-        };
         let segment_bytes = store.commit_log.log.files().segment_bytes();
+        if self.archiving.is_copying() {
+            // If a truncation has ended the copy, the next round starts over.
+            return self.archive_first(store, now, &usage, Work::Log { expired, files_left }).map(drop);
+        }
+        let reason = reason_to_delete_first(store, &usage, expired, files_left)?;
+        let next_step_at = now + store.retention.read().delete_commit_log_files_interval;
+        if files_left > 0 && is_archive_to_shrink(store, &usage, reason.is_some())? {
+            store.history.shrink_archive(segment_bytes)?;
+            self.round = Some((next_step_at, Work::Log { expired, files_left: files_left - 1 }));
+            return Ok(());
+        }
+        let Some(reason) = reason else { return self.begin_queues(store, now) };
         let end = store.commit_log.log.files().first_offset().unwrap_or_default() + segment_bytes;
         if let Some(is_needed) = &*store.retention_guard.is_needed.read() {
             let is_needed = is_needed(end as i64)?;
@@ -147,18 +166,43 @@ impl Retention {
         if end > store.safe_log_start() && !is_out_of_space {
             return self.begin_queues(store, now);
         }
+        if !self.archive_first(store, now, &usage, Work::Log { expired, files_left })? {
+            return Ok(());
+        }
         if let Err(error) = store.commit_log.log.files().remove_before(end) {
             self.failure = Some(with_causes(&error));
             // The queues must still reflect the files deleted so far.
             return self.begin_queues(store, now);
         }
+        self.archiving.file_deleted(&store.history);
         if is_out_of_space {
             ignore_disk_full(store.sync_queues())?;
         }
         let files_left = if reason == Reason::Bytes { files_left } else { files_left.saturating_sub(1) };
-        let next_step_at = now + store.retention.read().delete_commit_log_files_interval;
         self.round = Some((next_step_at, Work::Log { expired, files_left }));
         Ok(())
+    }
+
+    /// Takes a step in copying the messages that outlive the first file. Returns whether the file may be deleted now; if not, the
+    /// round continues with `work`, or with the queues after a failure.
+    fn archive_first(
+        &mut self,
+        store: &Background,
+        now: Duration,
+        usage: &DiskUsage,
+        work: Work,
+    ) -> Result<bool, StoreError> {
+        let of_log = store.retention.read().file_reserved_time;
+        match self.archiving.step(&store.history, store.clock.now_ms(), of_log, store.lacks_space(usage)) {
+            Ok(Progress::Done) => return Ok(true),
+            Ok(Progress::Copying) => self.round = Some((now, work)),
+            Err(error) => {
+                let log_file = store.commit_log.log.files().first_offset().unwrap_or_default() as i64;
+                self.failure = Some(with_causes(&StoreError::NotArchived { log_file, source: Box::new(error) }));
+                self.begin_queues(store, now)?;
+            }
+        }
+        Ok(false)
     }
 
     fn begin_queues(&mut self, store: &Background, now: Duration) -> Result<(), StoreError> {
@@ -201,9 +245,10 @@ fn reason_to_delete_first(
     files_left: usize,
 ) -> Result<Option<Reason>, StoreError> {
     let config = store.retention.read();
-    let segments = store.commit_log.log.files().segments();
-    let [first, _, ..] = segments.as_slice() else { return Ok(None) };
-    let log_bytes = segments.len() as u64 * store.commit_log.log.files().segment_bytes();
+    let log_bytes = store.log_bytes();
+    if log_bytes <= store.commit_log.log.files().segment_bytes() {
+        return Ok(None);
+    }
     let is_too_large = config.max_log_bytes.is_some_and(|max| log_bytes > max);
     if is_too_large || config.min_free_bytes.is_some_and(|min| usage.available_bytes < min) {
         return Ok(Some(Reason::Bytes));
@@ -214,10 +259,28 @@ fn reason_to_delete_first(
     } else if !expired {
         return Ok(None);
     }
-    let modified_ms = store.disk.modified_ms(first.path())?;
+    Ok(is_first_old(store, &config)?.then_some(Reason::AgeOrUse))
+}
+
+/// Whether the log's first file has expired.
+fn is_first_old(store: &Background, config: &RetentionConfig) -> Result<bool, StoreError> {
+    let Some(first) = store.commit_log.log.files().segments().into_iter().next() else { return Ok(false) };
     let reserved_ms = i64::try_from(config.file_reserved_time.as_millis()).unwrap_or(i64::MAX);
-    let is_old = store.clock.now_ms() >= modified_ms.saturating_add(reserved_ms);
-    Ok(is_old.then_some(Reason::AgeOrUse))
+    Ok(store.clock.now_ms() >= store.disk.modified_ms(first.path())?.saturating_add(reserved_ms))
+}
+
+/// Whether the archive makes room before the log does. Its messages are the oldest, but an expired log file costs none.
+fn is_archive_to_shrink(store: &Background, usage: &DiskUsage, can_log_shrink: bool) -> Result<bool, StoreError> {
+    if !store.history.archive.has_objects() || !store.lacks_space(usage) {
+        return Ok(false);
+    }
+    let is_large = store.history.archive.catalog().bytes * SMALL_ARCHIVE > store.log_bytes();
+    let config = store.retention.read();
+    if can_log_shrink {
+        return Ok(is_large && !is_first_old(store, &config)?);
+    }
+    let refuses_writes = store.queues.health.with(|reasons| reasons.too_full.is_some());
+    Ok(is_large || refuses_writes || config.min_free_bytes.is_some_and(|min| usage.available_bytes < min))
 }
 
 /// Whether it is one of the hours of `delete_when` in local time. (`UtilAll#isItTimeToDo`)
@@ -229,6 +292,20 @@ fn is_hour_of(config: &RetentionConfig, store: &Background) -> bool {
 }
 
 impl Background {
+    fn log_bytes(&self) -> u64 {
+        self.commit_log.log.files().segments().len() as u64 * self.commit_log.log.files().segment_bytes()
+    }
+
+    /// Whether the disk is so full that messages are removed whatever their age.
+    pub(crate) fn lacks_space(&self, usage: &DiskUsage) -> bool {
+        let bytes = self.log_bytes() + self.history.archive.catalog().bytes;
+        let config = self.retention.read();
+        config.min_free_bytes.is_some_and(|min| usage.available_bytes < min)
+            || config.clean_file_forcibly_enable
+                && self.disk.is_to_clean_forcibly(usage)
+                && config.min_log_bytes.is_none_or(|min| bytes > min)
+    }
+
     /// The highest safe log start: a power cut must leave a file that starts with a record, and the units of all
     /// earlier records, so that no offset is assigned twice.
     fn safe_log_start(&self) -> u64 {

@@ -1,9 +1,12 @@
 //! The store: its parts, and the calls that are passed to them.
 
+mod archive_copy;
 mod copy;
 mod lifecycle;
+mod topic_retention;
 mod truncate;
 
+pub use archive_copy::{IncomingObject, ObjectName};
 pub(crate) use lifecycle::Parts;
 
 use std::path::PathBuf;
@@ -23,6 +26,7 @@ use crate::deletion::DeletedTopics;
 use crate::disk::DiskUsage;
 use crate::dispatch::{ArrivalListener, Dispatcher};
 use crate::get::{Boundary, GetResult, GetStatus, MessageFilter, QueueEntry, Reads};
+use crate::history::History;
 use crate::index::{IndexKey, QueryResult};
 use crate::log_read::LogRead;
 use crate::message::PutTicket;
@@ -45,6 +49,7 @@ pub struct MessageStore {
     pub(crate) commit_log: Arc<CommitLog>,
     pub(crate) queues: Arc<Queues>,
     pub(crate) dispatcher: Arc<Dispatcher>,
+    pub(crate) history: Arc<History>,
     pub(crate) hints: Hints,
     ahead: Preallocator,
     pub(crate) background: Arc<Background>,
@@ -70,7 +75,7 @@ impl MessageStore {
         &self.config
     }
 
-    /// Foreign files that were in the directories of commit log, consume queues and index when the store was opened.
+    /// Foreign files that were in the directories of commit log, consume queues, index and archive when the store was opened.
     /// The store leaves them alone. A directory is among them if it has the name of a log file, because it will be in
     /// the way.
     pub fn stray_files(&self) -> &[PathBuf] {
@@ -231,7 +236,7 @@ impl MessageStore {
             let Some(queue) = self.up_to_date_queue(topic, queue_id)? else {
                 return Ok(GetResult::empty(GetStatus::NoMatchedLogicQueue, 0));
             };
-            read::get(&self.commit_log.log, &self.limits, &queue, get, each)
+            self.history.get(&self.limits, &queue, get, each)
         })
     }
 
@@ -249,7 +254,7 @@ impl MessageStore {
     ) -> Result<Vec<QueueEntry>, StoreError> {
         self.while_open(|| {
             let Some(queue) = self.up_to_date_queue(topic, queue_id)? else { return Ok(Vec::new()) };
-            Ok(queue.entries(offset, max_count)?)
+            self.history.entries(&queue, offset, max_count)
         })
     }
 
@@ -258,7 +263,7 @@ impl MessageStore {
     /// # Errors
     /// The errors of [`find_queue`](MessageStore::find_queue).
     pub fn min_offset(&self, topic: &str, queue_id: i32) -> Result<i64, StoreError> {
-        Ok(self.up_to_date_queue(topic, queue_id)?.map_or(0, |queue| queue.min_offset()))
+        Ok(self.up_to_date_queue(topic, queue_id)?.map_or(0, |queue| queue.readable().0))
     }
 
     /// One more than the last offset of a queue; 0 if there is no such queue.
@@ -272,7 +277,7 @@ impl MessageStore {
     /// Min and max offset as a consistent snapshot.
     pub fn offsets(&self, queue: &QueueHandle) -> (i64, i64) {
         self.dispatcher.catch_up();
-        queue.queue().offsets()
+        queue.queue().readable()
     }
 
     /// The offset for a timestamp (milliseconds since the epoch), between min and max offset; 0 if there is no such
@@ -286,7 +291,7 @@ impl MessageStore {
     ) -> Result<i64, StoreError> {
         self.while_open(|| {
             let Some(queue) = self.up_to_date_queue(topic, queue_id)? else { return Ok(0) };
-            read::offset_by_time(&self.commit_log.log, &queue, timestamp_ms, boundary)
+            self.history.offset_by_time(&queue, timestamp_ms, boundary)
         })
     }
 
@@ -294,7 +299,7 @@ impl MessageStore {
     pub fn store_timestamp_at(&self, topic: &str, queue_id: i32, offset: i64) -> Result<Option<i64>, StoreError> {
         self.while_open(|| {
             let Some(queue) = self.up_to_date_queue(topic, queue_id)? else { return Ok(None) };
-            read::store_timestamp_at(&self.commit_log.log, &queue, offset)
+            Ok(self.history.stamp_at(&queue, offset)?.map(|stamp| stamp.store_timestamp))
         })
     }
 
@@ -303,7 +308,7 @@ impl MessageStore {
         self.store_timestamp_at(topic, queue_id, self.min_offset(topic, queue_id)?)
     }
 
-    /// Store timestamp of the first message of the store.
+    /// Store timestamp of the first message of the commit log.
     pub fn earliest_store_time(&self) -> Result<Option<i64>, StoreError> {
         self.while_open(|| {
             let head = record_head(&mut self.commit_log.log.cursor(), self.min_physical_offset())?;
@@ -311,9 +316,10 @@ impl MessageStore {
         })
     }
 
-    /// Appends the record that starts at a commit log offset to `out`; false if none does.
+    /// Appends the record that starts at a commit log offset to `out`, from the log or the archive; false if none does, or it has
+    /// expired or was purged.
     pub fn record_at(&self, physical_offset: i64, out: &mut Vec<u8>) -> Result<bool, StoreError> {
-        self.while_open(|| read::record_at(&self.commit_log.log, physical_offset, out))
+        self.while_open(|| self.history.record_at(physical_offset, out))
     }
 
     /// Appends the records of the commit log from `physical_offset` on to `out`, whatever queue they belong to: at most
@@ -348,14 +354,21 @@ impl MessageStore {
         let (key, range) = (key.into(), (begin_ms, end_ms));
         self.while_open(|| {
             let mut reader = self.commit_log.log.cursor();
-            let mut is_match = |offset| {
-                let is_it = |record: &RecordParts<'_>| {
-                    let is_in_time = (begin_ms..=end_ms).contains(&record.store_timestamp());
-                    is_in_time && *record.topic == *topic.as_bytes() && key.is_in(record.properties)
-                };
-                Ok(read::with_record(&mut reader, offset, is_it)? == Some(true))
+            let is_it = |record: &RecordParts<'_>| {
+                let is_in_time = (begin_ms..=end_ms).contains(&record.store_timestamp());
+                is_in_time
+                    && *record.topic == *topic.as_bytes()
+                    && key.is_in(record.properties)
+                    && !self.history.is_cut_off(record)
             };
-            self.background.index.query((topic, key), max_count, range, &mut is_match)
+            let mut is_match = |offset| Ok(read::with_record(&mut reader, offset, is_it)? == Some(true));
+            let mut result = self.background.index.query((topic, key), max_count, range, &mut is_match)?;
+            drop(reader);
+            if self.has_archive() {
+                let max_count = max_count.min(self.config.max_msgs_num_batch);
+                self.history.query_archive((topic, key), max_count, range, is_it, &mut result.physical_offsets)?;
+            }
+            Ok(result)
         })
     }
 

@@ -27,7 +27,7 @@ impl<'a, S: AsRef<str> + ?Sized> From<&'a S> for IndexKey<'a> {
 
 impl IndexKey<'_> {
     /// The hash that it is indexed by.
-    pub(super) fn hash(self, topic: &str) -> i32 {
+    pub(crate) fn hash(self, topic: &str) -> i32 {
         match self {
             Self::Key(key) | Self::Unique(key) => key_hash(topic, key),
             Self::Tag(tag) => key_hash(topic, &format!("{TAG_PREFIX}{tag}")),
@@ -118,6 +118,20 @@ impl TopicHash {
             self.hash = topic_hash(topic);
         }
         self.hash
+    }
+}
+
+/// Finds the hashes that messages are indexed by.
+#[derive(Debug, Default)]
+pub(crate) struct KeyHashes {
+    topics: TopicHash,
+    entries: Vec<Entry>,
+}
+
+impl KeyHashes {
+    pub(crate) fn of(&mut self, record: &RecordParts<'_>) -> impl Iterator<Item = i32> + use<'_> {
+        push_entries(record, &mut self.topics, &mut self.entries);
+        self.entries.drain(..).map(|entry| entry.hash)
     }
 }
 

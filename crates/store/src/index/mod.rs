@@ -39,6 +39,7 @@ pub(crate) use check::{IndexCheck, IndexFault};
 use file::{IndexFile, Search};
 use keys::Entry;
 pub use keys::IndexKey;
+pub(crate) use keys::KeyHashes;
 use layout::Header;
 pub(crate) use layout::Layout;
 pub(crate) use load::{CheckContext, IndexFiles};

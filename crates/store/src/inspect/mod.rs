@@ -1,6 +1,7 @@
 //! Offline tools for a stopped store: detect file sizes, verify consistency, and rebuild derived files from the commit
 //! log.
 
+mod archive;
 mod file_sizes;
 mod queue_units;
 mod rebuild;

@@ -12,6 +12,7 @@ use rocketmq_codec::message::MessageRecord;
 use rocketmq_env::{Clock, Fs};
 use rocketmq_log::{ListedFiles, sync_failed};
 
+use super::archive::restore_manifests;
 use super::verify::{VerifyReport, verify_log};
 use crate::batch::has_queue_offset;
 use crate::checkpoint::Checkpoint;
@@ -21,7 +22,7 @@ use crate::topic_directories::TopicDirectories;
 use crate::{MessageStore, StoreConfig, StoreError};
 
 /// Rebuilds the consume queues and the index of a stopped store, and closes it cleanly. Queues with no records left in
-/// the log are kept, because they hold the next offset. `progress` receives the checked and total bytes of the log.
+/// the log are kept, because they hold the next offset. So is the archive, whose damaged manifests are restored. `progress` receives the checked and total bytes of the log.
 ///
 /// # Errors
 /// [`StoreError::LogFaults`] if a record of the log is damaged, or Apache's broker deleted and recreated a topic more
@@ -57,6 +58,7 @@ pub fn rebuild(
     checkpoint.forget_queues()?;
     checkpoint.index_flushed(0)?;
     checkpoint.sync()?;
+    restore_manifests(fs, root)?;
     let directories = TopicDirectories::load(Arc::clone(fs), root, &mut Vec::new())?;
     for (topic, of_topic) in &topics {
         if of_topic.recreated_at > 0 {
@@ -70,6 +72,7 @@ pub fn rebuild(
     // Any process that takes the lock before the next line completes the rebuild.
     drop(lock);
     let store = MessageStore::open(config.clone(), Arc::clone(fs), Arc::clone(clock))?;
+    store.continue_archived_queues(|_| true)?;
     store.build_index()?;
     store.close_whole()?;
     Ok(report)

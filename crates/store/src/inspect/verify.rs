@@ -8,6 +8,7 @@ use rocketmq_codec::message::{MessageRecord, RecordParts, decode_record, sys_fla
 use rocketmq_env::{Fs, OverlayFs, SystemClock};
 use rocketmq_log::{ListedFiles, LogError, LogReader, Segments, with_causes};
 
+use super::archive::verify_archive;
 use super::queue_units::QueueUnits;
 use super::walk::{WalkEvent, walk};
 use crate::batch::has_queue_offset;
@@ -49,6 +50,8 @@ pub struct VerifyReport {
     pub records: u64,
     /// Bytes from the start of the commit log to the end of the last record.
     pub log_bytes: u64,
+    /// Intact records in the archive.
+    pub archived_records: u64,
     /// Queues.
     pub queues: u64,
     /// Units in them that point to a record.
@@ -70,7 +73,7 @@ pub struct VerifyReport {
 }
 
 /// Checks every record of the commit log (length, magic, CRC of the body, its own place), and every unit of the consume
-/// queues and every item of the index against it. Writes nothing: recovery runs in memory to find how the next start
+/// queues and every item of the index against it, and every byte of the archive. Writes nothing: recovery runs in memory to find how the next start
 /// would repair the files, or why it would reject them. `progress` receives the checked and total bytes.
 ///
 /// # Errors
@@ -85,6 +88,10 @@ pub fn verify(
     verifier.list_queues()?;
     let recovered = verifier.recover();
     verifier.run(progress)?;
+    let archive = verify_archive(fs, &config.root, |Fault { file, offset, what }| verifier.fault(file, offset, what));
+    let (archived_records, mut strays) = archive?;
+    verifier.report.archived_records = archived_records;
+    verifier.report.strays.append(&mut strays);
     if let Err(error) = recovered {
         verifier.refused(&error);
     }

@@ -203,7 +203,12 @@ impl Queue {
     }
 
     /// First offset in `low..high` whose message starts at or after `physical_offset` (blanks lie before everything).
-    fn first_at_or_behind(&self, physical_offset: i64, mut low: i64, mut high: i64) -> Result<i64, LogError> {
+    pub(crate) fn first_at_or_behind(
+        &self,
+        physical_offset: i64,
+        mut low: i64,
+        mut high: i64,
+    ) -> Result<i64, LogError> {
         while low < high {
             let middle = low + (high - low) / 2;
             let before = match self.unit_at(middle)? {

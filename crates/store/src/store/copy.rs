@@ -99,6 +99,7 @@ impl MessageStore {
             end if end == position => Ok(()),
             0 if position > 0 && (position as u64).is_multiple_of(self.config.commit_log_segment_bytes) => {
                 self.writable()?;
+                self.history.archive.set_incomplete(true)?;
                 // Removes an empty first file.
                 self.commit_log.cut(0)?;
                 Ok(self.commit_log.cut(position as u64)?)

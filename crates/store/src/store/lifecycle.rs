@@ -19,6 +19,7 @@ use crate::disk::Disk;
 use crate::dispatch::Dispatcher;
 use crate::error::ignore_disk_full;
 use crate::health::End;
+use crate::history::History;
 use crate::index::{CheckContext, Index, IndexFiles};
 use crate::pending_writes::PendingWrites;
 use crate::preallocator::Preallocator;
@@ -57,11 +58,14 @@ impl MessageStore {
         // The checkpoint is written again with the pending writes.
         ignore_disk_full(index.settle(&parts.checkpoint))?;
         let (root, deleted_topics) = (config.root.clone(), Arc::clone(&parts.deleted_topics));
-        let pending_writes = PendingWrites { fs: Arc::clone(&fs), root, deleted_topics, recovered: parts.recovered };
+        let (log, queues) = (parts.log.reader().clone(), Arc::clone(&parts.queues));
+        let history = History::load(&fs, &root, log, queues, Arc::clone(&deleted_topics), &mut parts.strays)?;
+        let (cutoffs, recovered) = (Arc::clone(&history.cutoffs), parts.recovered);
+        let pending_writes = PendingWrites { fs: Arc::clone(&fs), root, deleted_topics, cutoffs, recovered };
         let written = pending_writes.write(parts.log.reader(), &parts.queues, &parts.checkpoint);
         let pending_writes = written.as_ref().err().map(|error| (pending_writes, with_causes(error)));
         ignore_disk_full(written)?;
-        Self::start(config, fs, clock, parts, index, pending_writes, lock)
+        Self::start(config, fs, clock, parts, (index, Arc::new(history)), pending_writes, lock)
     }
 
     /// Opens a stopped store read-only: puts fail with [`StoreError::ReadOnly`], and nothing in its directory is
@@ -91,7 +95,7 @@ impl MessageStore {
         fs: Arc<dyn Fs>,
         clock: Arc<dyn Clock>,
         parts: Parts,
-        index: IndexFiles,
+        (index, history): (IndexFiles, Arc<History>),
         pending_writes: Option<(PendingWrites, String)>,
         lock: Arc<dyn File>,
     ) -> Result<Arc<Self>, StoreError> {
@@ -104,7 +108,7 @@ impl MessageStore {
         let parker = Parker::new(&clock);
         let root = config.root.clone();
         let no_thread = |source| io_at("start the threads of", &root)(source);
-        let (queues, checkpoint) = (Arc::new(queues), Arc::new(checkpoint));
+        let checkpoint = Arc::new(checkpoint);
         let syncer = QueueSyncer::start(&clock, &queues, &checkpoint).map_err(no_thread)?;
         queues.start(parker.unparker())?;
         let last_store_timestamp = recovered.progress.store_timestamp;
@@ -154,6 +158,7 @@ impl MessageStore {
             retention: RwLock::new(config.retention.clone()),
             disk,
             index,
+            history: Arc::clone(&history),
             keeps_files: AtomicBool::new(false),
             manual_rounds: AtomicU32::new(0),
             retention_guard: Default::default(),
@@ -169,6 +174,7 @@ impl MessageStore {
             commit_log,
             queues,
             dispatcher,
+            history,
             hints,
             ahead,
             background,
@@ -211,6 +217,7 @@ impl MessageStore {
     fn release(&self) {
         self.commit_log.release();
         self.queues.release();
+        self.history.archive.release();
         self.background.index.release();
         self.background.checkpoint.release();
     }
@@ -232,6 +239,7 @@ impl MessageStore {
         if !self.background.keeps_files.load(Ordering::Acquire) {
             self.background.index.close()?;
         }
+        self.history.cutoffs.save()?;
         self.background.checkpoint.closed(self.queues.totals())?;
         self.background.checkpoint.sync()?;
         self.queues.health.trusted()?;
@@ -256,7 +264,7 @@ impl Drop for MessageStore {
 #[derive(Debug)]
 pub(crate) struct Parts {
     log: Appender,
-    queues: Queues,
+    queues: Arc<Queues>,
     deleted_topics: Arc<DeletedTopics>,
     checkpoint: Checkpoint,
     recovered: Recovered,
@@ -299,7 +307,7 @@ impl Parts {
         let recovered = recovery.run()?;
         let end = log.reader().end() as i64;
         let has_lost_flushed_records = checkpoint.values().flushed_position.is_some_and(|flushed| flushed > end);
-        let deleted_topics = Arc::new(deleted_topics);
+        let (queues, deleted_topics) = (Arc::new(queues), Arc::new(deleted_topics));
         Ok(Self { log, queues, deleted_topics, checkpoint, recovered, strays, has_lost_flushed_records })
     }
 }

@@ -29,12 +29,13 @@ impl MessageStore {
         self.while_quiet(|| self.cut(end))
     }
 
-    /// Durably removes all records, queues and keys, so that a copy can begin at any file. Others may read meanwhile, but not write.
+    /// Durably removes all records, queues, keys and the archive, so that a copy can begin at any file. Others may read meanwhile, but not write.
     ///
     /// # Errors
     /// After a failure of the disk the store takes no more writes, and the next start recovers some first part of the log.
     pub fn discard_log(&self) -> Result<(), StoreError> {
         self.while_quiet(|| {
+            self.history.before_cut(0)?;
             self.background.checkpoint.rewind(0, 0)?;
             self.dispatcher.rewind(0);
             // First, because recovery clears the queues of a store without a log.
@@ -46,6 +47,7 @@ impl MessageStore {
                 self.queues.destroy(of_topic[0].topic(), of_topic)?;
             }
             self.deleted_topics.cap(0)?;
+            self.history.after_cut()?;
             self.background.index.cut(0)
         })
     }
@@ -83,6 +85,7 @@ impl MessageStore {
 
     fn cut(&self, end: i64) -> Result<(), StoreError> {
         let last = self.record_before(end, 1)?;
+        self.history.before_cut(end)?;
         self.background.checkpoint.rewind(last, end)?;
         self.dispatcher.rewind(last);
         for queue in self.queues.all().iter().filter(|queue| queue.max_physical_offset() > end) {
@@ -92,6 +95,7 @@ impl MessageStore {
         }
         self.commit_log.cut(end as u64)?;
         self.deleted_topics.cap(end)?;
+        self.history.after_cut()?;
         self.background.index.cut(end)
     }
 }

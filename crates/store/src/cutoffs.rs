@@ -1,0 +1,77 @@
+//! `config/topicCutoffs.json`, which Apache ignores: the log position before which a topic's messages have expired or were purged.
+//!
+//! A position means the same on every replica and after a rebuild, does not move with the clock, and never covers a message that is
+//! stored later.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::{Mutex, RwLock};
+use rocketmq_env::Fs;
+use serde::{Deserialize, Serialize};
+
+use crate::StoreError;
+use crate::config_file::ConfigFile;
+use crate::directory::io_at;
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct CutoffsFile {
+    topic_table: BTreeMap<String, i64>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Cutoffs {
+    table: RwLock<BTreeMap<String, i64>>,
+    file: Mutex<ConfigFile>,
+    is_unsaved: AtomicBool,
+    /// Why the content comes from the previous version of the file, if it does.
+    pub(crate) fallback: Option<String>,
+}
+
+impl Cutoffs {
+    /// Loads the file under `root`, for a log that ends at `log_end`.
+    pub(crate) fn load(fs: Arc<dyn Fs>, root: &Path, log_end: i64) -> Result<Self, StoreError> {
+        let file = ConfigFile::new(fs, root.join("config").join("topicCutoffs.json"));
+        let loaded = file.load(|bytes| serde_json::from_slice(bytes)).map_err(io_at("read", file.path()))?;
+        let (CutoffsFile { topic_table }, fallback) = loaded.map(|it| (it.value, it.fallback)).unwrap_or_default();
+        let cutoffs = Self { table: topic_table.into(), file: file.into(), is_unsaved: false.into(), fallback };
+        cutoffs.cap(log_end);
+        Ok(cutoffs)
+    }
+
+    /// 0 for a topic without one.
+    pub(crate) fn of(&self, topic: &str) -> i64 {
+        self.table.read().get(topic).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn all(&self) -> BTreeMap<String, i64> {
+        self.table.read().clone()
+    }
+
+    /// In memory. 0 removes it.
+    pub(crate) fn set(&self, topic: &str, position: i64) {
+        let mut table = self.table.write();
+        let before = if position > 0 { table.insert(topic.to_owned(), position) } else { table.remove(topic) };
+        self.is_unsaved.fetch_or(before.unwrap_or(0) != position, Ordering::AcqRel);
+    }
+
+    /// Lowers all to the end of a log that has lost its tail. That must be saved before the log grows again.
+    pub(crate) fn cap(&self, log_end: i64) {
+        self.all().iter().filter(|(_, position)| **position > log_end).for_each(|(topic, _)| self.set(topic, log_end));
+    }
+
+    /// Writes the file, unless it is up to date.
+    pub(crate) fn save(&self) -> Result<(), StoreError> {
+        let file = self.file.lock();
+        if !self.is_unsaved.swap(false, Ordering::AcqRel) {
+            return Ok(());
+        }
+        let bytes = serde_json::to_vec_pretty(&CutoffsFile { topic_table: self.all() }).map_err(io::Error::from);
+        let written = bytes.and_then(|bytes| file.persist(&bytes)).map_err(io_at("write", file.path()));
+        written.inspect_err(|_| self.is_unsaved.store(true, Ordering::Release))
+    }
+}

@@ -1,0 +1,78 @@
+//! Raises the cutoffs of topics as their messages reach the end of their retention.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rocketmq_env::Clock;
+
+use super::{History, Keep, RetentionRules, State};
+use crate::StoreError;
+
+/// A start raises the cutoffs again by itself, so the file matters only if the rules or the clock have changed by then.
+const SAVE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The first store timestamp that has not expired.
+pub(super) fn kept_from_ms(now_ms: i64, time: Duration) -> i64 {
+    now_ms.saturating_sub(i64::try_from(time.as_millis()).unwrap_or(i64::MAX)).saturating_add(1)
+}
+
+impl History {
+    pub(super) fn rules(&self) -> RetentionRules {
+        self.rules.read().as_ref().map(|source| source()).unwrap_or_default()
+    }
+
+    /// One round over the topics. An archived topic without a rule has the log's retention, if it `exists`.
+    pub(crate) fn expire(
+        &self,
+        clock: &dyn Clock,
+        of_log: Duration,
+        exists: impl Fn(&str) -> bool,
+    ) -> Result<(), StoreError> {
+        let (rules, now_ms) = (self.rules(), clock.now_ms());
+        let exact = rules.iter().filter(|(_, keep)| matches!(keep, Keep::Exactly(_))).map(|(topic, _)| topic.clone());
+        let topics: BTreeSet<_> = exact.chain(self.archived_topics().into_iter().filter(|it| exists(it))).collect();
+        let mut outcome = Ok(());
+        for topic in &topics {
+            let keep = rules.get(topic).copied().unwrap_or(Keep::AtLeast(of_log));
+            let limit = if matches!(keep, Keep::Exactly(_)) { i64::MAX } else { self.log_start() };
+            // One topic's failure must not hold up the others.
+            let expired =
+                self.expire_topic(&mut self.state.lock(), topic, kept_from_ms(now_ms, keep.time(of_log)), limit);
+            outcome = outcome.and(expired);
+        }
+        let mut state = self.state.lock();
+        state.oldest_ms.retain(|topic, _| topics.contains(topic));
+        for (topic, position) in self.cutoffs.all() {
+            if position <= self.log_start() && self.deleted_topics.covers(&topic, position - 1) {
+                self.cutoffs.set(&topic, 0);
+            }
+        }
+        let now = clock.uptime();
+        let is_recent =
+            state.saved.as_ref().is_some_and(|(at, then)| now < *at + SAVE_INTERVAL && Arc::ptr_eq(then, &rules));
+        drop(state);
+        outcome = outcome.and(self.archive.tidy());
+        if !is_recent {
+            self.cutoffs.save()?;
+            self.state.lock().saved = Some((now, rules));
+        }
+        outcome
+    }
+
+    /// Drops the messages that were stored before a time and lie before the log position `limit`.
+    fn expire_topic(&self, state: &mut State, topic: &str, before_ms: i64, limit: i64) -> Result<(), StoreError> {
+        if state.oldest_ms.get(topic).is_some_and(|oldest| *oldest >= before_ms) {
+            return Ok(());
+        }
+        let position = self.position_at(topic, before_ms)?.min(limit);
+        if position > self.cutoffs.of(topic) {
+            self.set_cutoff(topic, position)?;
+        }
+        match self.oldest_ms(topic)? {
+            Some(oldest) => state.oldest_ms.insert(topic.to_owned(), oldest),
+            None => state.oldest_ms.remove(topic),
+        };
+        Ok(())
+    }
+}

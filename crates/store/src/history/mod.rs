@@ -1,0 +1,328 @@
+//! The history of each topic: its records in the archive and in the log, from its cutoff on.
+
+mod archiving;
+mod expiry;
+mod read;
+
+use std::collections::{BTreeMap, HashMap};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::{Mutex, RwLock};
+use rocketmq_env::Fs;
+use rocketmq_log::LogReader;
+
+use crate::StoreError;
+use crate::archive::{Archive, Description, Listed};
+use crate::cutoffs::Cutoffs;
+use crate::deletion::DeletedTopics;
+use crate::queue::Queue;
+use crate::queues::Queues;
+pub(crate) use archiving::{Archiving, Progress};
+pub use read::TopicUsage;
+
+/// How long a topic's messages are kept after they were stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Keep {
+    /// No shorter and no longer, whatever becomes of their log file.
+    Exactly(Duration),
+    /// For this time, or as long as the log keeps them if that is longer.
+    AtLeast(Duration),
+}
+
+impl Keep {
+    /// The time, given that of the log's files.
+    pub fn time(self, of_log: Duration) -> Duration {
+        match self {
+            Self::Exactly(time) => time,
+            Self::AtLeast(time) => time.max(of_log),
+        }
+    }
+}
+
+/// The topics that have a retention of their own.
+pub type RetentionRules = Arc<BTreeMap<String, Keep>>;
+
+type RuleSource = Box<dyn Fn() -> RetentionRules + Send + Sync>;
+
+/// Why messages were removed before their topic's retention had ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RemovalCause {
+    /// To make room.
+    DiskFull,
+    /// Their records could not be copied from the log.
+    Damaged,
+    /// Their file was not in the archive when the store was opened.
+    FileMissing,
+}
+
+impl std::fmt::Display for RemovalCause {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::DiskFull => "the disk is full; free space, or shorten the retention of large topics",
+            Self::Damaged => "their records in the commit log were damaged; check the disk",
+            Self::FileMissing => "their file is missing from archive/",
+        })
+    }
+}
+
+/// The parts that hold it, and the changes that span them.
+pub(crate) struct History {
+    log: LogReader,
+    queues: Arc<Queues>,
+    deleted_topics: Arc<DeletedTopics>,
+    pub(crate) archive: Archive,
+    pub(crate) cutoffs: Arc<Cutoffs>,
+    /// Held during every change. It is taken after the locks of deletion and of housekeeping.
+    state: Mutex<State>,
+    pub(crate) rules: RwLock<Option<RuleSource>>,
+    /// Counts that the store's owner has not taken yet.
+    pub(crate) removals: Mutex<BTreeMap<(String, RemovalCause), i64>>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// By topic: a store time that none of its readable messages precedes.
+    oldest_ms: HashMap<String, i64>,
+    /// How often the log was truncated.
+    truncations: u64,
+    /// The uptime at which expiry last saved the cutoffs, and its rules then.
+    saved: Option<(Duration, RetentionRules)>,
+}
+
+impl std::fmt::Debug for History {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("History").field("cutoffs", &self.cutoffs).finish_non_exhaustive()
+    }
+}
+
+impl History {
+    /// Loads cutoffs and archive for a recovered log. Files that do not belong to it are added to `strays`.
+    pub(crate) fn load(
+        fs: &Arc<dyn Fs>,
+        root: &Path,
+        log: LogReader,
+        queues: Arc<Queues>,
+        deleted_topics: Arc<DeletedTopics>,
+        strays: &mut Vec<PathBuf>,
+    ) -> Result<Self, StoreError> {
+        let cutoffs = Arc::new(Cutoffs::load(Arc::clone(fs), root, log.end() as i64)?);
+        let (archive, mut findings) = Archive::load(fs, root)?;
+        let (state, rules, removals) = Default::default();
+        let history = Self { log, queues, deleted_topics, archive, cutoffs, state, rules, removals };
+        strays.append(&mut findings.strays);
+        for description in findings.missing.iter().filter(|description| !history.is_obsolete(description)) {
+            let count = description.runs.iter().map(|run| i64::from(run.count)).sum();
+            history.note_removal(&description.topic, RemovalCause::FileMissing, count);
+        }
+        for topic in history.archived_topics() {
+            history.archive.remove_while(&topic, |description| history.is_obsolete(description));
+            if !history.continues_archive(&topic)? {
+                strays.append(&mut history.archive.detach(&topic)?);
+            }
+        }
+        history.refresh_all()?;
+        Ok(history)
+    }
+
+    pub(crate) fn archived_topics(&self) -> Vec<String> {
+        let mut topics: Vec<_> = self.archive.catalog().topics().map(|(topic, _)| topic.to_owned()).collect();
+        topics.sort_unstable();
+        topics
+    }
+
+    fn log_start(&self) -> i64 {
+        self.log.files().first_offset().unwrap_or(0) as i64
+    }
+
+    /// No record before this position is left.
+    pub(crate) fn start(&self) -> i64 {
+        self.archive.start().unwrap_or(i64::MAX).min(self.log_start())
+    }
+
+    /// Whether an object's topic was deleted, or all its messages are before the cutoff.
+    pub(crate) fn is_obsolete(&self, description: &Description) -> bool {
+        let (topic, last) = (&description.topic, description.last_physical_offset());
+        last < self.cutoffs.of(topic) || self.deleted_topics.covers(topic, last)
+    }
+
+    fn count_readable(&self, description: &Description) -> i64 {
+        let from = |queue_id| self.queues.find(&description.topic, queue_id).map_or(0, |queue| queue.readable().0);
+        description.runs.iter().map(|run| (run.end_offset() - run.first_offset.max(from(run.queue_id))).max(0)).sum()
+    }
+
+    /// False if the log was lost, or Apache's broker has recreated the topic, which it does not record.
+    fn continues_archive(&self, topic: &str) -> Result<bool, StoreError> {
+        let catalog = self.archive.catalog();
+        for queue_id in catalog.queue_ids(topic) {
+            let Some((_, run)) = catalog.runs_from(topic, queue_id, 0).next_back() else { continue };
+            let (queue, last) = (self.queues.find(topic, queue_id), run.last.physical_offset);
+            let Some(queue) = queue.filter(|queue| queue.max_offset() > 0) else {
+                if last >= self.log.end() as i64 {
+                    return Ok(false);
+                }
+                continue;
+            };
+            let is_other = queue.unit_at(run.end_offset() - 1)?.is_some_and(|unit| unit.physical_offset != last);
+            if is_other || queue.max_offset() < run.end_offset() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn note_removal(&self, topic: &str, cause: RemovalCause, count: i64) {
+        if count > 0 {
+            *self.removals.lock().entry((topic.to_owned(), cause)).or_default() += count;
+        }
+    }
+
+    /// The offset of a queue's first message at or after a log position.
+    fn first_offset_from(&self, queue: &Queue, position: i64) -> Result<i64, StoreError> {
+        if position <= 0 {
+            return Ok(0);
+        }
+        let (min, max) = queue.offsets();
+        let in_log = queue.first_at_or_behind(position, min, max)?;
+        let archived =
+            self.archive.first_where(queue.topic(), queue.queue_id(), |it| it.physical_offset >= position)?;
+        // Before the log's first message, a replica may get more from its master.
+        let is_open = in_log == min && position < self.log_start();
+        Ok(archived.unwrap_or(if is_open { queue.archive_end() } else { in_log }))
+    }
+
+    /// Lets a topic's queues follow the archive. It reads no file.
+    fn refresh_archived(&self, topic: &str) -> Result<(), StoreError> {
+        let queue_ids = self.archive.catalog().queue_ids(topic);
+        queue_ids.into_iter().try_for_each(|queue_id| self.queues.get(topic, queue_id).map(drop))?;
+        for queue in self.queues.of_topic(topic) {
+            queue.set_archived(self.archive.catalog().offsets(topic, queue.queue_id()));
+        }
+        Ok(())
+    }
+
+    /// Sets a topic's cutoff in memory, and removes the objects before it. After a failure it can be repeated.
+    fn set_cutoff(&self, topic: &str, position: i64) -> Result<(), StoreError> {
+        self.refresh_archived(topic)?;
+        for queue in self.queues.of_topic(topic) {
+            queue.set_cutoff(self.first_offset_from(&queue, position)?);
+        }
+        self.cutoffs.set(topic, position);
+        self.archive.remove_while(topic, |description| self.is_obsolete(description));
+        self.refresh_archived(topic)
+    }
+
+    fn refresh(&self, topic: &str) -> Result<(), StoreError> {
+        self.set_cutoff(topic, self.cutoffs.of(topic))
+    }
+
+    fn refresh_all(&self) -> Result<(), StoreError> {
+        self.cutoffs.all().into_keys().chain(self.archived_topics()).try_for_each(|topic| self.refresh(&topic))
+    }
+
+    /// Raises a topic's cutoff in memory, at most to the end of the log.
+    pub(crate) fn raise_cutoff(&self, topic: &str, position: i64) -> Result<(), StoreError> {
+        let (_changing, position) = (self.state.lock(), position.min(self.log.end() as i64));
+        if position > self.cutoffs.of(topic) { self.set_cutoff(topic, position) } else { Ok(()) }
+    }
+
+    /// Durably lowers the cutoffs that are above those given.
+    pub(crate) fn lower_cutoffs(&self, limits: &BTreeMap<String, i64>) -> Result<(), StoreError> {
+        let mut state = self.state.lock();
+        for (topic, own) in self.cutoffs.all() {
+            let limit = limits.get(&topic).copied().unwrap_or(0);
+            if limit < own {
+                state.oldest_ms.remove(&topic);
+                self.set_cutoff(&topic, limit)?;
+            }
+        }
+        self.cutoffs.save()
+    }
+
+    /// Durably adds finished objects of one log file, unless they have become obsolete.
+    fn commit(&self, state: &mut State, log_file: i64, mut objects: Vec<Listed>) -> Result<(), StoreError> {
+        for obsolete in objects.extract_if(.., |listed| self.is_obsolete(&listed.description)) {
+            self.archive.discard(log_file, obsolete.number);
+        }
+        let topics: Vec<_> = objects.iter().map(|listed| listed.description.topic.clone()).collect();
+        if !objects.is_empty() {
+            self.archive.commit(log_file, objects)?;
+        }
+        for topic in &topics {
+            state.oldest_ms.remove(topic);
+            self.refresh_archived(topic)?;
+        }
+        Ok(())
+    }
+
+    /// Adds a finished object that was copied from another replica.
+    pub(crate) fn install(&self, listed: Listed) -> Result<(), StoreError> {
+        let (state, topic) = (&mut *self.state.lock(), listed.description.topic.clone());
+        self.commit(state, listed.description.log_file, vec![listed])?;
+        self.refresh(&topic)
+    }
+
+    /// Follows the deletion of a topic.
+    pub(crate) fn forget_deleted(&self, topic: &str) -> Result<(), StoreError> {
+        let _changing = self.state.lock();
+        self.archive.remove_while(topic, |description| self.is_obsolete(description));
+        self.refresh_archived(topic)?;
+        // Retention repeats and reports a failure, and the next start finds the objects obsolete.
+        let _ = self.archive.tidy();
+        Ok(())
+    }
+
+    /// Takes a topic out of the archive, and returns the files in which its records stay.
+    pub(crate) fn detach(&self, topic: &str) -> Result<Vec<PathBuf>, StoreError> {
+        let _changing = self.state.lock();
+        let files = self.archive.detach(topic)?;
+        self.refresh_archived(topic).map(|()| files)
+    }
+
+    /// Durably follows a truncation of the log at `end`, before that happens.
+    pub(crate) fn before_cut(&self, end: i64) -> Result<(), StoreError> {
+        let mut state = self.state.lock();
+        (state.truncations, state.oldest_ms) = (state.truncations + 1, HashMap::new());
+        let log_file = end - end % self.log.files().segment_bytes() as i64;
+        for topic in self.archived_topics() {
+            let starts: Vec<_> = self.archive.catalog().objects_of(&topic).map(|it| it.description.log_file).collect();
+            starts.into_iter().filter(|start| *start >= log_file).for_each(|start| self.archive.remove(&topic, start));
+            self.refresh_archived(&topic)?;
+        }
+        self.archive.tidy()
+    }
+
+    /// Durably follows a truncation of the log and its queues.
+    pub(crate) fn after_cut(&self) -> Result<(), StoreError> {
+        let (_changing, end) = (self.state.lock(), self.log.end() as i64);
+        for (topic, _) in self.cutoffs.all().into_iter().filter(|(_, position)| *position > end) {
+            self.set_cutoff(&topic, end)?;
+        }
+        self.cutoffs.save()
+    }
+
+    /// Removes the oldest objects of the topic with the most bytes, until about `bytes` are freed.
+    pub(crate) fn shrink_archive(&self, bytes: u64) -> Result<(), StoreError> {
+        let _changing = self.state.lock();
+        let mut freed = 0;
+        while freed < bytes {
+            let oldest = {
+                let catalog = self.archive.catalog();
+                let largest = catalog.topics().max_by_key(|(topic, bytes)| (*bytes, *topic));
+                largest.and_then(|(topic, _)| catalog.objects_of(topic).next().cloned())
+            };
+            let Some(oldest) = oldest else { break };
+            let Description { topic, log_file, bytes, .. } = &oldest.description;
+            self.note_removal(topic, RemovalCause::DiskFull, self.count_readable(&oldest.description));
+            self.archive.remove(topic, *log_file);
+            self.refresh_archived(topic)?;
+            freed += bytes;
+            // The disk is measured again before another topic loses anything.
+            if self.archive.catalog().bytes_of(topic) == 0 {
+                break;
+            }
+        }
+        self.archive.tidy()
+    }
+}

@@ -1,0 +1,136 @@
+//! Copying the archive between replicas, object by object.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::MessageStore;
+use crate::StoreError;
+use crate::archive::{Description, Draft, Object};
+
+/// Names an object of one replica's archive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ObjectName {
+    /// Whose records it has.
+    pub topic: String,
+    /// Start of the log file that they come from.
+    pub log_file: i64,
+    number: u64,
+    /// The commit log offsets of its first and its last record.
+    first: i64,
+    last: i64,
+}
+
+/// An object that is being copied into this store. Dropping it before [`finish`](Self::finish) discards it.
+#[derive(Debug)]
+pub struct IncomingObject<'s> {
+    store: &'s MessageStore,
+    /// `None` once it is finished.
+    draft: Option<Draft>,
+    description: Description,
+}
+
+impl MessageStore {
+    /// The objects from the log files that start in a range, oldest first. It stops after the log file with which they reach
+    /// `enough`.
+    pub fn archived_objects(&self, log_files: Range<i64>, enough: usize) -> Vec<ObjectName> {
+        let mut names = Vec::new();
+        for (_, objects) in self.history.archive.catalog().log_files(log_files) {
+            names.extend(objects.iter().map(|object| ObjectName {
+                topic: object.description.topic.clone(),
+                log_file: object.description.log_file,
+                number: object.number,
+                first: object.description.first_physical_offset(),
+                last: object.description.last_physical_offset(),
+            }));
+            if names.len() >= enough {
+                break;
+            }
+        }
+        names
+    }
+
+    fn object(&self, name: &ObjectName) -> Option<Arc<Object>> {
+        let catalog = self.history.archive.catalog();
+        catalog.object(&name.topic, name.log_file).filter(|object| object.number == name.number).cloned()
+    }
+
+    /// What another replica needs to [receive](Self::receive_object) an object; `None` if it is gone.
+    pub fn describe_object(&self, name: &ObjectName) -> Option<Description> {
+        self.object(name).map(|object| object.description.clone())
+    }
+
+    /// At most `max_bytes` of an object from `position` on; none if it is gone.
+    pub fn read_object(&self, name: &ObjectName, position: u64, max_bytes: usize) -> Result<Vec<u8>, StoreError> {
+        self.while_open(|| {
+            let mut bytes = Vec::new();
+            if let Some(object) = self.object(name) {
+                let len = object.description.bytes.saturating_sub(position).min(max_bytes as u64);
+                object.read(position, len as usize, &mut bytes)?;
+            }
+            Ok(bytes)
+        })
+    }
+
+    /// Whether another replica's object has readable messages that neither this archive nor this log has.
+    pub fn lacks_object(&self, name: &ObjectName) -> bool {
+        let cutoff = self.history.cutoffs.of(&name.topic);
+        let own = self.history.archive.catalog().object(&name.topic, name.log_file).cloned();
+        name.last < self.min_physical_offset()
+            && name.last >= cutoff
+            && !self.is_deleted(&name.topic, name.last)
+            && own.is_none_or(|own| own.description.first_physical_offset() > name.first.max(cutoff))
+    }
+
+    /// Begins the copy of another replica's object.
+    pub fn receive_object(&self, description: Description) -> Result<IncomingObject<'_>, StoreError> {
+        let draft = self.change_history(|history| history.archive.create(description.log_file))?;
+        Ok(IncomingObject { store: self, draft: Some(draft), description })
+    }
+
+    /// Whether the disk is so full that retention would remove objects to make room.
+    pub fn lacks_space(&self) -> Result<bool, StoreError> {
+        Ok(self.background.lacks_space(&self.disk_usage()?))
+    }
+
+    /// Whether this log began as a copy of the later part of another, and the archive has not been [completed](Self::complete_archive).
+    pub fn is_archive_incomplete(&self) -> bool {
+        self.history.archive.is_incomplete()
+    }
+
+    /// Records that the objects from before the start of this log were copied.
+    pub fn complete_archive(&self) -> Result<(), StoreError> {
+        self.change_history(|history| history.archive.set_incomplete(false))
+    }
+}
+
+impl IncomingObject<'_> {
+    /// The position of the next bytes; `None` when it has all.
+    pub fn next_position(&self) -> Option<u64> {
+        self.draft.as_ref().map(Draft::len).filter(|len| *len < self.description.bytes)
+    }
+
+    /// Appends the next bytes.
+    pub fn append(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
+        self.draft.as_mut().map_or(Ok(()), |draft| draft.append(bytes))
+    }
+
+    /// Durably adds the object to the archive, in place of one from the same topic and log file. A damaged object
+    /// is taken as it is, for the sake of its other messages; reads check each record.
+    pub fn finish(mut self) -> Result<(), StoreError> {
+        let Some(draft) = &mut self.draft else { return Ok(()) };
+        let listed = draft.finish(std::mem::take(&mut self.description))?;
+        self.store.change_history(|history| {
+            self.draft = None;
+            history.install(listed)
+        })
+    }
+}
+
+impl Drop for IncomingObject<'_> {
+    fn drop(&mut self) {
+        self.draft.iter().for_each(|draft| self.store.history.archive.discard_draft(draft));
+    }
+}

@@ -1,0 +1,129 @@
+//! Retention by topic, and purges.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use super::MessageStore;
+use crate::StoreError;
+use crate::history::{History, RemovalCause, RetentionRules, TopicUsage};
+
+impl MessageStore {
+    /// Sets where the topics' own retention comes from. Before a log file is deleted, the messages in it that have not expired by
+    /// those rules are copied to the archive. `rules` should return the same map until it changes.
+    pub fn set_retention_rules(&self, rules: impl Fn() -> RetentionRules + Send + Sync + 'static) {
+        *self.history.rules.write() = Some(Box::new(rules));
+    }
+
+    /// Drops the messages that have reached the end of their topic's own retention. Archived messages of other topics have that of
+    /// the log, but stay while their topic is not known to `exist`. Blocks.
+    pub fn expire_messages(&self, exists: impl Fn(&str) -> bool) -> Result<(), StoreError> {
+        let of_log = self.background.retention.read().file_reserved_time;
+        self.change_history(|history| history.expire(&*self.background.clock, of_log, exists))
+    }
+
+    /// The position for [`purge`](Self::purge) that drops the messages of a topic that were stored before a time.
+    pub fn position_at(&self, topic: &str, before_ms: i64) -> Result<i64, StoreError> {
+        self.dispatcher.catch_up();
+        self.while_open(|| self.history.position_at(topic, before_ms))
+    }
+
+    /// What a topic holds before a position of the commit log. Blocks.
+    pub fn topic_usage(&self, topic: &str, position: i64) -> Result<TopicUsage, StoreError> {
+        self.dispatcher.catch_up();
+        self.while_open(|| self.history.usage(topic, position))
+    }
+
+    /// Durably drops the messages of a topic before a position of the commit log. After a failure it can be repeated.
+    pub fn purge(&self, topic: &str, position: i64) -> Result<(), StoreError> {
+        self.change_history(|history| {
+            history.raise_cutoff(topic, position)?;
+            // Retention repeats and reports a failure. On a full disk this makes room for the cutoffs.
+            let _ = history.archive.tidy();
+            history.cutoffs.save()
+        })
+    }
+
+    /// By topic: the position of the commit log before which its messages have expired or were purged.
+    pub fn cutoffs(&self) -> BTreeMap<String, i64> {
+        self.history.cutoffs.all()
+    }
+
+    /// Raises the cutoffs to another replica's, as far as this log goes.
+    pub fn raise_cutoffs(&self, cutoffs: &BTreeMap<String, i64>) -> Result<(), StoreError> {
+        let own = self.cutoffs();
+        let mut higher = cutoffs.iter().filter(|(topic, position)| own.get(*topic) < Some(position)).peekable();
+        if higher.peek().is_none() {
+            return Ok(());
+        }
+        self.change_history(|history| higher.try_for_each(|(topic, position)| history.raise_cutoff(topic, *position)))
+    }
+
+    /// Durably lowers the cutoffs to another replica's. Messages that are still in the log become readable again.
+    pub fn lower_cutoffs(&self, cutoffs: &BTreeMap<String, i64>) -> Result<(), StoreError> {
+        self.change_history(|history| history.lower_cutoffs(cutoffs))
+    }
+
+    /// Makes the cutoffs durable.
+    pub fn save_cutoffs(&self) -> Result<(), StoreError> {
+        self.change_history(|history| history.cutoffs.save())
+    }
+
+    /// What is wrong with `config/topicCutoffs.json`, if this store was opened with its previous version.
+    pub fn cutoffs_fallback(&self) -> Option<&str> {
+        self.history.cutoffs.fallback.as_deref()
+    }
+
+    /// How many messages of which topic were removed before their own retention had ended, since the last call.
+    pub fn take_removals(&self) -> BTreeMap<(String, RemovalCause), i64> {
+        std::mem::take(&mut self.history.removals.lock())
+    }
+
+    /// Bytes of a topic's files in the archive.
+    pub fn archived_bytes(&self, topic: &str) -> u64 {
+        self.history.archive.catalog().bytes_of(topic)
+    }
+
+    /// Whether a read from this offset of a queue would go to the archive. It reads no file.
+    pub fn is_archived(&self, topic: &str, queue_id: i32, offset: i64) -> bool {
+        self.has_archive()
+            && self
+                .queues
+                .find(topic, queue_id)
+                .is_some_and(|queue| offset.max(queue.readable().0) < queue.archive_end())
+    }
+
+    /// Whether the archive has any message.
+    pub fn has_archive(&self) -> bool {
+        self.history.archive.has_objects()
+    }
+
+    /// Lets each queue that only the archive still knows continue after its archived messages. A topic that is not known to `exist`
+    /// and has no other queue leaves the archive instead; the files that keep its records are returned. Nothing else may write to
+    /// the store meanwhile, and it must not be a copy that has yet to catch up.
+    pub fn continue_archived_queues(&self, exists: impl Fn(&str) -> bool) -> Result<Vec<PathBuf>, StoreError> {
+        let (mut ends, mut detached) = (Vec::new(), Vec::new());
+        for topic in self.history.archived_topics() {
+            let queues = self.queues.of_topic(&topic);
+            if queues.iter().all(|queue| queue.max_offset() == 0) && !exists(&topic) {
+                detached.append(&mut self.history.detach(&topic)?);
+            }
+            let lost = queues.iter().filter(|queue| queue.max_offset() == 0 && queue.archive_end() > 0);
+            ends.extend(lost.map(|queue| (topic.clone(), queue.queue_id(), queue.archive_end())));
+        }
+        self.continue_expired_queues(&ends).map(|()| detached)
+    }
+
+    /// Runs `change` while no queue is deleted, the log is not truncated, and the store stays open.
+    pub(super) fn change_history<T>(
+        &self,
+        change: impl FnOnce(&History) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        let _no_deletion = self.deleting.lock();
+        // Messages expire after a failed flush too.
+        if let Err(error @ (StoreError::Closed | StoreError::ReadOnly)) = self.queues.health.ensure_running() {
+            return Err(error);
+        }
+        self.dispatcher.catch_up();
+        change(&self.history)
+    }
+}
