@@ -107,7 +107,7 @@ pub enum BrokerEvent {
         /// Why.
         cause: String,
     },
-    /// Retention deleted messages before a group consumed them, or a read found only corrupt records.
+    /// Retention or a purge dropped messages before a group consumed them, or a read found only corrupt records.
     MessagesExpired {
         /// Which topic.
         topic: String,
@@ -115,6 +115,22 @@ pub enum BrokerEvent {
         group: String,
         /// How many, in one queue.
         count: i64,
+    },
+    /// Messages were removed before their topic's own retention had ended.
+    MessagesRemoved {
+        /// Which topic.
+        topic: String,
+        /// How many.
+        count: i64,
+        /// Why, and what to do.
+        cause: String,
+    },
+    /// A stored attribute asks for a retention and has no effect. Reported at startup.
+    RetentionIgnored {
+        /// Which topic.
+        topic: String,
+        /// As `name=value`.
+        attribute: String,
     },
     /// A background service fails, panicked or hangs. What failed is retried every second.
     ServiceStalled {
@@ -207,8 +223,16 @@ impl fmt::Display for BrokerEvent {
             }
             Self::MessagesExpired { topic, group, count } => write!(
                 f,
-                "{count} message(s) of topic {topic} expired before group {group} consumed them: raise fileReservedTime \
-                 to keep messages longer"
+                "{count} message(s) of topic {topic} expired before group {group} consumed them: unless they were purged, \
+                 raise the topic's retention or fileReservedTime to keep messages longer"
+            ),
+            Self::MessagesRemoved { topic, count, cause } => {
+                write!(f, "removed {count} message(s) of topic {topic} before the end of its retention: {cause}")
+            }
+            Self::RetentionIgnored { topic, attribute } => write!(
+                f,
+                "the attribute {attribute} of topic {topic} has no effect: set its retention with `topics update {topic} --retention`, \
+                 or remove the attribute"
             ),
             Self::ServiceStalled { service, cause } => write!(f, "the {service} service is stalled: {cause}"),
             Self::ServiceRecovered { service } => write!(f, "the {service} service works again"),
@@ -249,6 +273,8 @@ impl BrokerEvent {
             Self::MessagesExpired { topic, group, count } => {
                 warn!(event = "messages_expired", topic, group, count, "{self}")
             }
+            Self::MessagesRemoved { topic, count, .. } => error!(event = "messages_removed", topic, count, "{self}"),
+            Self::RetentionIgnored { topic, .. } => warn!(event = "retention_ignored", topic, "{self}"),
             Self::Repaired { files, .. } => warn!(event = "repaired", files, "{self}"),
             Self::PersistFailed { file, .. } => error!(event = "persist_failed", file, "{self}"),
             Self::StoreFailed { .. } => error!(event = "store_failed", "{self}"),

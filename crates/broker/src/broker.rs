@@ -119,7 +119,6 @@ impl Broker {
         let master = MasterLocation::new(runtime.core_parts());
         let outgoing = Outgoing::new(outgoing_tls.clone(), acl.inner_credentials.as_ref());
         let front = Front::new(Arc::clone(core), access, Arc::clone(&audit), Arc::downgrade(&client), master, outgoing);
-        let front = Arc::new(front);
         if config.has_neighbors() {
             front.first_group.get_or_init(|| Arc::downgrade(first.map_or(&front, |first| &first.front)));
         }

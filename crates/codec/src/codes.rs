@@ -183,6 +183,10 @@ pub mod request_code {
     pub const PREPARE_HAND_OVER: i32 = 21_021;
     /// Not Apache's: 310 for messages with a deduplication id, so that a broker that would ignore the id refuses them.
     pub const SEND_MESSAGE_ONCE: i32 = 21_022;
+    /// Not Apache's.
+    pub const GET_TOPIC_STORAGE: i32 = 21_030;
+    /// Not Apache's.
+    pub const PURGE_TOPIC: i32 = 21_031;
     pub const UPDATE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_001;
     pub const REMOVE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_002;
     pub const GET_COLD_DATA_FLOW_CTR_INFO: i32 = 2_003;

@@ -136,6 +136,11 @@ impl Default for ReplicationConfig {
 }
 
 impl ReplicationConfig {
+    /// Whether `haAllowedAddresses` names a slave's address.
+    pub fn lists(&self, address: std::net::IpAddr) -> bool {
+        self.allowed_addresses.iter().any(|block| block.contains(&address.to_canonical()))
+    }
+
     /// Whether the broker opens the replication port.
     pub fn is_enabled(&self) -> bool {
         self.broker_role.is_some() || self.listen_port.is_some() || self.controller_mode

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::deduplication;
+use super::retention::{self, RESERVE_TIME, RETENTION_MS};
 
 /// Attribute values by name.
 pub type Attributes = BTreeMap<String, String>;
@@ -118,7 +119,11 @@ fn verify_topic_attribute(key: &str, value: Option<&str>, is_new: bool) -> Resul
         MESSAGE_TYPE => one_of(&MESSAGE_TYPES),
         deduplication::WINDOW => value.map_or(Ok(()), |value| deduplication::window_ms(value).map(drop)),
         deduplication::RETRIES => one_of(&["true", "false"]),
-        "reserve.time" => Err("Update topic reserveTime not supported".to_owned()),
+        RETENTION_MS => value.map_or(Ok(()), |value| retention::parse(value).map(drop)),
+        RESERVE_TIME if value.is_none() => Ok(()),
+        RESERVE_TIME => {
+            Err(format!("{RESERVE_TIME} has no effect on this broker; set {RETENTION_MS}, in milliseconds"))
+        }
         _ => Err(format!("unsupported key: {key}")),
     }
 }

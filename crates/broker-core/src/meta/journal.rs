@@ -19,6 +19,7 @@ pub(crate) enum Key {
     Offset { group: String, topic: String, queue_id: i32 },
     Lock { group: String, queue: MessageQueue },
     Deletion { topic: String, position: i64 },
+    Purge { topic: String, position: i64 },
     User(String),
     Version(Item),
 }

@@ -14,6 +14,7 @@ pub(crate) mod locks;
 pub mod offsets;
 pub(crate) mod order_info;
 pub mod request_modes;
+pub(crate) mod retention;
 pub mod routes;
 pub mod static_topics;
 mod system_topics;

@@ -8,11 +8,13 @@ use parking_lot::{Mutex, RwLock};
 use rocketmq_codec::body::{DataVersion, TopicConfig, TopicConfigSerializeWrapper, perm};
 use rocketmq_codec::{Refusal, json, response_code};
 use rocketmq_env::prefetch_bytes;
+use rocketmq_store::RetentionRules;
 use serde::Serialize;
 use smol_str::SmolStr;
 
 use super::attributes;
 use super::journal::{Journal, Key};
+use super::retention::Rules;
 use super::routes::RouteUpdates;
 use super::system_topics::{auto_create_template, plain, system_topics};
 use super::topic::Topic;
@@ -49,6 +51,8 @@ pub struct TopicConfigManager {
     deleting: Mutex<Vec<String>>,
     /// Under a controller: deletions that have begun, on any master, and that the current one has to finish.
     pub(super) unfinished: Snapshot<BTreeSet<String>>,
+    /// Follows the table.
+    retention: Arc<Mutex<Rules>>,
     routes: RouteUpdates,
     journal: Arc<Journal>,
 }
@@ -96,7 +100,10 @@ impl TopicConfigManager {
             }
             data_version = stored.data_version;
         }
+        let mut rules = Rules::default();
+        table.values().for_each(|topic| rules.put(&topic.config));
         Ok(Self {
+            retention: Arc::new(Mutex::new(rules)),
             bytes: AtomicUsize::new(table.values().map(|topic| json_bytes(&topic.config)).sum()),
             deleting: Mutex::default(),
             unfinished: Snapshot::new(unfinished.load_or_reset(), unfinished, None),
@@ -146,6 +153,17 @@ impl TopicConfigManager {
     /// Changes whenever any topic changes.
     pub fn generation(&self) -> u64 {
         self.generation.load(Ordering::Acquire)
+    }
+
+    /// The topics that have a retention of their own. It is the same map until one of them changes.
+    pub(crate) fn retention_rules(&self) -> RetentionRules {
+        self.retention.lock().all()
+    }
+
+    /// As [`retention_rules`](Self::retention_rules), for the store, which outlives this table.
+    pub(crate) fn retention_source(&self) -> impl Fn() -> RetentionRules + Send + Sync + use<> {
+        let rules = Arc::clone(&self.retention);
+        move || rules.lock().all()
     }
 
     /// Whether the topic is marked as ordered.
@@ -469,6 +487,7 @@ impl TopicConfigManager {
     fn remove(&self, topic: &str) {
         let removed = self.table.write().remove(topic);
         if let Some(removed) = removed {
+            self.retention.lock().remove(topic);
             self.bytes.fetch_sub(json_bytes(&removed.config), Ordering::Relaxed);
             *self.unpublished.lock() = None;
             self.file.changed(topic, false);
@@ -508,6 +527,7 @@ impl TopicConfigManager {
         // Before the topic becomes visible, so that a sender cannot mistake an older table version for the one that
         // contains it, nor store its message before the topic's record.
         self.journal.note(|| Key::Topic(config.topic_name.clone()));
+        self.retention.lock().put(&config);
         let existing = self.select(&config.topic_name);
         let version = self.file.changed(&config.topic_name, existing.is_none());
         self.bytes.fetch_add(json_bytes(&config), Ordering::Relaxed);

@@ -10,6 +10,7 @@ use rocketmq_codec::{Refusal, VERSION};
 use super::replication::replication_facts;
 use super::sends::send_facts;
 use crate::context::Core;
+use crate::meta::retention::ignored_attribute;
 use crate::names;
 use crate::stats::history::Totals;
 
@@ -20,6 +21,7 @@ pub fn runtime_info(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
     table.extend(timer_facts(core)?);
     table.extend(replication_facts(core));
     table.extend(send_facts(core));
+    table.extend(retention_facts(core));
     let dropped = core.stats.health.dropped();
     let services = core.stats.health.services().into_iter();
     let stalled: Vec<_> = services.filter_map(|(service, stall)| Some(format!("{service}: {}", stall?))).collect();
@@ -54,6 +56,23 @@ pub fn runtime_info(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
         table.insert(fact.to_owned(), "0".to_owned());
     }
     Ok(table)
+}
+
+/// What retention has removed early, and the topics whose attributes it ignores.
+fn retention_facts(core: &Core) -> [(String, String); 3] {
+    const SHOWN: usize = 10;
+    let (removed, reason) = core.stats.health.removed();
+    let topics = core.meta.topics.all();
+    let ignored =
+        topics.iter().filter_map(|topic| Some(format!("{} ({})", topic.name(), ignored_attribute(topic.config())?)));
+    let mut ignored: Vec<_> = ignored.collect();
+    ignored.sort_unstable();
+    if ignored.len() > SHOWN {
+        let more = ignored.split_off(SHOWN).len();
+        ignored.push(format!("and {more} more"));
+    }
+    [("removedMessages", removed.to_string()), ("lastRemovalReason", reason), ("ignoredRetention", ignored.join(", "))]
+        .map(|(key, value)| (key.to_owned(), value))
 }
 
 /// File and disk statistics of the store.

@@ -1,11 +1,13 @@
-//! Pulls and pops of old messages, which may have to come from the disk.
+//! Reads of old messages, which may have to come from the disk.
 
 use std::sync::Arc;
 
 use rocketmq_codec::{Refusal, response_code};
 
+use super::pop_check::PopRequest;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
+use crate::group::retries;
 
 /// The end of the log that counts as cached. Older messages may be cached too, but asking the kernel costs more than a thread switch, and
 /// their large responses would hold up the event loop as well.
@@ -18,11 +20,46 @@ fn recent_from(core: &Core) -> i64 {
 
 /// Whether the message at a queue offset is old. An error is left to the request's own read.
 pub(super) fn is_old(core: &Core, topic: &str, queue_id: i32, offset: i64) -> bool {
+    if core.store.is_archived(topic, queue_id, offset) {
+        return true;
+    }
     let recent = recent_from(core);
     recent > 0
         && core.store.entries(topic, queue_id, offset, 1).is_ok_and(|entries| {
             entries.first().is_some_and(|first| first.queue_offset == offset && first.physical_offset < recent)
         })
+}
+
+/// Whether any message is in the archive.
+pub fn has_archive(core: &Core) -> bool {
+    core.store.has_archive()
+}
+
+/// Whether a topic has messages in the archive.
+pub fn is_topic_archived(core: &Core, topic: &str) -> bool {
+    core.store.has_archive() && core.store.archived_bytes(topic) > 0
+}
+
+/// Whether only the archive can have the record at a commit log offset.
+pub fn is_archived_at(core: &Core, physical_offset: i64) -> bool {
+    physical_offset < core.store.min_physical_offset()
+}
+
+/// Whether a pop may read the archive. It reads no file itself.
+pub(super) fn pops_archive(core: &Core, request: &PopRequest) -> bool {
+    let is_behind_in = |topic: &str, only: Option<i32>| {
+        let Some(selected) = core.meta.topics.select(topic).filter(|_| is_topic_archived(core, topic)) else {
+            return false;
+        };
+        only.map_or(0..selected.config().read_queue_nums, |id| id..id.saturating_add(1)).any(|queue_id| {
+            let (committed, reset, _) = core.meta.offsets.entry(&request.group, topic, queue_id);
+            core.store.is_archived(topic, queue_id, reset.or(committed).unwrap_or(0))
+        })
+    };
+    core.store.has_archive()
+        && (is_behind_in(request.topic(), request.queue_id)
+            || retries::pop_topics(&core.meta, &request.group, request.topic())
+                .any(|(of, _)| is_behind_in(of.name(), None)))
 }
 
 /// Whether a group's next message is old in the queue of a topic where it has the largest lag.
@@ -38,7 +75,7 @@ pub(super) fn is_group_behind(core: &Core, group: &str, topic: &str) -> bool {
 }
 
 /// Runs the read that `make` returns on another thread, unless too many wait for that. The read gets memory for its records.
-pub(super) fn read_in_background<R: FnOnce(&Arc<Core>, &mut Vec<u8>) + Send + 'static>(
+pub fn read_in_background<R: FnOnce(&Arc<Core>, &mut Vec<u8>) + Send + 'static>(
     core: &Arc<Core>,
     channel: &Arc<dyn ClientChannel>,
     make: impl FnOnce() -> R,

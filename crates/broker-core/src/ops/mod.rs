@@ -4,7 +4,7 @@
 pub mod access;
 pub mod assignment;
 mod background;
-mod backlog;
+pub mod backlog;
 mod catalog;
 pub(crate) mod catalog_copier;
 pub mod delete;
@@ -25,6 +25,7 @@ pub mod query;
 pub mod recall;
 mod removal;
 pub mod reset_offset;
+pub mod retention;
 pub mod send;
 pub mod send_back;
 mod send_check;

@@ -43,6 +43,9 @@ pub fn query(core: &Core, asked: &QueryConsumerOffsetRequestHeader<'_>) -> Resul
 
 /// Whether the first message of a queue is young enough to count as being in memory (`DefaultMessageStore#checkInMemByConsumeOffset`).
 pub(super) fn starts_in_memory(core: &Core, topic: &str, queue_id: i32) -> Result<bool, Refusal> {
+    if core.store.is_archived(topic, queue_id, 0) {
+        return Ok(false);
+    }
     let is_in_memory = |first: &QueueEntry| {
         MEMORY_FOR_MESSAGES.is_none_or(|memory| core.store.max_physical_offset() - first.physical_offset <= memory)
     };

@@ -44,9 +44,11 @@ pub fn ack_existing(
     for same_queue in handles.chunk_by(|a, b| (a.retry, a.queue_id) == (b.retry, b.queue_id)) {
         let located = locate(core, group, topic, &same_queue[0]);
         for handle in same_queue {
-            let checked = located
-                .clone()
-                .and_then(|(source, queue)| check_offset(&source, handle, queue.0..queue.1 + 1).map(|()| source));
+            let checked = located.clone().and_then(|(source, (min, max))| {
+                // A message that has expired while its consumer worked on it was consumed all the same.
+                let min = if handle.queue_offset < min && is_in_flight(core, group, topic, handle) { 0 } else { min };
+                check_offset(&source, handle, min..max + 1).map(|()| source)
+            });
             match checked {
                 Ok(source) if handle.is_orderly() => outcome = outcome.and(ack_orderly(core, &source, handle)),
                 Ok(source) => acks.push((source, *handle)),

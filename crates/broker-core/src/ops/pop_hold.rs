@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rocketmq_codec::{Refusal, response_code};
 
-use super::backlog::{is_group_behind, read_in_background};
+use super::backlog::{is_group_behind, pops_archive, read_in_background};
 use super::pop::{PopRequest, Popped, blocked_for, peek, pop_once};
 use super::pop_ack::hand_back;
 use super::pop_check::check_pop;
@@ -31,7 +31,7 @@ pub fn pop_or_hold(
     records: &mut Vec<u8>,
     later: impl FnOnce() -> OnPopped,
 ) -> Result<Option<Popped>, Refusal> {
-    if !is_group_behind(core, &request.group, request.topic()) {
+    if !pops_archive(core, &request) && !is_group_behind(core, &request.group, request.topic()) {
         return pop_here(core, request, records, later);
     }
     read_in_background(core, &Arc::clone(&request.channel), || {
@@ -92,6 +92,10 @@ pub fn held_pops(core: &Core, request: &PopRequest) -> Result<usize, Refusal> {
 }
 
 fn has_messages(core: &Core, request: &PopRequest, records: &mut Vec<u8>) -> Result<bool, Refusal> {
+    // The pop that follows reads the archive on another thread. An orderly one may find its queue closed, and be notified again.
+    if !request.orderly && pops_archive(core, request) {
+        return check_pop(core, request).map(|_| true);
+    }
     let peeked = peek(core, request, records)?;
     // Only a pop can move past a long run of messages that the filter skips.
     Ok(!peeked.messages.is_empty() || peeked.is_incomplete)
@@ -185,6 +189,9 @@ fn recheck(core: &Core, request: &PopRequest, takes_messages: bool) -> Result<Re
             // A notification cannot move past what its filter skips, so any message after that may be the one to wait
             // for.
             let hidden = |offset| {
+                if core.store.is_archived(name, queue_id, offset) {
+                    return Ok(false);
+                }
                 let entries = core.store.entries(name, queue_id, offset, 1).map_err(store_error)?;
                 Ok::<_, Refusal>(
                     entries
@@ -258,6 +265,11 @@ impl Waiter for HeldPop {
         let Some(core) = self.core.upgrade().filter(|_| self.interest.channel.is_open()) else { return true };
         // Messages sent to a client that is not reading would just sit out their invisible time.
         if self.interest.channel.is_congested() || core.stopping.load(Ordering::Acquire) {
+            self.respond.without_messages(Ok(()));
+            return true;
+        }
+        // As after a reset. This may be an event loop, and the client's next pop is read on another thread.
+        if matches!(self.respond, Respond::Pop(_)) && pops_archive(&core, &self.request) {
             self.respond.without_messages(Ok(()));
             return true;
         }

@@ -12,6 +12,7 @@ use crate::event::BrokerEvent;
 use crate::meta::attributes::drop_those_in_effect;
 use crate::meta::deduplication::check_window;
 use crate::meta::journal::Key;
+use crate::meta::retention::RETENTION_MS;
 use crate::meta::routes::Published;
 use crate::meta::static_topics::is_served;
 use crate::meta::topic::Topic;
@@ -100,6 +101,9 @@ fn check_topics(core: &Core, configs: &[TopicConfig]) -> Result<(), Refusal> {
         let topic = &config.topic_name;
         names::validate_topic(topic).map_err(invalid)?;
         refuse_system_topic(core, topic)?;
+        if names::is_system_topic(topic) && config.attributes.contains_key(&format!("+{RETENTION_MS}")) {
+            return Err(invalid(format!("{topic} is a system topic, and cannot have a retention of its own")));
+        }
         core.meta.topics.check_not_deleting(topic)?;
         limits::check_queues(topic, config.read_queue_nums)?;
         limits::check_queues(topic, config.write_queue_nums)?;

@@ -66,6 +66,11 @@ pub(crate) enum Change {
         topic: String,
         position: i64,
     },
+    /// The topic's messages before this position are dropped. As a deletion, it follows a confirmation of the master's role.
+    Purge {
+        topic: String,
+        position: i64,
+    },
     /// Has no password and no policy: a slave fetches the user, encrypted, before it acknowledges the record.
     User {
         name: String,
@@ -96,6 +101,7 @@ impl Change {
             }
             Key::Lock { group, queue } => Self::Lock { holder: meta.locks.holder(&group, &queue), group, queue },
             Key::Deletion { topic, position } => Self::Deletion { topic, position },
+            Key::Purge { topic, position } => Self::Purge { topic, position },
             Key::User(name) => Self::User { name },
             Key::Version(item) => {
                 let version = meta.versions.get(&item);

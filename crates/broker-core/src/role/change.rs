@@ -8,7 +8,7 @@ use rocketmq_log::with_causes;
 use rocketmq_store::{FlushDiskType, RunFile, begin_epoch};
 
 use super::Runtime;
-use super::reconcile::reconcile_offsets;
+use super::reconcile::{continue_archived_queues, reconcile_offsets};
 use crate::config::replication::AckRule;
 use crate::config::{BrokerConfig, BrokerRole};
 use crate::context::Core;
@@ -41,6 +41,7 @@ impl Runtime {
             let epochs = begin_epoch(file.up_to(store.max_physical_offset()), epoch, store.max_physical_offset());
             file.replace(&epochs)?;
         }
+        continue_archived_queues(store, meta)?;
         reconcile_offsets(store, meta, clock.now_ms())?;
         // Copying may have deleted queues.
         store.deletions().keys().for_each(|topic| meta.topics.forget_queues(topic));

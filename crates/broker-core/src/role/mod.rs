@@ -1,5 +1,6 @@
 //! The core's lifecycle: open, master or slave, closed.
 
+pub mod archive;
 mod change;
 mod foreign;
 mod left_over;
@@ -29,7 +30,7 @@ use crate::meta::routes::RouteUpdates;
 use crate::ops::{catalog_copier, delete, pop_ack};
 use crate::services::runner::start_service;
 use crate::services::transaction_check::TransactionCheck;
-use crate::services::{delay_levels, housekeeping};
+use crate::services::{delay_levels, housekeeping, retention};
 use open::open_core;
 pub use parts::CoreParts;
 
@@ -61,8 +62,13 @@ impl Runtime {
         let checkpoints = Arc::clone(&core.groups.checkpoints);
         let expire = housekeeping::expire(writer.clone(), clients.clone(), move |id| checkpoints.is_renewing(id));
         let (neighbors, mut write_changes) = (Arc::clone(&core.neighbors), housekeeping::write_changes(writer.clone()));
+        let (retainer, current_rules) = (Parker::new(clock), meta.topics.retention_source());
+        let (wake_retainer, mut rules) = (retainer.unparker(), current_rules());
         let on_change = move |last| {
             neighbors.wake();
+            if !Arc::ptr_eq(&std::mem::replace(&mut rules, current_rules()), &rules) {
+                wake_retainer.unpark();
+            }
             write_changes(last)
         };
         let (ids, indexed) = (Parker::new(clock), Arc::clone(writer));
@@ -72,6 +78,7 @@ impl Runtime {
             start_service("expiry", expiry, stats, expire)?,
             start_service("stats", Parker::new(clock), stats, counters)?,
             start_service("offsets", Parker::new(clock), stats, offsets)?,
+            start_service("retention", retainer, stats, retention::service(writer.clone()))?,
             start_service("config", table_writer, stats, on_change)?,
         ];
         Ok(Self { core, writing: Mutex::default(), housekeeping, has_foreign_progress: AtomicBool::new(true) })

@@ -11,7 +11,7 @@ use rocketmq_env::{Clock, Fs, Unparker};
 use rocketmq_store::{EpochFile, MessageStore, RunFile};
 
 use super::change::save_runs;
-use super::reconcile::reconcile_offsets;
+use super::reconcile::{continue_archived_queues, reconcile_offsets};
 use super::{foreign, left_over, replay, single_run};
 use crate::config::BrokerConfig;
 use crate::context::Core;
@@ -33,7 +33,7 @@ use crate::pipeline::waiters::QueueWaiters;
 use crate::pipeline::writer::Writer;
 use crate::services::housekeeping::persist_tables;
 use crate::services::timer::Timers;
-use crate::services::{delay_levels, transaction_check};
+use crate::services::{delay_levels, retention, transaction_check};
 use crate::stats::BrokerStats;
 
 /// How long retention waits for a busy timer service before it leaves a file for its next round.
@@ -75,6 +75,9 @@ pub(super) fn open_core(
     store.set_retention_guard(|_| Ok(true));
     if let Some(cause) = store.deleted_topics_fallback() {
         events.emit(BrokerEvent::PreviousVersionLoaded { file: "deletedTopics.json", cause: cause.to_owned() });
+    }
+    if let Some(cause) = store.cutoffs_fallback() {
+        events.emit(BrokerEvent::PreviousVersionLoaded { file: "topicCutoffs.json", cause: cause.to_owned() });
     }
     if !store.stray_files().is_empty() {
         events.emit(BrokerEvent::StrayFiles { files: store.stray_files().to_owned() });
@@ -125,6 +128,11 @@ fn assemble(
     let clients = Arc::default();
     let filters = ConfigFile::new(fs, &clock, &config.events, &config.store.root, "currentFilters.json");
     let groups = Groups::new(&writer, &clients, filters);
+    if meta.is_master() {
+        continue_archived_queues(&store, &meta)?;
+    }
+    // Before the guard lets a file go.
+    retention::start(&store, &meta);
     guard_waiting_messages(&writer, timers.as_ref(), &groups.checkpoints);
     reconcile_offsets(&store, &meta, started_ms)?;
     left_over::report(&store, &**fs, &config);

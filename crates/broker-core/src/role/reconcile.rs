@@ -7,6 +7,16 @@ use crate::event::BrokerEvent;
 use crate::meta::Meta;
 use crate::names;
 
+/// For a master: gives queues whose files were lost the offsets that the archive shows. Apache's broker deletes a topic without its
+/// archived messages, which then leave the archive.
+pub(super) fn continue_archived_queues(store: &MessageStore, meta: &Meta) -> Result<(), StoreError> {
+    let files = store.continue_archived_queues(|topic| meta.topics.contains(topic))?;
+    if !files.is_empty() {
+        meta.config().events.emit(BrokerEvent::StrayFiles { files });
+    }
+    Ok(())
+}
+
 /// Corrects the offsets of delay levels, of the transaction checker and of consumer groups.
 pub(super) fn reconcile_offsets(store: &MessageStore, meta: &Meta, now_ms: i64) -> Result<(), StoreError> {
     let repaired = |files| {

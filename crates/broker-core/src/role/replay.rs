@@ -45,7 +45,10 @@ pub(super) fn catch_up(writer: &Writer) -> Result<BTreeSet<String>, Refusal> {
                 unreadable += 1;
                 continue;
             };
-            let is_progress = matches!(change, Change::Offset { .. } | Change::Lock { .. } | Change::Deletion { .. });
+            let is_progress = matches!(
+                change,
+                Change::Offset { .. } | Change::Lock { .. } | Change::Deletion { .. } | Change::Purge { .. }
+            );
             if set.start < if is_progress { progress_at } else { tables_at } {
                 continue;
             }
@@ -99,6 +102,7 @@ fn apply(writer: &Writer, change: Change, users: &mut BTreeSet<String>) -> Resul
             store.repeat_deletion(&topic, position).map_err(store_error)?;
             meta.topics.forget_queues(&topic);
         }
+        Change::Purge { topic, position } => store.purge(&topic, position).map_err(store_error)?,
         Change::User { name } => drop(users.insert(name)),
         Change::Version { item, version, value } => {
             apply(writer, *value, users)?;

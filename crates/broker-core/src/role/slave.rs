@@ -1,7 +1,7 @@
 //! What a slave copies from its master: the log, tables and progress (`SlaveSynchronize`). All calls block and must not
 //! run concurrently.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 
 use rocketmq_codec::message::MessageRecord;
@@ -17,6 +17,7 @@ use crate::meta::WritePolicy;
 use crate::names;
 use crate::pipeline::routing::destination;
 use crate::services::housekeeping::persist_tables;
+use crate::services::retention;
 use crate::services::runner::Attempt;
 
 /// What was among the records that a slave has appended.
@@ -152,6 +153,16 @@ impl Runtime {
         self.save(WritePolicy::OnChange)
     }
 
+    /// Undoes what this broker has dropped by a purge that was never confirmed, or by a retention that the master does not have. It
+    /// needs the master's tables.
+    pub fn lower_cutoffs(&self, of_master: &BTreeMap<String, i64>) -> Result<(), StoreError> {
+        let Core { store, meta, .. } = &*self.core;
+        store.lower_cutoffs(of_master)?;
+        // Its own cutoffs may just have been a little ahead. The service repeats and reports a failure.
+        let _ = retention::expire(store, meta);
+        Ok(())
+    }
+
     fn save(&self, policy: WritePolicy) -> Result<(), String> {
         let is_saved = persist_tables(&self.core.meta, &self.core.stats, policy);
         is_saved.then_some(()).ok_or_else(|| "the master's tables cannot be written to config/".to_owned())
@@ -167,6 +178,7 @@ impl Runtime {
             }
         }
         store.continue_expired_queues(&progress.queue_ends).map_err(|error| with_causes(&error))?;
+        store.raise_cutoffs(&progress.cutoffs.unwrap_or_default()).map_err(|error| with_causes(&error))?;
         meta.offsets.replace(progress.offsets);
         meta.locks.replace(progress.locks);
         // They are from this broker's own time as master.
@@ -184,6 +196,7 @@ impl Runtime {
                 .iter()
                 .try_for_each(|timers| timers.lock().follow().map(drop))
                 .map_err(|error| with_causes(&*error))?;
+            store.save_cutoffs().map_err(|error| with_causes(&error))?;
             self.save(WritePolicy::Periodic)?;
             self.has_foreign_progress.store(false, Ordering::Release);
         }

@@ -72,6 +72,9 @@ pub struct Progress {
     pub timers: Option<Vec<u8>>,
     /// Deleted topics, each with the log position of its deletion.
     pub deletions: BTreeMap<String, i64>,
+    /// By topic, the log position before which its messages have expired or were purged; `None` from a master without those.
+    #[serde(default)]
+    pub cutoffs: Option<BTreeMap<String, i64>>,
     /// Topic, queue id and next offset of each queue, if they were requested. No record shows them once all messages have expired.
     pub queue_ends: Vec<(String, i32, i64)>,
     /// See [`Upstream::is_full`](crate::pipeline::replicas::Upstream::is_full).
@@ -97,6 +100,7 @@ impl Progress {
             delays,
             timers,
             deletions: store.deletions(),
+            cutoffs: Some(store.cutoffs()),
             queue_ends: ends.filter(|(.., end)| *end > 0).collect(),
             is_full: matches!(store.writable(), Err(StoreError::DiskFull { .. })),
             log_start: store.min_physical_offset(),

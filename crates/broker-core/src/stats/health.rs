@@ -15,6 +15,8 @@ const HANGS_AFTER: Duration = Duration::from_secs(60);
 pub struct Health {
     events: EventSink,
     dropped: Mutex<Dropped>,
+    /// How many messages were removed before the end of their retention, and the topic and cause of the latest.
+    removed: Mutex<(i64, String)>,
     services: Mutex<BTreeMap<&'static str, ServiceState>>,
 }
 
@@ -44,6 +46,17 @@ impl Health {
         dropped.last_reason = format!("topic {topic}: {cause}");
         drop(dropped);
         self.events.emit(BrokerEvent::MessagesDropped { topic: topic.to_owned(), count, cause: cause.to_owned() });
+    }
+
+    pub(crate) fn report_removed(&self, topic: String, count: i64, cause: String) {
+        let mut removed = self.removed.lock();
+        *removed = (removed.0 + count, format!("topic {topic}: {cause}"));
+        drop(removed);
+        self.events.emit(BrokerEvent::MessagesRemoved { topic, count, cause });
+    }
+
+    pub(crate) fn removed(&self) -> (i64, String) {
+        self.removed.lock().clone()
     }
 
     /// What was dropped so far.

@@ -27,6 +27,8 @@ pub(super) const MAX_READINESS_CHECKS: usize = 16;
 
 /// The remoting front end's own state.
 pub(crate) struct Front {
+    /// For work that continues on another thread.
+    pub(super) this: Weak<Front>,
     pub(super) core: Arc<Core>,
     pub(crate) access: Arc<AccessControl>,
     /// With several replica groups: the front end of the first one in this process, whose users all share.
@@ -54,10 +56,11 @@ impl Front {
         name_server_client: Weak<Client>,
         master: Arc<MasterLocation>,
         outgoing: Outgoing,
-    ) -> Self {
+    ) -> Arc<Self> {
         let client_calls = Arc::new(ClientCalls::new(core.clock()));
         let refused_oneways = Arc::new(RefusedOneways::new(core.config().events.clone()));
-        Self {
+        Arc::new_cyclic(|this| Self {
+            this: this.clone(),
             core,
             access,
             first_group: OnceLock::new(),
@@ -72,7 +75,7 @@ impl Front {
             outgoing: Arc::new(outgoing),
             name_server_client,
             readiness_checks: Arc::new(Semaphore::new(MAX_READINESS_CHECKS)),
-        }
+        })
     }
 }
 

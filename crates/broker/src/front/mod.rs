@@ -2,6 +2,7 @@
 
 mod admin_groups;
 mod admin_offsets;
+mod admin_retention;
 mod admin_settings;
 mod admin_stats;
 mod admin_topics;
@@ -32,6 +33,7 @@ mod send;
 mod serial_queue;
 mod service;
 mod shared_users;
+mod slow_reads;
 mod snapshots;
 mod table;
 mod user_relay;

@@ -26,6 +26,14 @@ pub(super) fn exchange_broker_ha_info(Call { front, core, connection, request, o
             return front.snapshots.page(core, connection, request, part);
         }
         Some("selectedUsers") => return front.snapshots.users(access, connection, request, super_user()?),
+        Some("archive") => {
+            // It has the messages of all topics, so it takes what copying the log does.
+            let is_listed = core.config().replication.lists(connection.peer().ip());
+            if access.config().authentication_enabled && !is_listed && !user.is_some_and(|user| user.is_super()) {
+                return Err(Refusal::new(response_code::NO_PERMISSION, "only a super user may copy the archive"));
+            }
+            return front.snapshots.archive(core, connection, request);
+        }
         _ => {}
     }
     let master = MasterInfo::of(core, access.version())?;
@@ -41,6 +49,7 @@ pub(super) fn exchange_broker_ha_info(Call { front, core, connection, request, o
         frame.ext_i64("masterFlushOffset", master.flushed_offset);
         frame.ext_i64("tablesVersion", master.tables_version);
         frame.ext_bool("hasChangeLog", true);
+        frame.ext_bool("hasArchive", true);
         frame.ext_bool("acceptsForwarded", true);
         frame.ext_bool("authenticationEnabled", access.config().authentication_enabled);
         frame.begin_body().extend_from_slice(&body);

@@ -16,6 +16,7 @@ use super::context::{Call, Front, Session};
 use super::forward::{Forwarding, Passage, passage};
 use super::gate::admit;
 use super::send::{store_batch, write_send_refusal};
+use super::slow_reads::{is_slow, serve_later};
 use super::table::{Class, row_of};
 
 impl Service for Front {
@@ -45,8 +46,12 @@ impl Service for Front {
                 }
             };
             let (before, is_local) = (burst.reply.len(), forwarding.is_none());
-            let call = Call { front: self, core, connection, session, request, out: burst.reply, user: None };
-            let handled = admit(call, row.as_ref(), forwarding);
+            let handled = if !is_send && is_local && is_slow(core, request, burst.last_frame()) {
+                serve_later(self, connection, burst.last_frame())
+            } else {
+                let call = Call { front: self, core, connection, session, request, out: burst.reply, user: None };
+                admit(call, row.as_ref(), forwarding)
+            };
             if std::mem::take(&mut session.is_unfinished) {
                 burst.repeat();
                 break;

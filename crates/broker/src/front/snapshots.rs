@@ -6,6 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use rocketmq_auth::{AccessControl, Selection, User};
 use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::role::archive::ArchiveRequest;
 use rocketmq_broker_core::role::snapshot::{Progress, Tables};
 use rocketmq_codec::{Command, Refusal, response_code};
 use rocketmq_remoting::Connection;
@@ -76,6 +77,16 @@ impl Snapshots {
         };
         self.builder.push(move || match page(&asker) {
             Ok(response) => asker.send(&response),
+            Err(refusal) => asker.refuse(&refusal),
+        })
+    }
+
+    /// Responds with the part of the archive that the body asks for.
+    pub(super) fn archive(&self, core: &Arc<Core>, connection: &Arc<Connection>, request: &Command<'_>) -> Handled {
+        let wanted: ArchiveRequest = serde_json::from_slice(request.body).map_err(Refusal::system_error)?;
+        let (asker, core) = (Asker::of(connection, request), Arc::clone(core));
+        self.builder.push(move || match wanted.serve(&core) {
+            Ok(body) => asker.send(&asker.frame(response_code::SUCCESS, None, |frame| frame.begin_body().extend(body))),
             Err(refusal) => asker.refuse(&refusal),
         })
     }

@@ -11,9 +11,9 @@ use super::permission::{
     group_config, group_configs, locked_queues, named_topics, request_mode, subscriptions, topic_configs,
 };
 use super::{
-    admin_groups, admin_offsets, admin_settings, admin_stats, admin_topics, admin_users, call_consumer, clients,
-    consume_stats, forward, offsets, pop, pop_ack, pull, query, query_assignment, query_queue, replication,
-    reply_message, send,
+    admin_groups, admin_offsets, admin_retention, admin_settings, admin_stats, admin_topics, admin_users,
+    call_consumer, clients, consume_stats, forward, offsets, pop, pop_ack, pull, query, query_assignment, query_queue,
+    replication, reply_message, send,
 };
 
 /// How the gate and the batching treat a request.
@@ -138,6 +138,8 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
             row(Control, GET.or(LIST), &[Cluster], admin_topics::get_system_topic_list)
         }
         DELETE_TOPIC_IN_BROKER => row(Change, DELETE, &[TOPIC], admin_topics::delete_topic),
+        GET_TOPIC_STORAGE => row(Control, GET, &[TOPIC], admin_retention::get_topic_storage),
+        PURGE_TOPIC => row(Change, DELETE, &[TOPIC], admin_retention::purge_topic),
         CLEAN_UNUSED_TOPIC => row(Change, UPDATE, &[Cluster], admin_topics::clean_unused_topic),
         CLEAN_EXPIRED_CONSUMEQUEUE => row(Change, UPDATE, &[Cluster], admin_topics::clean_expired_consume_queue),
         DELETE_TOPIC_IN_BROKER_LIST => row(Change, DELETE, &[Each(deleted_topics)], admin_topics::delete_topic_list),

@@ -15,6 +15,7 @@ use super::carry::carry_forward;
 use super::in_flight::{Checkpoint, InFlight, SourceName};
 use super::replay::{Scope, has_timers, read_log};
 use super::{Checkpoints, State, uptime_ms};
+use crate::event::BrokerEvent;
 use crate::group::{attempts, retries};
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
@@ -159,10 +160,15 @@ fn copy_messages(
     };
     let retry_topic = retries::claim(meta, &original, group, retry)?;
     let retry_queue_id = if meta.config().use_separate_retry_queue { *queue_id } else { 0 };
+    let mut expired = 0;
     for offset in checkpoint.offsets(checkpoint.pending) {
         let entries = store.entries(topic, *queue_id, offset, 1)?;
         let Some(entry) = entries.first().filter(|entry| entry.queue_offset == offset) else {
-            delivery.drop_message(origin, "the popped message was deleted before its invisible time had passed");
+            if offset < store.max_offset(topic, *queue_id)? {
+                expired += 1;
+            } else {
+                delivery.drop_message(origin, "the popped message was deleted before its invisible time had passed");
+            }
             continue;
         };
         let Some(message) = delivery.read(topic, entry.physical_offset, buffer)? else { continue };
@@ -197,10 +203,15 @@ fn copy_messages(
             Ok(()) => {}
         }
     }
+    if expired > 0 {
+        let (topic, group) = (topic.to_string(), group.to_string());
+        meta.config().events.emit(BrokerEvent::MessagesExpired { topic, group, count: expired });
+    }
     Ok(())
 }
 
-/// At most `limit` checkpoints with an unacknowledged message before a position of the commit log.
+/// At most `limit` checkpoints with an unacknowledged message in the commit log before a position. One that is in the archive
+/// needs no log file.
 pub(super) fn with_messages_before(
     store: &MessageStore,
     in_flight: &InFlight,
@@ -210,11 +221,12 @@ pub(super) fn with_messages_before(
     let (mut bounds, mut found) = (HashMap::new(), Vec::new());
     for checkpoint in in_flight.iter() {
         let (source, key) = (&checkpoint.source.name, Arc::as_ptr(&checkpoint.source));
-        let bound = match bounds.get(&key) {
+        let first_from = |position| first_offset_from(store, &source.topic, source.queue_id, position);
+        let (from, to) = match bounds.get(&key) {
             Some(bound) => *bound,
-            None => *bounds.entry(key).or_insert(first_offset_from(store, &source.topic, source.queue_id, position)?),
+            None => *bounds.entry(key).or_insert((first_from(store.min_physical_offset())?, first_from(position)?)),
         };
-        if checkpoint.offsets(checkpoint.pending).next().is_some_and(|offset| offset < bound) {
+        if checkpoint.offsets(checkpoint.pending).any(|offset| (from..to).contains(&offset)) {
             found.push(checkpoint.clone());
             if found.len() == limit {
                 break;

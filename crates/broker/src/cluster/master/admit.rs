@@ -14,7 +14,7 @@ const MAX_GREETING_BYTES: usize = 4096;
 /// The connection of a slave that may copy, and the broker id in its greeting.
 pub(super) async fn admit(node: &Node, socket: TcpStream, address: IpAddr) -> Attempt<(ByteStream, Option<i64>)> {
     let allowed = &node.config.allowed_addresses;
-    let is_listed = allowed.iter().any(|block| block.contains(&address.to_canonical()));
+    let is_listed = node.config.lists(address);
     let authenticates = node.access.config().authentication_enabled;
     if !is_listed && !allowed.is_empty() && !authenticates {
         return Err("its address is not in haAllowedAddresses".into());

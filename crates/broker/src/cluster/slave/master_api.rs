@@ -23,6 +23,7 @@ pub(super) struct MasterApi {
     pub(super) is_native: bool,
     /// It writes the changes of its tables to the log.
     pub(super) has_change_log: bool,
+    pub(super) has_archive: bool,
     pub(super) authenticates: bool,
     pub(super) accepts_forwarded: bool,
     snapshots: AtomicU64,
@@ -39,6 +40,7 @@ impl MasterApi {
             ha_address: String::new(),
             is_native: false,
             has_change_log: false,
+            has_archive: false,
             authenticates: false,
             accepts_forwarded: false,
             snapshots: AtomicU64::new(0),
@@ -48,6 +50,7 @@ impl MasterApi {
         api.ha_address = parsed(&info, "masterHaAddress").ok_or("it is not the master")?;
         api.is_native = info.ext_field("tablesVersion").is_some();
         api.has_change_log = parsed(&info, "hasChangeLog") == Some(true);
+        api.has_archive = parsed(&info, "hasArchive") == Some(true);
         api.authenticates = parsed(&info, "authenticationEnabled") == Some(true);
         api.accepts_forwarded = parsed(&info, "acceptsForwarded") == Some(true);
         Ok(api)

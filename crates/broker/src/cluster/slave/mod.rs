@@ -1,5 +1,6 @@
-//! A slave: finds its master, checks that both have one history, then copies log and tables.
+//! A slave: finds its master, checks that both have one history, then copies log, tables and archive.
 
+mod archive;
 mod history;
 mod master_api;
 mod polling;
@@ -13,6 +14,7 @@ use rocketmq_log::with_causes;
 use tokio::sync::watch;
 
 use super::node::{Attempt, Node, Retry};
+use archive::ArchiveCopy;
 use history::open_link;
 use master_api::MasterApi;
 use tables::{Snapshot, TableCopy};
@@ -57,17 +59,23 @@ async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>
     let mut receiver = open_link(node, id, ha_address, api.as_ref(), &snapshot).await?;
     let tables = TableCopy::start(node, api.as_ref().ok_or(NO_MASTER), snapshot).await?;
     tracing::info!(master = ha_address, position = node.core.store.max_physical_offset(), "copying from the master");
+    let archive = ArchiveCopy::new(node, api.as_ref());
     let log = async {
         loop {
             tables.follow(receiver.append()?).await?;
-            if receiver.report()? {
+            if archive.allows_reports() && receiver.report()? {
                 retry.succeeded();
             }
-            receiver.receive().await.inspect_err(|_| node.master.lost())?;
+            tokio::select! {
+                biased;
+                () = archive.is_completed.notified() => {}
+                received = receiver.receive() => received.inspect_err(|_| node.master.lost())?,
+            }
         }
     };
     tokio::select! {
         failed = log => failed,
         never = tables.keep_current() => never,
+        never = archive.keep_current() => never,
     }
 }

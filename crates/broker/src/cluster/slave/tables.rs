@@ -74,6 +74,9 @@ impl<'a> TableCopy<'a> {
         node.core.meta.copies_users.store(api.is_ok_and(|api| copies_users(node, api)), Ordering::Relaxed);
         let polling = tables.is_none().then(Polling::default);
         tables.map_or(Ok(()), |tables| node.runtime.adopt_tables(tables))?;
+        if let Some(cutoffs) = progress.as_ref().and_then(|progress| progress.cutoffs.as_ref()) {
+            node.runtime.lower_cutoffs(cutoffs)?;
+        }
         let copy = Self { node, api, polling, progress: progress.into(), has_users: false.into() };
         if let Ok(api) = api {
             copy.refresh(api).await?;
@@ -149,6 +152,8 @@ impl<'a> TableCopy<'a> {
             let progress =
                 if api.has_change_log { api.snapshot("progress").await? } else { poll_progress(api).await? };
             note_upstream(self.node, &progress);
+            // As far as the log goes, so that a slave that catches up serves nothing that was purged.
+            progress.cutoffs.iter().try_for_each(|cutoffs| core.store.raise_cutoffs(cutoffs))?;
             // Keep an older snapshot, or a slave that always lags would never reach any.
             self.progress.lock().get_or_insert(progress);
         }

@@ -14,7 +14,7 @@ const CLUSTER: &[&str] = &["Cluster:DefaultCluster"];
 const RIGHTS: &[(&str, &[&str], &[i32])] = &[
     ("Pub", TOPIC, &[10, 310, 320, 37, 370, 324, 325]),
     ("Sub,Get", TOPIC, &[12, 29, 30, 31, 32]),
-    ("Get", TOPIC, &[33, 202, 300, 351]),
+    ("Get", TOPIC, &[33, 202, 300, 351, 21030]),
     ("Create", TOPIC, &[17, 18, 513]),
     ("Update", TOPIC, &[323]),
     ("Sub", GROUP, &[35]),
@@ -31,7 +31,7 @@ const RIGHTS: &[(&str, &[&str], &[i32])] = &[
     ("Get,List", CLUSTER, &[21, 43, 45, 201, 305, 402]),
     ("Update", CLUSTER, &[25, 306, 316, 329, 906, 908, 1008, 3001, 3002, 3003, 3006, 3007, 3008, 21020, 21021]),
     ("Delete", GROUP, &[207, 5003]),
-    ("Delete", TOPIC, &[215, 5002]),
+    ("Delete", TOPIC, &[21031, 215, 5002]),
 ];
 
 /// The codes that an open broker serves.

@@ -1,0 +1,94 @@
+//! How long a topic keeps its messages, by its name and its attributes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use rocketmq_codec::body::TopicConfig;
+use rocketmq_store::{Keep, RetentionRules};
+
+use crate::names;
+
+/// The topic attribute with its retention in milliseconds. Apache's broker loads it, and ignores it.
+pub(crate) const RETENTION_MS: &str = "retention.ms";
+/// Apache's attribute for its tiered store. Its broker accepts it without one, so a stored value has never deleted anything, and
+/// must not begin to.
+pub(crate) const RESERVE_TIME: &str = "reserve.time";
+
+const MIN_MS: u64 = 1_000;
+const MAX_MS: u64 = 36_500 * 86_400_000;
+const DEAD_LETTERS: Duration = Duration::from_secs(14 * 86_400);
+
+/// Reads the value of [`RETENTION_MS`]; the error is a remark.
+pub(crate) fn parse(value: &str) -> Result<Duration, String> {
+    let ms = value.parse().ok().filter(|ms| (MIN_MS..=MAX_MS).contains(ms));
+    ms.map(Duration::from_millis).ok_or_else(|| {
+        format!(
+            "{RETENTION_MS} must be a whole number from {MIN_MS} to {MAX_MS} (100 years), not {value:?}; remove the attribute \
+             to keep messages as long as the commit log"
+        )
+    })
+}
+
+/// `None` for a topic that keeps its messages as long as the log does. Messages that wait in a system topic never expire by a rule.
+fn rule_of(config: &TopicConfig) -> Option<Keep> {
+    let own = config.attributes.get(RETENTION_MS).filter(|_| !names::is_system_topic(&config.topic_name));
+    let of_dead_letters = config.topic_name.starts_with(names::DLQ_GROUP_TOPIC_PREFIX).then_some(DEAD_LETTERS);
+    own.and_then(|value| parse(value).ok()).map(Keep::Exactly).or(of_dead_letters.map(Keep::AtLeast))
+}
+
+/// The rules of all topics.
+#[derive(Debug, Default)]
+pub(super) struct Rules {
+    own: BTreeMap<String, Keep>,
+    retry_topics: BTreeSet<String>,
+    /// `None` after a change.
+    all: Option<RetentionRules>,
+}
+
+impl Rules {
+    pub(super) fn put(&mut self, config: &TopicConfig) {
+        let (topic, rule) = (&config.topic_name, rule_of(config));
+        let is_new_retry_topic = names::pull_owner(topic).is_some() && self.retry_topics.insert(topic.clone());
+        if self.own.get(topic) != rule.as_ref() {
+            self.own.remove(topic);
+            self.own.extend(rule.map(|rule| (topic.clone(), rule)));
+            self.all = None;
+        } else if is_new_retry_topic && self.inherited(topic).is_some() {
+            self.all = None;
+        }
+    }
+
+    pub(super) fn remove(&mut self, topic: &str) {
+        self.own.remove(topic);
+        self.retry_topics.remove(topic);
+        self.all.take_if(|all| all.contains_key(topic));
+    }
+
+    /// It is the same map until a rule changes.
+    pub(super) fn all(&mut self) -> RetentionRules {
+        let all = self.all.take().unwrap_or_else(|| {
+            let inherited = self.retry_topics.iter().filter_map(|topic| Some((topic.clone(), self.inherited(topic)?)));
+            Arc::new(inherited.chain(self.own.clone()).collect())
+        });
+        Arc::clone(self.all.insert(all))
+    }
+
+    /// A popped message that is not acknowledged moves to a retry topic, and must not expire there while its topic still has it. The
+    /// name of a retry topic is ambiguous, so this never shortens a retention.
+    fn inherited(&self, retry_topic: &str) -> Option<Keep> {
+        let origins = retry_topic.match_indices(['_', '+']).filter_map(|(at, _)| self.own.get(&retry_topic[at + 1..]));
+        origins.map(|rule| rule.time(Duration::ZERO)).max().map(Keep::AtLeast)
+    }
+}
+
+/// The stored attribute, as `name=value`, that asks for a retention and has no effect.
+pub(crate) fn ignored_attribute(config: &TopicConfig) -> Option<String> {
+    if matches!(rule_of(config), Some(Keep::Exactly(_))) {
+        return None;
+    }
+    let stored = |name| Some((name, config.attributes.get(name)?));
+    // -1 is Apache's default.
+    let (name, value) = stored(RETENTION_MS).or(stored(RESERVE_TIME).filter(|(_, hours)| *hours != "-1"))?;
+    Some(format!("{name}={value}"))
+}

@@ -1,0 +1,120 @@
+//! What a topic holds and for how long, and purges.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use rocketmq_codec::Refusal;
+use rocketmq_store::{Keep, TopicUsage};
+use serde::Serialize;
+
+use super::background::in_background;
+use super::topics::invalid;
+use crate::context::Core;
+use crate::meta::journal::Key;
+use crate::names;
+use crate::persist::Written;
+use crate::pipeline::delivery::store_error;
+
+/// Some messages of a topic on this broker.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Messages {
+    messages: i64,
+    bytes: u64,
+    /// When the oldest was stored; 0 if there is none.
+    oldest_timestamp: i64,
+}
+
+impl From<TopicUsage> for Messages {
+    fn from(TopicUsage { messages, bytes, oldest_ms }: TopicUsage) -> Self {
+        Self { messages, bytes, oldest_timestamp: oldest_ms.unwrap_or(0) }
+    }
+}
+
+/// A topic's retention and contents on this broker.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TopicStorage {
+    retention_ms: u64,
+    /// `topic`, `deadLetters`, `retries` or `log`.
+    retention_source: &'static str,
+    #[serde(flatten)]
+    messages: Messages,
+    archived_bytes: u64,
+}
+
+/// With `before_ms` it counts only what a [`purge`] would drop. Blocks.
+pub fn storage(core: &Core, topic: &str, before_ms: Option<i64>) -> Result<TopicStorage, Refusal> {
+    let Core { store, meta, .. } = core;
+    meta.topics.find(topic)?;
+    let position = match before_ms {
+        Some(before_ms) => {
+            check_purge(core, topic).and_then(|()| store.position_at(topic, before_ms).map_err(store_error))?
+        }
+        None => i64::MAX,
+    };
+    let of_log = meta.config().store.retention.file_reserved_time;
+    let rule = meta.topics.retention_rules().get(topic).copied();
+    Ok(TopicStorage {
+        retention_ms: u64::try_from(rule.map_or(of_log, |rule| rule.time(of_log)).as_millis()).unwrap_or(u64::MAX),
+        retention_source: match rule {
+            Some(Keep::Exactly(_)) => "topic",
+            Some(Keep::AtLeast(time)) if time > of_log && names::pull_owner(topic).is_some() => "retries",
+            Some(Keep::AtLeast(time)) if time > of_log => "deadLetters",
+            _ => "log",
+        },
+        messages: store.topic_usage(topic, position).map_err(store_error)?.into(),
+        archived_bytes: store.archived_bytes(topic),
+    })
+}
+
+fn check_purge(core: &Core, topic: &str) -> Result<(), Refusal> {
+    if core.meta.topics.is_system_topic(topic) {
+        let broker = &core.meta.config().broker_name;
+        return Err(invalid(format!("{topic} is a system topic of broker {broker}, and cannot be purged")));
+    }
+    core.meta.topics.find(topic).map(drop)
+}
+
+/// Drops the messages of a topic that were stored before a time and before this call. Calls `then` with them when that is on disk and
+/// confirmed.
+pub fn purge(
+    core: &Arc<Core>,
+    topic: &str,
+    before_ms: i64,
+    then: impl FnOnce(Result<Messages, String>) + Send + 'static,
+) -> Result<(), Refusal> {
+    check_purge(core, topic)?;
+    core.writer.check_confirmable()?;
+    let (topic, log_end) = (topic.to_owned(), core.store.max_physical_offset());
+    // A master that was replaced must keep the messages that the next one has.
+    let confirmation = core.writer.confirmation();
+    let (role, dropped) = (confirmation.clone(), Arc::new(Mutex::new(Messages::default())));
+    let result = Arc::clone(&dropped);
+    let then: Written = Box::new(move |outcome| then(outcome.map(|()| std::mem::take(&mut *result.lock()))));
+    let drop_messages = move |Core { store, meta, writer, .. }: &Core| {
+        let position = store.position_at(&topic, before_ms)?.min(log_end);
+        *dropped.lock() = store.topic_usage(&topic, position)?.into();
+        writer.in_same_role(&role, || {
+            store.purge(&topic, position)?;
+            // Not `position`, which is 0 if this repeats a purge that was not confirmed.
+            let position = store.cutoffs().get(&topic).copied().unwrap_or(0);
+            meta.journal.note(|| Key::Purge { topic: topic.clone(), position });
+            tracing::info!(event = "topic_purged", topic, count = dropped.lock().messages, before_ms, "purged a topic");
+            Ok(())
+        })?
+    };
+    let weak = Arc::downgrade(core);
+    let confirmed = move |outcome: Result<(), String>| {
+        let Some(core) = weak.upgrade() else { return };
+        if outcome.is_err() {
+            return then(outcome);
+        }
+        let writer = Arc::clone(&core.writer);
+        let finish =
+            move |done: Result<(), String>| if done.is_ok() { writer.confirming(then)(done) } else { then(done) };
+        in_background(&core, drop_messages, Box::new(finish));
+    };
+    core.writer.when_confirmed(confirmation, Box::new(confirmed));
+    Ok(())
+}
