@@ -14,6 +14,13 @@ export function span(ms: number): string {
   return seconds < 172_800 ? `${Math.floor(seconds / 3_600)} h` : `${Math.floor(seconds / 86_400)} d`
 }
 
+/** A setting, which must not be rounded: 5400000 as `90 min`. */
+export function exactSpan(ms: number): string {
+  const units = Object.entries({ d: 86_400_000, h: 3_600_000, min: 60_000, s: 1_000 })
+  const [unit, unitMs] = units.find(([, each]) => ms % each === 0) ?? ['ms', 1]
+  return `${grouped(ms / unitMs)} ${unit}`
+}
+
 /** 1234567 as `1,234,567`, rounded to an integer. */
 export function grouped(value: number): string {
   return Math.round(value).toLocaleString('en-US')

@@ -11,6 +11,7 @@ import type { MessageInit } from '../message/message.js'
 import { Message } from '../message/message.js'
 import type { LongLike } from '../message/record.js'
 import { toLong } from '../message/record.js'
+import { deadLetterTopicOf } from '../message/topics.js'
 import { RequestCode } from '../remoting/request-code.js'
 import { subscribeQueues } from '../route/topic-route-data.js'
 import { ResponseBody } from './response-body.js'
@@ -25,6 +26,8 @@ import { GroupRedelivery, republish, sendCopy, sendMessage } from './redelivery.
 import type { ReplayOptions, ReplaySelection } from './replay.js'
 import { replayDeadLetters } from './replay.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
+import type { PurgeOptions, StoredMessages } from './retention.js'
+import { purgeTime, sumOf } from './retention.js'
 import type { TopicAdmin } from './topics.js'
 import type { MessageTrack } from './track.js'
 import { trackMessage } from './track.js'
@@ -70,7 +73,7 @@ export class MessageAdmin {
     this.#clients = clients
   }
 
-  /** Finds a message by `msgId` (stored in the last three days) or `offsetMsgId`; undefined if there is none. */
+  /** Finds a message by `msgId` or `offsetMsgId`; undefined if there is none. */
   find(topic: string, id: string, { signal }: AdminCallOptions = {}): Promise<MessageExt | undefined> {
     checkTopic(topic)
     return findMessage(this.#requests.instance, topic, id, checkedSignal(signal))
@@ -211,6 +214,18 @@ export class MessageAdmin {
   /** Counts the dead letters of a group by failure reason, the most frequent first. @param options `last` defaults to 10,000 */
   deadLetterReasons(group: string, options: DeadLetterOptions = {}): Promise<FailureReason[]> {
     return countReasons(this.deadLetters(group, { ...options, last: options.last ?? REASONS_SAMPLE }))
+  }
+
+  /**
+   * Drops the dead letters of a group that were stored before a time, replayed or not. It is `TopicAdmin#purge` of their topic.
+   *
+   * @returns the letters that were dropped, or with `dryRun` those that would be
+   * @throws NotSupportedError on Apache's broker
+   */
+  async discardDeadLetters(group: string, options: PurgeOptions): Promise<StoredMessages> {
+    purgeTime(options)
+    const queues = await deadLetterQueuesOf(this.#requests, group, options)
+    return queues.length === 0 ? sumOf([]) : this.#topics.purge(deadLetterTopicOf(group), options)
   }
 
   /**

@@ -1,11 +1,21 @@
 /** What this package's broker reports as wrong in its runtime information. Apache's has no such fields. */
-export function brokerProblems(runtime: Readonly<Record<string, string>>): { stalled?: string; dropped?: string } {
+export function brokerProblems(runtime: Readonly<Record<string, string>>): {
+  stalled?: string
+  dropped?: string
+  removed?: string
+  ignored?: string
+} {
   const { stalledServices = '', droppedMessages = '0', lastDropReason } = runtime
+  const { removedMessages = '0', lastRemovalReason, ignoredRetention = '' } = runtime
   return {
     ...(stalledServices !== '' && { stalled: `has stalled background tasks: ${stalledServices}` }),
     ...(Number(droppedMessages) > 0 && {
       dropped: `has dropped ${droppedMessages} of its waiting messages since it started; last cause: ${lastDropReason}`
-    })
+    }),
+    ...(Number(removedMessages) > 0 && {
+      removed: `has removed ${removedMessages} of its messages before the end of their retention since it started; last: ${lastRemovalReason}`
+    }),
+    ...(ignoredRetention !== '' && { ignored: `ignores a retention attribute of these topics: ${ignoredRetention}` })
   }
 }
 

@@ -4,6 +4,10 @@ import { PermName } from '../route/topic-route-data.js'
 import type { ResponseBody } from './response-body.js'
 
 const MAX_QUEUES = 65_535
+/** The attribute that holds `retentionMs`. */
+export const RETENTION_ATTRIBUTE = 'retention.ms'
+const MIN_RETENTION_MS = 1_000
+const MAX_RETENTION_MS = 36_500 * 86_400_000
 
 /** The settings of a topic (`common/TopicConfig.java`). */
 export interface TopicSettings {
@@ -15,6 +19,13 @@ export interface TopicSettings {
   readonly perm?: number
   /** Pins the queue list on the name servers, so that producers keep their mapping while a broker is down. @default false */
   readonly order?: boolean
+  /**
+   * How long messages are kept after they were stored, from 1 s to 100 years; `null` restores the default. It also applies to the
+   * messages that are stored already. Apache's broker refuses it.
+   *
+   * @default the broker's `fileReservedTime`, and at least 14 days for dead letters
+   */
+  readonly retentionMs?: number | null
   /** Such as `{ 'message.type': 'FIFO' }`. An undefined value removes the attribute. @default none */
   readonly attributes?: Readonly<Record<string, string | undefined>>
 }
@@ -29,14 +40,18 @@ export interface TopicConfig {
   readonly order: boolean
   /** Flags for unit deployments: 1 marks a unit topic, 2 a topic with unit subscriptions. */
   readonly topicSysFlag: number
+  /** Absent unless the topic has a retention of its own. `TopicAdmin#storage` has the one that applies. */
+  readonly retentionMs?: number
   readonly attributes: Readonly<Record<string, string>>
 }
 
 /** The settings to send. Of the attributes, only the changes. */
-export type WantedConfig = Omit<TopicConfig, 'attributes'> & Pick<TopicSettings, 'attributes'>
+export type WantedConfig = Omit<TopicConfig, 'attributes' | 'retentionMs'> & Pick<TopicSettings, 'attributes'>
 
 /** Parses a topic's settings from a response. */
 export function topicConfig(response: ResponseBody): TopicConfig {
+  const attributes = response.textEntries('attributes')
+  const retention = attributes[RETENTION_ATTRIBUTE]
   return {
     topic: response.text('topicName'),
     readQueueNums: response.number('readQueueNums'),
@@ -44,20 +59,44 @@ export function topicConfig(response: ResponseBody): TopicConfig {
     perm: response.number('perm'),
     order: response.flag('order'),
     topicSysFlag: response.number('topicSysFlag'),
-    attributes: response.textEntries('attributes')
+    ...(retention !== undefined && { retentionMs: Number(retention) }),
+    attributes
   }
 }
 
-const SETTINGS: readonly string[] = ['readQueueNums', 'writeQueueNums', 'perm', 'order', 'attributes']
+const SETTINGS: readonly string[] = ['readQueueNums', 'writeQueueNums', 'perm', 'order', 'retentionMs', 'attributes']
 
 /** Validates the names of settings, and drops undefined ones. */
-export function givenTopicSettings(settings: TopicSettings): TopicSettings {
+function givenTopicSettings(settings: TopicSettings): TopicSettings {
   const entries = Object.entries(settings).filter(([, value]) => value !== undefined)
   const unknown = entries.find(([name]) => !SETTINGS.includes(name))?.[0]
   if (unknown !== undefined) {
     throw new InvalidArgumentError(`unknown topic setting ${unknown}; valid settings are ${SETTINGS.join(', ')}`)
   }
   return Object.fromEntries(entries)
+}
+
+/** The settings of a topic after a change, as they are sent. @throws InvalidArgumentError for an invalid retention */
+export function wantedConfig(present: TopicConfig, settings: TopicSettings): WantedConfig {
+  const { retentionMs, attributes = {}, ...others } = givenTopicSettings(settings)
+  const { topic, readQueueNums, writeQueueNums, perm, order, topicSysFlag } = present
+  const wanted = { topic, readQueueNums, writeQueueNums, perm, order, topicSysFlag, ...others, attributes }
+  if (retentionMs === undefined) return wanted
+  if (
+    retentionMs !== null &&
+    !(Number.isInteger(retentionMs) && retentionMs >= MIN_RETENTION_MS && retentionMs <= MAX_RETENTION_MS)
+  ) {
+    throw new InvalidArgumentError(
+      `retentionMs must be null, or a whole number from ${MIN_RETENTION_MS} (1 s) to ${MAX_RETENTION_MS} (100 years), not ${quoted(retentionMs)}`
+    )
+  }
+  const value = retentionMs?.toString()
+  if (RETENTION_ATTRIBUTE in attributes && attributes[RETENTION_ATTRIBUTE] !== value) {
+    throw new InvalidArgumentError(`retentionMs and the attribute ${RETENTION_ATTRIBUTE} differ; give only retentionMs`)
+  }
+  // Brokers refuse to remove an attribute that a topic does not have.
+  if (value === undefined && !(RETENTION_ATTRIBUTE in present.attributes)) return wanted
+  return { ...wanted, attributes: { ...attributes, [RETENTION_ATTRIBUTE]: value } }
 }
 
 /** @throws InvalidArgumentError for values that a broker would reject or misread */

@@ -13,9 +13,11 @@ import { readPages } from './pages.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice, Reach } from './requests.js'
 import { hasResponseCode, isChosen, orIfUnsupported } from './requests.js'
 import { REPLAY_LOG_PREFIX } from './replay-log.js'
+import type { PurgeOptions, StoredMessages, TopicStorage } from './retention.js'
+import { purgeTopic, readStorage } from './retention.js'
 import { putStaticTopic } from './static-topic.js'
 import type { TopicConfig, TopicSettings, WantedConfig } from './topic-settings.js'
-import { checkTopicSettings, givenTopicSettings, topicConfig } from './topic-settings.js'
+import { RETENTION_ATTRIBUTE, checkTopicSettings, topicConfig, wantedConfig } from './topic-settings.js'
 import { DEAD_LETTER_PREFIX, DEFAULT_TOPIC, RETRY_PREFIX } from '../message/topics.js'
 
 /** The offset range of a queue (`remoting/protocol/admin/TopicOffset.java`). */
@@ -111,6 +113,15 @@ export class TopicAdmin {
     }
   }
 
+  /**
+   * A topic's retention, oldest message and size, on each broker and in total.
+   *
+   * @throws RouteError if it does not exist, NotSupportedError on Apache's broker
+   */
+  storage(topic: string, options: AdminCallOptions = {}): Promise<TopicStorage> {
+    return readStorage(this.#requests, topic, options)
+  }
+
   /** Its settings on one broker, given by name or address. @throws BrokerError (17) when the broker does not have it */
   async config(topic: string, broker: string, options: AdminCallOptions = {}): Promise<TopicConfig> {
     checkTopic(topic)
@@ -131,15 +142,10 @@ export class TopicAdmin {
    * @throws InvalidArgumentError if the name or a setting is invalid, or the topic exists on one of them; nothing is changed
    */
   async create(topic: string, settings: TopicSettings = {}, where: BrokerChoice = {}): Promise<void> {
-    const config = {
-      topic,
-      readQueueNums: 8,
-      writeQueueNums: 8,
-      perm: 6,
-      order: false,
-      topicSysFlag: 0,
-      ...givenTopicSettings(settings)
-    }
+    const config = wantedConfig(
+      { topic, readQueueNums: 8, writeQueueNums: 8, perm: 6, order: false, topicSysFlag: 0, attributes: {} },
+      settings
+    )
     checkTopicSettings(config)
     const brokers = await this.#requests.chosen(where, reachOf(topic, settings))
     const having = await Promise.all(brokers.map(broker => this.#has(topic, broker, where)))
@@ -170,7 +176,7 @@ export class TopicAdmin {
       ? await this.#requests.chosen(where, reach)
       : await this.#requests.mastersOf(topic, where, reach)
     const present = await Promise.all(brokers.map(({ address }) => this.#config(topic, address, where)))
-    const configs = present.map(config => ({ ...config, attributes: {}, ...givenTopicSettings(settings) }))
+    const configs = present.map(config => wantedConfig(config, settings))
     for (const config of configs) checkTopicSettings(config)
     await this.#put(brokers, configs, where)
     if (
@@ -226,6 +232,17 @@ export class TopicAdmin {
       // A name server without key-value configuration has no entry to delete.
       if (!(error instanceof NotSupportedError)) throw error
     }
+  }
+
+  /**
+   * Drops the messages that were stored before a time, consumed or not, on all brokers of a topic. If it fails, some brokers may
+   * have dropped theirs; repeat it.
+   *
+   * @returns the messages that were dropped, or with `dryRun` those that would be
+   * @throws RouteError if the topic does not exist, NotSupportedError if one of the brokers is Apache's; nothing is dropped
+   */
+  purge(topic: string, options: PurgeOptions): Promise<StoredMessages> {
+    return purgeTopic(this.#requests, topic, options)
   }
 
   /** The sorted groups that subscribe to a topic or have offsets in it. */
@@ -308,7 +325,7 @@ export class TopicAdmin {
       this.#requests.require5x(brokers, 'topic attributes, such as message.type')
     }
     await Promise.all(
-      brokers.map(({ address }, at) => {
+      brokers.map(({ brokerName, address }, at) => {
         const { attributes = {}, ...config } = configs[at]!
         const changes = Object.entries(attributes).map(([key, value]) =>
           value === undefined ? `-${key}` : `+${key}=${value}`
@@ -318,12 +335,16 @@ export class TopicAdmin {
           topicFilterType: 'SINGLE_TAG',
           attributes: changes.join(',') || undefined
         }
-        return this.#requests.invoke(
-          address,
-          RequestCode.UPDATE_AND_CREATE_TOPIC,
-          { fields: { ...config, ...more } },
-          options
-        )
+        return this.#requests
+          .invoke(address, RequestCode.UPDATE_AND_CREATE_TOPIC, { fields: { ...config, ...more } }, options)
+          .catch((cause: unknown) => {
+            if (!(cause instanceof BrokerError && cause.remark.includes(`unsupported key: ${RETENTION_ATTRIBUTE}`)))
+              throw cause
+            throw new NotSupportedError(
+              `broker ${brokerName} is Apache's or an earlier release, and cannot give topic ${config.topic} a retention of its own; its fileReservedTime applies to all topics`,
+              { cause }
+            )
+          })
       })
     )
     if (!configs.some(({ order }) => order)) return

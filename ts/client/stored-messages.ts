@@ -6,7 +6,7 @@ import { viewRecord } from '../message/view-record.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { ClientInstance } from './client-instance.js'
 
-/** How far back a lookup by unique id searches (`impl/MQAdminImpl.java#queryMessageByUniqKey`). */
+/** How far back a lookup by unique id searches first (`impl/MQAdminImpl.java#queryMessageByUniqKey`). */
 const UNIQUE_ID_DAYS = 3
 const MS_PER_DAY = 24 * 60 * 60 * 1_000
 /** The maximum number of index matches for one unique id, since hashes may collide. */
@@ -50,14 +50,13 @@ export async function findMessage(
       return messagesIn(answer.body, owner.brokerName)[0]
     }
   }
-  const query = {
-    key: msgId,
-    maxNum: UNIQUE_ID_MATCHES,
-    beginTimestamp: Date.now() - UNIQUE_ID_DAYS * MS_PER_DAY,
-    endTimestamp: FOREVER_MS
+  const search = async (beginTimestamp: number, endTimestamp: number): Promise<MessageExt | undefined> => {
+    const query = { key: msgId, maxNum: UNIQUE_ID_MATCHES, beginTimestamp, endTimestamp }
+    return (await queryBrokers(instance, topic, query, true, signal)).find(message => message.msgId === msgId)
   }
-  const found = await queryBrokers(instance, topic, query, true, signal)
-  return found.find(message => message.msgId === msgId)
+  // A search of all time reads every long-term file of the topic, and most lookups are for recent messages.
+  const recently = Date.now() - UNIQUE_ID_DAYS * MS_PER_DAY
+  return (await search(recently, FOREVER_MS)) ?? search(0, recently)
 }
 
 /**

@@ -1,23 +1,30 @@
 import type { Admin } from '../admin/admin.js'
 import type { AdminCallOptions } from '../admin/requests.js'
+import { orIfUnsupported } from '../admin/requests.js'
 import type * as admin from '../admin/topics.js'
 import { matching, orFailed, pageOf } from './pages.js'
 import type { Query } from './query.js'
-import type { Page, TopicDetails, TopicRow, TopicStats } from './types.js'
+import type { Page, TopicDetails, TopicRow, TopicStats, TopicStorage } from './types.js'
 
 /** Topics by name; `all` includes system topics. */
 export async function listTopics(client: Admin, query: Query, options: AdminCallOptions): Promise<Page<TopicRow>> {
   const names = await client.topics.list({ ...options, all: query.flag('all') })
   return pageOf(matching(names, query), query, async topic => ({
     topic,
-    stats: await orFailed(client.topics.stats(topic, options).then(sumOf))
+    stats: await orFailed(
+      Promise.all([client.topics.stats(topic, options), storageOf(client, topic, options)]).then(both => sumOf(...both))
+    )
   }))
 }
 
 /** One topic. */
 export async function showTopic(client: Admin, query: Query, options: AdminCallOptions): Promise<TopicDetails> {
   const topic = query.text('topic')
-  const [stats, groups] = await Promise.all([client.topics.stats(topic, options), client.topics.groups(topic, options)])
+  const [stats, storage, groups] = await Promise.all([
+    client.topics.stats(topic, options),
+    storageOf(client, topic, options),
+    client.topics.groups(topic, options)
+  ])
   const queues = stats.queues.map(({ queue, minOffset, maxOffset, lastUpdateTimestamp }) => ({
     brokerName: queue.brokerName,
     queueId: queue.queueId,
@@ -25,14 +32,24 @@ export async function showTopic(client: Admin, query: Query, options: AdminCallO
     maxOffset: maxOffset.toNumber(),
     lastTimestamp: lastUpdateTimestamp
   }))
-  return { stats: sumOf(stats), queues, groups }
+  return { stats: sumOf(stats, storage), queues, groups }
 }
 
-function sumOf({ queues, putTps }: admin.TopicStats): TopicStats {
+function storageOf(client: Admin, topic: string, options: AdminCallOptions): Promise<TopicStorage | null> {
+  const storage = client.topics.storage(topic, options).then(({ brokers, oldestTimestamp, bytes }) => ({
+    retentionsMs: [...new Set(brokers.map(({ retentionMs }) => retentionMs))].sort((a, b) => a - b),
+    oldestTimestamp,
+    bytes
+  }))
+  return orIfUnsupported<TopicStorage | null>(storage, async () => null)
+}
+
+function sumOf({ queues, putTps }: admin.TopicStats, storage: TopicStorage | null): TopicStats {
   return {
     queues: queues.length,
     messages: queues.reduce((sum, { minOffset, maxOffset }) => sum + maxOffset.sub(minOffset).toNumber(), 0),
     putTps,
-    lastTimestamp: Math.max(0, ...queues.map(({ lastUpdateTimestamp }) => lastUpdateTimestamp))
+    lastTimestamp: Math.max(0, ...queues.map(({ lastUpdateTimestamp }) => lastUpdateTimestamp)),
+    storage
   }
 }

@@ -95,6 +95,17 @@ export interface TopicStats {
   readonly putTps: number
   /** When the last message was stored; 0 when there is none. */
   readonly lastTimestamp: number
+  /** Null on Apache's broker. */
+  readonly storage: TopicStorage | null
+}
+
+/** What a topic holds, and for how long. */
+export interface TopicStorage {
+  /** The different retentions on its brokers, the shortest first. */
+  readonly retentionsMs: readonly number[]
+  /** When the oldest message was stored; 0 when there is none. */
+  readonly oldestTimestamp: number
+  readonly bytes: number
 }
 
 /** A topic with its queues. */

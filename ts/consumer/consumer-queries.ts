@@ -69,7 +69,7 @@ export abstract class ConsumerQueries extends GroupConsumer<PushConsumerConfig> 
   /**
    * Looks up a stored message, and returns undefined if there is none.
    *
-   * @param msgId its `msgId` or `offsetMsgId`. A lookup by `msgId` covers three days
+   * @param msgId its `msgId` or `offsetMsgId`
    * @throws as {@link maxOffset}
    */
   async viewMessage(

@@ -129,17 +129,31 @@ function judge({ brokerName, address, runtime, config, nowMs }: Examined): Findi
     return [fault(`${who} cannot be reached from here: ${runtime.message}`, `${advice}; ${CHECK_TLS}`)]
   }
   const settings = isError(config) ? {} : config
-  const { stalled, dropped } = brokerProblems(runtime)
+  const { stalled, dropped, removed, ignored } = brokerProblems(runtime)
   return [
     ok(`${who} responds, version ${runtime['brokerVersionDesc']}`),
     ...clockOf(who, runtime, nowMs),
     ...(isError(config) ? [warning(`the settings of ${who} are unknown: ${config.message}`, CHECK_CREDENTIALS)] : []),
     ...(stalled === undefined
       ? []
-      : [fault(`${who} ${stalled}`, 'fix the cause; delayed messages, retries or transactions wait until then')]),
+      : [
+          fault(
+            `${who} ${stalled}`,
+            'fix the cause; delayed messages, retries, transactions or retention wait until then'
+          )
+        ]),
     ...(dropped === undefined
       ? []
       : [warning(`${who} ${dropped}`, 'its log names the topics; send these messages again if they are still needed')]),
+    ...(removed === undefined ? [] : [warning(`${who} ${removed}`, 'its log names the topics and the causes')]),
+    ...(ignored === undefined
+      ? []
+      : [
+          warning(
+            `${who} ${ignored}`,
+            'rocketmq-native topics update <topic> --retention <duration>, or remove the attribute'
+          )
+        ]),
     ...sendsOf(who, runtime, settings),
     ...diskOf(who, runtime, settings),
     ...permissionOf(who, brokerName, settings),

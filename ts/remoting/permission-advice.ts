@@ -37,7 +37,7 @@ const ACTIONS: Readonly<Record<string, readonly number[]>> = {
     RequestCode.UPDATE_AND_GET_GROUP_FORBIDDEN,
     RequestCode.SET_MESSAGE_REQUEST_MODE
   ],
-  Delete: [RequestCode.DELETE_TOPIC_IN_BROKER, RequestCode.DELETE_SUBSCRIPTIONGROUP]
+  Delete: [RequestCode.DELETE_TOPIC_IN_BROKER, RequestCode.PURGE_TOPIC, RequestCode.DELETE_SUBSCRIPTIONGROUP]
 }
 
 /**

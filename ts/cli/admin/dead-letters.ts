@@ -25,6 +25,8 @@ import {
   yesOption
 } from './command.js'
 import { list as listMessages } from './messages.js'
+import type { PurgeFlags } from './purge.js'
+import { confirmAndPurge, withPurgeFlags } from './purge.js'
 
 interface Options extends AdminCommandOptions {
   readonly group?: string
@@ -63,8 +65,8 @@ Examples:
 /** `rocketmq-native dlq` */
 export function deadLettersCommand(): Command {
   const dlq = new Command('dlq')
-    .summary('list and replay dead letters')
-    .description('Lists and replays dead letters: messages that failed every delivery attempt.')
+    .summary('list, replay and discard dead letters')
+    .description('Lists, replays and discards dead letters: messages that failed every delivery attempt.')
   addDefaultCommand(
     dlq,
     adminCommand('ls', "list groups with dead letters, or one group's letters by reason")
@@ -85,6 +87,14 @@ export function deadLettersCommand(): Command {
       .addOption(yesOption())
       .addHelpText('after', NOTES)
       .action(replay)
+  )
+  dlq.addCommand(
+    withPurgeFlags(
+      adminCommand('discard', "drop a group's dead letters up to a time").requiredOption(
+        '-g, --group <group>',
+        'consumer group'
+      )
+    ).action(discard)
   )
   addHelpCommand(dlq)
   return dlq
@@ -256,5 +266,14 @@ async function replay(options: Options): Promise<void> {
       async () => ({ group, sent }),
       () => [`replayed ${counted(sent, 'dead letter')} of group ${group}`]
     )
+  })
+}
+
+async function discard(flags: PurgeFlags & { readonly group: string }): Promise<void> {
+  const { group } = flags
+  await withAdmin(flags, async admin => {
+    if ((await admin.messages.countDeadLetters(group, { all: true })) === 0) await checkKnown(admin, group)
+    const purge = admin.messages.discardDeadLetters.bind(admin.messages, group)
+    await confirmAndPurge(purge, 'dead letter', `group ${group}`, flags)
   })
 }

@@ -105,9 +105,7 @@ export function list({ json }: AdminCommandOptions, messages: readonly MessageEx
 async function theMessage(admin: Admin, topic: string, id: string): Promise<MessageExt> {
   const message = await admin.messages.find(topic, id)
   if (message !== undefined) return message
-  throw new Error(
-    `topic ${topic} has no message ${id}; a msgId is found for three days, an offsetMsgId for as long as the message is stored`
-  )
+  throw new Error(`topic ${topic} has no message ${id}; it may have expired`)
 }
 
 async function describe(id: string, options: Options): Promise<void> {

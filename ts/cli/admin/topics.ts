@@ -1,13 +1,15 @@
 import { Command, InvalidArgumentError } from 'commander'
 import { addressOf } from '../../admin/broker-address.js'
+import { orIfUnsupported } from '../../admin/requests.js'
+import type { TopicStorage } from '../../admin/retention.js'
 import type { TopicConfig, TopicSettings } from '../../admin/topic-settings.js'
 import type { TopicStats } from '../../admin/topics.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
 import { PermName } from '../../route/topic-route-data.js'
-import { whole } from '../arguments.js'
+import { duration, whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
 import { table, tableOr } from '../table.js'
-import { grouped } from '../../format.js'
+import { exactSpan, grouped, size } from '../../format.js'
 import type { AdminCommandOptions, ReportGap } from './command.js'
 import {
   addDefaultCommand,
@@ -22,6 +24,8 @@ import {
   withAdmin,
   yesOption
 } from './command.js'
+import type { PurgeFlags } from './purge.js'
+import { confirmAndPurge, withPurgeFlags } from './purge.js'
 
 interface Options extends AdminCommandOptions {
   readonly cluster?: string
@@ -34,11 +38,14 @@ interface Options extends AdminCommandOptions {
   readonly order?: true
   readonly static?: true
   readonly type?: string
+  readonly retention?: number | 'default'
 }
 
 /** `rocketmq-native topics` */
 export function topicsCommand(): Command {
-  const topics = new Command('topics').summary('list, create, change and delete topics').description('Manages topics.')
+  const topics = new Command('topics')
+    .summary('list, create, change, purge and delete topics')
+    .description('Manages topics.')
   addDefaultCommand(
     topics,
     adminCommand('ls', 'list topics')
@@ -47,13 +54,16 @@ export function topicsCommand(): Command {
       .action(list)
   )
   topics.addCommand(
-    adminCommand('show', 'print settings and queues of a topic')
+    adminCommand('show', 'print settings, size and queues of a topic')
       .argument('<topic>')
       .addOption(watchOption())
       .action(describe)
   )
   topics.addCommand(settings(changeCommand('create', 'create a topic')).action(create))
   topics.addCommand(settings(changeCommand('update', 'change the given settings of a topic')).action(update))
+  topics.addCommand(
+    withPurgeFlags(adminCommand('purge', 'drop the messages of a topic up to a time').argument('<topic>')).action(purge)
+  )
   topics.addCommand(
     changeCommand('delete', 'delete a topic with its messages')
       .argument('<topic>')
@@ -75,6 +85,7 @@ function settings(command: Command): Command {
     .option('--static', 'a static topic: --queues is the total across brokers, and can only increase')
     .option('--order', 'pin the queue list on the name servers, for ordered messages')
     .option('--type <type>', 'message type: NORMAL, FIFO, DELAY or TRANSACTION')
+    .option('--retention <duration>', 'how long messages are kept: 6h, 90d, or default', retentionOf)
     .option('-c, --cluster <name>', 'cluster name; needed if there are several')
     .option('-b, --broker <broker...>', 'only these brokers: names or addresses')
 }
@@ -83,6 +94,10 @@ function permOf(text: string): number {
   const perm = { rw: 6, wr: 6, r: 4, w: 2, 6: 6, 4: 4, 2: 2 }[text.toLowerCase()]
   if (perm === undefined) throw new InvalidArgumentError('It must be rw, r or w.')
   return perm
+}
+
+function retentionOf(text: string): number | 'default' {
+  return text === 'default' ? text : duration(text)
 }
 
 /** `RW`, `R` or `W`. */
@@ -135,11 +150,12 @@ function sum(places: readonly [BrokerData, TopicConfig][], count: (config: Topic
 async function describe(topic: string, options: Options): Promise<void> {
   await withAdmin(options, async admin => {
     const load = async (): Promise<
-      { configs: (TopicConfig & { brokerName: string })[]; groups: string[] } & TopicStats
+      { configs: (TopicConfig & { brokerName: string })[]; groups: string[]; storage: TopicStorage | null } & TopicStats
     > => {
       const { brokerDatas } = await admin.topics.route(topic)
-      const [stats, groups, configs] = await Promise.all([
+      const [stats, storage, groups, configs] = await Promise.all([
         admin.topics.stats(topic),
+        orIfUnsupported<TopicStorage | null>(admin.topics.storage(topic), async () => null),
         admin.topics.groups(topic),
         Promise.all(
           brokerDatas.map(async data => ({
@@ -148,9 +164,9 @@ async function describe(topic: string, options: Options): Promise<void> {
           }))
         )
       ])
-      return { configs, groups, ...stats }
+      return { configs, groups, storage, ...stats }
     }
-    await show(options, load, ({ configs, groups, queues, putTps }, width) => [
+    await show(options, load, ({ configs, groups, storage, queues, putTps }, width) => [
       ...table(
         ['BROKER', 'READ', 'WRITE', 'PERM', 'ATTRIBUTES'],
         configs.map(({ brokerName, readQueueNums, writeQueueNums, perm, order, attributes }) => {
@@ -161,6 +177,7 @@ async function describe(topic: string, options: Options): Promise<void> {
         width
       ),
       '',
+      ...(storage === null ? [] : [...storageTable(storage, width), '']),
       ...table(
         ['QUEUE', 'ID', 'OLDEST', 'NEXT', 'MESSAGES', 'LAST STORED'],
         queues.map(({ queue, minOffset, maxOffset, lastUpdateTimestamp }) => [
@@ -177,12 +194,26 @@ async function describe(topic: string, options: Options): Promise<void> {
   })
 }
 
-function settingsOf({ queues, readQueues, writeQueues, perm, order, type }: Options): TopicSettings {
+const RETENTION_SOURCES = { topic: '', deadLetters: ' (dead letters)', retries: ' (retries)', log: ' (broker)' }
+
+function storageTable({ brokers }: TopicStorage, width: number): string[] {
+  const rows = brokers.map(({ brokerName, retentionMs, retentionSource, oldestTimestamp, bytes, archivedBytes }) => [
+    brokerName,
+    exactSpan(retentionMs) + RETENTION_SOURCES[retentionSource],
+    clock(oldestTimestamp),
+    size(bytes),
+    size(archivedBytes)
+  ])
+  return table(['BROKER', 'RETENTION', 'OLDEST MESSAGE', 'SIZE', 'ARCHIVED'], rows, width)
+}
+
+function settingsOf({ queues, readQueues, writeQueues, perm, order, type, retention }: Options): TopicSettings {
   const given: Record<string, unknown> = {
     readQueueNums: readQueues ?? queues,
     writeQueueNums: writeQueues ?? queues,
     perm,
     order,
+    retentionMs: retention === 'default' ? null : retention,
     attributes: type === undefined ? undefined : { 'message.type': type.toUpperCase() }
   }
   return given
@@ -197,8 +228,8 @@ async function create(topic: string, options: Options): Promise<void> {
 async function putStatic(topic: string, options: Options): Promise<void> {
   const { queues } = options
   if (queues === undefined) throw new Error('a static topic needs --queues')
-  const { readQueues, writeQueues, perm, order, type } = options
-  if ((readQueues ?? writeQueues ?? perm ?? order ?? type) !== undefined)
+  const { readQueues, writeQueues, perm, order, type, retention } = options
+  if ((readQueues ?? writeQueues ?? perm ?? order ?? type ?? retention) !== undefined)
     throw new Error('a static topic accepts only --queues')
   await withAdmin(options, admin => admin.topics.putStatic(topic, queues, whereOf(options)))
   done(`topic ${topic} has ${queues} queues`)
@@ -211,6 +242,12 @@ async function update(topic: string, options: Options): Promise<void> {
     throw new Error('no settings were given; --help lists them')
   await withAdmin(options, admin => admin.topics.update(topic, changes, whereOf(options)))
   done(`topic ${topic} was changed`)
+}
+
+async function purge(topic: string, flags: PurgeFlags): Promise<void> {
+  await withAdmin(flags, admin =>
+    confirmAndPurge(options => admin.topics.purge(topic, options), 'message', `topic ${topic}`, flags)
+  )
 }
 
 async function remove(topic: string, options: Options): Promise<void> {

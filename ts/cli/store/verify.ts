@@ -20,6 +20,7 @@ export async function verifyStore(directory: string, options: { json?: boolean }
 export function summary({
   records,
   logBytes,
+  archivedRecords,
   queues,
   units,
   indexItems,
@@ -31,6 +32,7 @@ export function summary({
 }: VerifyReport): string[] {
   const lines = [
     `records  ${grouped(records)} in ${size(logBytes)}`,
+    ...(archivedRecords > 0 ? [`archive  ${counted(archivedRecords, 'record')}`] : []),
     `queues   ${grouped(queues)} with ${counted(units, 'unit')}`,
     `index    ${counted(indexItems, 'key')}`,
     `faults   ${faultCount === 0 ? 'none' : grouped(faultCount)}`

@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
-import type { Page, TopicDetails, TopicQueue, TopicRow } from '../types.js'
+import { exactSpan, size } from '../../format.js'
+import type { Page, TopicDetails, TopicQueue, TopicRow, TopicStorage } from '../types.js'
 import { ago, count, rate } from './format.js'
 import { TopicActions } from './messages.js'
 import type { Column } from './parts.js'
@@ -7,6 +8,12 @@ import { Facts, Alert, Pages, Search, Table } from './parts.js'
 import { href, replaceRoute } from './route.js'
 import { address } from './server.js'
 import { useApi } from './use-api.js'
+
+const STORAGE: readonly (readonly [title: string, text: (storage: TopicStorage) => string])[] = [
+  ['Size', ({ bytes }) => size(bytes)],
+  ['Retention', ({ retentionsMs }) => retentionsMs.map(exactSpan).join(', ')],
+  ['Oldest message', ({ oldestTimestamp }) => ago(oldestTimestamp)]
+]
 
 const COLUMNS: readonly Column<TopicRow>[] = [
   {
@@ -20,7 +27,18 @@ const COLUMNS: readonly Column<TopicRow>[] = [
   },
   { title: 'Messages', kind: 'number', cell: ({ stats }) => ('error' in stats ? '–' : count(stats.messages)) },
   { title: 'In/s', kind: 'number', cell: ({ stats }) => ('error' in stats ? '–' : rate(stats.putTps)) },
-  { title: 'Last message', isMinor: true, cell: ({ stats }) => ('error' in stats ? '–' : ago(stats.lastTimestamp)) },
+  ...STORAGE.map(([title, text]): Column<TopicRow> => ({
+    title,
+    kind: 'number',
+    isMinor: true,
+    cell: ({ stats }) => ('error' in stats || stats.storage === null ? '–' : text(stats.storage))
+  })),
+  {
+    title: 'Last message',
+    kind: 'number',
+    isMinor: true,
+    cell: ({ stats }) => ('error' in stats ? '–' : ago(stats.lastTimestamp))
+  },
   {
     title: 'Queues',
     kind: 'number',
@@ -75,6 +93,7 @@ const QUEUE_COLUMNS: readonly Column<TopicQueue>[] = [
 /** One topic with its queues and groups. */
 export function Topic({ topic }: { readonly topic: string }): JSX.Element {
   const { data, error } = useApi<TopicDetails>(address('/api/topic', { topic }), 5_000)
+  const storage = data?.stats.storage
   return (
     <>
       <h1>{topic}</h1>
@@ -85,6 +104,7 @@ export function Topic({ topic }: { readonly topic: string }): JSX.Element {
             facts={[
               ['Messages', count(data.stats.messages)],
               ['In/s', rate(data.stats.putTps)],
+              ...(storage ? STORAGE.map(([title, text]) => [title, text(storage)] as const) : []),
               ['Last message', ago(data.stats.lastTimestamp)]
             ]}
           />

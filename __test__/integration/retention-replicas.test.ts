@@ -1,0 +1,86 @@
+/** Retention and purges in a cluster: on slaves, after a failover, and on replicas that lack the archive. */
+import assert from 'node:assert/strict'
+import { rmSync } from 'node:fs'
+import { describe, it } from 'node:test'
+import { Admin, type Cluster, type ClusterNode, startCluster } from '../../ts/index.js'
+import { RequestCode } from '../../ts/remoting/request-code.js'
+import { rawCommand } from '../interop/helpers/raw-command.js'
+import { until } from '../interop/helpers/until.js'
+import { numbered, startProducer } from './helpers/clients.js'
+import { DAY_MS, SHORT_LOG, bodiesOf, createTopic, filesIn, fillLogFile, sendNamed } from './helpers/retention.js'
+
+const onError = (): void => undefined
+
+async function startAdmin(cluster: Cluster): Promise<Admin> {
+  const admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
+  await admin.start()
+  return admin
+}
+
+/** `Admin` asks only masters for this. */
+async function minOffset(address: string, topic: string): Promise<number> {
+  const port = Number(address.split(':')[1])
+  return Number((await rawCommand(port, RequestCode.GET_MIN_OFFSET, { topic, queueId: '0' })).extFields!['offset'])
+}
+
+describe('retention in a cluster', { concurrency: true }, () => {
+  it('expires and purges on every replica of every group, also on one that was down, and a failover keeps that', async () => {
+    await using cluster = await startCluster({ replicaGroups: 2 })
+    await using admin = await startAdmin(cluster)
+    await using producer = await startProducer(cluster, { onError })
+    for (const topic of ['Short', 'Purged']) {
+      await createTopic(admin, topic)
+      await until('both groups have it', async () => (await admin.topics.stats(topic)).queues.length === 2)
+      await sendNamed(producer, topic, numbered('m', 4))
+    }
+    await cluster.nodes[2]!.stop()
+    await cluster.ready()
+    await admin.topics.update('Short', { retentionMs: 1_000 })
+    assert.equal((await admin.topics.purge('Purged', { before: Date.now() + 1 })).messages, 4)
+    await until('the messages have expired', async () => (await admin.topics.storage('Short')).messages === 0)
+    await admin.topics.update('Short', { retentionMs: null })
+    await cluster.nodes[2]!.restart()
+    await cluster.ready()
+    for (const address of cluster.nodes.flatMap(node => node.brokerAddresses)) {
+      assert.equal(await minOffset(address, 'Purged'), 2, address)
+      await until(`${address} has none`, async () => (await minOffset(address, 'Short')) === 2)
+    }
+    await cluster.nodes[0]!.stop()
+    await cluster.ready()
+    assert.deepEqual([await bodiesOf(admin, 'Short'), await bodiesOf(admin, 'Purged')], [[], []])
+  })
+
+  it('gives the archive to a replica that retention has passed, and to an empty one', async () => {
+    await using cluster = await startCluster({ config: SHORT_LOG })
+    await using admin = await startAdmin(cluster)
+    await using producer = await startProducer(cluster, { onError, sendMsgTimeout: 20_000 })
+    await createTopic(admin, 'Audit', 90 * DAY_MS)
+    const first = await cluster.master()
+    const [passed, emptied] = cluster.nodes.filter(node => node !== first) as [ClusterNode, ClusterNode]
+    await sendNamed(producer, 'Audit', ['a'])
+    await passed.stop()
+    await cluster.ready()
+    for (const name of ['b', 'c']) {
+      await fillLogFile(producer)
+      await sendNamed(producer, 'Audit', [name])
+    }
+    await fillLogFile(producer)
+    const objects = (): string[] => filesIn(first.dataDir, 'archive').filter(name => name.endsWith('.manifest'))
+    await until('retention has run', () => objects().length === 3, { timeoutMs: 120_000, everyMs: 500 })
+
+    const readAt = async (node: ClusterNode): Promise<string[]> => {
+      await cluster.ready()
+      await admin.replicas.handOver(cluster.brokerNames[0]!, { to: node.brokerAddress })
+      assert.equal(await cluster.master(), node)
+      return bodiesOf(admin, 'Audit')
+    }
+    await passed.restart()
+    assert.deepEqual(await readAt(passed), ['a', 'b', 'c'])
+    await emptied.stop()
+    rmSync(emptied.dataDir, { recursive: true })
+    await emptied.restart()
+    assert.deepEqual(await readAt(emptied), ['a', 'b', 'c'])
+    assert.equal((await admin.messages.findByKey('Audit', 'b')).length, 1)
+    assert.equal((await sendNamed(producer, 'Audit', ['d']))[0]!.queueOffset.toNumber(), 3)
+  })
+})

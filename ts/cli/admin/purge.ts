@@ -1,0 +1,44 @@
+import type { Command } from 'commander'
+import type { PurgeOptions, StoredMessages } from '../../admin/retention.js'
+import { counted, localTime, size } from '../../format.js'
+import { time } from '../arguments.js'
+import type { AdminCommandOptions } from './command.js'
+import { confirm, show, yesOption } from './command.js'
+
+/** The flags that {@link withPurgeFlags} adds. */
+export interface PurgeFlags extends AdminCommandOptions {
+  readonly before: number
+  readonly dryRun?: true
+}
+
+/** Adds the flags that `topics purge` and `dlq discard` share. */
+export function withPurgeFlags(command: Command): Command {
+  return command
+    .requiredOption('--before <time>', 'stored before this time: now, 7d (ago), 2026-12-31T10:30', text => time(text))
+    .option('--dry-run', 'only print what would be dropped')
+    .addOption(yesOption())
+}
+
+/**
+ * Previews a purge, asks, and prints what was dropped.
+ *
+ * @param noun and `owner` name the messages, as in "3 dead letters of group billing"
+ */
+export async function confirmAndPurge(
+  purge: (options: PurgeOptions) => Promise<StoredMessages>,
+  noun: string,
+  owner: string,
+  flags: PurgeFlags
+): Promise<void> {
+  const { before, dryRun = false } = flags
+  const text = ({ messages, bytes, oldestTimestamp }: StoredMessages): string =>
+    `${counted(messages, noun)} of ${owner}${messages === 0 ? '' : ` (${size(bytes)}, the oldest from ${localTime(oldestTimestamp)})`}`
+  const preview = await purge({ before, dryRun: true })
+  if (!dryRun && preview.messages > 0) await confirm(`Drop ${text(preview)}?`, flags)
+  await show(
+    flags,
+    // Also if the preview is empty: this may repeat a purge that the replicas had not confirmed.
+    async () => (dryRun ? preview : purge({ before })),
+    dropped => [`${dryRun ? 'would drop' : 'dropped'} ${text(dropped)}`]
+  )
+}
