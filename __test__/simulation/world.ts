@@ -42,6 +42,7 @@ export class World {
   readonly wait: Waiter
   admin!: Admin
   readonly #clients: Client[] = []
+  #hadFullDisk = false
 
   constructor(
     readonly mode: Mode,
@@ -59,6 +60,11 @@ export class World {
   get replicas(): ReplicaGroup {
     if (this.cluster instanceof ReplicaGroup) return this.cluster
     throw new Error('a single broker has no replicas')
+  }
+
+  /** It stays true when that machine is replaced, because others may have copied from it. */
+  get hadFullDisk(): boolean {
+    return (this.#hadFullDisk ||= this.cluster.machines.some(machine => machine.hadFullDisk))
   }
 
   async open(): Promise<void> {
@@ -109,6 +115,10 @@ export class World {
     const { dropped } = this.model
     this.trace.log(`${source}: ${event.text}`)
     if (event.type === 'panic') this.wait.fail(new Violation('available', event.text))
+    if (event.type === 'removed' && !this.hadFullDisk) this.wait.fail(new Violation('stored', event.text))
+    const [, retries, group] = /of topic %RETRY%(\S+) expired before group (\S+)/.exec(event.text) ?? []
+    // POP retries last as long as their topic, unless the disk was full or they have moved to the group's own retry topic.
+    if (group !== undefined && (retries === group || this.hadFullDisk)) this.model.retriesExpired(group)
     if (event.type === 'dropped') dropped.set(event.topic, (dropped.get(event.topic) ?? 0) + event.count)
   }
 }

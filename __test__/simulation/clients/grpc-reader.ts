@@ -79,7 +79,8 @@ export class GrpcReader {
 
   /** The stored messages that it has neither acknowledged nor used up the attempts of. */
   unfinished(topic: Topic): SentMessage[] {
-    const finished = new Set([...this.readings.get(topic)!.acked, ...this.#deadLetters.messages])
+    const lost = this.world.model.lostRetries.get(GROUP) ?? []
+    const finished = new Set([...this.readings.get(topic)!.acked, ...this.#deadLetters.messages, ...lost])
     return topic.queues.flatMap(({ live }) => live.map(({ message }) => message)).filter(each => !finished.has(each))
   }
 

@@ -5,9 +5,12 @@ import type { Instant } from '../model/time.js'
 import type { Topic } from '../model/topic.js'
 import { checkArrival } from '../oracle/arrival.js'
 import { audit } from '../oracle/audit.js'
+import { checkNotPurged } from '../oracle/retention.js'
 import { Violation } from '../oracle/violation.js'
 import type { World } from '../world.js'
 import { clientOptions } from './options.js'
+
+export const WORKERS = 'workers'
 
 /** A delivery that the worker has not settled. */
 export interface Job {
@@ -51,11 +54,12 @@ export class PopWorker {
       message: checkArrival(model, received).message,
       topic: model.topics.get(received.topic)
     }))
-    for (const { received, message } of jobs) {
+    for (const { received, message, topic } of jobs) {
       trace.count('popped', `${message.id} after ${received.reconsumeTimes} attempts`)
       await this.#checkNotHidden(message)
       // The client keeps a surplus for a moment of real time, in which the server's clock may jump past its invisible time.
       const isFresh = responses.some(body => body.includes(received.msgId))
+      if (isFresh && !received.properties.has('ORIGIN_GROUP')) checkNotPurged(topic, checkArrival(model, received))
       // On a failing disk the broker delivers although the checkpoint may be lost.
       const isCertain = isFresh && !received.properties.has('ORIGIN_GROUP') && cluster.diskFaults.length === 0
       if (isCertain) this.#hidden.set(message, { since, ms: invisibleTimeMs })
@@ -115,7 +119,7 @@ export class PopWorker {
     return this.world.start(() => {
       const consumer = new SimpleConsumer({
         ...clientOptions(cluster, trace, 'worker'),
-        consumerGroup: 'workers',
+        consumerGroup: WORKERS,
         consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
         maxReconsumeTimes: 1000,
         rpcHook: {

@@ -1,3 +1,4 @@
+import { RETENTION_MS } from '../system/settings.js'
 import { type MessageSpec, SentMessage } from './message.js'
 import type { Subscriber } from './subscriber.js'
 import { Timeline } from './time.js'
@@ -15,6 +16,8 @@ export class Model {
   readonly subscribers: Subscriber[] = []
   /** How many messages the broker has reported as dropped, by topic. */
   readonly dropped = new Map<string, number>()
+  /** By group: the messages whose POP retry may have expired before the original did. */
+  readonly lostRetries = new Map<string, ReadonlySet<SentMessage>>()
   /** The settings of `topic NAME` and `group NAME` as they were last confirmed; `undefined` after a deletion. */
   readonly confirmed = new Map<string, object | undefined>()
   /** Listeners no longer block on the messages that were sent before this. */
@@ -44,6 +47,13 @@ export class Model {
   notStored(topic: Topic): SentMessage[] {
     const stored = new Set(topic.messages)
     return this.messagesOf(topic).filter(message => !stored.has(message))
+  }
+
+  /** The broker has reported that retries with the log's retention expired unread. */
+  retriesExpired(group: string): void {
+    const old = new Set([...this.messages.values()].filter(({ sentAt }) => this.time.mostSince(sentAt) >= RETENTION_MS))
+    this.lostRetries.set(group, old)
+    for (const subscriber of this.subscribers) if (subscriber.group === group) subscriber.lostRetries = old
   }
 
   brokerStarted(): void {

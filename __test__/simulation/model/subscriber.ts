@@ -42,6 +42,8 @@ export class Subscriber {
   deadLetters: Topic
   /** When a response to a pop, or a release of its messages, may last have been lost. */
   popLostAt = 0
+  /** See `Model#lostRetries`. */
+  lostRetries: ReadonlySet<SentMessage> = new Set()
   /** By the key of an entry: it must be handled after this time, or need not be at all. */
   readonly #moves = new Map<string, number | 'skipped'>()
   #widenedAt = 0
@@ -123,7 +125,9 @@ export class Subscriber {
       const after = this.#moves.get(keyOf(entry)) ?? 0
       if (!this.wants(message) || after === 'skipped' || this.of(message).lastHandledAt > after) return false
       // An invisible time that ends uses an attempt too, so a message can be a dead letter without an outcome.
-      return !this.mayHavePopped(message) || !this.deadLetters.messages.includes(message)
+      return (
+        !this.mayHavePopped(message) || !(this.deadLetters.messages.includes(message) || this.lostRetries.has(message))
+      )
     })
   }
 

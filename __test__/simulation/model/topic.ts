@@ -1,10 +1,13 @@
 import type { SentMessage } from './message.js'
+import { Retention } from './retention.js'
 
 /** A message at its place in a queue. */
 export interface Entry {
   readonly message: SentMessage
   readonly queueId: number
   readonly offset: number
+  /** Its store timestamp. */
+  readonly storedAt: number
 }
 
 export function keyOf({ message, queueId, offset }: Entry): string {
@@ -18,6 +21,8 @@ export class QueueLog {
   end = 0
   /** The broker has restarted since the last read. */
   stale = false
+  /** Offsets above `min` whose messages a full disk has removed. */
+  gaps = new Set<number>()
 
   constructor(
     readonly topic: string,
@@ -26,7 +31,7 @@ export class QueueLog {
 
   /** The entries that have not expired. */
   get live(): Entry[] {
-    return this.entries.filter(({ offset }) => offset >= this.min)
+    return this.entries.filter(({ offset }) => offset >= this.min && !this.gaps.has(offset))
   }
 
   toString(): string {
@@ -38,12 +43,15 @@ export class QueueLog {
 export class Topic {
   /** How many entries expired before the audit could read them. */
   unread = 0
+  readonly retention: Retention
   readonly #queues: QueueLog[] = []
 
   constructor(
     readonly name: string,
     public readQueues = 1
-  ) {}
+  ) {
+    this.retention = new Retention(name)
+  }
 
   get queues(): QueueLog[] {
     return Array.from({ length: this.readQueues }, (_, id) => (this.#queues[id] ??= new QueueLog(this.name, id)))

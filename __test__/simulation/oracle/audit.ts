@@ -1,7 +1,6 @@
 import type { SentMessage } from '../model/message.js'
 import type { Subscriber } from '../model/subscriber.js'
 import { type QueueLog, type Topic, keyOf } from '../model/topic.js'
-import { RETENTION_MS } from '../system/settings.js'
 import type { World } from '../world.js'
 import { readTopic } from './read-topic.js'
 import { checkConfirmedChanges } from './replicas.js'
@@ -21,7 +20,7 @@ export function audit(world: World): Promise<void> {
       checkStoredOnce(world, topic)
       for (const [at, subscriber] of subscribers.entries()) {
         for (const [queue, offset] of offsets[at]!) {
-          if (world.mode === 'replicated') excuseReportedExpiry(world, subscriber, queue, offset)
+          if (world.mode === 'replicated') excuseReportedExpiry(world, subscriber, topic, queue, offset)
           checkOffset(subscriber, queue, offset)
         }
         if (subscriber.isOrderly) for (const queue of topic.queues) checkOrder(subscriber, queue)
@@ -67,10 +66,16 @@ function checkStoredOnce({ model }: World, topic: Topic): void {
 }
 
 /** Each replica deletes its files itself, so the master may still have what an earlier one has reported as expired. */
-function excuseReportedExpiry({ model }: World, subscriber: Subscriber, queue: QueueLog, stored: number): void {
+function excuseReportedExpiry(
+  { model, hadFullDisk }: World,
+  subscriber: Subscriber,
+  { retention }: Topic,
+  queue: QueueLog,
+  stored: number
+): void {
   if (!subscriber.expiryReports.has(`${queue}`)) return
   for (const entry of subscriber.unfinished(queue).filter(({ offset }) => offset < stored)) {
-    if (model.time.mostSince(entry.message.sentAt) >= RETENTION_MS) subscriber.expire(queue, entry)
+    if (retention.mayHaveDropped(entry, model.time, hadFullDisk)) subscriber.expire(queue, entry)
   }
 }
 

@@ -6,6 +6,7 @@ import type { Topic } from '../model/topic.js'
 import { TRANSACTION_CHECK_MAX } from '../system/settings.js'
 import type { World } from '../world.js'
 import { audit } from './audit.js'
+import { overdue } from './retention.js'
 import type { Rule } from './violation.js'
 
 /** Audits until `problems` finds none. */
@@ -38,6 +39,12 @@ export function dueMessagesAreStored(world: World): Promise<void> {
       return [...beyond(topic.unread, missing).map(message => `${message} is missing`), ...misplaced(world, topic)]
     })
   )
+}
+
+/** Needs an audit just before. */
+export async function expiredMessagesAreGone(world: World): Promise<void> {
+  const nowMs = world.model.time.reached.wall
+  if (overdue(world, nowMs).length > 0) await converge(world, 'late', 100, () => overdue(world, nowMs))
 }
 
 function misplaced({ model }: World, topic: Topic): string[] {

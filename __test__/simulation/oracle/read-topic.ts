@@ -1,9 +1,9 @@
 import type { QueueStats } from '../../../ts/index.js'
 import type { Subscriber } from '../model/subscriber.js'
 import type { Entry, QueueLog, Topic } from '../model/topic.js'
-import { RETENTION_MS } from '../system/settings.js'
 import type { World } from '../world.js'
 import { checkArrival } from './arrival.js'
+import { checkPurges } from './retention.js'
 import { Violation } from './violation.js'
 
 /** Copies a topic from the broker into the model. Its `readers` are excused from what has expired. */
@@ -12,33 +12,56 @@ export async function readTopic(world: World, topic: Topic, readers: readonly Su
   for (const log of topic.queues) {
     const queue = stats.queues.find(each => each.queue.queueId === log.id)
     if (queue === undefined) throw new Violation('lag', `the statistics leave out queue ${log}`)
-    expire(world, log, queue.minOffset.toNumber(), readers)
-    await readQueue(world, topic, log, queue)
+    const min = queue.minOffset.toNumber()
+    const expired = log.live.filter(({ offset }) => offset < min)
+    expire(world, topic, log, expired, readers)
+    // A power cut can bring deleted files back.
+    log.min = min
+    await readQueue(world, topic, log, queue, readers)
+    await checkPurges(world, topic, log, queue.queue)
   }
 }
 
-function expire({ model, trace }: World, log: QueueLog, min: number, readers: readonly Subscriber[]): void {
-  for (const entry of log.live.filter(({ offset }) => offset < min)) {
-    if (model.time.mostSince(entry.message.sentAt) < RETENTION_MS) {
+function expire(world: World, topic: Topic, log: QueueLog, entries: Entry[], readers: readonly Subscriber[]): void {
+  for (const entry of entries) {
+    if (!topic.retention.mayHaveDropped(entry, world.model.time, world.hadFullDisk)) {
       throw new Violation('stored', `${entry.message} left ${log} before it expired`)
     }
-    trace.count('expired', `${entry.message.id} in ${log}`)
+    world.trace.count('expired', `${entry.message.id} in ${log}`)
     for (const reader of readers) reader.expire(log, entry)
   }
-  // A power cut can bring deleted files back.
-  log.min = min
 }
 
-async function readQueue({ admin, model, mode }: World, topic: Topic, log: QueueLog, stats: QueueStats): Promise<void> {
-  const from = log.stale ? log.min : Math.max(log.min, log.end)
+async function readQueue(
+  world: World,
+  topic: Topic,
+  log: QueueLog,
+  stats: QueueStats,
+  readers: readonly Subscriber[]
+): Promise<void> {
+  const { admin, model, mode, hadFullDisk } = world
+  // A log file that could not be copied leaves a gap between the archive and the log.
+  const mayHaveGaps = hadFullDisk && topic.retention.hasOutlivedLog
+  const from = log.stale || mayHaveGaps ? log.min : Math.max(log.min, log.end)
   const end = stats.maxOffset.toNumber()
-  const read = []
+  const read: Entry[] = []
   for await (const message of admin.messages.readRange(stats.queue, from, end)) read.push(checkArrival(model, message))
+  const missing = Array.from({ length: end - from }, (_, at) => from + at).filter(
+    offset => !read.some(entry => entry.offset === offset)
+  )
   // Retention may be at work, so this is a violation only if it lasts.
-  if (read.length !== end - from) throw new Error(`${log} has ${read.length} messages from offset ${from} to ${end}`)
+  if (read.length + (mayHaveGaps ? missing.length : 0) !== end - from) {
+    throw new Error(`${log} has ${read.length} messages from offset ${from} to ${end}`)
+  }
   if (mode === 'replicated') checkNothingTruncated(log, read, end)
-  topic.unread += Math.max(0, from - log.end)
-  log.entries = [...log.entries.filter(({ offset }) => offset < from), ...read]
+  const removed = log.live.filter(({ offset }) => missing.includes(offset))
+  expire(world, topic, log, removed, readers)
+  // The broker reports a gap to the operator, and a member passes it like filtered messages.
+  if (removed.length > 0) for (const reader of readers) reader.expiryReports.add(String(log))
+  topic.unread += Math.max(0, from - log.end) + missing.filter(offset => offset >= log.end).length
+  const unseen = log.entries.filter(({ offset }) => offset < from || missing.includes(offset))
+  log.entries = [...unseen, ...read].sort((a, b) => a.offset - b.offset)
+  log.gaps = new Set(missing)
   log.end = end
   log.stale = false
 }

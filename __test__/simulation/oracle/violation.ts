@@ -5,6 +5,7 @@ const RULES = {
   delivered: 'a stored message reaches each group, is a dead letter, or is reported as expired',
   intact: 'what arrives was sent, and is wanted',
   early: 'nothing arrives early',
+  late: "nothing is served after a purge, or after its topic's own retention",
   cancelled: 'nothing arrives after a recall, a rollback or a deletion',
   invisible: 'a popped message stays away while it is invisible, and after its ack',
   order: 'order holds where it is promised',

@@ -52,8 +52,11 @@ async function sendAgain(world: World, original: SentMessage): Promise<void> {
     const { messageQueue, queueOffset } = result
     for await (const each of world.admin.messages.readRange(messageQueue, queueOffset, queueOffset.add(1)))
       return each.body
+    // Neither a purge nor the topic's own retention frees an id.
+    if (queueOffset.lt(await world.admin.offsets.min(messageQueue))) return undefined
     throw new Error(`there is no first copy of ${message} at offset ${queueOffset}`)
   })
+  if (body === undefined) return
   const first = stored.find(each => each.body === body.toString())
   if (first === undefined || model.time.leastSince(first.acknowledgedAt) > DEDUPLICATION_WINDOW_MS + MARGIN_MS) {
     if (first?.fate !== 'optional') throw new Violation('stored', `${message} is new, but was taken for a duplicate`)

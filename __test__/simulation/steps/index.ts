@@ -1,6 +1,6 @@
 import * as fc from 'fast-check'
 import type { Model } from '../model/model.js'
-import { dueMessagesAreStored } from '../oracle/convergence.js'
+import { dueMessagesAreStored, expiredMessagesAreGone } from '../oracle/convergence.js'
 import { replicasAgree, sendsAreAccepted } from '../oracle/replicas.js'
 import type { Mode, World } from '../world.js'
 import type { StepDefinition } from './define.js'
@@ -14,6 +14,7 @@ import { MEMBER_STEPS } from './members.js'
 import { OFFSET_STEPS } from './offsets.js'
 import { PEER_STEPS } from './peers.js'
 import { POP_STEPS } from './pop.js'
+import { RETENTION_STEPS } from './retention.js'
 import { SEND_STEPS } from './sends.js'
 import { STALL_STEPS } from './stalls.js'
 import { TOPIC_STEPS } from './topics.js'
@@ -28,6 +29,7 @@ const WORK = {
   ...POP_STEPS,
   ...GRPC_STEPS,
   ...GROUP_STEPS,
+  ...RETENTION_STEPS,
   ...STALL_STEPS,
   ...TOPIC_STEPS
 }
@@ -79,6 +81,7 @@ export class StepCommand implements fc.AsyncCommand<Model, World> {
     const following = this.next?.[1] ?? {}
     if (world.cluster.diskFaults.length > 0 || ('atOnce' in following && following.atOnce)) return
     await dueMessagesAreStored(world)
+    await expiredMessagesAreGone(world)
     // One more step meets a group that has not yet recovered from a fault.
     if (world.mode === 'replicated' && !(name in FAILOVER_STEPS)) await groupHasRecovered(world)
   }

@@ -1,4 +1,5 @@
 import * as fc from 'fast-check'
+import { WORKERS } from '../clients/pop-worker.js'
 import { MINUTE, SECOND } from '../model/time.js'
 import { audit } from '../oracle/audit.js'
 import type { World } from '../world.js'
@@ -37,7 +38,9 @@ export async function drainWorker(world: World): Promise<void> {
     for (const job of await worker.receive(32, 30 * SECOND)) await worker.ack(job)
     await audit(world)
     const live = [...model.topics.values()].flatMap(topic => topic.queues.flatMap(queue => queue.live))
-    const missing = live.find(({ message }) => !worker.acked.has(message))
+    const missing = live.find(
+      ({ message }) => !worker.acked.has(message) && !model.lostRetries.get(WORKERS)?.has(message)
+    )
     return missing ? `the worker lacks ${missing.message}` : ''
   })
 }

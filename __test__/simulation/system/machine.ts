@@ -8,6 +8,8 @@ export class Machine {
   readonly diskFaults: DiskFault[] = []
   /** Whether this run of the broker has met a failing disk, which its shutdown may report even after a repair. */
   hadDiskFault = false
+  /** Whether a call has ever been made to fail for lack of space. */
+  hadFullDisk = false
   isRunning = false
 
   constructor(
@@ -34,6 +36,7 @@ export class Machine {
   async failDisk(fault: DiskFault | 'full'): Promise<void> {
     this.diskFaults.push(fault === 'full' ? { operation: 'write', path: '', errno: constants.errno.ENOSPC } : fault)
     this.hadDiskFault = true
+    this.hadFullDisk ||= fault === 'full' || fault.errno === constants.errno.ENOSPC
     await this.process.request(fault === 'full' ? { command: 'fillDisk' } : { command: 'failDisk', ...fault })
   }
 

@@ -27,7 +27,8 @@ interface Result {
 type Response = ({ type: 'done' | 'log'; id: number } & Result) | { type: 'failed'; id: number; text: string }
 
 export type ServerEvent =
-  { type: 'event' | 'panic'; text: string } | { type: 'dropped'; text: string; topic: string; count: number }
+  | { type: 'event' | 'panic' | 'removed'; text: string }
+  | { type: 'dropped'; text: string; topic: string; count: number }
 
 const REQUEST_TIMEOUT_MS = 120_000
 

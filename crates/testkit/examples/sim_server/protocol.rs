@@ -82,6 +82,7 @@ pub enum Output {
     Failed { id: u64, text: String },
     Event { text: String },
     Dropped { text: String, topic: String, count: u64 },
+    Removed { text: String },
     Panic { text: String },
 }
 
@@ -102,6 +103,7 @@ impl From<BrokerEvent> for Output {
         let text = event.to_string();
         match event {
             BrokerEvent::MessagesDropped { topic, count, .. } => Self::Dropped { text, topic, count },
+            BrokerEvent::MessagesRemoved { .. } => Self::Removed { text },
             _ => Self::Event { text },
         }
     }
