@@ -1,5 +1,5 @@
 import { ConfigError, InvalidArgumentError, quoted } from '../errors.js'
-import type { Message } from '../message/message.js'
+import { type Message, specialOf } from '../message/message.js'
 import { MessageConst } from '../message/properties.js'
 import { DEFAULT_TOPIC, SCHEDULE_TOPIC } from '../message/topics.js'
 
@@ -125,7 +125,7 @@ export function checkMessageContent(message: Message, maxMessageSize: number): v
   if (length > maxMessageSize) {
     throw new InvalidArgumentError(`the message body has ${length} bytes, maxMessageSize is ${maxMessageSize}`)
   }
-  if (message.getProperty(MessageConst.INNER_MULTI_DISPATCH)?.includes('/') === true) {
+  if (specialOf(message, MessageConst.INNER_MULTI_DISPATCH)?.includes('/') === true) {
     throw new InvalidArgumentError(`the property ${MessageConst.INNER_MULTI_DISPATCH} must not contain /`)
   }
 }

@@ -1,9 +1,8 @@
 import { InvalidArgumentError } from '../errors.js'
-import type { Message } from './message.js'
+import { type Message, specialOf } from './message.js'
 import { SOME_UNIQUE_ID, nextUniqueCount, uniqueIdHead, uniqueIdTail } from './message-id.js'
 import { MessageConst, REPLY_MESSAGE_FLAG } from './properties.js'
-import { checkedPropertiesRest, propertiesUnitsAtMost } from './sent-properties.js'
-import { SharedHead } from './shared-head.js'
+import { SentProperties } from './sent-properties.js'
 import { RETRY_PREFIX } from './topics.js'
 
 /** Length, magic, CRC, flag, body length, properties length. */
@@ -29,7 +28,7 @@ export function checkBatch(messages: readonly Message[]): Message {
   for (const message of messages) {
     if (message.delayed) throw new InvalidArgumentError('delayed messages cannot be sent in a batch')
     // The batch would be stored like any other, and the reply would never be delivered.
-    if (message.getProperty(MessageConst.MESSAGE_TYPE) === REPLY_MESSAGE_FLAG) {
+    if (specialOf(message, MessageConst.MESSAGE_TYPE) === REPLY_MESSAGE_FLAG) {
       throw new InvalidArgumentError('replies cannot be sent in a batch')
     }
     if (message.topic.startsWith(RETRY_PREFIX)) {
@@ -87,7 +86,7 @@ export function encodeBatch(messages: readonly Message[], nowMs: number, maxByte
   for (const message of messages) {
     const count = nextUniqueCount()
     uniqueIds += (uniqueIds === '' ? idHead : nextIdHead) + uniqueIdTail(count)
-    encoder.append(message, idHead, count, checkedPropertiesRest(message))
+    encoder.append(message, new SentProperties(message, idHead, count))
   }
   if (encoder.used > maxBytes) throw tooLarge(messages.length, encoder.used, maxBytes)
   return { body: encoder.take(), uniqueIds }
@@ -117,8 +116,8 @@ const KEEP_BYTES = 1024 * 1024
 let idleEncoder: BatchEncoder | undefined
 
 /** An upper bound on a message's bytes in a batch; UTF-8 needs at most three for a UTF-16 unit. */
-export function batchBytesAtMost(message: Message, rest: string): number {
-  return FIXED_BYTES + message.body.length + propertiesUnitsAtMost(message.tags, rest) * 3
+export function batchBytesAtMost(message: Message, properties: SentProperties): number {
+  return FIXED_BYTES + message.body.length + properties.unitsAtMost * 3
 }
 
 /** Appends the messages of a batch to a reused buffer. */
@@ -130,7 +129,6 @@ export class BatchEncoder {
   #start = 0
   /** Where it ends. */
   #end = 0
-  readonly #head = new SharedHead()
 
   constructor(slabBytes: number) {
     this.#slabBytes = slabBytes
@@ -163,15 +161,10 @@ export class BatchEncoder {
     return taken
   }
 
-  /**
-   * Writes a message: total length, magic, CRC, flag, body with its length, properties with theirs.
-   *
-   * @param idHead and `count`: its unique id (`uniqueIdHead`, `nextUniqueCount`)
-   * @param rest `checkedPropertiesRest(message)`
-   */
-  append(message: Message, idHead: string, count: number, rest: string): void {
+  /** Writes a message: total length, magic, CRC, flag, body with its length, properties with theirs. */
+  append(message: Message, properties: SentProperties): void {
     const { body } = message
-    this.#reserve(batchBytesAtMost(message, rest))
+    this.#reserve(batchBytesAtMost(message, properties))
     const start = this.#end
     const bodyStart = start + FIXED_BYTES - 2
     const view = this.#view
@@ -182,7 +175,7 @@ export class BatchEncoder {
     const buffer = this.#buffer
     buffer.set(body, bodyStart)
     const propertiesStart = bodyStart + body.length + 2
-    const propertiesBytes = this.#head.write(buffer, propertiesStart, message, idHead, count, rest)
+    const propertiesBytes = properties.writeTo(buffer, propertiesStart)
     view.setInt16(propertiesStart - 2, propertiesBytes)
     const end = propertiesStart + propertiesBytes
     this.#end = end

@@ -49,8 +49,15 @@ export class Fields {
     for (const name in given) {
       // Fast path: most messages have only these fields.
       if (name === 'topic' || name === 'body' || name === 'tags' || name === 'keys') continue
-      if (!this.#names.has(name) && !this.#innocent.has(name)) this.#judge(given as Record<string, unknown>, name)
+      this.checkName(given, name)
     }
+  }
+
+  /** Checks one name, and returns whether it is a field. */
+  checkName(given: object, name: string): boolean {
+    if (this.#names.has(name)) return true
+    if (!this.#innocent.has(name)) this.#judge(given as Record<string, unknown>, name)
+    return false
   }
 
   #judge(given: Readonly<Record<string, unknown>>, name: string): void {

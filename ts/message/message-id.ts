@@ -123,3 +123,10 @@ export function decodeOffsetMessageId(id: string): OffsetMessageId {
     commitLogOffset: new Long(bytes.readInt32BE(tail + 8), bytes.readInt32BE(tail + 4))
   }
 }
+
+/** The commit log offset in an offset id; as a number where that is exact, which is much cheaper. */
+export function commitLogOffsetOf(id: string): number | Long {
+  const offset = Number(`0x${id.slice(-16)}`)
+  const isWhole = id.length === 32 || id.length === 56
+  return isWhole && Number.isSafeInteger(offset) ? offset : decodeOffsetMessageId(id).commitLogOffset
+}

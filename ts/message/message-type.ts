@@ -1,4 +1,4 @@
-import type { Message } from './message.js'
+import { type Message, specialOf } from './message.js'
 import { MessageConst } from './properties.js'
 
 /** What kind of message it is, for hooks and traces (`common/message/MessageType.java`, in its order). */
@@ -15,16 +15,11 @@ export const MessageType = {
 /** One of {@link MessageType}. */
 export type MessageType = (typeof MessageType)[keyof typeof MessageType]
 
-const DELAYS = [
-  '__STARTDELIVERTIME',
-  MessageConst.DELAY,
-  MessageConst.TIMER_DELIVER_MS,
-  MessageConst.TIMER_DELAY_SEC,
-  MessageConst.TIMER_DELAY_MS
-]
-
 /** The kind of a message that is sent (`impl/producer/DefaultMQProducerImpl.java#sendKernelImpl`). */
 export function messageTypeOf(message: Message): MessageType {
-  if (DELAYS.some(name => message.getProperty(name) !== undefined)) return MessageType.Delay_Msg
-  return message.getProperty('TRAN_MSG') === 'true' ? MessageType.Trans_Msg_Half : MessageType.Normal_Msg
+  // The second is how Alibaba Cloud's clients delay a message.
+  if (message.delayed || message.getProperty('__STARTDELIVERTIME') !== undefined) return MessageType.Delay_Msg
+  return specialOf(message, MessageConst.TRANSACTION_PREPARED) === 'true'
+    ? MessageType.Trans_Msg_Half
+    : MessageType.Normal_Msg
 }

@@ -12,7 +12,8 @@ import {
   checkPropertiesLength,
   checkPropertyText,
   encodeProperty,
-  isBlank
+  isBlank,
+  isPlainText
 } from './properties.js'
 
 /** The fields of a message to send. `Body` is the input of the producer's serializer, if it has one. */
@@ -91,8 +92,17 @@ const DELAYS = [
   MessageConst.TIMER_DELIVER_MS
 ] as const
 
+type SpecialName = (typeof MessageConst)[keyof typeof MessageConst]
+const SPECIAL_NAMES: ReadonlySet<string> = new Set(Object.values(MessageConst))
+const NO_ENTRIES: string[] = []
+const NO_BODY = Buffer.alloc(0)
+
 /** Set by the class, whose private fields it needs. */
 let copyWith: (message: Message, properties: Readonly<Record<string, string | undefined>>) => Message
+/** The names and values of a message's properties in turn, except tags, keys and `WAIT`. Later changes do not reach them. */
+export let entriesOf: (message: Message) => readonly string[]
+/** A property that {@link MessageConst} names, other than tags, keys and `WAIT`; faster than `getProperty`. */
+export let specialOf: (message: Message, name: SpecialName) => string | undefined
 let putUnchecked: (message: Message, name: string, value: string) => void
 
 /** A message to be sent (`common/message/Message.java`). */
@@ -108,8 +118,12 @@ export class Message {
   #body: Buffer
   #tags: string | undefined
   #keys: string | undefined
-  /** All other properties. */
-  #properties: Map<string, string> | undefined
+  /** All other properties: names and values in turn. There are few, and a list is far cheaper to build than a Map. */
+  #entries: string[]
+  /** Whether others have that list too, so that a change must copy it. */
+  #isShared: boolean
+  /** Whether one of them may mean something to RocketMQ. Most lookups end here. */
+  #hasSpecial: boolean
 
   /**
    * @param body replaces `init.body`, for example with its serialized form
@@ -117,26 +131,55 @@ export class Message {
    *   field name is misspelt
    */
   constructor(init: MessageInit, body: MessageBody = init.body) {
-    FIELDS.check(init)
     this.topic = init.topic
-    this.flag = init.flag === undefined ? 0 : checkFlag(init.flag)
-    this.waitStoreMsgOK = init.waitStoreMsgOK ?? true
+    this.flag = 0
+    this.waitStoreMsgOK = true
     this.transactionId = undefined
-    this.#body = bodyBytes(body)
+    this.#body = NO_BODY
     this.#tags = undefined
     this.#keys = undefined
-    this.#properties = undefined
-    if (init.tags !== undefined) this.tags = init.tags
-    if (init.keys !== undefined) this.setKeys(init.keys)
-    if (init.orderingKey !== undefined) this.orderingKey = init.orderingKey
+    this.#entries = NO_ENTRIES
+    this.#isShared = true
+    this.#hasSpecial = false
+    let flag, waitStoreMsgOK, tags, keys, orderingKey, properties, deduplicationId
+    let mayBeDelayed = false
+    if (Object.getPrototypeOf(init) === Object.prototype) {
+      // Objects that are built by a spread differ in shape, and then reading a missing field is slow.
+      for (const name in init) {
+        const value = init[name as keyof MessageInit] as never
+        if (name === 'topic' || name === 'body') continue
+        else if (name === 'tags') tags = value
+        else if (name === 'keys') keys = value
+        else if (name === 'properties') properties = value
+        else if (name === 'orderingKey') orderingKey = value
+        else if (name === 'flag') flag = value
+        else if (name === 'deduplicationId') deduplicationId = value
+        else if (name === 'waitStoreMsgOK') waitStoreMsgOK = value
+        else if (FIELDS.checkName(init, name)) mayBeDelayed = true
+      }
+    } else {
+      FIELDS.check(init)
+      ;({ flag, waitStoreMsgOK, tags, keys, orderingKey, properties, deduplicationId } = init)
+      mayBeDelayed = true
+    }
+    if (flag !== undefined) this.flag = checkFlag(flag)
+    this.waitStoreMsgOK = waitStoreMsgOK ?? true
+    this.#body = bodyBytes(body)
+    if (tags !== undefined) this.tags = tags
+    if (keys !== undefined) this.setKeys(keys)
+    if (orderingKey !== undefined) this.orderingKey = orderingKey
+    if (mayBeDelayed) this.#putDelays(init)
+    if (properties !== undefined) this.#putUserProperties(properties)
+    if (deduplicationId !== undefined) this.deduplicationId = deduplicationId
+  }
+
+  #putDelays(init: MessageInit): void {
     if (init.delayTimeLevel !== undefined) this.delayTimeLevel = init.delayTimeLevel
     if (init.delayTimeSec !== undefined) this.delayTimeSec = init.delayTimeSec
     if (init.delayTimeMs !== undefined) this.delayTimeMs = init.delayTimeMs
     if (init.delayMs !== undefined) this.delayTimeMs = init.delayMs
     if (init.deliverTimeMs !== undefined) this.deliverTimeMs = init.deliverTimeMs
     if (init.deliverAt !== undefined) this.deliverTimeMs = Number(init.deliverAt)
-    if (init.properties !== undefined) this.#putUserProperties(init.properties)
-    if (init.deduplicationId !== undefined) this.deduplicationId = init.deduplicationId
   }
 
   /** The body. An assigned string is encoded as UTF-8. */
@@ -174,20 +217,20 @@ export class Message {
 
   /** Messages with the same key keep their order. Undefined and the empty string mean no key. */
   get orderingKey(): string | undefined {
-    return this.#properties?.get(MessageConst.SHARDING_KEY)
+    return this.#special(MessageConst.SHARDING_KEY)
   }
   set orderingKey(key: string | undefined) {
-    if (key === undefined || key === '') this.#properties?.delete(MessageConst.SHARDING_KEY)
+    if (key === undefined || key === '') this.#delete(MessageConst.SHARDING_KEY)
     else this.#put(MessageConst.SHARDING_KEY, checkPropertyText('orderingKey', key))
   }
 
   /** See {@link MessageInit.deduplicationId}; undefined for none. */
   get deduplicationId(): string | undefined {
-    return this.#properties?.get(MessageConst.DEDUPLICATION_ID)
+    return this.#special(MessageConst.DEDUPLICATION_ID)
   }
   set deduplicationId(id: string | undefined) {
-    this.#properties?.delete(MessageConst.DEDUPLICATION)
-    if (id === undefined) this.#properties?.delete(MessageConst.DEDUPLICATION_ID)
+    this.#delete(MessageConst.DEDUPLICATION)
+    if (id === undefined) this.#delete(MessageConst.DEDUPLICATION_ID)
     else this.#put(MessageConst.DEDUPLICATION_ID, checkDeduplicationId(id))
   }
 
@@ -225,7 +268,7 @@ export class Message {
 
   /** The priority from 0, for priority topics; −1 for none. */
   get priority(): number {
-    return this.#properties?.has(MessageConst.PRIORITY) === true ? this.#number(MessageConst.PRIORITY) : -1
+    return Number(this.#special(MessageConst.PRIORITY) ?? -1)
   }
   set priority(priority: number) {
     this.#putNumber(MessageConst.PRIORITY, 'priority', priority)
@@ -236,13 +279,13 @@ export class Message {
     return this.getProperty(MessageConst.BUYER_ID)
   }
   set buyerId(buyerId: string | undefined) {
-    if (buyerId === undefined) this.#properties?.delete(MessageConst.BUYER_ID)
+    if (buyerId === undefined) this.#delete(MessageConst.BUYER_ID)
     else this.#put(MessageConst.BUYER_ID, checkPropertyText('buyerId', buyerId))
   }
 
   /** Whether the message has a delay. */
   get delayed(): boolean {
-    return this.#properties !== undefined && DELAYS.some(name => this.#properties!.has(name))
+    return this.#hasSpecial && this.#hasDelay()
   }
 
   /**
@@ -252,15 +295,9 @@ export class Message {
    * U+0001 or U+0002 (`common/message/Message.java#putUserProperty`)
    */
   putUserProperty(name: string, value: string): this {
-    if (RESERVED_PROPERTIES.has(name)) {
-      throw new InvalidArgumentError(`the property ${name} is reserved; use another name`)
-    }
-    if (typeof name !== 'string' || typeof value !== 'string' || isBlank(name) || isBlank(value)) {
-      throw new InvalidArgumentError(
-        `name and value of a property must be non-blank strings (${quoted(name)}=${quoted(value)})`
-      )
-    }
-    this.#put(checkPropertyText('the name of a property', name), checkPropertyText(`property ${name}`, value))
+    if (!ordinaryNames.has(name)) this.#hasSpecial = checkUserName(name, value) || this.#hasSpecial
+    if (!isPlainText(value)) checkUserValue(name, value)
+    this.#set(name, value)
     return this
   }
 
@@ -279,13 +316,14 @@ export class Message {
       case MessageConst.WAIT:
         return String(this.waitStoreMsgOK)
       default:
-        return this.#properties?.get(name)
+        return this.#get(name)
     }
   }
 
   /** A copy of all properties as they are sent, without the unique id. */
   get properties(): Map<string, string> {
-    const all = new Map(this.#properties)
+    const all = new Map<string, string>()
+    for (let at = 0; at < this.#entries.length; at += 2) all.set(this.#entries[at]!, this.#entries[at + 1]!)
     if (this.#keys !== undefined) all.set(MessageConst.KEYS, this.#keys)
     if (this.#tags !== undefined) all.set(MessageConst.TAGS, this.#tags)
     all.set(MessageConst.WAIT, String(this.waitStoreMsgOK))
@@ -299,7 +337,9 @@ export class Message {
     copy.waitStoreMsgOK = this.waitStoreMsgOK
     copy.#tags = this.#tags
     copy.#keys = this.#keys
-    if (this.#properties !== undefined) copy.#properties = new Map(this.#properties)
+    copy.#entries = this.#entries
+    copy.#hasSpecial = this.#hasSpecial
+    this.#isShared = true
     return copy
   }
 
@@ -309,17 +349,14 @@ export class Message {
    * @throws InvalidArgumentError above 32767 bytes
    */
   encodeProperties(uniqueId: string): string {
-    const head = encodePropertiesHead(uniqueId, this.waitStoreMsgOK, this.#tags)
-    return checkPropertiesLength(head + this.encodePropertiesRest())
+    return checkPropertiesLength(
+      encodePropertiesOf(uniqueId, this.waitStoreMsgOK, this.#tags, this.#keys, this.#entries)
+    )
   }
 
-  /** The encoded properties after the head that all messages share; often empty. */
+  /** The encoded properties after the unique id, `WAIT` and the tags; often empty. */
   encodePropertiesRest(): string {
-    let encoded = this.#keys === undefined ? '' : KEYS_HEAD + this.#keys + '\u0002'
-    if (this.#properties !== undefined) {
-      for (const [name, value] of this.#properties) encoded += encodeProperty(name, value)
-    }
-    return encoded
+    return encodeRest(this.#keys, this.#entries)
   }
 
   #putUserProperties(properties: Readonly<Record<string, string>> | ReadonlyMap<string, string>): void {
@@ -328,26 +365,66 @@ export class Message {
         `properties must be an object or a Map with string values, not ${quoted(properties)}`
       )
     }
+    if (Object.getPrototypeOf(properties) === Object.prototype) {
+      const record = properties as Readonly<Record<string, string>>
+      for (const name in record)
+        if (Object.prototype.hasOwnProperty.call(record, name)) this.putUserProperty(name, record[name]!)
+      return
+    }
     const entries: Iterable<[string, string]> = isMap(properties)
       ? properties
       : Object.entries(properties as Readonly<Record<string, string>>)
     for (const [name, value] of entries) this.putUserProperty(name, value)
   }
 
+  #indexOf(name: string): number {
+    const entries = this.#entries
+    for (let at = 0; at < entries.length; at += 2) if (entries[at] === name) return at
+    return -1
+  }
+
+  #get(name: string): string | undefined {
+    const at = this.#indexOf(name)
+    return at < 0 ? undefined : this.#entries[at + 1]
+  }
+
+  #special(name: string): string | undefined {
+    return this.#hasSpecial ? this.#get(name) : undefined
+  }
+
+  #hasDelay(): boolean {
+    for (const name of DELAYS) if (this.#indexOf(name) >= 0) return true
+    return false
+  }
+
+  /** Sets a property that may mean something to RocketMQ. */
   #put(name: string, value: string): void {
-    this.#properties ??= new Map()
-    this.#properties.set(name, value)
+    this.#hasSpecial = true
+    this.#set(name, value)
+  }
+
+  #set(name: string, value: string): void {
+    const at = this.#indexOf(name)
+    if (this.#isShared) this.#entries = this.#entries.length === 0 ? [] : this.#entries.slice()
+    this.#isShared = false
+    if (at < 0) this.#entries.push(name, value)
+    else this.#entries[at + 1] = value
+  }
+
+  #delete(name: string): void {
+    const at = this.#hasSpecial ? this.#indexOf(name) : -1
+    if (at >= 0) this.#entries = this.#entries.toSpliced(at, 2)
   }
 
   #number(name: string): number {
-    return Number(this.#properties?.get(name) ?? 0)
+    return Number(this.#special(name) ?? 0)
   }
 
   /** With two delays, brokers would apply one and silently ignore the other. */
   #putDelay(name: (typeof DELAYS)[number], what: string, value: number): void {
     checkNumber(what, value)
-    const other = DELAYS.find(delay => delay !== name && this.#properties?.has(delay) === true)
-    if (value === 0) this.#properties?.delete(name)
+    const other = DELAYS.find(delay => delay !== name && this.#special(delay) !== undefined)
+    if (value === 0) this.#delete(name)
     else if (other === undefined) this.#put(name, String(value))
     else throw new InvalidArgumentError(`${what} cannot be combined with the delay ${other}; a message has one delay`)
   }
@@ -364,18 +441,46 @@ export class Message {
       else message.#put(name, value)
     }
     copyWith = (message, properties) => {
-      const { topic, flag, waitStoreMsgOK } = message
-      const copy = new Message({ topic, body: message.#body, flag, waitStoreMsgOK })
-      copy.#tags = message.#tags
-      copy.#keys = message.#keys
-      copy.#properties = new Map(message.#properties)
+      const copy = Message.prototype.clone.call(message)
       for (const name in properties) {
         const value = properties[name]
-        if (value !== undefined) copy.#properties.set(name, checkPropertyText(name, value))
+        if (value !== undefined) copy.#put(name, checkPropertyText(name, value))
       }
       return copy
     }
+    entriesOf = message => {
+      message.#isShared = true
+      return message.#entries
+    }
+    specialOf = (message, name) => message.#special(name)
   }
+}
+
+/** Names that have passed {@link checkUserName}, and mean nothing to RocketMQ. */
+const ordinaryNames = new Set<string>()
+const MAX_ORDINARY_NAMES = 1_024
+
+/** Returns whether the name may mean something to RocketMQ, although users may set it. */
+function checkUserName(name: string, value: string): boolean {
+  if (RESERVED_PROPERTIES.has(name))
+    throw new InvalidArgumentError(`the property ${name} is reserved; use another name`)
+  if (typeof name !== 'string' || isBlank(name)) throw blankProperty(name, value)
+  checkPropertyText('the name of a property', name)
+  if (SPECIAL_NAMES.has(name)) return true
+  if (ordinaryNames.size === MAX_ORDINARY_NAMES) ordinaryNames.clear()
+  ordinaryNames.add(name)
+  return false
+}
+
+function checkUserValue(name: string, value: string): void {
+  if (typeof value !== 'string' || isBlank(value)) throw blankProperty(name, value)
+  checkPropertyText(`property ${name}`, value)
+}
+
+function blankProperty(name: unknown, value: unknown): InvalidArgumentError {
+  return new InvalidArgumentError(
+    `name and value of a property must be non-blank strings (${quoted(name)}=${quoted(value)})`
+  )
 }
 
 const MAX_DEDUPLICATION_ID_BYTES = 256
@@ -393,7 +498,7 @@ function checkDeduplicationId(id: string): string {
 /** The id that the broker has to check, which that of a deliberate copy is not. */
 export function idToCheck(message: Message): string | undefined {
   const id = message.deduplicationId
-  return id === undefined || message.getProperty(MessageConst.DEDUPLICATION) !== undefined ? undefined : id
+  return id === undefined || specialOf(message, MessageConst.DEDUPLICATION) !== undefined ? undefined : id
 }
 
 /** The stamp of a message that is sent again on purpose. */
@@ -447,10 +552,22 @@ function isStorable(value: unknown): value is string {
   return typeof value === 'string' && value !== '' && !value.includes(PROPERTY_SEPARATOR)
 }
 
-/** The head of every message's encoded properties. Similar messages share it, except for the id. */
-export function encodePropertiesHead(uniqueId: string, waitStoreMsgOK: boolean, tags: string | undefined): string {
-  const encoded = UNIQ_KEY_HEAD + uniqueId + (waitStoreMsgOK ? WAIT_TRUE_TAIL : WAIT_FALSE_TAIL)
-  return tags === undefined ? encoded : encoded + TAGS_HEAD + tags + '\u0002'
+/** The properties of a message as they are sent. */
+export function encodePropertiesOf(
+  uniqueId: string,
+  waitStoreMsgOK: boolean,
+  tags: string | undefined,
+  keys: string | undefined,
+  entries: readonly string[]
+): string {
+  const head = UNIQ_KEY_HEAD + uniqueId + (waitStoreMsgOK ? WAIT_TRUE_TAIL : WAIT_FALSE_TAIL)
+  return (tags === undefined ? head : head + TAGS_HEAD + tags + '\u0002') + encodeRest(keys, entries)
+}
+
+function encodeRest(keys: string | undefined, entries: readonly string[]): string {
+  let encoded = keys === undefined ? '' : KEYS_HEAD + keys + '\u0002'
+  for (let at = 0; at < entries.length; at += 2) encoded += encodeProperty(entries[at]!, entries[at + 1]!)
+  return encoded
 }
 
 /** What comes before the unique id in the encoded properties. */

@@ -148,17 +148,20 @@ export function isBlank(text: string): boolean {
  * @throws InvalidArgumentError if `text` is not a string, or contains one of the two separators
  */
 export function checkPropertyText(what: string, text: string): string {
-  if (text === lastGoodText) return text
+  if (isPlainText(text)) return text
   if (typeof text !== 'string') throw new InvalidArgumentError(`${what} must be a string, not ${quoted(text)}`)
   if (text.includes(NAME_VALUE_SEPARATOR) || text.includes(PROPERTY_SEPARATOR)) {
     throw new InvalidArgumentError(`${what} contains U+0001 or U+0002, which separate properties on the wire`)
   }
-  lastGoodText = text
   return text
 }
 
-/** Most messages have the same tags as the previous one. */
-let lastGoodText = ''
+/** A quick test for what most properties are: a short string without control characters that begins with no space. */
+export function isPlainText(text: string): boolean {
+  if (typeof text !== 'string' || text.length > 64 || text === '' || text.charCodeAt(0) <= 0x20) return false
+  for (let at = 1; at < text.length; at++) if (text.charCodeAt(at) < 0x20) return false
+  return true
+}
 
 /** Whether encoded properties of this many UTF-16 units are certainly within the limit. */
 export function isSurelyShort(units: number): boolean {

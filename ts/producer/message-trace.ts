@@ -1,14 +1,13 @@
-import { withoutNamespace } from '../client/namespace.js'
 import { CLIENT_OPTIONS } from '../client/client-config.js'
 import type { ErrorReporter } from '../diagnostics.js'
 import type { TraceSender } from '../trace/async-trace-dispatcher.js'
 import { AsyncTraceDispatcher, MAX_TRACE_BYTES } from '../trace/async-trace-dispatcher.js'
 import { TRACE_GROUP_PREFIX } from '../trace/trace-context.js'
 import { MessageType } from '../message/message-type.js'
-import type { EndTransactionContext, EndTransactionHook, SendMessageContext, SendMessageHook } from './hooks.js'
+import type { EndTransactionContext, EndTransactionHook } from './hooks.js'
 import type { ProducerConfig, ProducerOptions } from './options.js'
 import type { Producer } from './producer.js'
-import { SendStatus } from './types.js'
+import { plainName } from './send/tracer.js'
 
 /** The send timeout of a trace message (`AsyncTraceDispatcher.java#getAndCreateTraceProducer`). */
 const SEND_TIMEOUT_MS = 5000
@@ -38,7 +37,9 @@ export function traceProducerOptions<Body>(
     instanceName: `PID_CLIENT_INNER_TRACE_PRODUCER_${nameServers.join(';')}`,
     vipChannelEnabled: false,
     sendMsgTimeout: SEND_TIMEOUT_MS,
-    maxMessageSize: MAX_TRACE_BYTES
+    maxMessageSize: MAX_TRACE_BYTES,
+    // Records repeat so much that a higher level gains little.
+    compressLevel: 1
   }
 }
 
@@ -74,55 +75,6 @@ export function producerTraceDispatcher(
   return new AsyncTraceDispatcher(config, new ProducerTraceSender(sender), report)
 }
 
-/** The trace data recorded at the start of an attempt. */
-class BegunTrace {
-  constructor(
-    readonly timeStamp: number,
-    readonly topic: string,
-    readonly tags: string | undefined,
-    readonly keys: string | undefined
-  ) {}
-}
-
-/** Traces sends (`client/trace/hook/SendMessageTraceHookImpl.java`). */
-export class SendMessageTraceHook implements SendMessageHook {
-  readonly hookName = 'SendMessageTraceHook'
-  readonly #dispatcher: AsyncTraceDispatcher
-
-  constructor(dispatcher: AsyncTraceDispatcher) {
-    this.#dispatcher = dispatcher
-  }
-
-  sendMessageBefore(context: SendMessageContext): void {
-    const { tags, keys } = context.message
-    const topic = plainName(context.namespace, context.message.topic)
-    if (topic.startsWith(this.#dispatcher.traceTopicName)) return
-    context.mqTraceContext = new BegunTrace(Date.now(), topic, tags, keys)
-  }
-
-  /** Attempts without a response leave no record, as in Java. */
-  sendMessageAfter(context: SendMessageContext): void {
-    const { sendResult, mqTraceContext: begun } = context
-    if (!(begun instanceof BegunTrace) || sendResult === undefined || !sendResult.traceOn) return
-    this.#dispatcher.append({
-      traceType: 'Pub',
-      timeStamp: begun.timeStamp,
-      regionId: sendResult.regionId,
-      groupName: plainName(context.namespace, context.producerGroup),
-      topic: begun.topic,
-      msgId: sendResult.msgId,
-      tags: begun.tags,
-      keys: begun.keys,
-      storeHost: context.brokerAddr,
-      bodyLength: context.bodyBytes,
-      costTime: Date.now() - begun.timeStamp,
-      msgType: context.msgType,
-      offsetMsgId: sendResult.offsetMsgId,
-      success: sendResult.sendStatus === SendStatus.SEND_OK
-    })
-  }
-}
-
 /** Traces the ends of transactions (`client/trace/hook/EndTransactionTraceHookImpl.java`). */
 export class EndTransactionTraceHook implements EndTransactionHook {
   readonly hookName = 'EndTransactionTraceHook'
@@ -154,9 +106,4 @@ export class EndTransactionTraceHook implements EndTransactionHook {
       fromTransactionCheck: context.fromTransactionCheck
     })
   }
-}
-
-/** Traces do not have namespaces. */
-function plainName(namespace: string | undefined, name: string): string {
-  return namespace === undefined ? name : withoutNamespace(namespace, name)
 }

@@ -19,12 +19,7 @@ import type { AsyncTraceDispatcher } from '../trace/async-trace-dispatcher.js'
 import { BackPressure } from './send/back-pressure.js'
 import type { CheckForbiddenHook, SendMessageHook } from './hooks.js'
 import { ProducerHooks, hookOwner } from './hooks.js'
-import {
-  EndTransactionTraceHook,
-  SendMessageTraceHook,
-  producerTraceDispatcher,
-  traceProducerOptions
-} from './message-trace.js'
+import { EndTransactionTraceHook, producerTraceDispatcher, traceProducerOptions } from './message-trace.js'
 import type { ProducerConfig, ProducerOptions } from './options.js'
 import { PRODUCER_OPTIONS, checkProducerConfig } from './options.js'
 import { startFaultStrategy } from './send/fault-tolerance.js'
@@ -43,11 +38,12 @@ import { checkedMessages, isList, toMessage } from './send/content.js'
 import { hasDestination, sendByKey } from './batch/keyed-batch.js'
 import type { SendBatchOptions } from './batch/send-batch.js'
 import { sendInParts } from './batch/send-batch.js'
-import { SendOrder } from './send/order.js'
+import { SendLines } from './send/lines.js'
 import { Sending } from './send/sending.js'
 import { createTopic, fetchPublishQueues } from './topics.js'
 import type { QueueSelector, SendCallback, SendOptions, SendResult } from './types.js'
 import type { WritableOptions } from './writable.js'
+import { SendTracer } from './send/tracer.js'
 import { WaitingSends } from './send/waiting.js'
 import { MessageWritable } from './writable.js'
 import { BrokerVersions } from './send/broker-versions.js'
@@ -443,7 +439,8 @@ export class Producer<Body = MessageBody> {
       table,
       faults: startFaultStrategy(this.#config, instance, table),
       versions: new BrokerVersions(instance, producerGroup),
-      order: new SendOrder(),
+      lines: new SendLines(),
+      tracer: undefined,
       waiting: new WaitingSends(),
       hooks: this.#hooks,
       hookOwner: hookOwner(this.#config, instance),
@@ -506,7 +503,8 @@ export class Producer<Body = MessageBody> {
       const options = traceProducerOptions(this.#given, instance.nameServerApi.nameServers.addresses)
       const dispatcher = producerTraceDispatcher(this.#config, new Producer(options, this.#registry), instance.report)
       await dispatcher.start()
-      this.#hooks.addSendMessageHook(new SendMessageTraceHook(dispatcher))
+      const { context } = this.#sending!
+      context.tracer = new SendTracer(dispatcher, this.#config, instance, context.table)
       this.#hooks.addEndTransactionHook(new EndTransactionTraceHook(dispatcher, this.#config.namespace))
       return dispatcher
     } catch (error) {

@@ -27,7 +27,8 @@ export interface CompletionSink {
     queueOffsetHigh: number,
     offsetMsgId: string,
     traceOn: boolean,
-    regionId: string | undefined
+    regionId: string | undefined,
+    recallHandle: string | undefined
   ): void
   responded(token: number, response: RemotingCommand): void
   pulled(token: number, batch: PulledBatch): void
@@ -98,7 +99,10 @@ export class CompletionReader {
     const flags = view.getUint32(at + 16, true)
     const msgIdEnd = at + 28 + view.getUint32(at + 20, true)
     const offsetMsgId = this.#offsetIds.read(this.#buffer, view, at + 28, msgIdEnd)
-    const regionId = flags & 2 ? this.#text(msgIdEnd, view.getUint32(at + 24, true)) : undefined
+    const regionBytes = view.getUint32(at + 24, true)
+    const regionId = flags & 2 ? this.#text(msgIdEnd, regionBytes) : undefined
+    const handleAt = msgIdEnd + regionBytes
+    const recallHandle = flags & 4 ? this.#text(handleAt + 4, this.#u32(handleAt)) : undefined
     this.#sink.sent(
       token,
       view.getInt32(at, true),
@@ -107,7 +111,8 @@ export class CompletionReader {
       view.getInt32(at + 12, true),
       offsetMsgId,
       (flags & 1) !== 0,
-      regionId
+      regionId,
+      recallHandle
     )
   }
 

@@ -14,8 +14,6 @@ const SOON = Promise.resolve()
  * Its listener is called in microtasks, because user code must not run while completions are being read.
  */
 export class PendingPull implements SendWaiter {
-  /** The pulls in flight of all clients of this process. */
-  static count = 0
   readonly requestCode = RequestCode.PULL_MESSAGE
   readonly #request: PullRequest
   readonly #listener: PullListener
@@ -35,7 +33,6 @@ export class PendingPull implements SendWaiter {
 
   /** Sends the request, and once more after GO_AWAY. */
   start(): void {
-    PendingPull.count++
     this.#attempt(this.#request)
   }
 
@@ -44,7 +41,6 @@ export class PendingPull implements SendWaiter {
   }
 
   onPulled(batch: PulledBatch): void {
-    PendingPull.count--
     void SOON.then(() => this.#listener.onPulled(batch))
   }
 
@@ -67,7 +63,6 @@ export class PendingPull implements SendWaiter {
   }
 
   onFailed(failure: Error): void {
-    PendingPull.count--
     void SOON.then(() => this.#listener.onFailed(failure))
   }
 

@@ -54,9 +54,7 @@ const SYSTEM_ERROR = 1
  * its response before the other callbacks have run, so without a limit a fast producer would starve the timers and
  * sockets of its process.
  */
-const COMPLETION_BYTES = 256 * 1024
-/** The limit while this process has pulls in flight, which get only one response per queue and iteration. */
-const BYTES_BESIDE_PULLS = 16 * 1024
+const COMPLETION_BYTES = 16 * 1024
 /**
  * The first requests of a tick are submitted at this count, and the rest in chunks of this many bytes, so that sockets
  * and broker work while the remaining requests are being written. Smaller chunks cost more than they gain.
@@ -94,8 +92,8 @@ export class RemotingClient {
   readonly #channels = new Map<string, Channel>()
   readonly #byIndex: Channel[] = []
   #completions = Buffer.allocUnsafeSlow(COMPLETION_BYTES)
-  /** Its first part, used while pulls are in flight. */
-  #part = this.#completions.subarray(0, BYTES_BESIDE_PULLS)
+  /** Its first part. The rest is for single responses that are larger. */
+  #part = this.#completions.subarray(0, COMPLETION_BYTES)
   #turnBytes = 0
   readonly #calls: (SendWaiter | undefined)[] = []
   readonly #freeTokens: number[] = []
@@ -108,7 +106,7 @@ export class RemotingClient {
   #closeHandler: (address: string, reason: string) => void = () => undefined
   #closed = false
   readonly #hooks: RPCHooks | undefined
-  /** Kept for sends that hooks see. */
+  /** Kept for retries, and for sends that hooks see. */
   readonly #templates: SendTemplateFields[] = []
   readonly #credentials: SessionCredentials | undefined
   #credentialsVersion = 0
@@ -352,7 +350,7 @@ export class RemotingClient {
 
   /** Fetches and dispatches completions until none are left, or it must yield to the event loop. */
   #drain(): void {
-    let into = PendingPull.count > 0 ? this.#part : this.#completions
+    let into = this.#part
     for (;;) {
       const bytes = this.#native.fetch(into)
       if (bytes === 0) return
@@ -360,14 +358,14 @@ export class RemotingClient {
         if (bytes > this.#completions.length) {
           this.#completions = Buffer.allocUnsafeSlow(bytes)
           this.#reader.use(this.#completions)
-          this.#part = this.#completions.subarray(0, BYTES_BESIDE_PULLS)
+          this.#part = this.#completions.subarray(0, COMPLETION_BYTES)
         }
         into = this.#completions
         continue
       }
       this.#reader.read(bytes)
       this.#turnBytes += bytes
-      if (this.#turnBytes >= into.length && !this.#closed) {
+      if (this.#turnBytes >= COMPLETION_BYTES && !this.#closed) {
         this.#turnBytes = 0
         // The addon does not signal again until a fetch has returned nothing.
         timers.setImmediate(() => this.#drain())
@@ -378,8 +376,8 @@ export class RemotingClient {
 
   #sink(): CompletionSink {
     return {
-      sent: (token, code, queueId, low, high, offsetMsgId, traceOn, regionId) =>
-        this.#take(token)?.onSent(code, queueId, low, high, offsetMsgId, traceOn, regionId),
+      sent: (token, code, queueId, low, high, offsetMsgId, traceOn, regionId, recallHandle) =>
+        this.#take(token)?.onSent(code, queueId, low, high, offsetMsgId, traceOn, regionId, recallHandle),
       responded: (token, response) => {
         const pending = this.#take(token)
         pending?.onResponse(response.code === ResponseCode.NO_PERMISSION ? this.#advised(response, pending) : response)

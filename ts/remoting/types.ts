@@ -111,7 +111,8 @@ export interface SendWaiter {
     queueOffsetHigh: number,
     offsetMsgId: string,
     traceOn: boolean,
-    regionId: string | undefined
+    regionId: string | undefined,
+    recallHandle?: string
   ): void
   /**
    * Any other response: an error code, or a success with header fields beyond those of `onSent`, or with a transaction

@@ -13,6 +13,12 @@ export class TopicPublishInfo {
   readonly messageQueues: readonly MessageQueue[]
   /** Whether the topic name was validated for sending. */
   isChecked = false
+  /**
+   * Whether every broker is known to store each message of a batch by itself. With queues of type BatchCQ it stores the batch as one
+   * message, and filters and indexes it by the batch's tags and keys.
+   */
+  splitsBatches = false
+  readonly #splitting = new Set<string>()
   /** Set for a static topic. */
   readonly #logical: readonly LogicalQueues[] | undefined
   readonly #brokerNames: readonly string[]
@@ -55,6 +61,14 @@ export class TopicPublishInfo {
       if (passes === undefined || passes(brokerName)) return queue
     }
     return undefined
+  }
+
+  /** Notes how a broker has stored a batch. */
+  noteBatch(queue: MessageQueue, wasSplit: boolean): void {
+    if (wasSplit && this.splitsBatches) return
+    if (wasSplit) this.#splitting.add(this.#brokerOf(queue))
+    else this.#splitting.clear()
+    this.splitsBatches = wasSplit && this.#brokerNames.every(name => this.#splitting.has(name))
   }
 
   /** The broker that a deduplication id belongs to; undefined if there is no choice. */

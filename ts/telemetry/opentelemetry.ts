@@ -1,6 +1,15 @@
 import { tracingChannel } from 'node:diagnostics_channel'
 import type { Counter, Histogram, Meter, MeterProvider, Span, Tracer, TracerProvider } from '@opentelemetry/api'
-import { SpanKind, SpanStatusCode, context, diag, metrics, propagation, trace } from '@opentelemetry/api'
+import {
+  SpanKind,
+  SpanStatusCode,
+  context,
+  createNoopMeter,
+  diag,
+  metrics,
+  propagation,
+  trace
+} from '@opentelemetry/api'
 import { toError } from '../errors.js'
 import type { SendEvent } from '../producer/send/event.js'
 import { TRACE_GROUP_PREFIX } from '../trace/trace-context.js'
@@ -108,6 +117,7 @@ interface Begun {
 /** Spans and metrics of sends. */
 class SendTelemetry {
   readonly #tracer: Tracer
+  readonly #hasMetrics: boolean
   readonly #sentMessages: Counter
   readonly #duration: Histogram
   readonly #begun = new Map<SendEvent, Begun>()
@@ -115,6 +125,7 @@ class SendTelemetry {
 
   constructor(tracer: Tracer, meter: Meter) {
     this.#tracer = tracer
+    this.#hasMetrics = meter !== createNoopMeter()
     this.#sentMessages = meter.createCounter('messaging.client.sent.messages', {
       unit: '{message}',
       description: 'Number of messages producer attempted to send to the broker.'
@@ -135,7 +146,7 @@ class SendTelemetry {
       { kind: SpanKind.PRODUCER, attributes: startAttributes(event), links: creationLinks(event.messages) },
       parent
     )
-    this.#begun.set(event, { span, startMs: performance.now() })
+    this.#begun.set(event, { span, startMs: this.#hasMetrics ? performance.now() : 0 })
     propagation.inject(trace.setSpan(parent, span), event.properties)
   }
 
@@ -157,6 +168,7 @@ class SendTelemetry {
     } finally {
       span.end()
     }
+    if (!this.#hasMetrics) return
     const attributes = metricAttributes(event)
     // Auto-batched messages have a result, but no attempts of their own.
     if (event.attempts > 0 || event.result !== undefined) this.#sentMessages.add(event.messages.length, attributes)

@@ -173,7 +173,6 @@ impl Handler {
         );
         if stored
             && let Ok(header) = response.header::<SendMessageResponseHeader<'_>>()
-            && header.recall_handle.is_none()
             && header.positions.is_none()
             && header.batch_uniq_id.is_none()
             // The short form has no room for another than that of the message.

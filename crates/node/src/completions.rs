@@ -3,8 +3,8 @@
 //!
 //! ```text
 //! every record  u32 kind | u32 record bytes | u32 token | ...
-//! 1 SENT        i32 code | i32 queueId | i64 queueOffset | u32 flags (1 traceOn, 2 region given) | u32 msgId len | u32 region len
-//!               msgId | region
+//! 1 SENT        i32 code | i32 queueId | i64 queueOffset | u32 flags (1 traceOn, 2 region given, 4 handle given) | u32 msgId len
+//!               u32 region len | msgId | region | if given: u32 recall handle len | recall handle
 //! 2 RESPONSE    i32 code | i32 version | u32 remark len or NONE | u32 ext count | u32 body index or NONE | remark | ext*
 //! 3 PULLED      i32 code | i32 suggestWhichBrokerId | i64 nextBegin | i64 min | i64 max | i64 offsetDelta | u32 message count
 //!               u32 body index or NONE | u32 remark len or NONE | u32 unreadable len or NONE | u32 inline body len
@@ -173,10 +173,13 @@ impl Completions {
         trace_on: bool,
     ) {
         let region = if region == "DefaultRegion" { "" } else { region };
-        let flags = u32::from(trace_on) | (u32::from(!region.is_empty()) << 1);
+        let flags = u32::from(trace_on) | (u32::from(!region.is_empty()) << 1) | (u32::from(header.recall_handle.is_some()) << 2);
         let mut record = RecordWriter::begin(&mut self.bytes, 1, token);
         record.i32(code).i32(header.queue_id).i64(header.queue_offset).u32(flags);
         record.u32(length(header.msg_id.len())).u32(length(region.len())).text(&header.msg_id).text(region);
+        if let Some(handle) = &header.recall_handle {
+            record.u32(length(handle.len())).text(handle);
+        }
         record.end();
     }
 

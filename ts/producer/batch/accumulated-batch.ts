@@ -5,6 +5,7 @@ import { uniqueIdTail } from '../../message/message-id.js'
 import { KEY_SEPARATOR } from '../../message/properties.js'
 import type { ResultListener } from '../callback.js'
 import { partOf } from './send-batch.js'
+import type { SendTracer, TracedSend } from '../send/tracer.js'
 import type { SendResult } from '../types.js'
 
 type Resolve = (result: SendResult | Promise<never>) => void
@@ -25,6 +26,8 @@ export class AccumulatedBatch {
   readonly #idCounts: number[] = []
   readonly #resolves: Resolve[] = []
   readonly #callbacks: ResultListener<SendResult>[] = []
+  /** By index, for the message trace. */
+  readonly #traced: (TracedSend | undefined)[] = []
   #keys: Set<string> | undefined
   #keysLength = 0
   /** See `SendContent`. */
@@ -71,8 +74,10 @@ export class AccumulatedBatch {
   add(
     idHead: string,
     idCount: number,
-    callback: ResultListener<SendResult> | undefined
+    callback: ResultListener<SendResult> | undefined,
+    traced: TracedSend | undefined
   ): Promise<SendResult> | undefined {
+    if (traced !== undefined) this.#traced[this.count] = traced
     this.#idHeads.push(idHead)
     this.#idCounts.push(idCount)
     if (callback !== undefined) {
@@ -93,7 +98,7 @@ export class AccumulatedBatch {
    *
    * @param result the batch's result; it has a msgId only if the broker returned one, as it does for BatchCQ
    */
-  succeed(result: SendResult): void {
+  succeed(result: SendResult, tracer: SendTracer | undefined): void {
     const { count } = this
     const offsetMsgIds = result.msgId === '' ? result.offsetMsgId.split(',') : undefined
     if (offsetMsgIds !== undefined && offsetMsgIds.length !== count) {
@@ -105,7 +110,7 @@ export class AccumulatedBatch {
     }
     for (let index = 0; index < count; index++) {
       const offsetMsgId = offsetMsgIds?.[index] ?? result.offsetMsgId
-      this.#settle(index, partOf(result, index, this.#msgId(index), offsetMsgId))
+      this.#settle(index, partOf(result, index, this.#msgId(index), offsetMsgId), tracer)
     }
   }
 
@@ -115,8 +120,8 @@ export class AccumulatedBatch {
   }
 
   /** Resolves one message that was resent individually. */
-  succeedAlone(index: number, result: SendResult): void {
-    this.#settle(index, partOf(result, 0, this.#msgId(index), result.offsetMsgId))
+  succeedAlone(index: number, result: SendResult, tracer: SendTracer | undefined): void {
+    this.#settle(index, partOf(result, 0, this.#msgId(index), result.offsetMsgId), tracer)
   }
 
   /** Fails one message. */
@@ -129,7 +134,9 @@ export class AccumulatedBatch {
     return this.#idHeads[index]! + uniqueIdTail(this.#idCounts[index]!)
   }
 
-  #settle(index: number, result: SendResult): void {
+  #settle(index: number, result: SendResult, tracer: SendTracer | undefined): void {
+    const traced = tracer === undefined ? undefined : this.#traced[index]
+    if (traced !== undefined) tracer!.stored(traced, result, traced.bodyBytes)
     if (this.#resolves.length > 0) this.#resolves[index]!(result)
     else this.#callbacks[index]!.tell(undefined, result)
   }

@@ -1,18 +1,20 @@
 import { abortable } from '../../client/abortable.js'
 import { checkMessage } from '../../client/validators.js'
 import type { RocketMQError } from '../../errors.js'
-import { AbortedError, SendError, asRocketMQError } from '../../errors.js'
+import { AbortedError, ProtocolError, SendError, asRocketMQError } from '../../errors.js'
 import { BatchEncoder, batchBytesAtMost, messagesOf } from '../../message/batch.js'
 import { nextUniqueCount, uniqueIdHead } from '../../message/message-id.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { Message, idToCheck } from '../../message/message.js'
+import { Message, idToCheck, specialOf } from '../../message/message.js'
 import { MAX_PROPERTIES_BYTES, MessageConst } from '../../message/properties.js'
-import { checkedPropertiesRest } from '../../message/sent-properties.js'
+import { SentProperties } from '../../message/sent-properties.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { AccumulatedBatch } from './accumulated-batch.js'
 import type { ResultListener } from '../callback.js'
 import type { ProducerConfig } from '../options.js'
-import type { PublishTable } from '../publish-table.js'
+import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
+import type { OpenBatch } from '../send/lines.js'
+import type { Sender } from '../send/pending-send.js'
 import type { SendArguments } from '../send/arguments.js'
 import type { SendContent } from '../send/content.js'
 import { encodedBatchContent } from '../send/content.js'
@@ -30,8 +32,6 @@ export type SendBatch = (
 
 /** With this many batches of a lane in flight, a partial batch waits for one of them. */
 const MAX_IN_FLIGHT = 4
-/** The maximum number of idle lanes that are kept. */
-const MAX_IDLE_LANES = 1_024
 const SPARE_ENCODERS = 8
 /**
  * A batch's properties hold the keys of all its messages. This limit keeps them, with the tags, within the maximum
@@ -41,38 +41,35 @@ const MAX_KEYS_BYTES = MAX_PROPERTIES_BYTES / 2
 /** Longer tags or ordering keys would leave too little room for the keys. */
 const MAX_LABEL_LENGTH = 1_024
 
-/**
- * Messages that can share a batch: those with the same topic, chosen queue, tags and waitStoreMsgOK, sent for promises
- * or with callbacks (`ProduceAccumulator.java#AggregateKey`). Tags must match because a topic with queues of type
- * BatchCQ filters whole batches.
- */
-class Lane {
+/** What the messages of a batch have in common (`ProduceAccumulator.java#AggregateKey`). */
+interface Kind {
+  readonly topic: string
+  /** Undefined for round-robin. */
+  readonly mq: MessageQueue | undefined
+  /** The broker of their deduplication ids; empty if any will do, and undefined if they have none. */
+  readonly home: string | undefined
+  /** False if the tags may differ, which a topic with queues of type BatchCQ does not allow. */
+  readonly isLabelled: boolean
+  readonly tags: string | undefined
+  readonly waitStoreMsgOK: boolean
+  /** Apache's proxy treats a whole batch as either FIFO or normal messages. */
+  readonly isOrdered: boolean
+  /** Sends with callbacks are retried by other rules. */
+  readonly forCallbacks: boolean
+}
+
+/** The batches of one kind. It exists while one is open or in flight. */
+interface Lane extends Kind, OpenBatch {
   open: AccumulatedBatch | undefined
-  inFlight = 0
+  inFlight: number
   holdTimer: NodeJS.Timeout | undefined
-  scheduled = false
+  scheduled: boolean
+}
 
-  constructor(
-    readonly key: string,
-    readonly topic: string,
-    readonly mq: MessageQueue | undefined,
-    /** The broker of the messages' deduplication ids; empty if any will do, and undefined if they have none. */
-    readonly home: string | undefined,
-    readonly tags: string | undefined,
-    readonly waitStoreMsgOK: boolean,
-    readonly forCallbacks: boolean
-  ) {}
-
-  takes(message: Message, mq: MessageQueue | undefined, home: string | undefined, forCallbacks: boolean): boolean {
-    return (
-      this.topic === message.topic &&
-      this.tags === message.tags &&
-      this.mq === mq &&
-      this.home === home &&
-      this.forCallbacks === forCallbacks &&
-      this.waitStoreMsgOK === message.waitStoreMsgOK
-    )
-  }
+function recreatedError(topic: string, brokerName: string): ProtocolError {
+  return new ProtocolError(
+    `topic ${topic} was recreated with queues of type BatchCQ on broker ${brokerName}, where no filter or query finds this message: send it again`
+  )
 }
 
 /** Whether the broker rejected a message, as opposed to the topic or the request. */
@@ -87,23 +84,22 @@ function isOfOneMessage(error: RocketMQError): boolean {
  * immediately.
  */
 export class Accumulator {
+  readonly #context: Sender
   readonly #config: ProducerConfig
   /** The maximum size of a batch; brokers apply their single-message limit to it. */
   readonly #maxBytes: number
   /** Bodies of at least this size are sent individually. */
   readonly #maxBodyBytes: number
   readonly #sendBatch: SendBatch
-  readonly #table: PublishTable
-  readonly #lanes = new Map<string, Lane>()
+  /** By the key of their queue, or by topic. */
+  readonly #lanes = new Map<string, Lane[]>()
   readonly #encoders: BatchEncoder[] = []
-  /** For each explicitly chosen queue, the lane of its last message. */
-  readonly #laneOfQueue = new Map<string, Lane>()
-  #lastLane: Lane | undefined
   #scheduled: Lane[] = []
   #batchedBytes = 0
 
-  constructor(config: ProducerConfig, table: PublishTable, sendBatch: SendBatch) {
-    this.#table = table
+  constructor(context: Sender, sendBatch: SendBatch) {
+    const { config } = context
+    this.#context = context
     this.#config = config
     this.#maxBytes = Math.min(config.batchMaxBytes, config.maxMessageSize)
     this.#maxBodyBytes = Math.min(config.compressMsgBodyOverHowmuch, this.#maxBytes / 2)
@@ -126,9 +122,8 @@ export class Accumulator {
       (message.tags === undefined || message.tags.length < MAX_LABEL_LENGTH) &&
       (message.orderingKey?.length ?? 0) < MAX_LABEL_LENGTH &&
       !message.topic.startsWith(RETRY_PREFIX) &&
-      message.getProperty(MessageConst.PRODUCER_GROUP) === undefined &&
-      message.getProperty(MessageConst.MESSAGE_TYPE) === undefined &&
-      (message.deduplicationId === undefined || this.#table.get(message.topic) !== undefined)
+      specialOf(message, MessageConst.PRODUCER_GROUP) === undefined &&
+      specialOf(message, MessageConst.MESSAGE_TYPE) === undefined
     )
   }
 
@@ -136,23 +131,25 @@ export class Accumulator {
    * Adds a message to its lane's batch. Returns a promise of the result, or undefined with a callback. A signal aborts
    * the wait, but the message is still sent.
    *
+   * @param info undefined while the route is unknown
    * @param mq undefined for round-robin
    * @throws InvalidArgumentError if the message is invalid, AbortedError if the signal has already fired
    */
   send(
     message: Message,
     nowMs: number,
+    info: TopicPublishInfo | undefined,
     mq: MessageQueue | undefined,
     { signal, callback: listener }: SendArguments
   ): Promise<SendResult> | undefined {
-    if (signal === undefined) return this.#add(message, nowMs, mq, listener)
+    if (signal === undefined) return this.#add(message, nowMs, info, mq, listener)
     const what = `the send to topic ${message.topic}`
     if (signal.aborted) throw new AbortedError(what, signal)
-    if (listener === undefined) return abortable(what, this.#add(message, nowMs, mq, undefined)!, signal)
+    if (listener === undefined) return abortable(what, this.#add(message, nowMs, info, mq, undefined)!, signal)
     const result = new Promise<SendResult>((resolve, reject) => {
       const tell = (error: RocketMQError | undefined, sent: SendResult | undefined): void =>
         sent === undefined ? reject(error!) : resolve(sent)
-      this.#add(message, nowMs, mq, { tell })
+      this.#add(message, nowMs, info, mq, { tell })
     })
     abortable(what, result, signal).then(
       sent => listener.tell(undefined, sent),
@@ -164,76 +161,81 @@ export class Accumulator {
   #add(
     message: Message,
     nowMs: number,
+    info: TopicPublishInfo | undefined,
     mq: MessageQueue | undefined,
     callback: ResultListener<SendResult> | undefined
   ): Promise<SendResult> | undefined {
     const { maxMessageSize, batchMaxMessages } = this.#config
     checkMessage(message, maxMessageSize)
-    const properties = checkedPropertiesRest(message)
     const idHead = uniqueIdHead(nowMs)
     const count = nextUniqueCount()
+    const properties = new SentProperties(message, idHead, count)
     const id = idToCheck(message)
-    const home = id === undefined ? undefined : this.#homeOf(id, message.topic, mq)
-    const lane = this.#lane(message, mq, home, callback !== undefined)
-    const bytes = batchBytesAtMost(message, properties)
-    const { keys, orderingKey } = message
-    // Apache's proxy treats the whole batch as either FIFO or normal messages.
-    if (lane.open !== undefined && (lane.open.orderingKey === undefined) !== (orderingKey === undefined))
-      this.#launch(lane)
-    if (lane.open !== undefined && lane.open.encoder.used + bytes > this.#maxBytes) this.#launch(lane)
-    if (keys !== undefined && lane.open !== undefined && lane.open.keysBytesAtMost(keys) > MAX_KEYS_BYTES) {
-      this.#launch(lane)
-    }
-    const batch = (lane.open ??= this.#newBatch(nowMs, orderingKey))
-    batch.encoder.append(message, idHead, count, properties)
+    const home = id === undefined ? undefined : ((mq === undefined ? info?.brokerOfId(id) : undefined) ?? '')
+    const lane = this.#lane(message, mq, home, info?.splitsBatches !== true, callback !== undefined)
+    const keys = lane.isLabelled ? message.keys : undefined
+    if (lane.open !== undefined && !this.#hasRoom(lane.open, batchBytesAtMost(message, properties), keys)) lane.launch()
+    const batch = lane.open ?? this.#open(lane, nowMs, message.orderingKey)
+    batch.encoder.append(message, properties)
     if (keys !== undefined) batch.addKeys(keys)
     // One stands for all of its lane, also if the brokers change before the batch is sent.
     if (id !== undefined) batch.deduplicationIds ??= [id]
-    const promise = batch.add(idHead, count, callback)
-    if (batch.count >= batchMaxMessages || batch.encoder.used >= this.#maxBytes) this.#launch(lane)
+    const promise = batch.add(idHead, count, callback, this.#context.tracer?.begin(message, nowMs))
+    if (batch.count >= batchMaxMessages || batch.encoder.used >= this.#maxBytes) lane.launch()
     else if (!lane.scheduled) this.#schedule(lane)
     return promise
   }
 
+  #hasRoom(batch: AccumulatedBatch, bytes: number, keys: string | undefined): boolean {
+    const hasRoomForKeys = keys === undefined || batch.keysBytesAtMost(keys) <= MAX_KEYS_BYTES
+    return hasRoomForKeys && batch.encoder.used + bytes <= this.#maxBytes
+  }
+
   /** Sends all open batches. */
   flush(): void {
-    for (const lane of this.#lanes.values()) if (lane.open !== undefined) this.#launch(lane)
+    for (const lane of [...this.#lanes.values()].flat()) lane.launch()
   }
 
-  /** Sends the open batches of explicitly chosen queues, so that an individual send does not overtake them. */
-  flushChosenQueues(): void {
-    for (const lane of this.#laneOfQueue.values()) if (lane.open !== undefined) this.#launch(lane)
-  }
-
-  #homeOf(id: string, topic: string, mq: MessageQueue | undefined): string {
-    return (mq === undefined ? this.#table.get(topic)?.brokerOfId(id) : undefined) ?? ''
-  }
-
-  #lane(message: Message, mq: MessageQueue | undefined, home: string | undefined, forCallbacks: boolean): Lane {
-    const last = this.#lastLane
-    if (last?.takes(message, mq, home, forCallbacks) === true) return last
-    const { topic, tags = '', waitStoreMsgOK } = message
-    const key = `${mq?.key ?? topic}\u0001${tags}\u0001${waitStoreMsgOK}\u0001${forCallbacks}\u0001${home}`
-    let lane = this.#lanes.get(key)
-    if (lane === undefined) {
-      lane = new Lane(key, topic, mq, home, message.tags, waitStoreMsgOK, forCallbacks)
-      this.#lanes.set(key, lane)
+  #lane(
+    message: Message,
+    mq: MessageQueue | undefined,
+    home: string | undefined,
+    isLabelled: boolean,
+    forCallbacks: boolean
+  ): Lane {
+    const { topic, waitStoreMsgOK } = message
+    const tags = isLabelled ? message.tags : undefined
+    const isOrdered = message.orderingKey !== undefined
+    let lanes = this.#lanes.get(mq?.key ?? topic)
+    if (lanes === undefined) this.#lanes.set(mq?.key ?? topic, (lanes = []))
+    for (const lane of lanes) {
+      const isAlike = lane.tags === tags && lane.isLabelled === isLabelled && lane.waitStoreMsgOK === waitStoreMsgOK
+      if (isAlike && lane.home === home && lane.isOrdered === isOrdered && lane.forCallbacks === forCallbacks)
+        return lane
     }
-    this.#lastLane = lane
-    if (mq !== undefined) this.#keepOrder(mq.key, lane)
+    const lane: Lane = {
+      topic,
+      mq,
+      home,
+      isLabelled,
+      tags,
+      waitStoreMsgOK,
+      isOrdered,
+      forCallbacks,
+      open: undefined,
+      inFlight: 0,
+      holdTimer: undefined,
+      scheduled: false,
+      launch: () => this.#launch(lane)
+    }
+    lanes.push(lane)
     return lane
   }
 
-  /** Only one lane per chosen queue has an open batch, so that its messages are sent in call order. */
-  #keepOrder(queue: string, lane: Lane): void {
-    const before = this.#laneOfQueue.get(queue)
-    if (before === lane) return
-    if (before?.open !== undefined) this.#launch(before)
-    this.#laneOfQueue.set(queue, lane)
-  }
-
-  #newBatch(nowMs: number, orderingKey: string | undefined): AccumulatedBatch {
-    return new AccumulatedBatch(nowMs, this.#encoders.pop() ?? new BatchEncoder(this.#maxBytes), orderingKey)
+  #open(lane: Lane, nowMs: number, orderingKey: string | undefined): AccumulatedBatch {
+    if (lane.mq !== undefined) this.#context.lines.open(lane.mq, lane)
+    const encoder = this.#encoders.pop() ?? new BatchEncoder(this.#maxBytes)
+    return (lane.open = new AccumulatedBatch(nowMs, encoder, orderingKey))
   }
 
   /** Rechecks the lane after the callbacks that are already queued have run. */
@@ -254,25 +256,35 @@ export class Accumulator {
   }
 
   #launch(lane: Lane): void {
+    const batch = lane.open
+    if (batch === undefined) return
     timers.clearTimeout(lane.holdTimer)
     lane.holdTimer = undefined
-    const batch = lane.open!
     lane.open = undefined
+    if (lane.mq !== undefined) this.#context.lines.closed(lane.mq)
     const content = this.#contentOf(lane, batch)
     const bytes = content.body.length
     this.#batchedBytes += bytes
     lane.inFlight++
     const ended = (error: RocketMQError | undefined, result: SendResult | undefined): void => {
       this.#batchedBytes -= bytes
-      lane.inFlight--
-      if (result !== undefined) batch.succeed(result)
+      if (result !== undefined) this.#stored(lane, batch, result)
       else if (batch.count > 1 && isOfOneMessage(error!)) this.#sendApart(lane, batch, content)
       else batch.fail(error!)
+      lane.inFlight--
       // In a microtask, so that sends triggered by these results join the open batch.
       if (lane.open !== undefined) this.#schedule(lane)
-      else if (lane.inFlight === 0 && this.#lanes.size > MAX_IDLE_LANES) this.#forget(lane)
+      else if (lane.inFlight === 0) this.#forget(lane)
     }
     this.#send(content, batch.startMs, lane, ended)
+  }
+
+  #stored({ topic, isLabelled }: Lane, batch: AccumulatedBatch, result: SendResult): void {
+    const { table, tracer } = this.#context
+    const wasSplit = result.msgId === ''
+    table.get(topic)?.noteBatch(result.messageQueue, wasSplit)
+    if (wasSplit || isLabelled) batch.succeed(result, tracer)
+    else batch.fail(recreatedError(topic, result.messageQueue.brokerName))
   }
 
   #send(
@@ -297,14 +309,16 @@ export class Accumulator {
       const index = count++
       this.#send({ ...content, body }, batch.startMs, lane, (error, result) => {
         if (result === undefined) batch.failAlone(index, error!)
-        else batch.succeedAlone(index, result)
+        else batch.succeedAlone(index, result, this.#context.tracer)
       })
     }
   }
 
   #forget(lane: Lane): void {
-    this.#lanes.delete(lane.key)
-    if (this.#lastLane === lane) this.#lastLane = undefined
+    const key = lane.mq?.key ?? lane.topic
+    const others = this.#lanes.get(key)!.filter(other => other !== lane)
+    if (others.length === 0) this.#lanes.delete(key)
+    else this.#lanes.set(key, others)
   }
 
   /** `ProduceAccumulator.java#MessageAccumulation.batch`. */

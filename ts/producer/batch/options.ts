@@ -4,7 +4,7 @@ import { bool, int } from '../../options.js'
 export const ACCUMULATOR_OPTIONS = {
   /**
    * Combines concurrent sends into one request. Each send still gets its own result. Has no effect on a producer with
-   * hooks or `enableTrace`.
+   * hooks.
    * @default false
    */
   autoBatch: bool(false),
@@ -14,7 +14,7 @@ export const ACCUMULATOR_OPTIONS = {
   batchMaxMessages: int(1_024, 1),
   /**
    * Maximum time that a message waits for a batch, in milliseconds. It waits only while four batches with the same
-   * topic, queue and tag are in flight.
+   * topic and queue are in flight.
    * @default 10
    */
   batchMaxDelayMs: int(10, 1, 30_000),

@@ -39,10 +39,12 @@ export class BackPressure {
 
   /** Starts a send, or queues it at the limits; the wait counts towards `timeoutMs`. */
   begin(send: PendingSend, timeoutMs: number, mq: MessageQueue | undefined, choose: ChooseQueue | undefined): void {
-    if (this.full) {
-      this.#refuseOrWait(send, timeoutMs, mq, choose)
-      return
-    }
+    if (this.full) this.#refuseOrWait(send, timeoutMs, mq, choose)
+    else this.start(send, mq, choose)
+  }
+
+  /** Starts a send whatever the limits are. */
+  start(send: PendingSend, mq: MessageQueue | undefined, choose: ChooseQueue | undefined): void {
     this.#admit(send)
     if (mq === undefined) send.start(choose)
     else send.startTo(mq)

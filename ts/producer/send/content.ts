@@ -3,7 +3,7 @@ import { checkMessage, checkMessageContent, checkSendTopic } from '../../client/
 import { InvalidArgumentError, toError } from '../../errors.js'
 import { checkBatch, encodeBatch } from '../../message/batch.js'
 import type { MessageInit } from '../../message/message.js'
-import { Message, idToCheck } from '../../message/message.js'
+import { Message, idToCheck, specialOf } from '../../message/message.js'
 import { MessageExt } from '../../message/message-ext.js'
 import { createUniqueId, nextUniqueCount, uniqueIdHead, uniqueIdTail } from '../../message/message-id.js'
 import {
@@ -115,8 +115,8 @@ export function messageContent(
   const { topic, flag, body } = message
   const compress = body.length >= config.compressMsgBodyOverHowmuch
   let sysFlag = compress ? MessageSysFlag.COMPRESSED | COMPRESSION_TYPE_FLAGS[config.compressType] : 0
-  if (message.getProperty(MessageConst.TRANSACTION_PREPARED) === 'true') sysFlag |= MessageSysFlag.TRANSACTION_PREPARED
-  const reply = message.getProperty(MessageConst.MESSAGE_TYPE) === REPLY_MESSAGE_FLAG
+  if (specialOf(message, MessageConst.TRANSACTION_PREPARED) === 'true') sysFlag |= MessageSysFlag.TRANSACTION_PREPARED
+  const reply = specialOf(message, MessageConst.MESSAGE_TYPE) === REPLY_MESSAGE_FLAG
   const properties = new SentProperties(message, idHead, count)
   const timer = message.delayed && message.delayTimeLevel === 0
   const id = idToCheck(message)

@@ -2,7 +2,7 @@ import { Tracing } from '../../diagnostics.js'
 import type { RocketMQError } from '../../errors.js'
 import { asRocketMQError } from '../../errors.js'
 import type { Message } from '../../message/message.js'
-import { SOME_UNIQUE_ID } from '../../message/message-id.js'
+import { checkPropertiesOf } from '../../message/sent-properties.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { ResultListener } from '../callback.js'
 import type { CommunicationMode } from '../hooks.js'
@@ -149,7 +149,7 @@ function withEventProperties({ messages, properties }: SendEvent): readonly Mess
       for (const name of names) {
         if (message.getProperty(name) === undefined) copy.putUserProperty(name, properties[name]!)
       }
-      copy.encodeProperties(SOME_UNIQUE_ID)
+      checkPropertiesOf(copy)
       return copy
     } catch {
       return message

@@ -13,7 +13,7 @@ import type { AbortListener } from '../../abort-listeners.js'
 import { listenToAbort, stopListening } from '../../abort-listeners.js'
 import type { ClientInstance } from '../../client/client-instance.js'
 import { isRetryable } from '../../client/retry-rule.js'
-import { compressBodyAsync } from '../../message/compression.js'
+import { compressBody, compressBodyAsync } from '../../message/compression.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { COMPRESSION_TYPE_FLAGS, MessageSysFlag } from '../../message/sys-flag.js'
 import { ResponseCode, sendCodeOf } from '../../remoting/request-code.js'
@@ -32,7 +32,8 @@ import { DEFAULT_REGION, readSendResult } from './answer.js'
 import type { SendContent } from './content.js'
 import { batchPropertiesFor4x } from './content.js'
 import { addAttempt, noDeduplicationError, noTimersError, sendError, unsentError } from './failure.js'
-import type { HeldSend, SendOrder } from './order.js'
+import type { HeldSend, SendLines } from './lines.js'
+import type { SendTracer, TracedSend } from './tracer.js'
 import type { SendObserver } from './observer.js'
 import type { SendResult } from '../types.js'
 import { SendStatus, sendStatusOf } from '../types.js'
@@ -41,6 +42,9 @@ import { timers } from '../../timers.js'
 
 /** How long a retry is assumed to be under way at most. The broker reads so much more of its log to find the original. */
 const MAX_TRANSIT_MS = 10_000
+
+/** LZ4 compresses so many bytes in less time than another thread would cost. */
+const MAX_QUICK_BYTES = 32 * 1024
 
 let nextSerial = 0
 
@@ -52,8 +56,9 @@ export interface Sender {
   /** Only when `sendLatencyFaultEnable` is on. */
   readonly faults: MQFaultStrategy | undefined
   readonly versions: BrokerVersions
-  /** Sends that wait for a compression or a version lookup, and those behind them. */
-  readonly order: SendOrder
+  readonly lines: SendLines
+  /** Set once the message trace has started. */
+  tracer: SendTracer | undefined
   /** Sends that wait for a broker or a route to come back. */
   readonly waiting: WaitingSends
   readonly hooks: ProducerHooks
@@ -93,6 +98,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   retryAgeMs: number | undefined = undefined
   /** The bytes that `BackPressure` counts as in flight; negative if the send is not admitted. */
   admittedBytes = -1
+  /** Set if the message trace is to record it. */
+  traced: TracedSend | undefined = undefined
   readonly #context: Sender
   readonly #topic: string
   readonly #msgId: string
@@ -179,15 +186,20 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     const { compressType, compressLevel } = this.#context.config
     this.#compressing = true
     try {
-      const compressed = await compressBodyAsync(compressType, this.body, compressLevel)
+      const isQuick = compressType === 'LZ4' && this.body.length <= MAX_QUICK_BYTES
+      const compressed = isQuick
+        ? compressBody(compressType, this.body, compressLevel)
+        : await compressBodyAsync(compressType, this.body, compressLevel)
       if (compressed.length < this.body.length) this.body = compressed
       else this.sysFlag &= ~(MessageSysFlag.COMPRESSED | COMPRESSION_TYPE_FLAGS[compressType])
     } catch (error) {
+      // Callbacks are never called synchronously.
+      await Promise.resolve()
       this.fail(asRocketMQError(error))
     }
     this.#compressing = false
     // It is not held yet while its route is being looked up.
-    if (this.#mq !== undefined) this.#context.order.release(this.#mq)
+    if (this.#mq !== undefined) this.#context.lines.release(this.#mq)
   }
 
   /** Whether it waits neither for its body to be compressed nor for the broker's version. */
@@ -231,7 +243,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     queueOffsetHigh: number,
     offsetMsgId: string,
     traceOn: boolean,
-    regionId: string | undefined
+    regionId: string | undefined,
+    recallHandle?: string
   ): void {
     const mq = this.#mq!
     this.#stored({
@@ -241,7 +254,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
       messageQueue: mq.queueId === queueId ? mq : new MessageQueue(mq.topic, mq.brokerName, queueId),
       queueOffset: new Long(queueOffsetLow, queueOffsetHigh),
       transactionId: this.#uniqueId,
-      recallHandle: undefined,
+      recallHandle,
       regionId: regionId ?? DEFAULT_REGION,
       traceOn
     })
@@ -377,20 +390,15 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
 
   #attempt(mq: MessageQueue): void {
     this.#mq = mq
-    const { order } = this.#context
     if (this.#batch || this.#timer) this.#lookUpVersion(mq)
-    if (!this.ready || (!order.empty && order.holds(mq))) {
-      this.#limitWait()
-      order.hold(mq, this)
-    } else {
-      this.#startAttempt(mq)
-    }
+    if (this.#context.lines.enter(mq, this)) this.#startAttempt(mq)
+    else this.#limitWait()
   }
 
   #lookUpVersion(mq: MessageQueue): void {
-    const { versions, table, order } = this.#context
+    const { versions, table, lines } = this.#context
     this.#version = versions.of(table.wireQueue(mq), this.#limitToRequest(Math.ceil(this.#timeoutMs / 2)))
-    if (this.#version.pending) void this.#version.done.then(() => order.release(mq))
+    if (this.#version.pending) void this.#version.done.then(() => lines.release(mq))
   }
 
   /** Fails the attempt unless the broker is known to have timers: a 4.x broker would deliver the message at once. */
@@ -439,6 +447,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
       return
     }
     this.#attemptStartMs = nowMs
+    // As in Java, the trace times each attempt of a send with a promise.
+    if (this.traced !== undefined && this.#callback === undefined) this.traced.timeStamp = Date.now()
     this.#hand(mq, address, this.#limitToRequest(leftMs))
   }
 
@@ -597,6 +607,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   #stored(result: SendResult): void {
     if (this.#settled) return
     this.#noteEnd()
+    if (this.traced !== undefined) this.#context.tracer!.stored(this.traced, result, this.body.length)
     if (this.#ids !== undefined) (result as { duplicate?: boolean }).duplicate ??= false
     if (result.sendStatus !== SendStatus.SEND_OK && this.#mayStoreElsewhere()) {
       this.#noteArrival()

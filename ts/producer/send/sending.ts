@@ -78,15 +78,16 @@ export class Sending<Body> {
       message === undefined ? batchChooser(args, given as readonly Sendable<Body>[]) : chooser(args, message, topic)
     const accumulator = this.#accumulator
     // Hooks see each message, so auto-batching is off when there are any.
-    if (accumulator !== undefined && message !== undefined && !oneway && !hooks.any) {
-      // Batching needs the queue. If the route is unknown, an individual send looks it up.
-      const info = choose === undefined ? undefined : context.table.get(message.topic)
-      if (accumulator.accepts(message, args) && (choose === undefined || info !== undefined)) {
-        const chosen = info === undefined ? mq : choose!(info.messageQueues)
+    // Under back-pressure a batch would overtake the sends that wait.
+    if (accumulator !== undefined && message !== undefined && !oneway && !hooks.any && !this.#backPressure.full) {
+      // If the route is unknown, an individual send looks it up.
+      const info = context.table.get(message.topic)
+      const needsRoute = choose !== undefined || message.deduplicationId !== undefined
+      if (accumulator.accepts(message, args) && (info !== undefined || !needsRoute)) {
+        const chosen = choose === undefined ? mq : choose(info!.messageQueues)
         if (chosen !== undefined && chosen.topic !== topic) throw wrongTopic(chosen, topic)
-        return accumulator.send(message, nowMs, chosen, args)
+        return accumulator.send(message, nowMs, info, chosen, args)
       }
-      if (mq !== undefined || choose !== undefined) accumulator.flushChosenQueues()
     }
     const content =
       message === undefined
@@ -105,6 +106,8 @@ export class Sending<Body> {
         ? this.#observer(oneway ? 'ONEWAY' : callback === undefined ? 'SYNC' : 'ASYNC', given, message, content, event)
         : undefined
     const pending = new PendingSend(context, content, nowMs, timeoutMs, signal, callback, oneway, observer)
+    if (context.tracer !== undefined && !oneway)
+      pending.traced = context.tracer.begin(message ?? batchAsOne(given as readonly Sendable<Body>[], content), nowMs)
     if (content.compress) void pending.compress()
     return this.#begin(pending, timeoutMs, callback, mq, choose)
   }
@@ -133,10 +136,14 @@ export class Sending<Body> {
 
   #newAccumulator(): Accumulator {
     const { context } = this
-    return new Accumulator(context.config, this.context.table, (content, startMs, mq, callback) => {
+    return new Accumulator(context, (content, startMs, mq, callback) => {
       const { sendMsgTimeout } = context.config
       const pending = new PendingSend(context, content, startMs, sendMsgTimeout, undefined, callback, false, undefined)
-      return this.#begin(pending, sendMsgTimeout, callback, mq, undefined) as Promise<SendResult> | undefined
+      this.#underWay++
+      const promise = callback === undefined ? pending.promise() : undefined
+      // Its messages were admitted when they joined it.
+      this.#backPressure.start(pending, mq, undefined)
+      return promise as Promise<SendResult> | undefined
     })
   }
 

@@ -9,7 +9,7 @@ import { withoutNamespace } from '../../client/namespace.js'
 import type { TransactionCheck } from '../../client/transaction-check.js'
 import type { Message } from '../../message/message.js'
 import { withProperties } from '../../message/message.js'
-import { decodeOffsetMessageId } from '../../message/message-id.js'
+import { commitLogOffsetOf } from '../../message/message-id.js'
 import type { MessageBody } from '../../message/serializer.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageConst } from '../../message/properties.js'
@@ -34,6 +34,7 @@ import { LocalTransactionState, commitOrRollback } from './types.js'
 import type { SendResult } from '../types.js'
 import { SendStatus } from '../types.js'
 
+const STATES: ReadonlySet<unknown> = new Set(Object.values(LocalTransactionState))
 const UNKNOW = { state: LocalTransactionState.UNKNOW, error: undefined } as const
 
 /** How a local transaction, or its check, ended. */
@@ -177,8 +178,7 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
       [MessageConst.PRODUCER_GROUP]: super.options.producerGroup
     })
     const sent = await this.send(half)
-    if (sent.duplicate === true)
-      return { ...sent, localTransactionState: LocalTransactionState.COMMIT_MESSAGE, localTransactionError: undefined }
+    if (sent.duplicate === true) return resultOf(sent, LocalTransactionState.COMMIT_MESSAGE, undefined)
     const context = this.#context!
     this.#announce(context, half.topic)
     half.transactionId = sent.msgId
@@ -188,7 +188,7 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
     } catch (failure) {
       context.instance.report(toError(failure), `ending the transaction ${sent.transactionId} with ${state}`)
     }
-    return { ...sent, localTransactionState: state, localTransactionError: error }
+    return resultOf(sent, state, error)
   }
 
   async #execute(
@@ -220,8 +220,8 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
     const header: EndTransactionHeader = {
       topic: table.wireTopic(half.topic),
       producerGroup: config.producerGroup,
-      tranStateTableOffset: sent.queueOffset,
-      commitLogOffset: decodeOffsetMessageId(sent.offsetMsgId).commitLogOffset,
+      tranStateTableOffset: sent.queueOffset.high === 0 ? sent.queueOffset.low >>> 0 : sent.queueOffset,
+      commitLogOffset: commitLogOffsetOf(sent.offsetMsgId),
       commitOrRollback: commitOrRollback(state),
       fromTransactionCheck: false,
       msgId: sent.msgId,
@@ -273,6 +273,11 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
   }
 }
 
+/** The send's result gets the further fields, because a copy by spread costs a tenth of a transaction. */
+function resultOf(sent: SendResult, state: LocalTransactionState, error: Error | undefined): TransactionSendResult {
+  return Object.assign(sent, { localTransactionState: state, localTransactionError: error })
+}
+
 /** `impl/producer/DefaultMQProducerImpl.java#doExecuteEndTransactionHook`. */
 function runEndHooks(
   { hooks, instance, config }: Sender,
@@ -298,7 +303,7 @@ async function outcomeOf(
   try {
     const state = (await ask()) ?? undefined
     if (state === undefined || state === 'UNKNOWN') return UNKNOW
-    if (Object.values(LocalTransactionState).includes(state)) return { state, error: undefined }
+    if (STATES.has(state)) return { state, error: undefined }
     throw new InvalidArgumentError(`${what} must return a LocalTransactionState, not ${shortened(String(state))}`)
   } catch (error) {
     return { state: LocalTransactionState.UNKNOW, error: toError(error) }
