@@ -106,6 +106,30 @@ describe('a message with a deduplication id', { concurrency: 3 }, () => {
     assert.ok((await setup.producer.sendBatch(ids.map(id => withId(id)))).every(each => each.duplicate))
   })
 
+  it('is known after a restart although a deleted topic had the id for longer', async t => {
+    const dataDir = mkdtempSync(join(tmpdir(), 'rocketmq-ids-'))
+    t.after(() => rmSync(dataDir, { recursive: true }))
+    const options = { dataDir, config: { mappedFileSizeCommitLog: 8 << 20, maxHashSlotNum: 100, maxIndexNum: 1_000 } }
+    {
+      await using setup = await setUp([], options)
+      for (const attributes of [{ [WINDOW]: '3600000' }, {}]) {
+        await setup.admin.topics.delete(topic).catch(onError)
+        await setup.admin.topics.create(topic, { attributes })
+        assert.equal((await setup.producer.send(withId('a'))).duplicate, false)
+      }
+    }
+    await using setup = await setUp([], options)
+    assert.equal((await setup.producer.send(withId('a'))).duplicate, true)
+  })
+
+  it('keeps its broker while its topic is being created automatically', async () => {
+    await using cluster = await startCluster({ replicaGroups: 2 })
+    for (const isRepeat of [false, true]) {
+      await using producer = await startProducer(cluster, { sendMsgTimeout: 30_000, onError })
+      for (const id of numbered('id', 12)) assert.equal((await producer.send(withId(id))).duplicate, isRepeat)
+    }
+  })
+
   it('waits once if it is delayed', async () => {
     await using setup = await setUp([topic], { clock: 'virtual', config: { recallMessageEnable: true } })
     const first = await setup.producer.send({ ...withId('a'), delayMs: 5_000 })
@@ -168,10 +192,14 @@ describe('a message with a deduplication id', { concurrency: 3 }, () => {
   it('is refused if the id or the window is invalid, or nobody would hear of a refusal', async () => {
     await using setup = await setUp([topic])
     const { admin, producer } = setup
-    for (const id of ['', ' ', 'é'.repeat(129)])
+    for (const id of ['', ' ', 'é'.repeat(129), '\ud83d'])
       await assert.rejects(producer.send(withId(id, 'x')), InvalidArgumentError)
-    const properties = { __DEDUPLICATION_ID: 'x'.repeat(257) }
-    await assert.rejects(producer.send({ topic, body: 'x', properties }), /at most 256 bytes/)
+    using java = new StaleClient(setup.server.brokerAddress)
+    const { remark } = await java.send(topic, 'x', { i: encoded({ __DEDUPLICATION_ID: 'x'.repeat(257) }) })
+    assert.match(remark!, /at most 256 bytes/)
+    await assert.rejects(producer.request(withId('a')), /requests and replies/)
+    await assert.rejects(producer.send({ ...withId('a'), topic: '%DLQ%g' }), /holds failed messages/)
+    await assert.rejects(admin.messages.publish(withId('a')), /use a Producer/)
     await assert.rejects(producer.sendOneway(withId('a')), /one-way send cannot have/)
     await assert.rejects(admin.topics.update(topic, { attributes: { [WINDOW]: '2m' } }), /whole number of milliseconds/)
     await assert.rejects(admin.topics.update(topic, { attributes: { [WINDOW]: '259200001' } }), /fileReservedTime/)
@@ -234,10 +262,12 @@ it("a topic can ask for the retries of Apache's clients to be stored once, but n
     [topic, 'a', { UNIQ_KEY: 'B', TAGS: 'x' }],
     [topic, 'a', {}],
     [topic, 'a', {}],
+    [topic, 'a', { UNIQ_KEY: 'A', TAGS: 'x', __DEDUPLICATION: '1,1,1' }],
+    [topic, 'a', { UNIQ_KEY: 'A', TAGS: 'x', __DEDUPLICATION: '1,1,1' }],
     ['Plain', 'a', { UNIQ_KEY: 'A' }],
     ['Plain', 'a', { UNIQ_KEY: 'A' }]
   ] as const) {
     offsets.push(await offsetOf(to, body, properties))
   }
-  assert.deepEqual(offsets, [0, 0, 1, 2, 3, 4, 5, 0, 1])
+  assert.deepEqual(offsets, [0, 0, 1, 2, 3, 4, 5, 6, 6, 0, 1])
 })

@@ -178,6 +178,8 @@ export class MessageAdmin {
     checkSendTopic(created.topic)
     if (created.body.length === 0) throw new InvalidArgumentError('the message body is empty')
     if (created.delayed) throw new InvalidArgumentError('publish() does not support delays: use a Producer')
+    if (created.deduplicationId !== undefined)
+      throw new InvalidArgumentError('publish() does not support a deduplicationId: use a Producer')
     return (await sendMessage(this.#requests, created, options)).msgId
   }
 

@@ -70,7 +70,7 @@ async function run(body: string | undefined, options: Options): Promise<void> {
     // Node.js replaces invalid UTF-8 in arguments with U+FFFD.
     if (text?.includes('\ufffd')) throw new Error('an argument is not valid UTF-8; use standard input for other bytes')
   }
-  if (options.deduplicationId !== undefined && body === undefined)
+  if ((options.deduplicationId ?? options.property?.['__DEDUPLICATION_ID']) !== undefined && body === undefined)
     throw new Error('--deduplication-id needs a body: all lines after the first would be its duplicates')
   const { Producer } = await import('../producer/producer.js')
   await using producer = new Producer({

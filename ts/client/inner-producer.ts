@@ -7,7 +7,7 @@ import { queueOfOrderingKey } from '../route/ordering-key.js'
 import { TopicPublishInfo } from '../route/topic-publish-info.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
 import type { ClientInstance, ProducerInner } from './client-instance.js'
-import { LOOK_AGAIN_MS, RETRY_RESPONSE_CODES, isRetryable } from './retry-rule.js'
+import { LOOK_AGAIN_MS, RETRY_RESPONSE_CODES, isRetryable, mayHaveArrived } from './retry-rule.js'
 import { ServiceState } from './service-state.js'
 import { DEFAULT_TOPIC } from '../message/topics.js'
 import { timers } from '../timers.js'
@@ -82,21 +82,29 @@ export class InnerProducer implements ProducerInner {
     maxReconsumeTimes: number | undefined,
     orderingKey?: string
   ): Promise<string> {
-    const fields = await compressed(given)
+    let fields = await compressed(given)
     const deadlineMs = timers.now() + SEND_TIMEOUT_MS
     let lastBrokerName: string | undefined
+    let stays = false
     for (let attempts = 0; ;) {
       try {
         const info = await this.#find(topic)
         const mq =
           orderingKey === undefined
-            ? info.selectOneMessageQueue(lastBrokerName)
+            ? stays
+              ? info.selectOn(lastBrokerName!)
+              : info.selectOneMessageQueue(lastBrokerName)
             : queueOfOrderingKey(info.messageQueues, orderingKey)
         lastBrokerName = mq.brokerName
         return await this.#sendTo(mq, fields, maxReconsumeTimes)
       } catch (thrown) {
         const error = asRocketMQError(thrown)
         this.#topics.delete(topic)
+        if (mayHaveArrived(error) && lastBrokerName !== undefined) {
+          // No attempt ends later than this after the first.
+          fields = { ...fields, retryAgeMs: (ATTEMPTS + 1) * SEND_TIMEOUT_MS }
+          stays ||= this.#instance.masters.failsOver(lastBrokerName)
+        }
         if (
           error.outage &&
           timers.now() + LOOK_AGAIN_MS < deadlineMs &&

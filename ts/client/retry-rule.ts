@@ -17,3 +17,8 @@ export function isRetryable(error: RocketMQError, responseCodes: ReadonlySet<num
   if (error instanceof BrokerError) return responseCodes.has(error.responseCode)
   return error instanceof BusyError || error instanceof ProtocolError || error instanceof RouteError
 }
+
+/** Whether the broker may have stored a message although its attempt got no response. */
+export function mayHaveArrived(error: RocketMQError): boolean {
+  return !error.outage && (error instanceof ConnectionError || error instanceof TimeoutError)
+}

@@ -466,6 +466,7 @@ function checkUserName(name: string, value: string): boolean {
     throw new InvalidArgumentError(`the property ${name} is reserved; use another name`)
   if (typeof name !== 'string' || isBlank(name)) throw blankProperty(name, value)
   checkPropertyText('the name of a property', name)
+  if (name === MessageConst.DEDUPLICATION_ID) checkDeduplicationId(value)
   if (SPECIAL_NAMES.has(name)) return true
   if (ordinaryNames.size === MAX_ORDINARY_NAMES) ordinaryNames.clear()
   ordinaryNames.add(name)
@@ -484,21 +485,23 @@ function blankProperty(name: unknown, value: unknown): InvalidArgumentError {
 }
 
 const MAX_DEDUPLICATION_ID_BYTES = 256
+const LONE_SURROGATE = /\p{Surrogate}/u
 
 /** An empty id is probably a missing value, and the broker would ignore it. */
 function checkDeduplicationId(id: string): string {
   checkPropertyText('deduplicationId', id)
   const isTooLong = id.length * 3 > MAX_DEDUPLICATION_ID_BYTES && Buffer.byteLength(id) > MAX_DEDUPLICATION_ID_BYTES
-  if (!isTooLong && !isBlank(id)) return id
+  // Half a character is sent as U+FFFD, so two ids would become one.
+  if (!isTooLong && !isBlank(id) && !LONE_SURROGATE.test(id)) return id
   throw new InvalidArgumentError(
-    `deduplicationId must not be blank or have more than ${MAX_DEDUPLICATION_ID_BYTES} bytes: ${quoted(id)}`
+    `deduplicationId must be well-formed text, not blank, of at most ${MAX_DEDUPLICATION_ID_BYTES} bytes: ${quoted(id)}`
   )
 }
 
 /** The id that the broker has to check, which that of a deliberate copy is not. */
 export function idToCheck(message: Message): string | undefined {
   const id = message.deduplicationId
-  return id === undefined || specialOf(message, MessageConst.DEDUPLICATION) !== undefined ? undefined : id
+  return id === undefined || specialOf(message, MessageConst.DEDUPLICATION) === COPY ? undefined : id
 }
 
 /** The stamp of a message that is sent again on purpose. */

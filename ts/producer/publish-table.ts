@@ -55,7 +55,7 @@ export class PublishTable implements ProducerInner {
     const name = this.userTopic(topic)
     this.#lastTopic = undefined
     this.#lastInfo = undefined
-    this.#infos.set(topic, new TopicPublishInfo(name, route))
+    this.#infos.set(topic, new TopicPublishInfo(name, route, this.#infos.get(topic)))
   }
 
   /** The name of a topic on the wire. */

@@ -1,9 +1,13 @@
 import { MessageQueue } from '../message/message-queue.js'
+import { timers } from '../timers.js'
 import { brokerOfId } from './deduplication-id.js'
 import type { LogicalQueues } from './logical-queues.js'
 import { NO_BROKER, realBroker } from './logical-queues.js'
 import type { TopicRouteData } from './topic-route-data.js'
 import { publishQueues, writableBrokers } from './topic-route-data.js'
+
+/** It outlasts a broker's restart, and the moment in which a new topic is on only one of its brokers. The gRPC port waits as long. */
+const MAX_ABSENCE_MS = 35_000
 
 /** A producer's view of a topic: its writable queues and the round-robin position. */
 export class TopicPublishInfo {
@@ -26,11 +30,20 @@ export class TopicPublishInfo {
   /** The last index used. It starts at random, so that producers do not all begin with the same queue. */
   #index = Math.floor(Math.random() * 0x1_0000_0000) | 0
 
-  constructor(topic: string, route: TopicRouteData) {
+  /** Brokers that have left the route keep their ids until these times. */
+  readonly #absent = new Map<string, number>()
+
+  /** @param before the topic's previous state */
+  constructor(topic: string, route: TopicRouteData, before?: TopicPublishInfo) {
     this.topic = topic
     this.messageQueues = publishQueues(topic, route)
     this.#logical = route.logicalQueues
     this.#brokerNames = writableBrokers(topic, route)
+    if (before === undefined) return
+    for (const name of before.#idBrokers()) {
+      if (route.queueDatas.some(({ brokerName }) => brokerName === name)) continue
+      this.#absent.set(name, before.#absent.get(name) ?? timers.now() + MAX_ABSENCE_MS)
+    }
   }
 
   /** Whether there is a queue to write to. */
@@ -73,7 +86,14 @@ export class TopicPublishInfo {
 
   /** The broker that a deduplication id belongs to; undefined if there is no choice. */
   brokerOfId(id: string): string | undefined {
-    return this.#brokerNames.length > 1 ? brokerOfId(this.#brokerNames, id) : undefined
+    const names = this.#idBrokers()
+    return names.length > 1 ? brokerOfId(names, id) : undefined
+  }
+
+  #idBrokers(): readonly string[] {
+    if (this.#absent.size === 0) return this.#brokerNames
+    for (const [name, untilMs] of this.#absent) if (timers.now() >= untilMs) this.#absent.delete(name)
+    return [...this.#brokerNames, ...this.#absent.keys()]
   }
 
   /** A random queue of one broker. If that has no master now, its first. */

@@ -51,6 +51,15 @@ async function started(
   return { remoting, producer }
 }
 
+/** One that has not seen yet how every broker of T stores a batch. */
+const startedUnsure = (options: Partial<ProducerOptions> = {}) => started(options, { a: 2, b: 8, c: 8 })
+
+/** Answers as a broker does for queues of type BatchCQ. */
+function storedWhole({ pending }: FakeSend): void {
+  const extFields = { msgId: 'ONE', queueId: '0', queueOffset: '40', batchUniqId: 'BATCH' }
+  pending.onResponse({ code: 0, version: 0, remark: undefined, body: Buffer.alloc(0), extFields })
+}
+
 const hold = (remoting: FakeRemoting): void => void (remoting.onSend = () => undefined)
 
 describe('automatic batching', () => {
@@ -98,7 +107,7 @@ describe('automatic batching', () => {
     await producer.shutdown()
   })
 
-  it('keeps apart what differs in topic, queue, tags, waitStoreMsgOK, or way of answering', async () => {
+  it('keeps apart what differs in topic, queue, waitStoreMsgOK, or way of answering, but not in tags', async () => {
     const { remoting, producer } = await started()
     remoting.route({ T: { a: 2 }, U: { a: 2 } })
     const mq = new MessageQueue('T', 'a', 1)
@@ -119,7 +128,7 @@ describe('automatic batching', () => {
       )
     }
     await Promise.all(kinds)
-    assert.deepEqual(remoting.sends.map(send => elementsOf(send).length).sort(), [1, 2, 2, 2, 2, 2])
+    assert.deepEqual(remoting.sends.map(send => elementsOf(send).length).sort(), [1, 2, 2, 2, 4])
     await producer.shutdown()
   })
 
@@ -157,7 +166,7 @@ describe('automatic batching', () => {
   })
 
   it('keeps the order of messages to a chosen queue that differ in tags', async () => {
-    const { remoting, producer } = await started()
+    const { remoting, producer } = await startedUnsure()
     const mq = new MessageQueue('T', 'a', 1)
     const other = new MessageQueue('T', 'a', 0)
     const tags = ['x', 'x', 'y', 'x']
@@ -332,15 +341,8 @@ describe('automatic batching', () => {
   })
 
   it('gives an own id and offset to each message of a topic whose queues are of type BatchCQ', async () => {
-    const { remoting, producer } = await started()
-    remoting.onSend = ({ pending }) =>
-      pending.onResponse({
-        code: 0,
-        version: 0,
-        remark: undefined,
-        body: Buffer.alloc(0),
-        extFields: { msgId: 'ONE', queueId: '0', queueOffset: '40', batchUniqId: 'BATCH' }
-      })
+    const { remoting, producer } = await startedUnsure()
+    remoting.onSend = storedWhole
     const results = await Promise.all(['1', '2'].map(body => producer.send({ topic: 'T', body })))
     assert.deepEqual(
       results.map(({ msgId, offsetMsgId, queueOffset }) => [msgId, offsetMsgId, queueOffset.toNumber()]),
@@ -349,8 +351,27 @@ describe('automatic batching', () => {
     await producer.shutdown()
   })
 
-  it('gives tags and the keys of all messages to the batch, for topics that store it as one message', async () => {
+  it('fails a batch of mixed tags whose topic has become one of type BatchCQ, and mixes them no more', async () => {
     const { remoting, producer } = await started()
+    remoting.onSend = storedWhole
+    const sendBoth = () => Promise.all(['x', 'y'].map(tags => producer.send({ topic: 'T', body: 'b', tags })))
+    await assert.rejects(sendBoth(), /recreated with queues of type BatchCQ/)
+    await sendBoth()
+    assert.deepEqual(remoting.sends.map(bodiesOf), [['b', 'b'], ['b'], ['b']])
+    await producer.shutdown()
+  })
+
+  it('lets no list and no one-way send overtake the batch of its queue', async () => {
+    const { remoting, producer } = await started()
+    const [first, second, third, fourth] = ['1', '2', '3', '4'].map(body => ({ topic: 'T', body, orderingKey: 'k' }))
+    const sends = [producer.send(first!), producer.send([second!]), producer.send(third!), producer.sendOneway(fourth!)]
+    assert.deepEqual(remoting.sends.slice(0, 3).map(bodiesOf), [['1'], ['2'], ['3']])
+    await Promise.all(sends)
+    await producer.shutdown()
+  })
+
+  it('gives tags and the keys of all messages to the batch, for topics that store it as one message', async () => {
+    const { remoting, producer } = await startedUnsure()
     await Promise.all(['k1', 'k2 k1'].map(keys => producer.send({ topic: 'T', body: 'b', tags: 'x', keys })))
     const outer = decodeProperties(remoting.sends[0]!.fields.properties)
     assert.deepEqual([outer.get('TAGS'), outer.get('KEYS'), outer.get('WAIT')], ['x', 'k1 k2', 'true'])
@@ -359,7 +380,7 @@ describe('automatic batching', () => {
   })
 
   it('takes no more messages into a batch than the keys of all of them leave room for', async () => {
-    const { remoting, producer } = await started({ batchMaxBytes: 1024 * 1024 })
+    const { remoting, producer } = await startedUnsure({ batchMaxBytes: 1024 * 1024 })
     const keys = [1, 2, 3, 4, 5, 6].map(index => `${index}`.repeat(1000))
     await Promise.all(keys.map(each => producer.send({ topic: 'T', body: 'b', keys: each })))
     await producer.send({ topic: 'T', body: 'b', keys: 'k'.repeat(30_000) })

@@ -162,14 +162,14 @@ describe('back-pressure', () => {
     await producer.shutdown()
   })
 
-  it('makes batches of automatic batching wait as one send each', async () => {
+  it('counts an automatic batch as one send, and batches nothing past the sends that wait', async () => {
     const { remoting, producer, sends } = await busy(0, { autoBatch: true, batchMaxMessages: 2 })
     for (let index = 0; index < 24; index++) sends.push(producer.send({ topic: 'T', body: 'b' }))
     assert.equal(remoting.sends.length, 10)
     remoting.onSend = ({ pending }) => pending.onSent(0, 0, 1, 0, 'A,B', true, undefined)
     remoting.sends.forEach(remoting.onSend)
     await Promise.all(sends)
-    assert.equal(remoting.sends.length, 12)
+    assert.equal(remoting.sends.length, 14)
     await producer.shutdown()
   })
 

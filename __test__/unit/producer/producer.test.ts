@@ -230,7 +230,8 @@ describe('the forms of send', () => {
       brokerName,
       unitMode: false,
       batch: false,
-      reply: false
+      reply: false,
+      once: false
     })
     assert.equal(send.address, `${brokerName}:10911`)
     assert.equal(send.timeoutMs, 3000)

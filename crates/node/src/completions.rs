@@ -173,7 +173,9 @@ impl Completions {
         trace_on: bool,
     ) {
         let region = if region == "DefaultRegion" { "" } else { region };
-        let flags = u32::from(trace_on) | (u32::from(!region.is_empty()) << 1) | (u32::from(header.recall_handle.is_some()) << 2);
+        let flags = u32::from(trace_on)
+            | (u32::from(!region.is_empty()) << 1)
+            | (u32::from(header.recall_handle.is_some()) << 2);
         let mut record = RecordWriter::begin(&mut self.bytes, 1, token);
         record.i32(code).i32(header.queue_id).i64(header.queue_offset).u32(flags);
         record.u32(length(header.msg_id.len())).u32(length(region.len())).text(&header.msg_id).text(region);

@@ -17,7 +17,7 @@ import type { OpenBatch } from '../send/lines.js'
 import type { Sender } from '../send/pending-send.js'
 import type { SendArguments } from '../send/arguments.js'
 import type { SendContent } from '../send/content.js'
-import { encodedBatchContent } from '../send/content.js'
+import { checkMayHaveId, encodedBatchContent } from '../send/content.js'
 import type { SendResult } from '../types.js'
 import { RETRY_PREFIX } from '../../message/topics.js'
 import { timers } from '../../timers.js'
@@ -171,6 +171,7 @@ export class Accumulator {
     const count = nextUniqueCount()
     const properties = new SentProperties(message, idHead, count)
     const id = idToCheck(message)
+    if (id !== undefined) checkMayHaveId(message)
     const home = id === undefined ? undefined : ((mq === undefined ? info?.brokerOfId(id) : undefined) ?? '')
     const lane = this.#lane(message, mq, home, info?.splitsBatches !== true, callback !== undefined)
     const keys = lane.isLabelled ? message.keys : undefined

@@ -16,6 +16,7 @@ import {
 import { SentProperties } from '../../message/sent-properties.js'
 import type { MessageBody, Serializer } from '../../message/serializer.js'
 import { COMPRESSION_TYPE_FLAGS, MessageSysFlag } from '../../message/sys-flag.js'
+import { DEAD_LETTER_PREFIX, RETRY_PREFIX } from '../../message/topics.js'
 import type { ProducerConfig } from '../options.js'
 
 /**
@@ -120,7 +121,7 @@ export function messageContent(
   const properties = new SentProperties(message, idHead, count)
   const timer = message.delayed && message.delayTimeLevel === 0
   const id = idToCheck(message)
-  if (id !== undefined && reply) throw new InvalidArgumentError('a reply cannot have a deduplicationId')
+  if (id !== undefined) checkMayHaveId(message)
   const content = {
     topic,
     sysFlag,
@@ -136,6 +137,15 @@ export function messageContent(
     deduplicationIds: id === undefined ? undefined : [id]
   }
   return inNamespace(content, config)
+}
+
+/** @throws InvalidArgumentError if the broker would not check the message's id, or a duplicate would never get its reply */
+export function checkMayHaveId(message: Message): void {
+  const isRequest = specialOf(message, MessageConst.CORRELATION_ID) !== undefined
+  if (isRequest || specialOf(message, MessageConst.MESSAGE_TYPE) === REPLY_MESSAGE_FLAG)
+    throw new InvalidArgumentError('requests and replies cannot have a deduplicationId')
+  if (message.topic.startsWith(RETRY_PREFIX) || message.topic.startsWith(DEAD_LETTER_PREFIX))
+    throw new InvalidArgumentError(`topic ${message.topic} holds failed messages, and takes no deduplicationId`)
 }
 
 /**
@@ -170,6 +180,7 @@ export function batchContent<Body>(
     const id = idToCheck(message)
     if (id !== undefined) (ids ??= []).push(id)
   }
+  if (ids !== undefined) checkMayHaveId(messages[0]!)
   return encodedBatchContent(new Message({ topic, body, waitStoreMsgOK, orderingKey }), uniqueIds, ids, config, nowMs)
 }
 

@@ -23,8 +23,3 @@ export function awaitFailover(error: RocketMQError): void {
 export function waitsForBroker(error: RocketMQError): boolean {
   return error.outage || duringFailover.has(error)
 }
-
-/** Whether the broker may have stored a message although its attempt got no response. */
-export function mayHaveArrived(error: RocketMQError): boolean {
-  return !error.outage && (error instanceof ConnectionError || error instanceof TimeoutError)
-}

@@ -1,9 +1,9 @@
-import type { RocketMQError } from '../../errors.js'
+import { InvalidArgumentError, type RocketMQError } from '../../errors.js'
 import { messageTypeOf } from '../../message/message-type.js'
 import type { Message } from '../../message/message.js'
 import { withProperties } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { MessageConst, checkPropertiesLength, encodeProperty } from '../../message/properties.js'
+import { MessageConst, checkPropertiesLength, decodeProperties, encodeProperty } from '../../message/properties.js'
 import type { CommunicationMode, HookOwner, ProducerHooks, SendMessageContext } from '../hooks.js'
 import type { SendContent } from './content.js'
 import type { SendEvent } from './event.js'
@@ -115,6 +115,9 @@ export class SendObserver {
   #readProperties(): void {
     const encoded = this.#encode()
     if (encoded === this.#encoded) return
+    // It has chosen the broker and the request.
+    if (this.#message.deduplicationId !== decodeProperties(this.#encoded).get(MessageConst.DEDUPLICATION_ID))
+      throw new InvalidArgumentError('a hook cannot change the deduplicationId; set it on the message')
     this.#properties = checkPropertiesLength(encoded)
   }
 

@@ -12,7 +12,7 @@ import {
 import type { AbortListener } from '../../abort-listeners.js'
 import { listenToAbort, stopListening } from '../../abort-listeners.js'
 import type { ClientInstance } from '../../client/client-instance.js'
-import { isRetryable } from '../../client/retry-rule.js'
+import { isRetryable, mayHaveArrived } from '../../client/retry-rule.js'
 import { compressBody, compressBodyAsync } from '../../message/compression.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { COMPRESSION_TYPE_FLAGS, MessageSysFlag } from '../../message/sys-flag.js'
@@ -23,7 +23,7 @@ import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import type { ResultListener } from '../callback.js'
 import type { BrokerVersions, VersionLookup } from './broker-versions.js'
 import { brokerOfIds, nextQueue } from './choose-queue.js'
-import { awaitFailover, mayHaveArrived, suggestsFailover, waitsForBroker } from './failover.js'
+import { awaitFailover, suggestsFailover, waitsForBroker } from './failover.js'
 import { noteFailure } from './fault-tolerance.js'
 import type { ProducerConfig } from '../options.js'
 import type { HookOwner, ProducerHooks } from '../hooks.js'
@@ -534,11 +534,11 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     return this.#attempts?.filter(({ error }) => !waitsForBroker(error)).length ?? 0
   }
 
-  /** How many attempts may follow the first. Without a callback a queue chosen by the caller gets one attempt, as in Java. */
+  /** How many attempts may follow the first. Without a callback or an id a queue chosen by the caller gets one attempt, as in Java. */
   #retryTimes(): number {
     const { retryTimesWhenSendFailed, retryTimesWhenSendAsyncFailed } = this.#context.config
     if (this.#callback !== undefined) return retryTimesWhenSendAsyncFailed
-    return this.#info === undefined || this.#oneway ? 0 : retryTimesWhenSendFailed
+    return (this.#info === undefined && this.#ids === undefined) || this.#oneway ? 0 : retryTimesWhenSendFailed
   }
 
   #leftMs(nowMs: number): number {

@@ -17,7 +17,7 @@ use crate::context::Core;
 use crate::group::retries;
 use crate::meta::topic::Topic;
 use crate::names;
-use crate::pipeline::batch::Batch;
+use crate::pipeline::batch::{Batch, make_fit};
 use crate::pipeline::deduplication::marks::{Marker, may_be_marked};
 use crate::pipeline::delivery::store_error;
 use crate::pipeline::duplicates::Checks;
@@ -249,6 +249,10 @@ impl SendBatch {
             self.batch.checks = checks_with(core, self.batch.checks, request, has_stamp)?;
         }
         let waits_in = queue_of_sent(core, &parsed, request, topic.name(), queue_id, &mut self.properties)?;
+        if request.options.retry_age_ms.is_some() {
+            // Its original had no mark, and may be stored.
+            make_fit(&mut self.properties);
+        }
         let queue = match waits_in {
             Some((topic, queue_id)) => core.store.queue(topic, queue_id).map(Cow::Owned),
             None => topic.queue(&core.store, queue_id),

@@ -23,6 +23,15 @@ const OPTIONAL: [&str; 7] = [
     name::ORIGIN_MESSAGE_ID,
 ];
 
+/// Leaves out informational properties while there is no room for the others.
+pub(crate) fn make_fit(text: &mut String) {
+    for optional in OPTIONAL {
+        if text.len() > MAX_PROPERTIES_BYTES {
+            properties::remove(text, optional);
+        }
+    }
+}
+
 /// A message that the broker itself stores.
 #[derive(Debug)]
 pub(crate) struct InnerMessage<'a> {
@@ -101,11 +110,7 @@ impl Batch {
         queue: &QueueHandle,
         mut message: InnerMessage<'_>,
     ) -> Result<(), PutError> {
-        for optional in OPTIONAL {
-            if message.properties.len() > MAX_PROPERTIES_BYTES {
-                properties::remove(&mut message.properties, optional);
-            }
-        }
+        make_fit(&mut message.properties);
         let put = PutMessage {
             queue,
             flag: message.flag,

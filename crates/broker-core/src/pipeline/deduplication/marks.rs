@@ -78,9 +78,10 @@ impl Marker {
             None if self.policy.covers_retries && unique.is_some() => content_digest(sent, flag, body),
             None => return Ok(false),
         };
-        // Only a message that was received from a broker has a stamp. With another id it is a new one.
+        // Only a message that was received from a broker has a stamp. With another id it is a new one, and without an id the stamp is
+        // a part of its content.
         let has_same_id = |given: &str| Stamp::parse(given.as_bytes()).is_some_and(|stamp| stamp.digest == digest);
-        let is_copy = given.is_some_and(|given| id.is_none() || given == COPY || has_same_id(given));
+        let is_copy = given.is_some_and(|given| given == COPY || has_same_id(given));
         let since_ms = if is_copy || self.is_half { 0 } else { self.now_ms };
         Stamp { digest, since_ms, window_ms: if is_copy { 0 } else { self.policy.window_ms } }.append_to(stored);
         Ok(!is_copy)

@@ -91,15 +91,36 @@ impl Deduplication {
 
     /// Says whether all records come through [`put`](Self::put) from now on.
     pub(crate) fn set_writer(&self, is_writer: bool) {
-        let index = &mut *self.index.lock();
-        self.is_writer.store(is_writer, Ordering::Relaxed);
-        index.resume_following(&self.store);
-        self.publish(index);
-        if is_writer && self.store.max_physical_offset() - index.position(&self.store) <= MAX_AWAITED_BYTES {
+        let missing_bytes = {
+            let index = &mut *self.index.lock();
+            self.is_writer.store(is_writer, Ordering::Relaxed);
+            index.resume_following(&self.store);
+            self.publish(index);
+            self.store.max_physical_offset() - index.position(&self.store)
+        };
+        if is_writer && missing_bytes <= MAX_AWAITED_BYTES {
             // The service continues after a failure, and reports it.
-            while !index.is_full() && self.follow(index).is_ok_and(|is_done| !is_done) {}
+            let _ = self.catch_up();
         }
         self.service.get().inspect(|service| service.unpark());
+    }
+
+    fn catch_up(&self) -> Attempt {
+        loop {
+            // Only then, because the service may be busy with a long merge.
+            if self.index.lock().is_full() {
+                self.maintain(false)?;
+            } else if self.follow(&mut self.index.lock())? {
+                return Ok(());
+            }
+        }
+    }
+
+    fn maintain(&self, is_last: bool) -> Attempt {
+        let written = self.files.lock().maintain(&self.index, &self.store, self.clock.now_ms(), is_last);
+        written.map_err(|error| format!("the files in deduplication/ cannot be written: {error}"))?;
+        self.publish(&self.index.lock());
+        Ok(())
     }
 
     fn follow(&self, index: &mut Index) -> Result<bool, StoreError> {
@@ -129,15 +150,13 @@ impl Deduplication {
         self.recent.lock().tick(&self.store, self.clock.uptime());
         let is_done = {
             let index = &mut *self.index.lock();
-            index.is_full() || self.follow(index)?
+            !index.is_full() && self.follow(index)?
         };
         if is_last {
             // The files cover only what is flushed. Closing the store reports a failure.
             let _ = self.store.flush();
         }
-        let written = self.files.lock().maintain(&self.index, &self.store, self.clock.now_ms(), is_last);
-        written.map_err(|error| format!("the files in deduplication/ cannot be written: {error}"))?;
-        self.publish(&self.index.lock());
+        self.maintain(is_last)?;
         Ok(if is_done { ROUND } else { Duration::ZERO })
     }
 
@@ -206,7 +225,7 @@ impl Deduplication {
         let stored = store(batch)?;
         batch.locate_first_copies();
         if has_marks {
-            batch.records.records().for_each(|record| index.add(&Marked::of(record), false));
+            batch.records.records().for_each(|record| index.add(&Marked::of(record)));
             self.publish(index);
         }
         if index.should_be_written() {

@@ -104,8 +104,7 @@ impl Files {
         let count = runs.len();
         runs.retain(|run| run.summary.until > now);
         if let Some(table) = sealed {
-            let entries = table.iter().map(|(key, &(position, until))| Entry { key: *key, position, until });
-            let mut entries: Vec<_> = entries.filter(|entry| entry.until > now).collect();
+            let mut entries: Vec<_> = table.entries().filter(|entry| entry.until > now).collect();
             entries.sort_unstable_by_key(|entry| entry.key);
             if !entries.is_empty() {
                 runs.push(self.write(entries.len() as u64, entries.into_iter().map(Ok))?);

@@ -6,14 +6,15 @@
 mod files;
 mod filter;
 mod run;
+mod table;
 
-use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 
 pub(super) use files::Files;
 use rocketmq_store::{MessageStore, StoreError};
-use run::Run;
+use run::{Entry, Run};
+use table::Table;
 
 use super::marks::Marked;
 
@@ -21,9 +22,6 @@ use super::marks::Marked;
 const TABLE_ENTRIES: usize = 400_000;
 /// No more are taken while that fails.
 const MAX_TABLE_ENTRIES: usize = 2 * TABLE_ENTRIES;
-
-/// Position and end, by key.
-type Table = HashMap<u64, (i64, u32)>;
 
 #[derive(Debug, Default)]
 pub(super) struct Index {
@@ -64,35 +62,30 @@ impl Index {
         let Some(from) = self.followed else { return Ok(true) };
         let end = store.max_physical_offset();
         let next = store.walk_log(from, max_bytes, |record| {
-            self.add(&Marked::of(*record), true);
+            self.add(&Marked::of(*record));
             !self.is_full()
         })?;
         self.followed = Some(next).filter(|next| !is_writer || *next < end);
         Ok(next >= end)
     }
 
-    /// `may_be_copy`: the broker's own copies inherit the marks, and must not replace the first record.
-    pub(super) fn add(&mut self, marked: &Marked<'_>, may_be_copy: bool) {
+    pub(super) fn add(&mut self, marked: &Marked<'_>) {
         self.last_retry_ms = self.last_retry_ms.max(marked.retried_ms.unwrap_or_default());
         for (key, until_ms) in marked.entries() {
-            let entry = (marked.record.physical_offset(), seconds(until_ms).saturating_add(1));
-            let known = self.table.entry(key).or_insert(entry);
-            if !may_be_copy || known.1 < entry.1 {
-                *known = entry;
-            }
+            let (position, until) = (marked.record.physical_offset(), seconds(until_ms).saturating_add(1));
+            self.table.insert(Entry { key, position, until }, seconds(marked.record.store_timestamp()));
         }
     }
 
     /// Adds the positions that may have this key.
     pub(super) fn find(&self, key: u64, positions: &mut Vec<i64>) -> io::Result<()> {
-        let tables = [Some(&self.table), self.sealed.as_deref()].into_iter().flatten();
-        positions.extend(tables.filter_map(|table| table.get(&key)).map(|(position, _)| position));
+        self.table.find(key, positions);
+        self.sealed.iter().for_each(|sealed| sealed.find(key, positions));
         self.runs.iter().try_for_each(|run| run.find(key, positions))
     }
 
     pub(super) fn log_truncated(&mut self, end: i64) {
         self.followed = self.followed.map(|followed| followed.min(end));
-        self.table.retain(|_, (position, _)| *position < end);
     }
 }
 
