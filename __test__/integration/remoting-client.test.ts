@@ -211,8 +211,8 @@ test('a send is told of its storing in numbers and of everything else as a respo
       const fields = { sysFlag: 0, flag: 0, bornTimestampMs: 1, properties: 'a\u0001b\u0002', body: Buffer.from('x') }
       client.send(server.address, template, { ...fields, reconsumeTimes: 0 }, 20_000, pending)
     })
-  assert.deepEqual(await send(), [0, 3, 2, 1, 'ID', false, 'R'])
-  assert.deepEqual(await send(), [10, 3, 2, 1, 'ID', false, 'R'])
+  assert.deepEqual(await send(), [0, 3, 2, 1, 'ID', false, 'R', undefined])
+  assert.deepEqual(await send(), [10, 3, 2, 1, 'ID', false, 'R', undefined])
   assert.deepEqual(await send(), [1, 'broken'])
 })
 

@@ -1,8 +1,9 @@
 //! The units of one consume queue as its files have them, read in order.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use rocketmq_env::{Fs, OpenMode};
+use rocketmq_env::{File, Fs, OpenMode};
 use rocketmq_log::ListedFiles;
 
 use crate::StoreError;
@@ -10,6 +11,7 @@ use crate::directory::io_at;
 use crate::unit::{UNIT_BYTES, Unit};
 
 const CHUNK_UNITS: usize = 128;
+const PAGE_BYTES: u64 = 4_096;
 
 /// The files of a queue, and how far they were checked.
 #[derive(Debug, Default)]
@@ -96,31 +98,36 @@ impl QueueUnits {
         };
         let left = len.saturating_sub(position - base);
         self.chunk.resize(usize::try_from(left).unwrap_or(usize::MAX).min(CHUNK_UNITS * UNIT_BYTES), 0);
-        read(fs, path, position - base, &mut self.chunk)?;
+        let file = open(fs, path)?;
+        // Reading ahead would fill the cache with the zeros of a short queue's hole. It is only advice.
+        if position == *base {
+            let _ = file.expect_random_reads(true);
+        }
+        file.read_exact_at(&mut self.chunk, position - base).map_err(io_at("read", path))?;
         Ok(unit(&self.chunk, 0).filter(|unit| unit.is_valid()))
     }
 
     /// Position of the first byte that is set from unit `index` on: a queue ends with zeros.
     pub(super) fn first_byte_set(&self, fs: &dyn Fs, index: i64) -> Result<Option<(PathBuf, u64)>, StoreError> {
         let from = u64::try_from(index).unwrap_or(0) * UNIT_BYTES as u64;
-        let mut buffer = vec![0; 64 * 1024];
+        let mut buffer = Vec::new();
         for (base, path, len) in self.files.iter().filter(|(base, _, len)| base + len > from) {
-            let mut at = from.saturating_sub(*base);
-            while at < *len {
-                let chunk = usize::try_from(len - at).unwrap_or(usize::MAX).min(buffer.len());
-                let bytes = buffer.get_mut(..chunk).unwrap_or_default();
-                read(fs, path, at, bytes)?;
-                if let Some(set) = bytes.iter().position(|byte| *byte != 0) {
+            let (file, mut at) = (open(fs, path)?, from.saturating_sub(*base));
+            // The rest of a file is usually a hole of megabytes, after what is left of one page.
+            while at < *len && file.may_have_data(at).unwrap_or(true) {
+                let wanted = if buffer.is_empty() { PAGE_BYTES - at % PAGE_BYTES } else { 16 * PAGE_BYTES };
+                buffer.resize(wanted.min(len - at) as usize, 0);
+                file.read_exact_at(&mut buffer, at).map_err(io_at("read", path))?;
+                if let Some(set) = buffer.iter().position(|byte| *byte != 0) {
                     return Ok(Some((path.clone(), at + set as u64)));
                 }
-                at += chunk as u64;
+                at += buffer.len() as u64;
             }
         }
         Ok(None)
     }
 }
 
-fn read(fs: &dyn Fs, path: &Path, offset: u64, buffer: &mut [u8]) -> Result<(), StoreError> {
-    let outcome = fs.open(path, OpenMode::Read).and_then(|file| file.read_exact_at(buffer, offset));
-    outcome.map_err(io_at("read", path))
+fn open(fs: &dyn Fs, path: &Path) -> Result<Arc<dyn File>, StoreError> {
+    fs.open(path, OpenMode::Read).map_err(io_at("read", path))
 }

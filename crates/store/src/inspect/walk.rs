@@ -125,7 +125,7 @@ fn head(reader: &mut Cursor<'_>, at: u64) -> Result<Option<(i32, i32)>, LogError
 /// The first position at or after `from` with a record whose stored physical offset matches it.
 fn next_record(log: &LogReader, reader: &mut Cursor<'_>, from: u64) -> Result<Option<u64>, LogError> {
     for segment in log.files().segments() {
-        let file_end = segment.base() + log.files().segment_bytes();
+        let file_end = data_end(log, segment.base())?;
         let is_record = |reader: &mut Cursor<'_>, at| {
             let size = head(reader, at)?.and_then(|(size, _)| usize::try_from(size).ok()).unwrap_or(0);
             Ok(reader.with_bytes(at, size, |bytes| decode_record(bytes, false).is_ok())? == Some(true))
@@ -139,7 +139,7 @@ fn next_record(log: &LogReader, reader: &mut Cursor<'_>, from: u64) -> Result<Op
 
 fn first_byte_set(log: &LogReader, reader: &mut Cursor<'_>, from: u64) -> Result<Option<u64>, LogError> {
     for segment in log.files().segments() {
-        let file_end = segment.base() + log.files().segment_bytes();
+        let file_end = data_end(log, segment.base())?;
         let mut at = segment.base().max(from);
         while at < file_end {
             let len = CHUNK_BYTES.min(file_end - at);
@@ -151,4 +151,14 @@ fn first_byte_set(log: &LogReader, reader: &mut Cursor<'_>, from: u64) -> Result
         }
     }
     Ok(None)
+}
+
+/// A position in the file at `base` after which it is known to have only zeros. Reading them would take seconds.
+fn data_end(log: &LogReader, base: u64) -> Result<u64, LogError> {
+    let (mut low, mut high) = (base, base + log.files().segment_bytes());
+    while high - low > CHUNK_BYTES {
+        let middle = low + (high - low) / 2;
+        if log.files().may_have_data(middle)? { low = middle } else { high = middle }
+    }
+    Ok(high)
 }
