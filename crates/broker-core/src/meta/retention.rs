@@ -15,6 +15,9 @@ pub(crate) const RETENTION_MS: &str = "retention.ms";
 /// must not begin to.
 pub(crate) const RESERVE_TIME: &str = "reserve.time";
 
+/// In this topic our tools record which dead letters of a group they have replayed.
+const REPLAY_LOG_PREFIX: &str = "%REPLAY%";
+
 const MIN_MS: u64 = 1_000;
 const MAX_MS: u64 = 36_500 * 86_400_000;
 const DEAD_LETTERS: Duration = Duration::from_secs(14 * 86_400);
@@ -41,7 +44,8 @@ fn rule_of(config: &TopicConfig) -> Option<Keep> {
 #[derive(Debug, Default)]
 pub(super) struct Rules {
     own: BTreeMap<String, Keep>,
-    retry_topics: BTreeSet<String>,
+    /// The topics that inherit a retention.
+    heirs: BTreeSet<String>,
     /// `None` after a change.
     all: Option<RetentionRules>,
 }
@@ -49,35 +53,41 @@ pub(super) struct Rules {
 impl Rules {
     pub(super) fn put(&mut self, config: &TopicConfig) {
         let (topic, rule) = (&config.topic_name, rule_of(config));
-        let is_new_retry_topic = names::pull_owner(topic).is_some() && self.retry_topics.insert(topic.clone());
+        let is_heir = names::pull_owner(topic).is_some() || topic.starts_with(REPLAY_LOG_PREFIX);
+        let is_new_heir = is_heir && self.heirs.insert(topic.clone());
         if self.own.get(topic) != rule.as_ref() {
             self.own.remove(topic);
             self.own.extend(rule.map(|rule| (topic.clone(), rule)));
             self.all = None;
-        } else if is_new_retry_topic && self.inherited(topic).is_some() {
+        } else if is_new_heir && self.inherited(topic).is_some() {
             self.all = None;
         }
     }
 
     pub(super) fn remove(&mut self, topic: &str) {
         self.own.remove(topic);
-        self.retry_topics.remove(topic);
+        self.heirs.remove(topic);
         self.all.take_if(|all| all.contains_key(topic));
     }
 
     /// It is the same map until a rule changes.
     pub(super) fn all(&mut self) -> RetentionRules {
         let all = self.all.take().unwrap_or_else(|| {
-            let inherited = self.retry_topics.iter().filter_map(|topic| Some((topic.clone(), self.inherited(topic)?)));
+            let inherited = self.heirs.iter().filter_map(|topic| Some((topic.clone(), self.inherited(topic)?)));
             Arc::new(inherited.chain(self.own.clone()).collect())
         });
         Arc::clone(self.all.insert(all))
     }
 
     /// A popped message that is not acknowledged moves to a retry topic, and must not expire there while its topic still has it. The
-    /// name of a retry topic is ambiguous, so this never shortens a retention.
-    fn inherited(&self, retry_topic: &str) -> Option<Keep> {
-        let origins = retry_topic.match_indices(['_', '+']).filter_map(|(at, _)| self.own.get(&retry_topic[at + 1..]));
+    /// name of a retry topic is ambiguous, so this never shortens a retention. Dead letters would be replayed again if they outlived the
+    /// record of their replay.
+    fn inherited(&self, topic: &str) -> Option<Keep> {
+        if let Some(group) = topic.strip_prefix(REPLAY_LOG_PREFIX) {
+            let of_letters = self.own.get(&names::dlq_topic(group)).map(|rule| rule.time(Duration::ZERO));
+            return Some(Keep::AtLeast(of_letters.unwrap_or(DEAD_LETTERS)));
+        }
+        let origins = topic.match_indices(['_', '+']).filter_map(|(at, _)| self.own.get(&topic[at + 1..]));
         origins.map(|rule| rule.time(Duration::ZERO)).max().map(Keep::AtLeast)
     }
 }
@@ -91,4 +101,20 @@ pub(crate) fn ignored_attribute(config: &TopicConfig) -> Option<String> {
     // -1 is Apache's default.
     let (name, value) = stored(RETENTION_MS).or(stored(RESERVE_TIME).filter(|(_, hours)| *hours != "-1"))?;
     Some(format!("{name}={value}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_record_of_replays_is_kept_as_long_as_the_dead_letters() {
+        let topic = |name: &str| TopicConfig { topic_name: name.to_owned(), ..TopicConfig::default() };
+        let mut rules = Rules::default();
+        rules.put(&topic("%REPLAY%g"));
+        assert_eq!(rules.all()["%REPLAY%g"], Keep::AtLeast(DEAD_LETTERS));
+        let attributes = [(RETENTION_MS.to_owned(), "5000000000".to_owned())].into();
+        rules.put(&TopicConfig { attributes, ..topic("%DLQ%g") });
+        assert_eq!(rules.all()["%REPLAY%g"], Keep::AtLeast(Duration::from_secs(5_000_000)));
+    }
 }

@@ -163,7 +163,8 @@ impl FileCheck {
     }
 
     fn item(&mut self, number: u32) -> Result<Option<Item>, StoreError> {
-        if number >= self.end() {
+        // There is no item 0.
+        if !(1..self.end()).contains(&number) {
             return Ok(None);
         }
         let index = number.checked_sub(self.chunk_first).map(|index| index as usize);
@@ -240,7 +241,7 @@ impl FileCheck {
             wrong(36, "indexCount", i64::from(header.next_item), i64::from(layout.items));
         }
         wrong(32, "hashSlotCount", i64::from(header.slot_count), i64::from(self.used));
-        let (first, last) = (self.item(1)?, self.item(self.end() - 1)?);
+        let (first, last) = (self.item(1)?, self.item(self.end().saturating_sub(1))?);
         let ends = [
             (16, "beginPhyOffset", header.begin_physical_offset, first),
             (24, "endPhyOffset", header.end_physical_offset, last),

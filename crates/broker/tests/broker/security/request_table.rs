@@ -12,7 +12,7 @@ const CLUSTER: &[&str] = &["Cluster:DefaultCluster"];
 
 /// Actions of which one is enough, resources, codes. Deletions come last.
 const RIGHTS: &[(&str, &[&str], &[i32])] = &[
-    ("Pub", TOPIC, &[10, 310, 320, 37, 370, 324, 325]),
+    ("Pub", TOPIC, &[10, 310, 320, 37, 370, 324, 325, 21022]),
     ("Sub,Get", TOPIC, &[12, 29, 30, 31, 32]),
     ("Get", TOPIC, &[33, 202, 300, 351, 21030]),
     ("Create", TOPIC, &[17, 18, 513]),
