@@ -217,6 +217,7 @@ describe('a retention that is shorter than that of the log', () => {
     await consumer.untilReceived(1)
     assert.deepEqual(consumer.bodies, ['d'])
     assert.equal(errors.find(error => error instanceof MessagesExpiredError)?.count, 2)
+    assert.match(errors.join(), /raise the topic's retention or/)
     await untilEvent(/2 message\(s\) of topic Short expired before group late/)
   })
 
@@ -414,6 +415,20 @@ describe('a purge', () => {
     await assert.rejects(admin.topics.purge('Nowhere', { before: 1 }), { code: 'RMQ_ROUTE' })
     await assert.rejects(admin.topics.purge('Orders', {} as never), /needs the option before/)
     await assert.rejects(admin.topics.purge('Orders', { before: 1, dryrun: true } as never), /unknown option dryrun/)
+    for (const before of [null, true, '', []]) {
+      await assert.rejects(admin.topics.purge('Orders', { before } as never), /before must be a Date/)
+      await assert.rejects(admin.messages.discardDeadLetters('billing', { before } as never), /before must be a Date/)
+    }
+  })
+
+  it('prints the time that it has read, and the brokers that it reached', async () => {
+    await start({ brokerName: 'one' })
+    await createTopic(admin, 'Orders')
+    await sendNamed(producer, 'Orders', ['a'])
+    assert.equal(
+      await run('topics purge Orders --before 20200101000000 --dry-run'),
+      'would drop 0 messages of topic Orders stored before 2020-01-01 00:00:00 on broker one\n'
+    )
   })
 })
 
@@ -430,6 +445,53 @@ describe('the setting', () => {
     assert.ok(!('retentionMs' in (await configOf('Orders'))))
   })
 
+  it('asks before it drops messages', async () => {
+    clock = new VirtualClock(Date.now() - 5 * DAY_MS)
+    await start({ brokerName: 'one' })
+    await createTopic(admin, 'Audit', 90 * DAY_MS)
+    await sendNamed(producer, 'Audit', ['old'])
+    await jump(5 * DAY_MS)
+    await sendNamed(producer, 'Audit', ['new'])
+    assert.match(await run('topics update Audit --retention 1d'), /drop 1 message of topic Audit \(.*--yes/)
+    assert.match(await run('topics update Audit --retention default'), /drop up to 1 message of .*--yes/)
+    assert.equal((await configOf('Audit')).retentionMs, 90 * DAY_MS)
+    assert.match(await run('topics update Audit --retention 6d'), /was changed on broker one/)
+    assert.match(await run('topics update Audit --retention 1d --yes'), /was changed/)
+    await untilBodies('Audit', ['new'])
+  })
+
+  it('can be changed in a result of config() that is passed back', async () => {
+    await start({})
+    await createTopic(admin, 'Orders', DAY_MS)
+    const config = await configOf('Orders')
+    for (const retentionMs of [HOUR_MS, null, null]) {
+      await admin.topics.update('Orders', { ...config, retentionMs })
+      assert.equal((await configOf('Orders')).retentionMs, retentionMs ?? undefined)
+    }
+  })
+
+  it("of a group's topics reaches the other brokers of the group, and doctor reports a difference", async () => {
+    await start({ brokerName: 'one' })
+    const nameServers = [server.nameServerAddress]
+    await using _ = await startServer({ nameServers, config: { brokerName: 'two' } })
+    await using three = await startServer({ nameServers, config: { brokerName: 'three' } })
+    await until('all are registered', async () => (await admin.brokers.list()).length === 3)
+    await admin.groups.create('billing', {}, { brokers: ['one', 'two'] })
+    for (const topic of ['%DLQ%billing', '%RETRY%billing']) {
+      await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1 }, { brokers: ['one'] })
+      await until('it has a route', () => admin.topics.route(topic))
+      assert.match(await run(`topics update ${topic} --retention 60d`), /on broker one\n.*created .* broker two\n$/)
+      await until('both have it', async () => (await admin.topics.storage(topic)).brokers.length === 2)
+      assert.equal((await admin.topics.config(topic, 'two')).retentionMs, 60 * DAY_MS)
+    }
+    await assert.rejects(admin.topics.config('%DLQ%billing', three.brokerAddress), { responseCode: 17 })
+    assert.doesNotMatch(await run('doctor -t %DLQ%billing'), /differs/)
+    assert.match(await run('topics update %DLQ%billing --retention default -b two'), /changed on broker two\n$/)
+    const difference = /%DLQ%billing differs between brokers \(one: 60 d; two: 14 d\)\n.*--retention/
+    assert.match(await run('doctor -t %DLQ%billing'), difference)
+    assert.match(await run('doctor -g billing --seconds 1'), difference)
+  })
+
   it('is refused where it would have no effect', async () => {
     await start({})
     for (const retentionMs of [0, 999, 1.5, '1h', 1e13]) {
@@ -443,6 +505,7 @@ describe('the setting', () => {
       admin.topics.create('Orders', { attributes: { 'reserve.time': '1' } }),
       /reserve\.time has no effect.*retention\.ms/
     )
+    assert.match(await run('topics create Orders --retention 500ms'), /--retention.*from 1s to 36500d/)
     assert.match(await run('topics create Orders --static --queues 2 --retention 1h'), /accepts only --queues/)
   })
 

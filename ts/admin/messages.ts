@@ -26,7 +26,7 @@ import { GroupRedelivery, republish, sendCopy, sendMessage } from './redelivery.
 import type { ReplayOptions, ReplaySelection } from './replay.js'
 import { replayDeadLetters } from './replay.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
-import type { PurgeOptions, StoredMessages } from './retention.js'
+import type { DroppedMessages, PurgeOptions } from './retention.js'
 import { purgeTime, sumOf } from './retention.js'
 import type { TopicAdmin } from './topics.js'
 import type { MessageTrack } from './track.js'
@@ -224,10 +224,10 @@ export class MessageAdmin {
    * @returns the letters that were dropped, or with `dryRun` those that would be
    * @throws NotSupportedError on Apache's broker
    */
-  async discardDeadLetters(group: string, options: PurgeOptions): Promise<StoredMessages> {
+  async discardDeadLetters(group: string, options: PurgeOptions): Promise<DroppedMessages> {
     purgeTime(options)
     const queues = await deadLetterQueuesOf(this.#requests, group, options)
-    return queues.length === 0 ? sumOf([]) : this.#topics.purge(deadLetterTopicOf(group), options)
+    return queues.length === 0 ? { ...sumOf([]), brokers: [] } : this.#topics.purge(deadLetterTopicOf(group), options)
   }
 
   /**

@@ -1,7 +1,8 @@
 /**
  * Records which dead letters were replayed out of order. An offset cannot express that, so each record is a message in the
  * topic `%REPLAY%<group>`, on the broker and in the queue id of the dead letters. The last record is the whole state. It is
- * stored after the dead letters that it lists, so retention deletes it after them.
+ * stored after the dead letters that it lists, and the broker keeps this topic at least as long as `%DLQ%<group>`, so it
+ * outlives them.
  *
  * @packageDocumentation
  */

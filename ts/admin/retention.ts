@@ -1,9 +1,13 @@
+import { types } from 'node:util'
 import { toTimestamp } from '../client/queue-queries.js'
 import { checkNotSystemTopic, checkTopic } from '../client/validators.js'
 import { InvalidArgumentError, NotSupportedError, quoted } from '../errors.js'
 import { compareText } from '../message/message-queue.js'
-import { RequestCode } from '../remoting/request-code.js'
+import { DEAD_LETTER_PREFIX } from '../message/topics.js'
+import { RequestCode, ResponseCode } from '../remoting/request-code.js'
+import { parseProperties } from './properties.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
+import { hasResponseCode, orIfUnsupported } from './requests.js'
 import { ResponseBody } from './response-body.js'
 
 /** Some stored messages of a topic. */
@@ -33,6 +37,12 @@ export interface BrokerStorage extends StoredMessages {
 export interface TopicStorage extends StoredMessages {
   /** Sorted by name. */
   readonly brokers: readonly BrokerStorage[]
+}
+
+/** What a purge or a change of retention drops. */
+export interface DroppedMessages extends StoredMessages {
+  /** The sorted names of the brokers that were reached. A broker that is stopped is not among them, and keeps its messages. */
+  readonly brokers: readonly string[]
 }
 
 /** Which messages a purge drops. */
@@ -78,18 +88,63 @@ export async function purgeTopic(
   requests: AdminRequests,
   topic: string,
   options: PurgeOptions
-): Promise<StoredMessages> {
+): Promise<DroppedMessages> {
   checkTopic(topic)
   checkNotSystemTopic(topic)
   const fields = { topic, before: purgeTime(options) }
   const masters = await requests.mastersOf(topic, options)
   // Also before a purge, so that it begins only if every broker has the request.
   const preview = await storageOn(requests, masters, fields, options)
-  if (options.dryRun) return sumOf(preview.brokers)
+  const brokers = namesOf(masters)
+  if (options.dryRun) return { ...sumOf(preview.brokers), brokers }
   const bodies = await Promise.all(
     masters.map(broker => invoke(requests, broker, RequestCode.PURGE_TOPIC, fields, options))
   )
-  return sumOf(bodies.map(body => body.numbers(COUNTS)))
+  return { ...sumOf(bodies.map(body => body.numbers(COUNTS))), brokers }
+}
+
+/** See `TopicAdmin#previewRetention`. */
+export async function previewRetention(
+  requests: AdminRequests,
+  masters: readonly BrokerAt[],
+  topic: string,
+  retentionMs: number | null,
+  options: AdminCallOptions
+): Promise<DroppedMessages> {
+  const count = async (broker: BrokerAt): Promise<StoredMessages> => {
+    const read = (before?: number): Promise<TopicStorage> => storageOn(requests, [broker], { topic, before }, options)
+    if (retentionMs === null && (await read()).brokers[0]!.retentionSource !== 'topic') return sumOf([])
+    const keptMs = retentionMs ?? (await defaultRetentionMs(requests, broker, topic, options))
+    return read(Math.max(0, Date.now() - keptMs))
+  }
+  // A broker that cannot count refuses the change too.
+  const parts = await Promise.all(masters.map(broker => orIfUnsupported(count(broker), async () => sumOf([]))))
+  return { ...sumOf(parts), brokers: namesOf(masters) }
+}
+
+const HOUR_MS = 3_600_000
+const DEAD_LETTERS_MS = 14 * 24 * HOUR_MS
+
+/** The least time for which a topic without a retention of its own keeps messages (`broker-core/src/meta/retention.rs`). */
+async function defaultRetentionMs(
+  requests: AdminRequests,
+  { address }: BrokerAt,
+  topic: string,
+  options: AdminCallOptions
+): Promise<number> {
+  const leastMs = topic.startsWith(DEAD_LETTER_PREFIX) ? DEAD_LETTERS_MS : 0
+  try {
+    const { body } = await requests.invoke(address, RequestCode.GET_BROKER_CONFIG, {}, options)
+    return Math.max(leastMs, Number(parseProperties(body.toString())['fileReservedTime']) * HOUR_MS)
+  } catch (error) {
+    // The owner of a topic may lack the permission to read settings. Counting too many is the safe side.
+    if (hasResponseCode(error, ResponseCode.NO_PERMISSION)) return leastMs
+    throw error
+  }
+}
+
+function namesOf(brokers: readonly BrokerAt[]): string[] {
+  return brokers.map(({ brokerName }) => brokerName).sort(compareText)
 }
 
 /** @throws InvalidArgumentError for options that could drop more than was meant */
@@ -100,6 +155,11 @@ export function purgeTime(options: PurgeOptions): number {
   }
   if (options?.before === undefined) {
     throw new InvalidArgumentError('a purge needs the option before: the time up to which messages are dropped')
+  }
+  if (typeof options.before !== 'number' && !types.isDate(options.before)) {
+    throw new InvalidArgumentError(
+      `before must be a Date or milliseconds since the epoch, not ${quoted(options.before)}`
+    )
   }
   if (!['boolean', 'undefined'].includes(typeof options.dryRun)) {
     throw new InvalidArgumentError(`dryRun must be true or false, not ${quoted(options.dryRun)}`)

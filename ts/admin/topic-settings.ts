@@ -6,8 +6,8 @@ import type { ResponseBody } from './response-body.js'
 const MAX_QUEUES = 65_535
 /** The attribute that holds `retentionMs`. */
 export const RETENTION_ATTRIBUTE = 'retention.ms'
-const MIN_RETENTION_MS = 1_000
-const MAX_RETENTION_MS = 36_500 * 86_400_000
+export const MIN_RETENTION_MS = 1_000
+export const MAX_RETENTION_MS = 36_500 * 86_400_000
 
 /** The settings of a topic (`common/TopicConfig.java`). */
 export interface TopicSettings {
@@ -21,7 +21,7 @@ export interface TopicSettings {
   readonly order?: boolean
   /**
    * How long messages are kept after they were stored, from 1 s to 100 years; `null` restores the default. It also applies to the
-   * messages that are stored already. Apache's broker refuses it.
+   * messages that are stored already, and overrides the attribute `retention.ms`. Apache's broker refuses it.
    *
    * @default the broker's `fileReservedTime`, and at least 14 days for dead letters
    */
@@ -67,8 +67,10 @@ export function topicConfig(response: ResponseBody): TopicConfig {
 const SETTINGS: readonly string[] = ['readQueueNums', 'writeQueueNums', 'perm', 'order', 'retentionMs', 'attributes']
 
 /** Validates the names of settings, and drops undefined ones. */
-function givenTopicSettings(settings: TopicSettings): TopicSettings {
-  const entries = Object.entries(settings).filter(([, value]) => value !== undefined)
+function givenTopicSettings({ topic, topicSysFlag }: TopicConfig, settings: TopicSettings): TopicSettings {
+  // A result of `config()` has these too, and may be passed back.
+  const fixed = new Map<string, unknown>(Object.entries({ topic, topicSysFlag }))
+  const entries = Object.entries(settings).filter(([name, value]) => value !== undefined && value !== fixed.get(name))
   const unknown = entries.find(([name]) => !SETTINGS.includes(name))?.[0]
   if (unknown !== undefined) {
     throw new InvalidArgumentError(`unknown topic setting ${unknown}; valid settings are ${SETTINGS.join(', ')}`)
@@ -78,10 +80,19 @@ function givenTopicSettings(settings: TopicSettings): TopicSettings {
 
 /** The settings of a topic after a change, as they are sent. @throws InvalidArgumentError for an invalid retention */
 export function wantedConfig(present: TopicConfig, settings: TopicSettings): WantedConfig {
-  const { retentionMs, attributes = {}, ...others } = givenTopicSettings(settings)
+  const { retentionMs, attributes = {}, ...others } = givenTopicSettings(present, settings)
   const { topic, readQueueNums, writeQueueNums, perm, order, topicSysFlag } = present
   const wanted = { topic, readQueueNums, writeQueueNums, perm, order, topicSysFlag, ...others, attributes }
   if (retentionMs === undefined) return wanted
+  checkRetention(retentionMs)
+  const changes: Record<string, string | undefined> = { ...attributes, [RETENTION_ATTRIBUTE]: retentionMs?.toString() }
+  // Brokers refuse to remove an attribute that a topic does not have.
+  if (retentionMs === null && !(RETENTION_ATTRIBUTE in present.attributes)) delete changes[RETENTION_ATTRIBUTE]
+  return { ...wanted, attributes: changes }
+}
+
+/** @throws InvalidArgumentError */
+export function checkRetention(retentionMs: number | null): void {
   if (
     retentionMs !== null &&
     !(Number.isInteger(retentionMs) && retentionMs >= MIN_RETENTION_MS && retentionMs <= MAX_RETENTION_MS)
@@ -90,13 +101,6 @@ export function wantedConfig(present: TopicConfig, settings: TopicSettings): Wan
       `retentionMs must be null, or a whole number from ${MIN_RETENTION_MS} (1 s) to ${MAX_RETENTION_MS} (100 years), not ${quoted(retentionMs)}`
     )
   }
-  const value = retentionMs?.toString()
-  if (RETENTION_ATTRIBUTE in attributes && attributes[RETENTION_ATTRIBUTE] !== value) {
-    throw new InvalidArgumentError(`retentionMs and the attribute ${RETENTION_ATTRIBUTE} differ; give only retentionMs`)
-  }
-  // Brokers refuse to remove an attribute that a topic does not have.
-  if (value === undefined && !(RETENTION_ATTRIBUTE in present.attributes)) return wanted
-  return { ...wanted, attributes: { ...attributes, [RETENTION_ATTRIBUTE]: value } }
 }
 
 /** @throws InvalidArgumentError for values that a broker would reject or misread */

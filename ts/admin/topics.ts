@@ -13,11 +13,11 @@ import { readPages } from './pages.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice, Reach } from './requests.js'
 import { hasResponseCode, isChosen, orIfUnsupported } from './requests.js'
 import { REPLAY_LOG_PREFIX } from './replay-log.js'
-import type { PurgeOptions, StoredMessages, TopicStorage } from './retention.js'
-import { purgeTopic, readStorage } from './retention.js'
+import type { DroppedMessages, PurgeOptions, TopicStorage } from './retention.js'
+import { previewRetention, purgeTopic, readStorage } from './retention.js'
 import { putStaticTopic } from './static-topic.js'
 import type { TopicConfig, TopicSettings, WantedConfig } from './topic-settings.js'
-import { RETENTION_ATTRIBUTE, checkTopicSettings, topicConfig, wantedConfig } from './topic-settings.js'
+import { RETENTION_ATTRIBUTE, checkRetention, checkTopicSettings, topicConfig, wantedConfig } from './topic-settings.js'
 import { DEAD_LETTER_PREFIX, DEFAULT_TOPIC, RETRY_PREFIX } from '../message/topics.js'
 
 /** The offset range of a queue (`remoting/protocol/admin/TopicOffset.java`). */
@@ -171,10 +171,7 @@ export class TopicAdmin {
    */
   async update(topic: string, settings: TopicSettings, where: BrokerChoice = {}): Promise<void> {
     checkTopic(topic)
-    const reach = reachOf(topic, settings)
-    const brokers = isChosen(where)
-      ? await this.#requests.chosen(where, reach)
-      : await this.#requests.mastersOf(topic, where, reach)
+    const brokers = await this.#toUpdate(topic, settings, where)
     const present = await Promise.all(brokers.map(({ address }) => this.#config(topic, address, where)))
     const configs = present.map(config => wantedConfig(config, settings))
     for (const config of configs) checkTopicSettings(config)
@@ -187,6 +184,21 @@ export class TopicAdmin {
     ) {
       await Promise.all(brokers.map((broker, at) => this.#checkQueues(broker, configs[at]!, where)))
     }
+  }
+
+  /**
+   * The stored messages that are older than a retention, which {@link update} would drop. It uses this machine's clock. For `null`
+   * the count can be too high, because messages stay until their file of the log is deleted.
+   */
+  async previewRetention(
+    topic: string,
+    retentionMs: number | null,
+    where: BrokerChoice = {}
+  ): Promise<DroppedMessages> {
+    checkTopic(topic)
+    checkNotSystemTopic(topic)
+    checkRetention(retentionMs)
+    return previewRetention(this.#requests, await this.#toUpdate(topic, {}, where), topic, retentionMs, where)
   }
 
   /**
@@ -235,13 +247,13 @@ export class TopicAdmin {
   }
 
   /**
-   * Drops the messages that were stored before a time, consumed or not, on all brokers of a topic. If it fails, some brokers may
+   * Drops the messages that were stored before a time, consumed or not, on the running brokers of a topic. If it fails, some brokers may
    * have dropped theirs; repeat it.
    *
    * @returns the messages that were dropped, or with `dryRun` those that would be
    * @throws RouteError if the topic does not exist, NotSupportedError if one of the brokers is Apache's; nothing is dropped
    */
-  purge(topic: string, options: PurgeOptions): Promise<StoredMessages> {
+  purge(topic: string, options: PurgeOptions): Promise<DroppedMessages> {
     return purgeTopic(this.#requests, topic, options)
   }
 
@@ -276,6 +288,11 @@ export class TopicAdmin {
         tagsCode: entry.text('tagsCode'),
         msg: entry.text('msg')
       }))
+  }
+
+  #toUpdate(topic: string, settings: TopicSettings, where: BrokerChoice): Promise<BrokerAt[]> {
+    const reach = reachOf(topic, settings)
+    return isChosen(where) ? this.#requests.chosen(where, reach) : this.#requests.mastersOf(topic, where, reach)
   }
 
   async #config(topic: string, address: string, options: AdminCallOptions): Promise<TopicConfig> {

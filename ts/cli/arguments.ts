@@ -50,7 +50,8 @@ export function pairs(text: string, earlier: Readonly<Record<string, string>> = 
 
 const SPANS_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const
 
-function spanMs(text: string): number | undefined {
+/** Undefined unless the text is a duration such as `30s`. */
+export function spanMs(text: string): number | undefined {
   const [, count, unit] = /^(\d{1,9})(ms|[smhd])$/.exec(text) ?? []
   return count === undefined ? undefined : Number(count) * SPANS_MS[unit as keyof typeof SPANS_MS]
 }
@@ -65,12 +66,15 @@ export function duration(text: string): number {
 
 /**
  * Parses a time into milliseconds since the epoch: `now`, `10m` ago (s, m, h, d), `10:30` within the last 24 hours, an ISO 8601 or
- * mqadmin date (`2026-12-31#10:30:00:000`; local unless it has a zone), or the number itself.
+ * mqadmin date (`2026-12-31#10:30:00:000` or `20261231103000`; local unless it has a zone), or the number itself.
  */
 export function time(text: string, nowMs = Date.now()): number {
   if (text === 'now') return nowMs
   const agoMs = spanMs(text)
   if (agoMs !== undefined) return nowMs - agoMs
+  // RocketMQ's yyyyMMddHHmmss. As milliseconds it would be centuries ahead, and a purge would select everything.
+  const compact = /^((?:19|20)\d\d)(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)$/
+  if (compact.test(text)) return time(text.replace(compact, '$1-$2-$3T$4:$5:$6'), nowMs)
   // Fewer digits are seconds, as `date +%s` prints them. As milliseconds they would move a group to 1970.
   if (/^\d{12,16}$/.test(text)) return Number(text)
   const clock = /^(\d{1,2}):(\d{2})(?::(\d{2}))?$/

@@ -13,8 +13,8 @@ import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 import type { Deliveries, Progress } from './progress.js'
 import { backlogFindings, failureFindings, lossFindings, readProgress } from './progress.js'
-import { routeOf } from './topic.js'
-import { RETRY_PREFIX, retryTopicOf } from '../message/topics.js'
+import { retentionFindings, routeOf } from './topic.js'
+import { RETRY_PREFIX, deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
 import { isError } from '../realm.js'
 
 /** A connected member and its running info. */
@@ -64,7 +64,9 @@ export async function examineGroup(
   const configs = await Promise.all(brokers.map(broker => admin.groups.config(group, addressOf(broker))))
   const disabledAt = brokers.filter((_, at) => configs[at]?.consumeEnable === false).map(({ brokerName }) => brokerName)
   await pause(watchMs)
-  return judgeGroup(admin, group, await readGroup(admin, group, topic), { topic, before, disabledAt })
+  const findings = await judgeGroup(admin, group, await readGroup(admin, group, topic), { topic, before, disabledAt })
+  const own = [deadLetterTopicOf(group), retryTopicOf(group)]
+  return [...findings, ...(await Promise.all(own.map(each => retentionFindings(admin, each)))).flat()]
 }
 
 /** Reads the progress of a group, and the running info of each member. */

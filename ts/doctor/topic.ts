@@ -5,7 +5,7 @@ import { suggestion } from '../options.js'
 import { whyNoQueue } from '../route/no-queue.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
 import { PermName, publishQueues, subscribeQueues } from '../route/topic-route-data.js'
-import { counted } from '../format.js'
+import { counted, exactSpan } from '../format.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 import { DEFAULT_TOPIC } from '../message/topics.js'
@@ -47,8 +47,23 @@ export async function examineTopic(admin: Admin, topic: string): Promise<Finding
       )
     )
   }
+  if (route.brokerDatas.length > 1) findings.push(...(await retentionFindings(admin, topic)))
   if (findings.length > 0) return findings
   return [ok(`topic ${topic} has ${counted(writable.length, 'queue')} to write to and ${readable.length} to read`)]
+}
+
+/** A broker that was stopped during a change of retention, or got the topic later, has another one. */
+export async function retentionFindings(admin: Admin, topic: string): Promise<Finding[]> {
+  // The topic may not exist yet, Apache's brokers do not report this, and other checks report a broker that fails.
+  const brokers = (await admin.topics.storage(topic).catch(() => undefined))?.brokers ?? []
+  if (new Set(brokers.map(({ retentionMs }) => retentionMs)).size < 2) return []
+  const each = brokers.map(({ brokerName, retentionMs }) => `${brokerName}: ${exactSpan(retentionMs)}`)
+  return [
+    warning(
+      `the retention of topic ${topic} differs between brokers (${each.join('; ')})`,
+      `rocketmq-native topics update ${topic} --retention <duration>, unless this is intended`
+    )
+  ]
 }
 
 /** Undefined if the topic does not exist. */

@@ -28,6 +28,7 @@ describe('the arguments of the command line', () => {
     assert.equal(time('2026-12-31', now), new Date(2026, 11, 31).getTime())
     assert.equal(time('2026-12-31T10:30Z', now), Date.UTC(2026, 11, 31, 10, 30))
     assert.equal(time('2026-12-31#10:30:00:250', now), new Date(2026, 11, 31, 10, 30, 0, 250).getTime())
+    assert.equal(time('20260101103005', now), new Date(2026, 0, 1, 10, 30, 5).getTime())
     assert.equal(time('1767225600000', now), 1_767_225_600_000)
     for (const text of [
       '',
@@ -36,6 +37,8 @@ describe('the arguments of the command line', () => {
       'yesterday',
       '2026-13-01',
       '2026-02-31',
+      '20260231000000',
+      '20261301000000',
       '1767225600',
       '10',
       '5w',

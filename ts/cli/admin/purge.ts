@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import type { PurgeOptions, StoredMessages } from '../../admin/retention.js'
+import type { DroppedMessages, PurgeOptions, StoredMessages } from '../../admin/retention.js'
 import { counted, localTime, size } from '../../format.js'
 import { time } from '../arguments.js'
 import type { AdminCommandOptions } from './command.js'
@@ -11,10 +11,12 @@ export interface PurgeFlags extends AdminCommandOptions {
   readonly dryRun?: true
 }
 
+const LAST_DATE_MS = Date.UTC(9999, 0)
+
 /** Adds the flags that `topics purge` and `dlq discard` share. */
 export function withPurgeFlags(command: Command): Command {
   return command
-    .requiredOption('--before <time>', 'stored before this time: now, 7d (ago), 2026-12-31T10:30', text => time(text))
+    .requiredOption('--before <time>', 'stored before this time: now, 7d (ago), 2026-01-31T10:30', text => time(text))
     .option('--dry-run', 'only print what would be dropped')
     .addOption(yesOption())
 }
@@ -25,14 +27,15 @@ export function withPurgeFlags(command: Command): Command {
  * @param noun and `owner` name the messages, as in "3 dead letters of group billing"
  */
 export async function confirmAndPurge(
-  purge: (options: PurgeOptions) => Promise<StoredMessages>,
+  purge: (options: PurgeOptions) => Promise<DroppedMessages>,
   noun: string,
   owner: string,
   flags: PurgeFlags
 ): Promise<void> {
   const { before, dryRun = false } = flags
-  const text = ({ messages, bytes, oldestTimestamp }: StoredMessages): string =>
-    `${counted(messages, noun)} of ${owner}${messages === 0 ? '' : ` (${size(bytes)}, the oldest from ${localTime(oldestTimestamp)})`}`
+  const cutoff = before > LAST_DATE_MS ? `${before} ms` : localTime(before)
+  const text = (dropped: DroppedMessages): string =>
+    `${messagesText(dropped, noun, owner)} stored before ${cutoff}${brokersText(dropped.brokers)}`
   const preview = await purge({ before, dryRun: true })
   if (!dryRun && preview.messages > 0) await confirm(`Drop ${text(preview)}?`, flags)
   await show(
@@ -41,4 +44,19 @@ export async function confirmAndPurge(
     async () => (dryRun ? preview : purge({ before })),
     dropped => [`${dryRun ? 'would drop' : 'dropped'} ${text(dropped)}`]
   )
+}
+
+/** Such as "3 messages of topic Orders (1 KiB, the oldest from …)". */
+export function messagesText(
+  { messages, bytes, oldestTimestamp }: StoredMessages,
+  noun: string,
+  owner: string
+): string {
+  const details = messages === 0 ? '' : ` (${size(bytes)}, the oldest from ${localTime(oldestTimestamp)})`
+  return `${counted(messages, noun)} of ${owner}${details}`
+}
+
+/** Names the brokers that were reached. The name servers forget a stopped broker, so only the user can notice that one is missing. */
+export function brokersText(names: readonly string[]): string {
+  return names.length === 0 ? '' : ` on ${names.length === 1 ? 'broker' : 'brokers'} ${names.join(', ')}`
 }

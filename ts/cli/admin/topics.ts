@@ -6,7 +6,7 @@ import type { TopicConfig, TopicSettings } from '../../admin/topic-settings.js'
 import type { TopicStats } from '../../admin/topics.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
 import { PermName } from '../../route/topic-route-data.js'
-import { duration, whole } from '../arguments.js'
+import { whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
 import { table, tableOr } from '../table.js'
 import { exactSpan, grouped, size } from '../../format.js'
@@ -26,6 +26,7 @@ import {
 } from './command.js'
 import type { PurgeFlags } from './purge.js'
 import { confirmAndPurge, withPurgeFlags } from './purge.js'
+import { changeRetention, retentionOf } from './retention.js'
 
 interface Options extends AdminCommandOptions {
   readonly cluster?: string
@@ -60,7 +61,9 @@ export function topicsCommand(): Command {
       .action(describe)
   )
   topics.addCommand(settings(changeCommand('create', 'create a topic')).action(create))
-  topics.addCommand(settings(changeCommand('update', 'change the given settings of a topic')).action(update))
+  topics.addCommand(
+    settings(changeCommand('update', 'change the given settings of a topic')).addOption(yesOption()).action(update)
+  )
   topics.addCommand(
     withPurgeFlags(adminCommand('purge', 'drop the messages of a topic up to a time').argument('<topic>')).action(purge)
   )
@@ -94,10 +97,6 @@ function permOf(text: string): number {
   const perm = { rw: 6, wr: 6, r: 4, w: 2, 6: 6, 4: 4, 2: 2 }[text.toLowerCase()]
   if (perm === undefined) throw new InvalidArgumentError('It must be rw, r or w.')
   return perm
-}
-
-function retentionOf(text: string): number | 'default' {
-  return text === 'default' ? text : duration(text)
 }
 
 /** `RW`, `R` or `W`. */
@@ -240,6 +239,12 @@ async function update(topic: string, options: Options): Promise<void> {
   const changes = settingsOf(options)
   if (Object.values(changes).every(value => value === undefined))
     throw new Error('no settings were given; --help lists them')
+  const { retentionMs } = changes
+  if (retentionMs !== undefined) {
+    return withAdmin(options, admin =>
+      changeRetention(admin, topic, { ...changes, retentionMs }, whereOf(options), options)
+    )
+  }
   await withAdmin(options, admin => admin.topics.update(topic, changes, whereOf(options)))
   done(`topic ${topic} was changed`)
 }

@@ -10,7 +10,7 @@ export class MessagesExpiredError extends StoreError {
   constructor(messageQueue: MessageQueue, from: number, to: number) {
     super(
       `${to - from} messages of ${messageQueue.toString()} expired before they were consumed (offsets ${from} to ${to - 1}); ` +
-        "consume sooner, or raise the broker's fileReservedTime and check its free disk space"
+        "consume sooner, or raise the topic's retention or the broker's fileReservedTime, and check the broker's free disk space"
     )
     this.messageQueue = messageQueue
     this.count = to - from
