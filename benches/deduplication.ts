@@ -1,7 +1,7 @@
 /**
  * Sends of 1 KiB with and without an id on every message, beside NATS JetStream, and the broker's memory for many ids.
  *
- * `node build/benches/deduplication.js [rounds: 3] [messages of a round: 500000] [ids for the memory: 10000000]`; Linux only, needs nats-server.
+ * `node build/benches/deduplication.js [rounds: 3] [messages of a round: 500000] [ids for the memory: 10000000]`; Linux only, NATS needs Go or nats-server.
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
@@ -10,7 +10,7 @@ import { Admin, Producer } from '../ts/index.js'
 import { cpuSeconds, memoryOf } from './e2e/process-usage.js'
 import { sendAll } from './features/send-all.js'
 import { MeasuredBroker } from './features/servers.js'
-import { startNats } from './workloads/systems.js'
+import { installNats, startNats } from './workloads/systems.js'
 
 const [rounds = 3, count = 500_000, idCount = 10_000_000] = process.argv.slice(2).map(Number)
 const [topic, body, IN_FLIGHT] = ['Load', Buffer.alloc(1024, 'x'), 1_024]
@@ -52,24 +52,40 @@ async function inParallel(messages: number, send: () => Promise<unknown>): Promi
   return (messages / (performance.now() - startedAt)) * 1_000
 }
 
+/** JetStream with one stream, or undefined if NATS cannot be installed. */
+async function jetStream() {
+  const installed = await installNats()
+  console.log(typeof installed === 'string' ? installed : installed.version)
+  if (typeof installed === 'string') return undefined
+  const server = await startNats()
+  const connection = await (createRequire(__filename)(server.client) as Nats).connect({ servers: server.address })
+  await (await connection.jetstreamManager()).streams.add({ name: topic, subjects: [topic], storage: 'file' })
+  return {
+    pid: server.pids[0]!,
+    stream: connection.jetstream({ timeout: 30_000 }),
+    async [Symbol.asyncDispose]() {
+      await connection.close()
+      await server[Symbol.asyncDispose]()
+    }
+  }
+}
+
 async function rates(): Promise<void> {
+  await using nats = await jetStream()
   await using broker = await MeasuredBroker.start('ours', {})
   await using producer = await producerOn(broker)
-  await using nats = await startNats()
-  const connection = await (createRequire(__filename)(nats.client) as Nats).connect({ servers: nats.address })
-  await (await connection.jetstreamManager()).streams.add({ name: topic, subjects: [topic], storage: 'file' })
-  const [stream, fewer] = [connection.jetstream({ timeout: 30_000 }), count / 5]
+  const fewer = count / 5
   for (let round = 0; round < rounds; round++) {
     await report('ours', broker.pid, count, () => inParallel(count, () => producer.send({ topic, body })))
     await report('ours, with ids', broker.pid, count, () =>
       inParallel(count, () => producer.send({ topic, body, deduplicationId: randomUUID() }))
     )
-    await report('NATS', nats.pids[0]!, fewer, () => inParallel(fewer, () => stream.publish(topic, body)))
-    await report('NATS, with ids', nats.pids[0]!, fewer, () =>
-      inParallel(fewer, () => stream.publish(topic, body, { msgID: randomUUID() }))
+    if (nats === undefined) continue
+    await report('NATS', nats.pid, fewer, () => inParallel(fewer, () => nats.stream.publish(topic, body)))
+    await report('NATS, with ids', nats.pid, fewer, () =>
+      inParallel(fewer, () => nats.stream.publish(topic, body, { msgID: randomUUID() }))
     )
   }
-  await connection.close()
 }
 
 const message = (id: number) => ({ topic, body: 'x', deduplicationId: `order-${id}` })

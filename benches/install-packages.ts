@@ -6,8 +6,10 @@ import { repositoryRoot } from '../__test__/interop/helpers/repository.js'
 
 /** Installs `name@version` and its peers into .cache on first use, and returns the package's directory. */
 export async function installPackages(main: string, ...peers: string[]): Promise<string> {
-  const directory = join(repositoryRoot, '.cache', main.replace('@', '-'))
-  const installed = join(directory, 'node_modules', main.split('@')[0]!)
+  const at = main.lastIndexOf('@') // a scoped name begins with another
+  const [name, version] = [main.slice(0, at), main.slice(at + 1)]
+  const directory = join(repositoryRoot, '.cache', `${name.replace('@', '').replace('/', '-')}-${version}`)
+  const installed = join(directory, 'node_modules', name)
   if (existsSync(installed)) return installed
   mkdirSync(directory, { recursive: true })
   writeFileSync(join(directory, 'package.json'), '{ "private": true }\n')

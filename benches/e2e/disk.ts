@@ -29,8 +29,10 @@ const QUERY_MESSAGE = 12
 const GET_MAX_OFFSET = 30
 const GET_MIN_OFFSET = 31
 
+type Backlog = Pick<BenchOptions, 'backlog' | 'bodyBytes'>
+
 /** Bytes that the backlog takes at most; it is at the beginning of the log. */
-function backlogBytes({ backlog, bodyBytes }: BenchOptions): number {
+function backlogBytes({ backlog, bodyBytes }: Backlog): number {
   return backlog * (bodyBytes + 2 * RECORD_BYTES)
 }
 
@@ -66,7 +68,7 @@ export function checkRoom(neededGib: number): void {
  *
  * @returns the bytes
  */
-export async function freeLog({ brokerPort, storeDirectory }: BenchServer, options: BenchOptions): Promise<number> {
+export async function freeLog({ brokerPort, storeDirectory }: BenchServer, options: Backlog): Promise<number> {
   const end = await processedTo(brokerPort)
   const directory = join(storeDirectory, 'commitlog')
   const before = usedBytes(directory)

@@ -1,20 +1,30 @@
 /**
  * Our client as a load; JavaLoad.java is the same for Apache's. One JSON request a line on stdin, {"id": n, "op":
- * "send" | "fill" | "drain" | "arrivals", ...}, one JSON answer a line on stdout. Requests run one after another; a failure ends
+ * one of `Request`, ...}, one JSON answer a line on stdout. Requests run one after another; a failure ends
  * the program, as the end of stdin does. Arguments: NAME_SERVER TOPIC BODY_BYTES [ACCESS_KEY SECRET_KEY].
  */
 import { createInterface } from 'node:readline'
 import type { ArrivalRequest, DrainRequest } from './load.js'
-import { arrivals, drain } from './load-consumer.js'
+import { arrivals, drain, follow } from './load-consumer.js'
 import { LoadProducer } from './load-producer.js'
 import type { SendMeasure } from './measures.js'
+import type { RowRequest } from './real/messages.js'
+import { startSender } from './real/producer.js'
+import { type Sender, saturate } from './real/saturate.js'
 
 type Request = { readonly id: number } & (
   | ({ readonly op: 'send'; readonly seconds: number } & Omit<SendMeasure, 'name'>)
   | { readonly op: 'fill'; readonly topic: string; readonly count: number }
   | ({ readonly op: 'drain' } & DrainRequest)
   | ({ readonly op: 'arrivals' } & ArrivalRequest)
+  | ({ readonly op: 'prepare' } & RowRequest)
+  | { readonly op: 'saturate'; readonly seconds: number }
+  | { readonly op: 'follow'; readonly topic: string }
+  | { readonly op: 'followed' }
 )
+
+let prepared: Sender | undefined
+let followed = 0
 
 async function perform(request: Request, producer: LoadProducer, nameServer: string): Promise<unknown> {
   switch (request.op) {
@@ -26,6 +36,15 @@ async function perform(request: Request, producer: LoadProducer, nameServer: str
       return drain(nameServer, request)
     case 'arrivals':
       return arrivals(nameServer, request)
+    case 'prepare':
+      prepared = await startSender(nameServer, request)
+      return null
+    case 'saturate':
+      return saturate(prepared!, request.seconds)
+    case 'follow':
+      return follow(nameServer, request.topic, count => (followed += count))
+    case 'followed':
+      return followed
   }
 }
 
@@ -44,6 +63,7 @@ async function main(): Promise<void> {
     process.stdout.write(`${JSON.stringify({ id: request.id, result })}\n`)
   }
   await producer.shutdown()
+  process.exit(0) // the clients of "prepare" and "follow" are still running
 }
 
 void main()

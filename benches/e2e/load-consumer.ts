@@ -40,6 +40,19 @@ export async function drain(
   }
 }
 
+/** Consumes a topic for as long as this process lives. */
+export async function follow(namesrvAddr: string, topic: string, received: (count: number) => void): Promise<void> {
+  const consumer = new PushConsumer({
+    namesrvAddr,
+    consumerGroup: 'follower',
+    consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
+    consumeMessageBatchMaxSize: 32
+  })
+  consumer.subscribe(topic)
+  consumer.registerMessageListener(messages => void received(messages.length))
+  await consumer.start()
+}
+
 /** Times a consumer from its start to the first message of a topic that has some, then `count` messages from send to listener. */
 export async function arrivals(
   namesrvAddr: string,

@@ -6,6 +6,8 @@ import { TemporaryDirectory } from '../../__test__/interop/helpers/owned.js'
 import { repositoryRoot } from '../../__test__/interop/helpers/repository.js'
 import { GrpcProxy, nodejsClient } from './grpc-proxy.js'
 import type { SendMeasure } from './measures.js'
+import type { RowRequest } from './real/messages.js'
+import type { Saturation } from './real/saturate.js'
 
 /** A client: ours, Apache's in Java, or Apache's for Node.js. */
 export type Client = 'ours' | 'apache' | 'nodejs'
@@ -113,6 +115,12 @@ export class Load implements AsyncDisposable {
     return new Load(new LineProcess("Apache's load client for Node.js", process.execPath, load), undefined, proxy)
   }
 
+  /** Kafka's client: real/kafka-load-client.ts. It has only `prepare` and `saturate`. */
+  static kafka(node: string, packageDirectory: string, broker: string): Load {
+    const program = join(__dirname, 'real', 'kafka-load-client.js')
+    return new Load(new LineProcess("Kafka's load client", node, [program, packageDirectory, broker]))
+  }
+
   /** The ids of its processes: the client, and the proxy if there is one. */
   get pids(): number[] {
     return this.proxy === undefined ? [this.process.pid] : [this.process.pid, this.proxy.pid]
@@ -136,6 +144,26 @@ export class Load implements AsyncDisposable {
   /** Times messages from their send to the listener. */
   arrivals(request: ArrivalRequest): Promise<ArrivalOutcome> {
     return this.process.ask('arrivals', request)
+  }
+
+  /** Starts a producer for a row of real messages. */
+  prepare(request: RowRequest): Promise<void> {
+    return this.process.ask('prepare', request)
+  }
+
+  /** Sends the prepared row for so many seconds. */
+  saturate(seconds: number): Promise<Saturation> {
+    return this.process.ask('saturate', { seconds })
+  }
+
+  /** Starts a consumer that stays; of our client only. */
+  follow(topic: string): Promise<void> {
+    return this.process.ask('follow', { topic })
+  }
+
+  /** How many messages that consumer has received. */
+  followed(): Promise<number> {
+    return this.process.ask('followed')
   }
 
   /** Kills it. */

@@ -1,10 +1,15 @@
 import { parseArgs } from 'node:util'
 import type { Client } from './load.js'
+import { type Row, rowsWith } from './real/rows.js'
+import { type SystemName, TITLES } from './real/systems.js'
 import type { Side } from './servers.js'
+
+/** A part of a run: bare buffers on all pairs, the same with TLS, real messages on all systems, or those for minutes. */
+export type Part = 'pairs' | 'secure' | 'real' | 'sustained'
 
 /** What a run does. */
 export interface BenchOptions {
-  /** Seconds of warm-up for each pair with a Java client or broker; `--warmup`, 25 by default. */
+  /** Seconds of warm-up for each pair with a Java client or broker; `--warmup`, 25 by default, and 20 with `--real`, and 2 with `--real` or `--replicated`. */
   readonly warmupSeconds: number
   /** Seconds of each measured send; `--seconds`, 5 by default. */
   readonly seconds: number
@@ -22,17 +27,26 @@ export interface BenchOptions {
   readonly brokers: readonly Side[]
   /** Only the ways of sending with this in their names, without goals; `--sends`, all by default. */
   readonly sends: string
-  /** Compare plain sends with TLS and signatures instead; `--secure`. */
-  readonly secure: boolean
+  /** What is run, in this order. */
+  readonly parts: readonly Part[]
+  /** The rows of real messages; `--rows`, all by default. */
+  readonly rows: readonly Row[]
+  /** The systems that get real messages; `--systems`. */
+  readonly systems: readonly SystemName[]
+  /** The length of the sustained run; `--minutes`, 10 by default. */
+  readonly minutes: number
+  /** Only to see it work; `--quick`. */
+  readonly quick: boolean
 }
 
 const HELP = `Measures {our client, Apache's} x {our broker, Apache's}, interleaved, and rocketmq-client-nodejs through Apache's proxy
-on Apache's broker; writes results/e2e-*.json.
+on Apache's broker; writes results/e2e-*.json. Then, unless --clients, --brokers or --sends is given, measures real messages
+beside Apache's pair and Kafka; writes results/real-*.json.
 
 npm run bench -- [options]
   --rounds N       how often everything is measured   (3)
-  --seconds N      of each measured send              (5)
-  --warmup N       seconds, where a JVM is involved   (25)
+  --seconds N      of each measured send              (5; 2 with --real or --replicated)
+  --warmup N       seconds, where a JVM is involved   (25; 20 with --real)
   --backlog N      messages to drain                  (1000000)
   --bytes N        of a body                          (128)
   --idle N         seconds to watch idle servers      (10)
@@ -41,12 +55,20 @@ npm run bench -- [options]
   --brokers LIST   of ours and apache                 (ours,apache)
   --sends TEXT     only ways of sending with this in their names, such as batches
   --secure         only 64 waiting senders: plain, and with TLS and signatures
+  --real           only real messages: keys, tags, properties, tracing, timers, transactions, compression
+  --replicated     only real messages, on one node and on three: --real --systems ours,replicated
+  --rows TEXT      only real messages with this in their names, such as autoBatch
+  --systems LIST   of ours, mixed, apache, kafka and replicated, for real messages (all but replicated)
+  --sustained      only real messages with a live consumer and retention; writes results/sustained-*.json
+  --minutes N      of the sustained run               (10)
 `
 
 const SIDES: readonly Side[] = ['ours', 'apache']
 const CLIENTS: readonly Client[] = [...SIDES, 'nodejs']
-const QUICK = { rounds: '1', seconds: '1', warmup: '3', backlog: '100000', idle: '2' }
-const FULL = { rounds: '3', seconds: '5', warmup: '25', backlog: '1000000', idle: '10' }
+const QUICK = { rounds: '1', seconds: '1', warmup: '3', backlog: '100000', idle: '2', minutes: '0.5' }
+const FULL = { rounds: '3', seconds: '5', warmup: '25', backlog: '1000000', idle: '10', minutes: '10' }
+/** Real messages have some forty measurements a round. */
+const REAL = { ...FULL, seconds: '2', warmup: '20' }
 
 /** The items of a comma-separated option. @throws Error for one that is not among `all` */
 export function listed<T extends string>(name: string, text: string, all: readonly T[]): T[] {
@@ -81,6 +103,12 @@ export function readBenchOptions(): BenchOptions {
       clients: text,
       brokers: text,
       sends: text,
+      real: flag,
+      replicated: flag,
+      rows: text,
+      systems: text,
+      sustained: flag,
+      minutes: text,
       help: flag
     }
   })
@@ -88,8 +116,17 @@ export function readBenchOptions(): BenchOptions {
     process.stdout.write(HELP)
     process.exit(0)
   }
+  const real = values.real === true || values.replicated === true
+  const only: Part[] = []
+  if (values.secure) only.push('secure')
+  if (real) only.push('real')
+  if (values.sustained) only.push('sustained')
+  const isNarrowed = (values.clients ?? values.brokers ?? values.sends) !== undefined
+  const usual: Part[] = isNarrowed ? ['pairs'] : ['pairs', 'real']
   const given = {
-    ...(values.quick ? QUICK : FULL),
+    ...(values.quick ? QUICK : real ? REAL : FULL),
+    rows: '',
+    systems: values.replicated ? 'ours,replicated' : 'ours,mixed,apache,kafka',
     bytes: '128',
     clients: CLIENTS.join(),
     brokers: SIDES.join(),
@@ -106,6 +143,10 @@ export function readBenchOptions(): BenchOptions {
     clients: listed('clients', given.clients, CLIENTS),
     brokers: listed('brokers', given.brokers, SIDES),
     sends: given.sends,
-    secure: given.secure === true
+    parts: only.length > 0 ? only : usual,
+    rows: rowsWith(given.rows),
+    systems: listed('systems', given.systems, Object.keys(TITLES) as SystemName[]),
+    minutes: positive('minutes', given.minutes),
+    quick: given.quick === true
   }
 }

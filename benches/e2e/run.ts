@@ -1,4 +1,7 @@
-/** `npm run bench`: our client and Apache's on our broker and on Apache's, interleaved in one run, and Apache's client for Node.js. */
+/**
+ * `npm run bench`: our client and Apache's on our broker and on Apache's, interleaved in one run, and Apache's client for Node.js.
+ * Then real messages, which are in real/.
+ */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { join } from 'node:path'
@@ -17,9 +20,13 @@ import {
   type Numbers,
   type Pair
 } from './measures.js'
-import { type BenchOptions, readBenchOptions } from './options.js'
+import { type BenchOptions, type Part, readBenchOptions } from './options.js'
 import { alone } from './paused.js'
 import { memoryOf } from './process-usage.js'
+import { progress } from './progress.js'
+import { compare } from './real/compare.js'
+import { comparisonReport, sustainedReport } from './real/report.js'
+import { sustain } from './real/sustained.js'
 import { report } from './report.js'
 import type { Results } from './results.js'
 import { benchSecure } from './secure.js'
@@ -36,13 +43,6 @@ import { median } from './statistics.js'
 
 const LOAD_TOPIC = 'Load'
 const NATIVE_WARMUP_SECONDS = 2
-
-const runStartedAt = performance.now()
-
-function progress(text: string): void {
-  const seconds = ((performance.now() - runStartedAt) / 1_000).toFixed(0)
-  process.stderr.write(`${seconds.padStart(5)} s  ${text}\n`)
-}
 
 async function measureStartUp(side: Side, options: BenchOptions): Promise<number> {
   const times: number[] = []
@@ -135,8 +135,13 @@ async function measureServers(options: BenchOptions, owned: AsyncDisposable[]) {
   return { servers, measured }
 }
 
+function runOf(options: BenchOptions) {
+  const machine = { cpus: cpus().length, cpu: cpus()[0]?.model ?? '', node: process.version }
+  return { startedAt: new Date().toISOString(), machine, options }
+}
+
 async function bench(options: BenchOptions, owned: AsyncDisposable[]): Promise<Results> {
-  const startedAt = new Date().toISOString()
+  const run = runOf(options)
   // A mistyped --sends, or a disk that is too full, is told before the servers have been measured.
   sendMeasures(options)
   checkRoom(gibOfRun(options))
@@ -155,30 +160,47 @@ async function bench(options: BenchOptions, owned: AsyncDisposable[]): Promise<R
     Object.assign(measured[server.side]!, { 'loaded resident mb': residentMb, 'loaded anonymous mb': anonymousMb })
   }
   return {
-    startedAt,
-    machine: { cpus: cpus().length, cpu: cpus()[0]?.model ?? '', node: process.version },
-    options,
+    ...run,
     pairs: pairs.map(({ client, server }, i) => ({ client, server: server.side, rounds: rows[i]! })),
     servers: measured
   }
 }
 
-function write(results: Results): void {
+function write(name: string, results: { readonly startedAt: string }, text: string): void {
   const directory = join(repositoryRoot, 'results')
   mkdirSync(directory, { recursive: true })
-  const file = join(directory, `e2e-${results.startedAt.replaceAll(':', '-')}.json`)
+  const file = join(directory, `${name}-${results.startedAt.replaceAll(':', '-')}.json`)
   writeFileSync(file, `${JSON.stringify(results, null, 2)}\n`)
-  process.stdout.write(`${report(results)}\nWritten to ${file}\n`)
+  process.stdout.write(`${text}\nWritten to ${file}\n`)
+}
+
+const PARTS: Record<Part, (options: BenchOptions, owned: AsyncDisposable[]) => Promise<void>> = {
+  async pairs(options, owned) {
+    const results = await bench(options, owned)
+    write('e2e', results, report(results))
+  },
+  async secure(options, owned) {
+    process.stdout.write(await benchSecure(options, owned))
+  },
+  async real(options) {
+    const results = { ...runOf(options), ...(await compare(options)) }
+    write('real', results, comparisonReport(results))
+  },
+  async sustained(options) {
+    const results = { ...runOf(options), ...(await sustain(options.minutes)) }
+    write('sustained', results, sustainedReport(results))
+  }
 }
 
 async function main(): Promise<void> {
-  const owned: AsyncDisposable[] = []
-  try {
-    const options = readBenchOptions()
-    if (options.secure) process.stdout.write(await benchSecure(options, owned))
-    else write(await bench(options, owned))
-  } finally {
-    for (const each of owned.toReversed()) await each[Symbol.asyncDispose]()
+  const options = readBenchOptions()
+  for (const part of options.parts) {
+    const owned: AsyncDisposable[] = []
+    try {
+      await PARTS[part](options, owned)
+    } finally {
+      for (const each of owned.toReversed()) await each[Symbol.asyncDispose]()
+    }
   }
 }
 

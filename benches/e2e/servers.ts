@@ -2,6 +2,7 @@
 import { ApacheBroker, ApacheNameServer } from '../../__test__/interop/helpers/apache-server.js'
 import { NativeServer } from '../../__test__/interop/helpers/native-server.js'
 import { rawCommand, type RawAnswer } from '../../__test__/interop/helpers/raw-command.js'
+import type { BrokerProperties } from '../../__test__/interop/helpers/server-process.js'
 import { until } from '../../__test__/interop/helpers/until.js'
 
 /** The maker of a client or server. */
@@ -43,8 +44,8 @@ const SEND_MESSAGE = 10
 const QUEUES = 4
 
 /** Our broker and name server, one process, as `rocketmq-native broker` starts them. */
-export async function startNative(): Promise<BenchServer> {
-  return nativeServer(await NativeServer.start())
+export async function startNative(properties?: BrokerProperties): Promise<BenchServer> {
+  return nativeServer(await NativeServer.start(properties && { properties }))
 }
 
 /** Our server as the driver sees it. */
@@ -88,7 +89,11 @@ export function apacheOptions(nameServerPort: number) {
 }
 
 /** Creates a topic, by default with the four queues of an automatically created one, and waits for its route. */
-export async function createTopic(server: BenchServer, topic: string, queueCount = QUEUES): Promise<void> {
+export async function createTopic(
+  server: Pick<BenchServer, 'side' | 'brokerPort' | 'nameServerPort'>,
+  topic: string,
+  queueCount = QUEUES
+): Promise<void> {
   const queues = String(queueCount)
   const created = await rawCommand(server.brokerPort, UPDATE_AND_CREATE_TOPIC, {
     topic,

@@ -19,7 +19,7 @@ npm run bench:workloads -- [options]
   --seconds N     of each workload; half for a rate of a sweep (6)
   --warmup N      seconds for each system                      (15)
   --backlog N     messages of 1 KiB to drain                   (1000000)
-  --systems LIST  of ours, apache, mixed, nats and bare        (all; nats needs nats-server)
+  --systems LIST  of ours, apache, mixed, nats and bare        (all; nats needs Go or nats-server)
   --only TEXT     workloads with this in their name, or drain, or sweep
 `
 

@@ -1,5 +1,5 @@
 /** The results of a run, and their tables in Markdown. */
-import { median } from '../e2e/statistics.js'
+import { figure, markdownTable } from '../markdown-table.js'
 import { type Measured, isSustained } from './measure.js'
 import { type SystemName, TITLES } from './systems.js'
 import { P99_LIMIT_MS, WORKLOADS } from './workloads.js'
@@ -12,21 +12,8 @@ export interface SystemResults {
   readonly sweeps: Measured[][]
 }
 
-function figure(values: readonly (number | undefined)[]): string {
-  const value = median(values.filter(each => each !== undefined))
-  if (Number.isNaN(value)) return ''
-  return value < 10 && !Number.isInteger(value) ? value.toFixed(1) : Math.round(value).toLocaleString('en')
-}
-
 function table(title: string, results: readonly SystemResults[], rows: readonly (readonly string[])[]): string {
-  const lines = [
-    [title, ...results.map(({ name }) => TITLES[name])],
-    ['---', ...results.map(() => '--:')],
-    ...rows.filter(([, ...cells]) => cells.some(Boolean))
-  ]
-  const width = (column: number) => Math.max(...lines.map(cells => cells[column]!.length))
-  const pad = (cell: string, column: number) => (column === 0 ? cell.padEnd(width(0)) : cell.padStart(width(column)))
-  return lines.map(cells => `| ${cells.map(pad).join(' | ')} |\n`).join('')
+  return markdownTable([title, ...results.map(({ name }) => TITLES[name])], rows)
 }
 
 /** Medians over the rounds. */

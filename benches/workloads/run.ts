@@ -10,7 +10,7 @@ import { chart } from './chart.js'
 import { measureDrain, measureSweep, measureWorkload, warmUp } from './measure.js'
 import { type WorkloadOptions, readOptions } from './options.js'
 import { type SystemResults, report } from './report.js'
-import { type System, TITLES, natsVersion, pidsOf, startSystem } from './systems.js'
+import { type System, TITLES, installNats, pidsOf, startSystem } from './systems.js'
 import { WORKLOADS } from './workloads.js'
 
 /** Disk space for one system: its backlog and preallocated files, and what a round adds at most. */
@@ -55,9 +55,14 @@ async function bench(options: WorkloadOptions, owned: AsyncDisposable[]): Promis
 }
 
 async function main(): Promise<void> {
-  const options = readOptions()
+  const wanted = readOptions()
   const startedAt = new Date().toISOString()
-  const nats = options.systems.includes('nats') ? natsVersion() : undefined
+  const installed = wanted.systems.includes('nats') ? await installNats() : undefined
+  const nats = typeof installed === 'object' ? installed.version : installed
+  const options = {
+    ...wanted,
+    systems: wanted.systems.filter(name => name !== 'nats' || typeof installed === 'object')
+  }
   checkRoom(options.systems.length * (GIB_AT_START + options.rounds * GIB_A_ROUND))
   const owned: AsyncDisposable[] = []
   try {
@@ -67,7 +72,9 @@ async function main(): Promise<void> {
     const file = join(repositoryRoot, 'results', `workloads-${startedAt.replaceAll(':', '-')}`)
     writeFileSync(`${file}.json`, `${JSON.stringify({ startedAt, machine, options, results }, null, 2)}\n`)
     writeFileSync(`${file}.svg`, chart(results))
-    process.stdout.write(`${report(results)}\nWritten to ${file}.json and .svg\n`)
+    process.stdout.write(
+      `${report(results)}\n${nats === undefined ? '' : `${nats}\n`}Written to ${file}.json and .svg\n`
+    )
   } finally {
     for (const each of owned.toReversed()) await each[Symbol.asyncDispose]()
   }

@@ -1,5 +1,4 @@
 /** The systems that are compared: a server, and the client that loads it. */
-import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { join } from 'node:path'
@@ -8,6 +7,7 @@ import { freePort } from '../../__test__/interop/helpers/ports.js'
 import { until } from '../../__test__/interop/helpers/until.js'
 import { type BenchServer, createTopic, startApache, startNative } from '../e2e/servers.js'
 import { installPackages } from '../install-packages.js'
+import { type Program, natsServer, reasonOf } from '../install-programs.js'
 import { Load } from './load.js'
 
 /** The systems by their names on the command line, with their titles. */
@@ -79,20 +79,28 @@ async function program(command: string, argumentsFor: (port: string, directory: 
   }
 }
 
-/** The version of the `nats-server` on the PATH. @throws Error if there is none */
-export function natsVersion(): string {
-  try {
-    return execFileSync('nats-server', ['-v'], { encoding: 'utf8' }).trim()
-  } catch (cause) {
-    throw new Error('nats-server is not on the PATH: install it, or leave nats out of --systems', { cause })
-  }
+/** NATS as it is installed. `client` is the directory of the package `nats`. */
+export interface NatsInstallation extends Program {
+  readonly client: string
 }
 
-/** Starts JetStream. `client` is the directory of the package `nats`. */
+let nats: Promise<NatsInstallation | string> | undefined
+
+/** Installs NATS on first use. Resolves with a line that says why if it cannot be installed. */
+export function installNats(): Promise<NatsInstallation | string> {
+  nats ??= Promise.all([natsServer(), installPackages('nats@2.29.3')]).then(
+    ([server, client]) => ({ ...server, client }),
+    (error: unknown) => `NATS is left out: ${reasonOf(error)}`
+  )
+  return nats
+}
+
+/** Starts JetStream. @throws Error if it cannot be installed */
 export async function startNats() {
-  const client = await installPackages('nats@2.29.3')
-  const server = await program('nats-server', (port, path) => ['-a', '127.0.0.1', '-p', port, '-js', '-sd', path])
-  return { ...server, client }
+  const installed = await installNats()
+  if (typeof installed === 'string') throw new Error(installed)
+  const server = await program(installed.command, (port, path) => ['-a', '127.0.0.1', '-p', port, '-js', '-sd', path])
+  return { ...server, client: installed.client }
 }
 
 const ourClient = (nameServer: string) => Load.node('rocketmq', nameServer)

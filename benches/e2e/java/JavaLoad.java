@@ -14,10 +14,12 @@ import org.apache.rocketmq.remoting.protocol.SerializeType;
 
 /**
  * Apache's client as a load; load-client.ts is the same for ours. One JSON request a line on stdin, {"id": n, "op":
- * "send" | "fill" | "drain" | "arrivals", ...}, one JSON answer a line on stdout. Requests run one after another. The program ends
- * when stdin does. Arguments: NAME_SERVER TOPIC BODY_BYTES [ACCESS_KEY SECRET_KEY].
+ * "send" | "fill" | "drain" | "arrivals" | "prepare" | "saturate", ...}, one JSON answer a line on stdout. Requests run one after
+ * another. The program ends when stdin does. Arguments: NAME_SERVER TOPIC BODY_BYTES [ACCESS_KEY SECRET_KEY].
  */
 public final class JavaLoad {
+    private static RealProducer prepared;
+
     private JavaLoad() {
     }
 
@@ -58,6 +60,11 @@ public final class JavaLoad {
                 return LoadConsumer.drain(nameServer, request);
             case "arrivals":
                 return Arrivals.measure(nameServer, request);
+            case "prepare":
+                prepared = RealProducer.of(nameServer, request);
+                return new JSONObject();
+            case "saturate":
+                return prepared.saturate(request.getDoubleValue("seconds"));
             default:
                 throw new IllegalArgumentException("no such op: " + request.getString("op"));
         }

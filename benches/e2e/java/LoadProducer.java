@@ -165,7 +165,7 @@ final class LoadProducer {
     }
 
     /** Lets so many requests be under way, and counts the messages in those that have ended. */
-    private static final class Window implements SendCallback {
+    static final class Window implements SendCallback {
         final Semaphore room;
         private final int requests;
         private final int messages;

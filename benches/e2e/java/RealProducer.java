@@ -1,0 +1,143 @@
+import com.alibaba.fastjson2.JSONObject;
+import java.util.ArrayList;
+import java.util.Base64;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.LongAdder;
+import org.apache.rocketmq.client.producer.DefaultMQProducer;
+import org.apache.rocketmq.client.producer.LocalTransactionState;
+import org.apache.rocketmq.client.producer.SendStatus;
+import org.apache.rocketmq.client.producer.TransactionListener;
+import org.apache.rocketmq.client.producer.TransactionMQProducer;
+import org.apache.rocketmq.common.compression.CompressionType;
+import org.apache.rocketmq.common.message.Message;
+import org.apache.rocketmq.common.message.MessageExt;
+import org.apache.rocketmq.common.message.MessageQueue;
+
+/** Sends the messages of a row of real/rows.ts; real/producer.ts is the same for our client. */
+final class RealProducer {
+    private static final String[] TAGS =
+        {"created", "paid", "packed", "shipped", "delivered", "refunded", "cancelled", "returned"};
+    /** None is ever shut down: that would stop the accumulator, which all producers of a process share. */
+    private static final Map<String, RealProducer> BY_ROW = new HashMap<>();
+
+    private final AtomicInteger next = new AtomicInteger();
+    private final String topic;
+    private final String shape;
+    private final int inFlight;
+    private final byte[][] bodies;
+    private final DefaultMQProducer producer;
+    private final List<MessageQueue> queues;
+
+    private RealProducer(String nameServer, JSONObject request) throws Exception {
+        JSONObject row = request.getJSONObject("row");
+        topic = request.getString("topic");
+        shape = row.getString("shape");
+        inFlight = request.getIntValue("inFlight");
+        bodies = request.getList("bodies", String.class).stream().map(Base64.getDecoder()::decode).toArray(byte[][]::new);
+        String group = "real_" + BY_ROW.size();
+        producer = row.getBooleanValue("transaction")
+            ? committing(group)
+            : new DefaultMQProducer(group, row.getBooleanValue("enableTrace"), null);
+        producer.setNamesrvAddr(nameServer);
+        producer.setSendMsgTimeout(20_000);
+        producer.setAutoBatch(row.getBooleanValue("autoBatch"));
+        if (row.containsKey("compressType")) {
+            producer.setCompressType(CompressionType.of(row.getString("compressType")));
+        }
+        producer.start();
+        queues = producer.fetchPublishMessageQueues(topic);
+    }
+
+    static RealProducer of(String nameServer, JSONObject request) throws Exception {
+        String name = request.getJSONObject("row").getString("name");
+        if (!BY_ROW.containsKey(name)) {
+            BY_ROW.put(name, new RealProducer(nameServer, request));
+        }
+        return BY_ROW.get(name);
+    }
+
+    private static TransactionMQProducer committing(String group) {
+        TransactionMQProducer committing = new TransactionMQProducer(group);
+        committing.setTransactionListener(new TransactionListener() {
+            @Override
+            public LocalTransactionState executeLocalTransaction(Message message, Object argument) {
+                return LocalTransactionState.COMMIT_MESSAGE;
+            }
+
+            @Override
+            public LocalTransactionState checkLocalTransaction(MessageExt message) {
+                return LocalTransactionState.COMMIT_MESSAGE;
+            }
+        });
+        return committing;
+    }
+
+    private Message message(int n) {
+        byte[] body = bodies[n % bodies.length];
+        if (shape.equals("bare")) {
+            return new Message(topic, body);
+        }
+        Message message = new Message(topic, TAGS[n % TAGS.length], "order-" + n, body);
+        message.putUserProperty("tenant", "t" + n % 50);
+        message.putUserProperty("region", "eu-west");
+        message.putUserProperty("version", "3");
+        if (shape.equals("timer")) {
+            message.setDelayTimeMs(3_600_000 + n % 60_000);
+        }
+        return message;
+    }
+
+    JSONObject saturate(double seconds) throws Exception {
+        long start = System.nanoTime();
+        long end = start + (long) (seconds * 1e9);
+        JSONObject result = producer instanceof TransactionMQProducer ? sendTransactions(end) : sendPipelined(end);
+        result.put("seconds", (System.nanoTime() - start) / 1e9);
+        return result;
+    }
+
+    private JSONObject sendPipelined(long end) throws Exception {
+        LoadProducer.Window window = new LoadProducer.Window(inFlight, 1);
+        while (System.nanoTime() < end) {
+            window.room.acquire();
+            int n = next.getAndIncrement();
+            if (shape.equals("ordered")) {
+                int queue = Math.floorMod(("customer-" + n % 5_000).hashCode(), queues.size());
+                producer.send(message(n), queues.get(queue), window);
+            } else {
+                producer.send(message(n), window);
+            }
+        }
+        return window.await();
+    }
+
+    /** Java has no asynchronous transactions, so each one in flight takes a thread. */
+    private JSONObject sendTransactions(long end) throws Exception {
+        LongAdder acked = new LongAdder();
+        LongAdder failed = new LongAdder();
+        List<Thread> senders = new ArrayList<>();
+        for (int i = 0; i < inFlight; i++) {
+            Thread sender = new Thread(() -> {
+                while (System.nanoTime() < end) {
+                    (sendTransaction() ? acked : failed).increment();
+                }
+            });
+            sender.start();
+            senders.add(sender);
+        }
+        for (Thread sender : senders) {
+            sender.join();
+        }
+        return JSONObject.of("acked", acked.sum(), "failed", failed.sum());
+    }
+
+    private boolean sendTransaction() {
+        try {
+            return producer.sendMessageInTransaction(message(next.getAndIncrement()), null).getSendStatus() == SendStatus.SEND_OK;
+        } catch (Exception e) {
+            return false;
+        }
+    }
+}

@@ -1,0 +1,45 @@
+/** The contents of real messages. RealProducer.java builds the same fields. */
+import { randomBytes, randomUUID } from 'node:crypto'
+import { IN_FLIGHT, REAL_TOPIC, type Row } from './rows.js'
+
+const BODIES = 64
+/** The lines of an order whose JSON has about 1 KiB, and about 8 KiB. */
+const LINES = { small: 9, large: 75 }
+const TAGS = ['created', 'paid', 'packed', 'shipped', 'delivered', 'refunded', 'cancelled', 'returned']
+
+/** What a load process needs to send a row. */
+export interface RowRequest {
+  readonly row: Row
+  readonly topic: string
+  readonly inFlight: number
+  /** In base64. The driver makes them, so that clients in all languages compress the same JSON. */
+  readonly bodies: readonly string[]
+}
+
+function order(lineCount: number): Buffer {
+  const lines = Array.from({ length: lineCount }, (_, n) => ({
+    sku: randomUUID(),
+    name: `Green tea, tin of ${n * 10} g`,
+    quantity: n % 5,
+    price: n * 1.37
+  }))
+  return Buffer.from(JSON.stringify({ id: randomUUID(), lines }))
+}
+
+/** The request for a row, with new bodies. */
+export function requestFor(row: Row): RowRequest {
+  const lines = row.compressType === undefined ? LINES.small : LINES.large
+  const bodies = row.shape === 'bare' ? [randomBytes(1_024)] : Array.from({ length: BODIES }, () => order(lines))
+  return { row, topic: REAL_TOPIC, inFlight: IN_FLIGHT, bodies: bodies.map(body => body.toString('base64')) }
+}
+
+/** The body of the n-th message. */
+export function bodiesOf(request: RowRequest): (n: number) => Buffer {
+  const bodies = request.bodies.map(text => Buffer.from(text, 'base64'))
+  return n => bodies[n % bodies.length]!
+}
+
+export const tagOf = (n: number): string => TAGS[n % TAGS.length]!
+export const keyOf = (n: number): string => `order-${n}`
+export const customerOf = (n: number): string => `customer-${n % 5_000}`
+export const tenantOf = (n: number): string => `t${n % 50}`

@@ -1,0 +1,54 @@
+/** Messages as applications send them: the rows of the comparison. */
+
+/** Sends in flight in every row. */
+export const IN_FLIGHT = 1_024
+
+/** The topic of all rows. It has four queues, or partitions. */
+export const REAL_TOPIC = 'Real'
+
+/** What is sent, and by what kind of producer. Load processes get it as JSON. */
+export interface Row {
+  readonly name: string
+  /** `event` has a key, one of 8 tags and 3 properties. The shapes after it add to that. */
+  readonly shape: 'bare' | 'event' | 'ordered' | 'spread' | 'timer'
+  readonly autoBatch?: true
+  readonly openTelemetry?: true
+  readonly enableTrace?: true
+  readonly transaction?: true
+  /** With it, bodies have 8 KiB instead of 1 KiB. */
+  readonly compressType?: 'ZLIB' | 'LZ4'
+  /** Set if Java's client has nothing like it. */
+  readonly notInJava?: true
+  /** Messages in each `send()` of Kafka's client, which does not batch separate calls. Unset if it has nothing like this row. */
+  readonly kafkaCall?: number
+}
+
+/** The usual message of an application. */
+export const EVENT: Row = { name: 'key, tags and properties', shape: 'event', kafkaCall: 1 }
+
+/** Transactions and timers come last, because they leave a broker with work that would slow the rows after them. */
+export const ROWS: readonly Row[] = [
+  { name: 'bare buffer', shape: 'bare', kafkaCall: 1 },
+  EVENT,
+  { name: 'with autoBatch', shape: 'event', autoBatch: true, kafkaCall: 32 },
+  { name: 'ordering key, autoBatch', shape: 'ordered', autoBatch: true, kafkaCall: 32 },
+  { name: 'object spread', shape: 'spread', notInJava: true, kafkaCall: 1 },
+  { name: 'OpenTelemetry, 1 % sampled', shape: 'event', openTelemetry: true, notInJava: true },
+  { name: 'message trace', shape: 'event', enableTrace: true },
+  { name: '8 KiB, zlib', shape: 'event', compressType: 'ZLIB', kafkaCall: 32 },
+  { name: '8 KiB, LZ4', shape: 'event', compressType: 'LZ4', kafkaCall: 32 },
+  { name: 'transaction', shape: 'event', transaction: true },
+  { name: 'timer', shape: 'timer' }
+]
+
+/** Whether a broker reads a row's records again after it has indexed them. */
+export function isReadLater({ transaction, shape }: Row): boolean {
+  return transaction === true || shape === 'timer'
+}
+
+/** The rows with `text` in their names. @throws Error if there is none */
+export function rowsWith(text: string): Row[] {
+  const chosen = ROWS.filter(({ name }) => name.includes(text))
+  if (chosen.length > 0) return chosen
+  throw new Error(`--rows: none of ${ROWS.map(({ name }) => name).join('; ')} has ${text} in its name`)
+}

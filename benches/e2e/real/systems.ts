@@ -1,0 +1,137 @@
+/** The columns of the comparison: a server, and the client that loads it. */
+import { PEER_VERSION, peerClassPath } from '../../../__test__/interop/helpers/java-peer.js'
+import { ProcessCluster } from '../../../__test__/interop/helpers/process-cluster.js'
+import { freeLog } from '../disk.js'
+import { Load } from '../load.js'
+import { type BenchServer, createTopic, startApache, startNative } from '../servers.js'
+import { installKafka, startKafka } from './kafka.js'
+import { REAL_TOPIC, type Row } from './rows.js'
+
+/** The systems by their names on the command line, with their titles. */
+export const TITLES = {
+  ours: 'ours',
+  mixed: "ours on Apache's broker",
+  apache: "Apache's pair",
+  kafka: 'Kafka',
+  replicated: 'ours, three nodes'
+} as const
+
+/** The name of a system. */
+export type SystemName = keyof typeof TITLES
+
+/** A running server. */
+export interface Server extends AsyncDisposable {
+  readonly pids: readonly number[]
+  /** Those that are stopped while another system is measured. */
+  readonly pausedPids: readonly number[]
+  /** Lends `work` a load process. */
+  withLoad<T>(work: (load: Load) => Promise<T>): Promise<T>
+  /** Gives back the disk space of what was sent. */
+  free?(): Promise<unknown>
+}
+
+/** A system that is installed. */
+export interface System {
+  readonly versions: string
+  readonly hasJvm: boolean
+  has(row: Row): boolean
+  start(): Promise<Server>
+}
+
+/** ProcessCluster has small files and hurried checks, for tests. These are the defaults of a broker. */
+const CLUSTER_SETTINGS = {
+  mappedFileSizeCommitLog: 2 ** 30,
+  transactionCheckInterval: 30_000,
+  transactionTimeOut: 6_000,
+  transactionCheckMax: 15,
+  traceTopicEnable: true
+}
+const NODE = `Node.js ${process.version}`
+const APACHE = `Apache RocketMQ ${PEER_VERSION}`
+
+/** In Node.js each row gets a new process: tracing is global, and V8 optimizes for the objects that it has seen. */
+function eachInNew(start: () => Load | Promise<Load>): Server['withLoad'] {
+  return async work => {
+    await using load = await start()
+    return await work(load)
+  }
+}
+
+/** A load process with our client. */
+export const ourLoad = (nameServer: string): Promise<Load> => Load.start('ours', nameServer, REAL_TOPIC, 1)
+
+async function withOurClient(server: BenchServer): Promise<Server> {
+  await createTopic(server, REAL_TOPIC)
+  return {
+    pids: server.pids,
+    pausedPids: server.pids,
+    withLoad: eachInNew(() => ourLoad(`127.0.0.1:${server.nameServerPort}`)),
+    free: () => freeLog(server, { backlog: 0, bodyBytes: 0 }),
+    [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]()
+  }
+}
+
+/** One JVM sends all rows, because it needs many seconds to compile its code. */
+async function startApachesPair(): Promise<Server> {
+  const server = await startApache()
+  const common = await withOurClient(server)
+  const load = await Load.start('apache', `127.0.0.1:${server.nameServerPort}`, REAL_TOPIC, 1)
+  return {
+    ...common,
+    pausedPids: [...server.pids, ...load.pids],
+    withLoad: work => work(load),
+    async [Symbol.asyncDispose]() {
+      await load[Symbol.asyncDispose]()
+      await server[Symbol.asyncDispose]()
+    }
+  }
+}
+
+async function startReplicated(): Promise<Server> {
+  const cluster = await ProcessCluster.start(1, CLUSTER_SETTINGS)
+  try {
+    const { plan } = await cluster.master()
+    await createTopic({ side: 'ours', brokerPort: plan.port, nameServerPort: plan.nameServerPort }, REAL_TOPIC)
+  } catch (error) {
+    await cluster[Symbol.asyncDispose]()
+    throw error
+  }
+  return {
+    pids: cluster.nodes.map(({ pid }) => pid),
+    // A pause would cause an election.
+    pausedPids: [],
+    withLoad: eachInNew(() => ourLoad(cluster.network.nameServerAddress)),
+    [Symbol.asyncDispose]: () => cluster[Symbol.asyncDispose]()
+  }
+}
+
+const startMixed = async () => withOurClient(await startApache())
+const everyRow = () => true
+
+/** Each installs what its system needs, or rejects. */
+export const INSTALL: Record<SystemName, () => Promise<System>> = {
+  ours: async () => ({
+    versions: NODE,
+    hasJvm: false,
+    has: everyRow,
+    start: async () => withOurClient(await startNative({ traceTopicEnable: true }))
+  }),
+  async mixed() {
+    await peerClassPath()
+    return { versions: `${NODE}, ${APACHE}`, hasJvm: true, has: everyRow, start: startMixed }
+  },
+  async apache() {
+    await peerClassPath()
+    return { versions: APACHE, hasJvm: true, has: row => !row.notInJava, start: startApachesPair }
+  },
+  async kafka() {
+    const kafka = await installKafka()
+    const start = async () => {
+      const server = await startKafka(kafka)
+      const withLoad = eachInNew(() => Load.kafka(kafka.node.command, kafka.clientDirectory, server.address))
+      return { ...server, pausedPids: server.pids, withLoad }
+    }
+    return { versions: kafka.versions, hasJvm: true, has: row => row.kafkaCall !== undefined, start }
+  },
+  replicated: async () => ({ versions: NODE, hasJvm: false, has: everyRow, start: startReplicated })
+}
