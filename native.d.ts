@@ -413,3 +413,6 @@ export declare function startNameServer(host: string, port: number, dataDir: str
 
 /** Checks a stopped store; `on_progress` hears of the bytes done and of all bytes. */
 export declare function verifyStore(directory: string, onProgress: (arg: Array<number>) => void): Promise<NativeVerifyReport>
+
+/** Writes the files that Apache's broker needs for the lite topics of a stopped store, and returns how many lite topics those are. */
+export declare function writeLiteQueues(directory: string, onProgress: (arg: Array<number>) => void): Promise<number>

@@ -857,3 +857,4 @@ module.exports.startBroker = nativeBinding.startBroker
 module.exports.startLogging = nativeBinding.startLogging
 module.exports.startNameServer = nativeBinding.startNameServer
 module.exports.verifyStore = nativeBinding.verifyStore
+module.exports.writeLiteQueues = nativeBinding.writeLiteQueues

@@ -18,7 +18,7 @@ const items = (kind: string) =>
 const plain = (name: string) => name.replace(/^r#|_/g, '').toLowerCase()
 
 /** Commands that this broker never sends. */
-const OMITTED = new Set(['reconnect_endpoints_command', 'notify_unsubscribe_lite_command'])
+const OMITTED = new Set(['reconnect_endpoints_command'])
 
 /** Each field of a struct, or variant of a oneof, as `name: attribute type`. */
 function declared(body: string): string[] {
@@ -64,7 +64,7 @@ describe("the broker's gRPC messages", () => {
     assert.ok(enums.length > 10)
     for (const [name, body] of enums) {
       const ours = [...body.matchAll(/(\w+) = (\d+)/g)].map(([, key, value]) => [plain(key!), Number(value)])
-      const theirs = Object.entries(root.lookupEnum(`apache.rocketmq.v2.${name}`).values)
+      const theirs = Object.entries(root.lookupEnum(`apache.rocketmq.v2.${name === 'Policy' ? 'OffsetOption.Policy' : name}`).values)
       const withoutPrefix = (key: string) => plain(key.replace(/.*(?=UNSPECIFIED)|^SOURCE_/, ''))
       assert.deepEqual(
         ours,

@@ -116,6 +116,15 @@ pub enum BrokerEvent {
         /// How many, in one queue.
         count: i64,
     },
+    /// Lite topics expired with messages that a group had not consumed.
+    LiteTopicsExpired {
+        /// Their parent.
+        topic: String,
+        /// Which group.
+        group: String,
+        /// How many messages.
+        count: i64,
+    },
     /// Messages were removed before their topic's own retention had ended.
     MessagesRemoved {
         /// Which topic.
@@ -226,6 +235,11 @@ impl fmt::Display for BrokerEvent {
                 "{count} message(s) of topic {topic} expired before group {group} consumed them: unless they were purged, \
                  raise the topic's retention or fileReservedTime to keep messages longer"
             ),
+            Self::LiteTopicsExpired { topic, group, count } => write!(
+                f,
+                "{count} message(s) in lite topics of {topic} expired before group {group} consumed them: unless they were \
+                 purged, raise the topic's lite.topic.expiration or its retention to keep them longer"
+            ),
             Self::MessagesRemoved { topic, count, cause } => {
                 write!(f, "removed {count} message(s) of topic {topic} before the end of its retention: {cause}")
             }
@@ -270,7 +284,7 @@ impl BrokerEvent {
             Self::VipPortNotListenedOn { address, .. } => warn!(event = "vip_port_unavailable", %address, "{self}"),
             Self::StrayFiles { .. } => warn!(event = "stray_files", "{self}"),
             Self::ConnectionRefused { peer, .. } => warn!(event = "connection_refused", peer, "{self}"),
-            Self::MessagesExpired { topic, group, count } => {
+            Self::MessagesExpired { topic, group, count } | Self::LiteTopicsExpired { topic, group, count } => {
                 warn!(event = "messages_expired", topic, group, count, "{self}")
             }
             Self::MessagesRemoved { topic, count, .. } => error!(event = "messages_removed", topic, count, "{self}"),

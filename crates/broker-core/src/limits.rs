@@ -20,6 +20,10 @@ pub const MAX_FILTER_OPERATORS: usize = 2_048;
 pub const MAX_FILTER_TAGS: usize = 16_384;
 /// Pops, and changes of an invisible time, with a message that is not acknowledged; each takes about 65 bytes.
 pub const MAX_OPEN_CHECKPOINTS: usize = 16 * 1024 * 1024;
+/// Lite topics of all parents; each takes about 150 bytes.
+pub const MAX_LITE_TOPICS: usize = 20_000_000;
+/// Members of one lite group.
+pub const MAX_LITE_MEMBERS: usize = 65_536;
 /// Above this many queues a response with an entry for each, of at least 96 bytes, does not fit into a frame.
 pub(crate) const MAX_RESPONSE_QUEUES: i64 = (MAX_FRAME_BYTES / 96) as i64;
 

@@ -29,6 +29,8 @@ pub const TRANS_CHECK_GROUP: &str = "CID_RMQ_SYS_TRANS";
 pub const TIMER_TOPIC: &str = "rmq_sys_wheel_timer";
 /// Holds the changes of a replica group's tables. Not Apache's, and not in the topic table.
 pub const CHANGE_TOPIC: &str = "rmq_sys_CHANGE_LOG";
+/// Holds the offsets, subscriptions and expiries of lite topics. Not Apache's, and not in the topic table.
+pub const LITE_TOPIC_LOG: &str = "rmq_sys_LITE_LOG";
 /// Prefix of the topic with the checkpoints and acks of POP; the cluster's name follows.
 const REVIVE_TOPIC_PREFIX: &str = "rmq_sys_REVIVE_LOG_";
 /// The group whose offsets record the last finished record of each revive queue (`PopAckConstants.java`).
@@ -43,6 +45,8 @@ pub const CID_RMQ_SYS_PREFIX: &str = "CID_RMQ_SYS_";
 /// Apache's hint at the end of many error remarks (`common/help/FAQUrl.java#suggestTodo`).
 pub const SUGGEST_TODO: &str = "\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.";
 
+/// Bytes of a lite topic's name.
+pub const LITE_TOPIC_MAX_LENGTH: usize = 64;
 const TOPIC_MAX_LENGTH: usize = 127;
 const GROUP_MAX_LENGTH: usize = 120;
 const RETRY_OR_DLQ_TOPIC_MAX_LENGTH: usize = 255;
@@ -63,8 +67,9 @@ pub const SYSTEM_TOPICS: [&str; 12] = [
     "RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC",
 ];
 
-const NOT_ALLOWED_SEND_TOPICS: [&str; 10] = [
+const NOT_ALLOWED_SEND_TOPICS: [&str; 11] = [
     CHANGE_TOPIC,
+    LITE_TOPIC_LOG,
     TIMER_TOPIC,
     RMQ_SYS_SCHEDULE_TOPIC,
     TRANS_HALF_TOPIC,
@@ -144,6 +149,18 @@ pub fn holds_failed_messages(topic: &str) -> bool {
 
 fn has_illegal_characters(name: &str) -> bool {
     !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'%' | b'-' | b'_' | b'|'))
+}
+
+/// Checks the name of a lite topic; the error is a remark (`GrpcValidator#validateLiteTopic`).
+pub fn validate_lite_topic(name: &str) -> Result<(), String> {
+    let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
+    if (1..=LITE_TOPIC_MAX_LENGTH).contains(&name.len()) && name.bytes().all(is_legal) {
+        return Ok(());
+    }
+    Err(format!(
+        "a lite topic is named by 1 to {LITE_TOPIC_MAX_LENGTH} letters, digits, - and _, not {:?}",
+        format!("{name:.80}")
+    ))
 }
 
 /// Checks a topic name; the error is Apache's remark (`TopicValidator#validateTopic`).

@@ -23,3 +23,4 @@ pub use rocketmq_broker_core::config::{
 };
 pub use rocketmq_broker_core::error::BrokerError;
 pub use rocketmq_broker_core::event::{BrokerEvent, EventSink};
+pub use rocketmq_broker_core::role::lite_export::export_lite_topics;

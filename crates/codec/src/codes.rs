@@ -187,6 +187,10 @@ pub mod request_code {
     pub const GET_TOPIC_STORAGE: i32 = 21_030;
     /// Not Apache's.
     pub const PURGE_TOPIC: i32 = 21_031;
+    /// Not Apache's: 11 without a consumer group.
+    pub const READ_MESSAGES: i32 = 21_040;
+    /// Not Apache's.
+    pub const LIST_LITE_TOPICS: i32 = 21_041;
     pub const UPDATE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_001;
     pub const REMOVE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_002;
     pub const GET_COLD_DATA_FLOW_CTR_INFO: i32 = 2_003;

@@ -1,4 +1,4 @@
-//! Verifying a stopped store, and making its queues anew.
+//! Work on a stopped store: verifying it, making its queues anew, and writing the files of lite topics for Apache's broker.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -7,6 +7,7 @@ use napi::bindgen_prelude::{AsyncTask, Function};
 use napi::threadsafe_function::{ThreadsafeFunction, ThreadsafeFunctionCallMode};
 use napi::{Env, Result, Status, Task};
 use napi_derive::napi;
+use rocketmq_broker::export_lite_topics;
 use rocketmq_env::{Clock, Fs, OsFs, SystemClock};
 use rocketmq_store::{StoreConfig, VerifyReport, rebuild, verify};
 
@@ -104,5 +105,37 @@ impl Task for Inspect {
             faults: faults.collect(),
             strays: report.strays.iter().map(|path| path.display().to_string()).collect(),
         })
+    }
+}
+
+pub struct ExportLite {
+    directory: String,
+    progress: Progress,
+}
+
+/// Writes the files that Apache's broker needs for the lite topics of a stopped store, and returns how many lite topics those are.
+#[napi(ts_return_type = "Promise<number>")]
+pub fn write_lite_queues(directory: String, on_progress: Function<'_, Vec<f64>, ()>) -> Result<AsyncTask<ExportLite>> {
+    let progress = on_progress.build_threadsafe_function::<Vec<f64>>().weak::<true>().build()?;
+    Ok(AsyncTask::new(ExportLite { directory, progress }))
+}
+
+#[expect(clippy::cast_precision_loss, reason = "counts and positions are exact in a double up to 2^53")]
+impl Task for ExportLite {
+    type Output = usize;
+    type JsValue = f64;
+
+    fn compute(&mut self) -> Result<usize> {
+        let (fs, clock): (Arc<dyn Fs>, Arc<dyn Clock>) = (Arc::new(OsFs), Arc::new(SystemClock::new()));
+        let mut config = StoreConfig::new(PathBuf::from(&self.directory));
+        let tell = |done: u64, total: u64| {
+            self.progress.call(vec![done as f64, total as f64], ThreadsafeFunctionCallMode::NonBlocking);
+        };
+        config.take_file_sizes_from_disk(&*fs).map_err(|error| failure(&error))?;
+        export_lite_topics(config, &fs, &clock, tell).map_err(|error| failure(&*error))
+    }
+
+    fn resolve(&mut self, _: Env, count: usize) -> Result<f64> {
+        Ok(count as f64)
     }
 }

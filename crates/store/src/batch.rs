@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use rocketmq_codec::message::properties::PROPERTY_SEPARATOR;
 use rocketmq_codec::message::{
     MAX_PROPERTIES_BYTES, MAX_TOPIC_BYTES, RecordError, RecordFields, RecordParts, body_crc, decode_record,
     encode_record, properties, sys_flag,
@@ -110,6 +111,36 @@ impl PutBatch {
             is_kept
         });
         self.bytes.truncate(end);
+    }
+
+    /// Appends to the properties of each record what `more` writes, in stored form.
+    ///
+    /// # Errors
+    /// If that does not fit into a record. The batch must be cleared then.
+    pub fn add_properties(&mut self, mut more: impl FnMut(&RecordParts<'_>, &mut String)) -> Result<(), PutError> {
+        let (mut bytes, mut text) = (Vec::with_capacity(self.bytes.len() + 160 * self.entries.len()), String::new());
+        for entry in &mut self.entries {
+            let Ok(parts) = RecordParts::of(self.bytes.get(entry.record.clone()).unwrap_or_default()) else { continue };
+            let is_separated = parts.properties.last().is_none_or(|last| char::from(*last) == PROPERTY_SEPARATOR);
+            text.clear();
+            more(&parts, &mut text);
+            if !is_separated && !text.is_empty() {
+                text.insert(0, PROPERTY_SEPARATOR);
+            }
+            let (need, start) = (parts.properties.len() + text.len(), bytes.len());
+            let too_long = |_| PutError::PropertiesSizeExceeded { need, have: MAX_PROPERTIES_BYTES };
+            let length = i16::try_from(need).map_err(too_long)?;
+            entry.arrival.size = entry.arrival.size.saturating_add(text.len() as i32);
+            // A record begins with its size, and ends with the length of its properties and those.
+            bytes.extend(entry.arrival.size.to_be_bytes());
+            bytes.extend(&parts.record[4..parts.record.len() - parts.properties.len() - 2]);
+            bytes.extend(length.to_be_bytes());
+            bytes.extend(parts.properties);
+            bytes.extend(text.as_bytes());
+            entry.record = start..bytes.len();
+        }
+        self.bytes = bytes;
+        Ok(())
     }
 
     /// Its records. They have their positions once they are stored.

@@ -61,6 +61,7 @@ pub use get::{Boundary, GetResult, GetStatus, MessageFilter, QueueEntry, Reads, 
 pub use history::{Keep, RemovalCause, RetentionRules, TopicUsage};
 pub use index::{IndexKey, QueryResult};
 pub use inspect::{Fault, VerifyReport, rebuild, verify};
+pub use light::LitePlace;
 pub use log_read::LogRead;
 pub use message::{Arrival, PutMessage, PutOutcome, PutTicket};
 pub use queue::{Queue, QueueHandle};

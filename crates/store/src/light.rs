@@ -1,11 +1,13 @@
 //! Light queues: more queues that a record of Apache's belongs to, named in its properties. This store does not put into
 //! them, but keeps and rebuilds the units of those that are there. (`ConsumeQueue#multiDispatchLmqQueue`)
+//!
+//! Those of lite topics are an exception. The broker has its own index of them, so their files are only a copy for Apache's broker.
 
-use rocketmq_codec::message::properties;
+use rocketmq_codec::message::properties::name;
+use rocketmq_codec::message::{RecordParts, lite, properties};
 
-/// The property with the names of the queues, and the one with the offsets there, each joined by commas (`MessageConst`).
-pub(crate) const QUEUES: &str = "INNER_MULTI_DISPATCH";
-const OFFSETS: &str = "INNER_MULTI_QUEUE_OFFSET";
+pub(crate) const QUEUES: &str = name::INNER_MULTI_DISPATCH;
+const OFFSETS: &str = name::INNER_MULTI_QUEUE_OFFSET;
 
 /// What names of light queues begin with (`MixAll#LMQ_PREFIX`); their number is 0.
 const PREFIX: &str = "%LMQ%";
@@ -32,7 +34,29 @@ pub(crate) fn light_queues<'a>(topic: &str, text: &'a str) -> impl Iterator<Item
     let names = properties::get(text, QUEUES).filter(|_| may_have_light_queues(topic));
     let offsets = names.and_then(|_| properties::get(text, OFFSETS));
     let pairs = names.unwrap_or_default().split(',').zip(offsets.unwrap_or_default().split(','));
-    pairs.filter_map(|(name, offset)| Some((name, offset.parse().ok()?))).filter(|(name, _)| is_light(name))
+    let pairs = pairs.filter(|(name, _)| is_light(name) && !name.starts_with(lite::QUEUE_PREFIX));
+    pairs.filter_map(|(name, offset)| Some((name, offset.parse().ok()?)))
+}
+
+/// Where a record is in a lite topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LitePlace<'a> {
+    /// The record's own topic.
+    pub parent: &'a str,
+    /// The lite topic.
+    pub name: &'a str,
+    /// Its offset there.
+    pub offset: i64,
+}
+
+impl<'a> LitePlace<'a> {
+    /// `None` also for the copies that Apache's broker stores with the same properties, such as dead letters.
+    pub fn of(record: &RecordParts<'a>) -> Option<Self> {
+        let [queue, offset] = properties::bytes_of_each(record.properties, [QUEUES, OFFSETS]);
+        let (parent, name) = lite::split_queue_name(str::from_utf8(queue?).ok()?)?;
+        let offset = str::from_utf8(offset?).ok()?.parse().ok().filter(|offset| (0..i64::MAX).contains(offset))?;
+        (parent.as_bytes() == record.topic).then_some(Self { parent, name, offset })
+    }
 }
 
 #[cfg(test)]

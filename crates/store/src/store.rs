@@ -3,6 +3,7 @@
 mod archive_copy;
 mod copy;
 mod lifecycle;
+mod lite_queues;
 mod topic_retention;
 mod truncate;
 

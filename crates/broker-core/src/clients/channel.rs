@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use rocketmq_auth::{Actions, Resource};
 use rocketmq_codec::body::MessageQueueKey;
-use rocketmq_codec::header::{CheckTransactionStateRequestHeader, ResetOffsetRequestHeader};
+use rocketmq_codec::header::{
+    CheckTransactionStateRequestHeader, NotifyUnsubscribeLiteRequestHeader, ResetOffsetRequestHeader,
+};
 use rocketmq_codec::{Refusal, response_code};
 
 /// A client with more unread bytes than this is sent nothing more for now.
@@ -49,6 +51,8 @@ pub enum Notification<'a> {
     MembersChanged(&'a str),
     /// Asks for the outcome of a transaction; has the half message as a record.
     CheckTransaction(CheckTransactionStateRequestHeader<'a>, &'a [u8]),
+    /// Another member of an exclusive group has taken a lite topic.
+    LiteTopicTaken(NotifyUnsubscribeLiteRequestHeader<'a>),
     /// Continue at other offsets.
     ResetOffsets {
         /// The administrator's request.

@@ -86,8 +86,6 @@ const ONLY_VALUES: &[(&str, &str)] = &[
     ("configManagerVersion", "v1"),
     ("duplicationEnable", "false"),
     ("enableDLegerCommitLog", "false"),
-    ("enableLmq", "false"),
-    ("enableMultiDispatch", "false"),
     ("enableSlaveActingMaster", "false"),
     ("enabledAppendPropCRC", "false"),
     ("indexFileReadEnable", "true"),

@@ -81,6 +81,20 @@ pub struct BrokerConfig {
     pub default_pop_share_queue_num: i32,
     /// `popPollingSize`: how many pops of one group may wait for one topic. Default: `1024`.
     pub pop_polling_size: usize,
+    /// `minLiteTTl`: milliseconds. No lite topic expires sooner after its last message, or after the broker has become the master.
+    /// Default: `900000`.
+    pub min_lite_ttl: u64,
+    /// `liteTtlCheckInterval`: how often expired lite topics are removed, in milliseconds. Default: `120000`.
+    pub lite_ttl_check_interval: u64,
+    /// `liteSubscriptionCheckTimeoutMills`: a member of a lite group that neither subscribes nor pops for this many milliseconds loses its
+    /// subscriptions. Default: `180000`.
+    pub lite_subscription_check_timeout_mills: u64,
+    /// `maxLiteSubscriptionCount`: how many pairs of a member and a lite topic there may be. Default: `100000`.
+    pub max_lite_subscription_count: usize,
+    /// `enableLmqQuota`: limits the lite topics to `maxLmqConsumeQueueNum`. Default: `false`.
+    pub enable_lmq_quota: bool,
+    /// `maxLmqConsumeQueueNum`: see `enableLmqQuota`. Default: `20000`.
+    pub max_lmq_consume_queue_num: usize,
     /// `enableRetryTopicV2`: new POP retry topics are named `%RETRY%group+topic` instead of `%RETRY%group_topic`.
     /// Default: `false`.
     pub enable_retry_topic_v2: bool,
@@ -254,6 +268,12 @@ impl BrokerConfig {
             default_message_request_mode: MessageRequestMode::Pull,
             default_pop_share_queue_num: -1,
             pop_polling_size: 1_024,
+            min_lite_ttl: 900_000,
+            lite_ttl_check_interval: 120_000,
+            lite_subscription_check_timeout_mills: 180_000,
+            max_lite_subscription_count: 100_000,
+            enable_lmq_quota: false,
+            max_lmq_consume_queue_num: 20_000,
             enable_retry_topic_v2: false,
             pop_from_retry_probability: 20,
             pop_from_retry_probability_for_priority: 0,

@@ -15,6 +15,11 @@ impl Groups {
     pub(crate) fn forget_group(&self, group: &str, clean_offsets: bool) -> Vec<String> {
         let meta = &self.writer.meta;
         meta.groups.delete(group);
+        self.writer.lite.delete_group(group);
+        if self.writer.lite.is_active() {
+            // Its service repeats and reports a failure.
+            let _ = self.writer.lite.serve(|state| self.writer.log_lite(state));
+        }
         meta.request_modes.forget(|mode| mode.consumer_group == group);
         self.clients.fingerprints.lock().remove(group);
         let topics = meta.topics.all();

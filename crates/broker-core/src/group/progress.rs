@@ -4,6 +4,7 @@ use rocketmq_codec::{Refusal, response_code};
 
 use super::Groups;
 use crate::meta::generation::{MAX_GENERATION, Standing};
+use crate::meta::lite::LiteGroup;
 use crate::names;
 
 /// A queue of a group, as a request names it.
@@ -98,6 +99,9 @@ impl Groups {
         if !topics.is_empty() && !topics.contains(&retry_topic) && !is_shared && has_messages() {
             topics.push(retry_topic);
         }
+        let config = meta.groups.get(group);
+        let parent = config.as_deref().and_then(LiteGroup::of).map(|lite| lite.parent.to_owned());
+        topics.extend(parent.filter(|parent| !topics.contains(parent)));
         topics.retain(|topic| self.counts_as_lag(group, topic));
         topics
     }

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use super::deduplication;
 use super::retention::{self, RESERVE_TIME, RETENTION_MS};
+use super::{deduplication, lite};
 
 /// Attribute values by name.
 pub type Attributes = BTreeMap<String, String>;
@@ -15,12 +15,10 @@ pub const MESSAGE_TYPE: &str = "message.type";
 pub(crate) const POP_GROUPS: &str = "pop.groups";
 /// The group attribute that sets the percentage of its pops that respect the priorities of a topic.
 pub(crate) const PRIORITY_FACTOR: &str = "priority.factor";
-/// The attribute of a group that consumes lite topics.
-pub(crate) const LITE_BIND_TOPIC: &str = "lite.bind.topic";
 
-/// Kinds of messages a topic may be marked for (`TopicMessageType.java`); LITE needs light-weight topics, which are not
-/// supported.
-const MESSAGE_TYPES: [&str; 7] = ["UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY", "MIXED"];
+/// Kinds of messages a topic may be marked for (`TopicMessageType.java`).
+const MESSAGE_TYPES: [&str; 8] =
+    ["UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY", "MIXED", lite::TYPE];
 
 /// Reads `+key=value,-key` (`AttributeParser#parseToMap`). Keys keep their sign.
 pub fn parse(text: &str) -> Result<Attributes, String> {
@@ -52,10 +50,7 @@ pub fn alter_group_attributes(current: Option<Attributes>, changes: &Attributes)
     alter(current, changes, |key, value, _| match key {
         PRIORITY_FACTOR if value.is_none_or(|value| value.parse::<u8>().is_ok_and(|percent| percent <= 100)) => Ok(()),
         PRIORITY_FACTOR => Err("value is not in range(0, 100)".to_owned()),
-        _ if key.starts_with("lite.") => {
-            Err(format!("unsupported key: {key}; this broker does not support lite topics"))
-        }
-        _ => Err(format!("unsupported key: {key}")),
+        _ => lite::verify_group_attribute(key, value),
     })
 }
 
@@ -113,9 +108,7 @@ fn verify_topic_attribute(key: &str, value: Option<&str>, is_new: bool) -> Resul
             Err("cleanup.policy=COMPACTION is not supported by this broker".to_owned())
         }
         "cleanup.policy" => one_of(&["DELETE"]),
-        MESSAGE_TYPE if value == Some("LITE") => {
-            Err("message.type=LITE: this broker does not support lite topics".to_owned())
-        }
+        lite::EXPIRATION => value.map_or(Ok(()), lite::verify_expiration),
         MESSAGE_TYPE => one_of(&MESSAGE_TYPES),
         deduplication::WINDOW => value.map_or(Ok(()), |value| deduplication::window_ms(value).map(drop)),
         deduplication::RETRIES => one_of(&["true", "false"]),
@@ -148,7 +141,7 @@ mod tests {
 
     #[test]
     fn kinds_of_topics_that_are_not_there_are_refused() {
-        for change in ["+queue.type=BatchCQ", "+cleanup.policy=COMPACTION", "+message.type=LITE", "+colour=red"] {
+        for change in ["+queue.type=BatchCQ", "+cleanup.policy=COMPACTION", "+colour=red"] {
             assert!(alter_topic_attributes(None, &parse(change).unwrap()).is_err(), "{change}");
         }
         assert!(parse("message.type=FIFO").is_err(), "a change without its sign");

@@ -12,6 +12,7 @@ use serde::Serialize;
 
 use super::attributes;
 use super::journal::{Journal, Key};
+use super::lite::LiteGroup;
 use crate::config::BrokerConfig;
 use crate::error::BrokerError;
 use crate::names;
@@ -92,6 +93,15 @@ impl SubscriptionGroupManager {
 
     /// The group's configuration; a missing group is created when that is allowed (`#findSubscriptionGroupConfig`).
     pub fn find(&self, group: &str) -> Option<Arc<SubscriptionGroupConfig>> {
+        self.find_or(group, || plain(group))
+    }
+
+    /// As [`find`](Self::find), with the settings for a new group.
+    pub(crate) fn find_or(
+        &self,
+        group: &str,
+        new: impl FnOnce() -> SubscriptionGroupConfig,
+    ) -> Option<Arc<SubscriptionGroupConfig>> {
         if let Some(config) = self.get(group) {
             return Some(config);
         }
@@ -100,10 +110,10 @@ impl SubscriptionGroupManager {
             return None;
         }
         if self.is_copy() {
-            return Some(Arc::new(plain(group)));
+            return Some(Arc::new(new()));
         }
         let _changing = self.changes.lock();
-        Some(self.get(group).unwrap_or_else(|| self.put(plain(group))))
+        Some(self.get(group).unwrap_or_else(|| self.put(new())))
     }
 
     /// Whether the table follows a master's change log. It then gets no group of its own, which a promotion would bring back.
@@ -122,6 +132,13 @@ impl SubscriptionGroupManager {
 
     pub(crate) fn names(&self) -> Vec<String> {
         self.table.read().keys().cloned().collect()
+    }
+
+    /// Each lite group with its parent.
+    pub(crate) fn lite_groups(&self) -> Vec<(String, String)> {
+        let with_parent =
+            |(name, config): (&String, &Arc<_>)| Some((name.clone(), LiteGroup::of(config)?.parent.to_owned()));
+        self.table.read().iter().filter_map(with_parent).collect()
     }
 
     /// Group and topic of each entry with forbidden permissions.

@@ -9,6 +9,7 @@ pub mod delay_offsets;
 pub(crate) mod generation;
 pub(crate) mod groups;
 pub(crate) mod journal;
+pub mod lite;
 pub(crate) mod live_config;
 pub(crate) mod locks;
 pub mod offsets;

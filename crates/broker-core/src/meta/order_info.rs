@@ -52,15 +52,10 @@ impl OrderInfos {
         self.batches(group, topic)?.get_mut(&queue_id)
     }
 
-    /// Replaces a queue's batch. A message that was in the previous one counts as redelivered, unless the attempt is the same.
-    pub(crate) fn replace(&mut self, group: &str, topic: &str, queue_id: i32, mut batch: OrderInfo) -> &OrderInfo {
+    /// Replaces a queue's batch.
+    pub(crate) fn replace(&mut self, group: &str, topic: &str, queue_id: i32, batch: OrderInfo) -> &OrderInfo {
         let current = self.table.entry(format!("{topic}@{group}")).or_default().entry(queue_id).or_default();
-        let is_new_attempt = !current.is_attempt(batch.attempt_id.as_deref());
-        let increment = |offset| i32::from(is_new_attempt && !current.handed_back.contains(&offset));
-        let repeated = batch.all_offsets().filter(|offset| current.all_offsets().any(|other| other == *offset));
-        batch.redeliveries =
-            repeated.map(|offset| (offset, current.redeliveries(offset).saturating_add(increment(offset)))).collect();
-        *current = batch;
+        *current = batch.after(current);
         current
     }
 
@@ -92,6 +87,15 @@ impl OrderInfo {
             pop_time,
             ..Self::default()
         }
+    }
+
+    /// A message that was in the previous batch counts as redelivered, unless the attempt is the same.
+    pub(crate) fn after(self, previous: &Self) -> Self {
+        let is_new_attempt = !previous.is_attempt(self.attempt_id.as_deref());
+        let increment = |offset| i32::from(is_new_attempt && !previous.handed_back.contains(&offset));
+        let repeated = self.all_offsets().filter(|offset| previous.all_offsets().any(|other| other == *offset));
+        let counted = repeated.map(|offset| (offset, previous.redeliveries(offset).saturating_add(increment(offset))));
+        Self { redeliveries: counted.collect(), ..self }
     }
 
     fn all_offsets(&self) -> impl Iterator<Item = i64> {

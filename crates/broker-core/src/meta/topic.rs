@@ -6,7 +6,9 @@ use std::sync::{Arc, OnceLock};
 use rocketmq_codec::body::TopicConfig;
 use rocketmq_store::{MessageStore, QueueHandle, StoreError};
 
+use super::attributes::MESSAGE_TYPE;
 use super::deduplication::Policy;
+use super::lite;
 use crate::stats::topic::TopicStats;
 
 /// Maximum number of cached queue handles per topic. The queue count comes from a client or a file, up to `i32::MAX`,
@@ -30,6 +32,7 @@ pub struct Topic {
     /// Created on first use, and shared by all versions.
     stats: OnceLock<Arc<TopicStats>>,
     is_system: bool,
+    is_lite: bool,
     deduplication: Policy,
 }
 
@@ -37,7 +40,13 @@ impl Topic {
     pub(super) fn new(config: TopicConfig, since: u64, is_system: bool) -> Self {
         let (queues, more_queues, stats) = Default::default();
         let deduplication = Policy::of(&config.attributes);
-        Self { config, since, queues, more_queues, stats, is_system, deduplication }
+        let is_lite = config.attributes.get(MESSAGE_TYPE).is_some_and(|kind| kind == lite::TYPE);
+        Self { config, since, queues, more_queues, stats, is_system, is_lite, deduplication }
+    }
+
+    /// Whether it is a parent of lite topics.
+    pub fn is_lite(&self) -> bool {
+        self.is_lite
     }
 
     pub(crate) fn deduplication(&self) -> Policy {

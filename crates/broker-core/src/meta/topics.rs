@@ -53,6 +53,7 @@ pub struct TopicConfigManager {
     pub(super) unfinished: Snapshot<BTreeSet<String>>,
     /// Follows the table.
     retention: Arc<Mutex<Rules>>,
+    has_had_lite: AtomicBool,
     routes: RouteUpdates,
     journal: Arc<Journal>,
 }
@@ -104,6 +105,7 @@ impl TopicConfigManager {
         table.values().for_each(|topic| rules.put(&topic.config));
         Ok(Self {
             retention: Arc::new(Mutex::new(rules)),
+            has_had_lite: table.values().any(|topic| topic.is_lite()).into(),
             bytes: AtomicUsize::new(table.values().map(|topic| json_bytes(&topic.config)).sum()),
             deleting: Mutex::default(),
             unfinished: Snapshot::new(unfinished.load_or_reset(), unfinished, None),
@@ -153,6 +155,11 @@ impl TopicConfigManager {
     /// Changes whenever any topic changes.
     pub fn generation(&self) -> u64 {
         self.generation.load(Ordering::Acquire)
+    }
+
+    /// Whether any topic is, or was since the start, a parent of lite topics.
+    pub(crate) fn has_had_lite(&self) -> bool {
+        self.has_had_lite.load(Ordering::Acquire)
     }
 
     /// The topics that have a retention of their own. It is the same map until one of them changes.
@@ -232,6 +239,7 @@ impl TopicConfigManager {
         default_topic: &str,
         client_default_topic_queue_nums: i32,
         topic_sys_flag: i32,
+        is_lite: bool,
     ) -> Option<Result<Arc<Topic>, Refusal>> {
         let _changing = self.changes.lock();
         if let Some(topic) = self.select(topic) {
@@ -246,13 +254,15 @@ impl TopicConfigManager {
             return None;
         }
         let queue_nums = client_default_topic_queue_nums.min(template.config.write_queue_nums).max(0);
+        let mut attributes = self.auto_created_attributes.clone();
+        attributes.extend(is_lite.then(|| (attributes::MESSAGE_TYPE.to_owned(), super::lite::TYPE.to_owned())));
         let config = TopicConfig {
             read_queue_nums: queue_nums,
             write_queue_nums: queue_nums,
             perm: template.config.perm & !perm::INHERIT,
             topic_sys_flag,
             topic_filter_type: template.config.topic_filter_type,
-            attributes: self.auto_created_attributes.clone(),
+            attributes,
             ..plain(topic, queue_nums, perm::READ | perm::WRITE)
         };
         Some(self.create(config, 0))
@@ -528,6 +538,9 @@ impl TopicConfigManager {
         // contains it, nor store its message before the topic's record.
         self.journal.note(|| Key::Topic(config.topic_name.clone()));
         self.retention.lock().put(&config);
+        if config.attributes.get(attributes::MESSAGE_TYPE).is_some_and(|kind| kind == super::lite::TYPE) {
+            self.has_had_lite.store(true, Ordering::Release);
+        }
         let existing = self.select(&config.topic_name);
         let version = self.file.changed(&config.topic_name, existing.is_none());
         self.bytes.fetch_add(json_bytes(&config), Ordering::Relaxed);
@@ -637,7 +650,7 @@ mod tests {
                 fs.power_off_at(fs.calls() + call);
                 for number in 0..4 {
                     let name = format!("T{number}");
-                    process.create_in_send_message(&name, "TBW102", 4, 0).unwrap().unwrap();
+                    process.create_in_send_message(&name, "TBW102", 4, 0, false).unwrap().unwrap();
                     if !process.persist() {
                         ended = true;
                         break;
@@ -670,7 +683,7 @@ mod tests {
         let process = topics(&fs.process(), &clock);
         assert!(process.persist());
         for name in ["A", "B"] {
-            process.create_in_send_message(name, "TBW102", 4, 0).unwrap().unwrap();
+            process.create_in_send_message(name, "TBW102", 4, 0, false).unwrap().unwrap();
             assert!(process.persist());
         }
         let bytes = fs.read("/store/config/topics.json".as_ref(), 1 << 20).unwrap();

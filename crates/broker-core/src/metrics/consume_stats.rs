@@ -7,6 +7,7 @@ use rocketmq_codec::body::MessageQueueKey;
 use serde::Serialize;
 
 use super::lag::popped_in_flight;
+use super::lite::{Progress, bound_groups, progress};
 use super::queues::{check_stats_queues, store_time};
 use crate::context::Core;
 use crate::meta::topic::Topic;
@@ -94,7 +95,14 @@ fn consume_stats(
     *queues += i64::from(queue_nums.max(0));
     check_stats_queues(*queues)?;
     let mut stats = ConsumeStats::default();
-    for queue_id in 0..queue_nums {
+    let lite = progress(core, group, topic.name())?;
+    // All lite topics of a parent count as its queue 0.
+    if let Some(Progress { end, lag, in_flight, .. }) = lite {
+        let (consumer_offset, pull_offset) = (end - lag, end - lag + in_flight);
+        let wrapper = OffsetWrapper { broker_offset: end, consumer_offset, last_timestamp: 0, pull_offset };
+        stats.offset_table.insert(core.meta.queue_key(topic.name(), 0), wrapper);
+    }
+    for queue_id in (0..queue_nums).filter(|_| lite.is_none()) {
         let committed = core.meta.offsets.query(group, topic.name(), queue_id).unwrap_or(0);
         // A pop moves the offset at once. Tools show these differences as lag and in-flight count, so they must include
         // the popped messages.
@@ -130,6 +138,7 @@ pub fn topics_of(core: &Core, group: &str) -> Vec<String> {
 pub fn groups_of(core: &Core, topic: &str) -> BTreeSet<String> {
     let mut groups = core.meta.offsets.groups_of(topic);
     groups.extend(core.clients.consumers.groups_subscribing(topic));
+    groups.extend(bound_groups(core, topic));
     groups
 }
 

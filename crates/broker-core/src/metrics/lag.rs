@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use rocketmq_codec::message::RetryKind;
 
+use super::lite::{Progress, progress};
 use crate::context::Core;
 use crate::names;
 use crate::stats::page::{Kind, Page, flag};
@@ -50,6 +51,9 @@ pub(super) fn write_lags(core: &Core, page: &mut Page) {
     for (group, view) in core.clients.consumers.views() {
         pairs.extend(view.subscriptions.into_keys().map(|topic| (group.clone(), topic)));
     }
+    if core.writer.lite.is_active() {
+        pairs.extend(core.meta.groups.lite_groups());
+    }
     let lags: Vec<Lag> = pairs
         .into_iter()
         // Broadcasting members keep their offsets to themselves, so their lag is unknown here.
@@ -87,6 +91,10 @@ fn lag(core: &Core, group: String, topic: String) -> Option<Lag> {
     let committed = core.meta.offsets.on_topic(&group, &topic);
     let now_ms = core.clock.now_ms();
     let mut all = Lag { group, topic, lag: 0, lag_ms: 0, inflight: 0, ready: 0, queueing_ms: 0, expired: 0 };
+    if let Some(Progress { lag, in_flight, oldest_ms, .. }) = progress(core, &all.group, &all.topic).ok()? {
+        let lag_ms = oldest_ms.map_or(0, |stored_ms| now_ms - stored_ms);
+        return Some(Lag { lag, lag_ms, inflight: in_flight, ready: lag - in_flight, queueing_ms: lag_ms, ..all });
+    }
     for queue in core.store.queues_of(&all.topic) {
         let queue_id = queue.queue_id();
         if queue_id >= known.config().read_queue_nums {

@@ -4,6 +4,7 @@ pub mod clients;
 pub mod cluster;
 pub mod consume_stats;
 mod lag;
+pub mod lite;
 pub mod lookup;
 pub mod prometheus;
 pub mod queue_entries;

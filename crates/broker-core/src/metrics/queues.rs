@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rocketmq_codec::body::{MessageQueue, MessageQueueKey};
+use rocketmq_codec::message::lite;
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::Boundary;
 use serde::Serialize;
@@ -54,6 +55,18 @@ pub enum Position {
 
 /// The queue offset of a position.
 pub fn offset_at(core: &Core, topic: &str, queue_id: i32, position: Position) -> Result<i64, Refusal> {
+    if let Some((parent, name)) = lite::split_queue_name(topic) {
+        let span = core.writer.lite.view(|state| state.span(parent, name)).unwrap_or_default();
+        let mut reader = core.writer.lite.reader(parent, name, span);
+        return match position {
+            Position::Start => reader.min_offset(),
+            Position::End => Ok(span.next),
+            Position::Time(ms, Boundary::Lower) => reader.first_at(ms),
+            Position::Time(ms, Boundary::Upper) => {
+                Ok((reader.first_at(ms.saturating_add(1))? - 1).max(reader.min_offset()?))
+            }
+        };
+    }
     let offset = match position {
         Position::Start => core.store.min_offset(topic, queue_id),
         Position::End => core.store.max_offset(topic, queue_id),

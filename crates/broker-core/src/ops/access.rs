@@ -4,20 +4,22 @@ use std::net::IpAddr;
 
 use rocketmq_auth::{Actions, Denied, Resource, User};
 use rocketmq_codec::Refusal;
-use rocketmq_codec::message::batch;
 use rocketmq_codec::message::properties::name;
+use rocketmq_codec::message::{batch, lite};
 
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 use crate::group::retries;
 pub use crate::group::retries::Visit;
 use crate::names;
-use crate::pipeline::delivery::{read_record, store_error};
-use crate::pipeline::routing::destination;
+use crate::pipeline::delivery::read_record;
+use crate::pipeline::destination::destination;
 use crate::pipeline::sender_properties::claimed_origins;
+use crate::pipeline::store_error;
 
 /// The messages of all topics wait in these, or are ended there.
-const INTERNAL_TOPICS: [&str; 5] = [
+const INTERNAL_TOPICS: [&str; 6] = [
+    names::LITE_TOPIC_LOG,
     names::RMQ_SYS_SCHEDULE_TOPIC,
     names::TIMER_TOPIC,
     names::TRANS_HALF_TOPIC,
@@ -41,9 +43,10 @@ pub fn authorize(user: &User, resource: Resource<'_>, actions: Actions, address:
     user.authorize(resource, actions, address)
 }
 
-/// Visits the resources whose permissions cover a topic. POP retries have those of their group and of the topic that it popped.
+/// Visits the resources whose permissions cover a topic. POP retries have those of their group and of the topic that it popped,
+/// and a lite topic those of its parent.
 pub fn visit_topic(core: &Core, topic: &str, visit: Visit<'_>) -> Result<(), Refusal> {
-    retries::visit_topic(&core.meta, topic, visit)
+    retries::visit_topic(&core.meta, lite::split_queue_name(topic).map_or(topic, |(parent, _)| parent), visit)
 }
 
 /// Visits the topics that the messages of a send to a retry or dead letter topic name as their origin.

@@ -14,7 +14,7 @@ use crate::group::retries;
 const RECENT_BYTES: i64 = 64 * 1024 * 1024;
 
 /// Messages before this position of the log are old.
-fn recent_from(core: &Core) -> i64 {
+pub(super) fn recent_from(core: &Core) -> i64 {
     (core.store.max_physical_offset() - RECENT_BYTES).min(core.waiters.confirmed())
 }
 

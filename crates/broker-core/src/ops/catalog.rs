@@ -13,7 +13,7 @@ use crate::context::Core;
 use crate::event::BrokerEvent;
 use crate::meta::journal::Key;
 use crate::meta::versions::{Item, Version};
-use crate::pipeline::delivery::store_error;
+use crate::pipeline::store_error;
 
 /// How long a deletion is remembered. A replica group that has no master for longer brings the item back.
 const DELETION_KEPT_MS: i64 = 7 * 24 * 3_600_000;

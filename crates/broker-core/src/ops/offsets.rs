@@ -12,7 +12,7 @@ use crate::group::QueueOf;
 use crate::meta::journal::Key;
 use crate::meta::topic::Topic;
 use crate::persist::Written;
-use crate::pipeline::delivery::store_error;
+use crate::pipeline::store_error;
 
 /// The newest messages count as being in memory up to 40 % of it (`accessMessageInMemoryMaxRatio`); all of them if its size is unknown.
 static MEMORY_FOR_MESSAGES: LazyLock<Option<i64>> =

@@ -12,8 +12,8 @@ use rocketmq_store::{GetResult, GetStatus};
 use super::access::authorize_retries;
 use super::forbidden_retries::screen;
 use super::offsets::starts_in_memory;
+pub use super::pop_check::PopRequest;
 use super::pop_check::{CheckedPop, PopTopic, check_pop};
-pub use super::pop_check::{PopRequest, lite_topics_unsupported};
 use super::pull_check::refuse_unless_filtered_by;
 use crate::context::Core;
 use crate::event::BrokerEvent;
@@ -21,7 +21,7 @@ use crate::group::checkpoints::{SourceName, Taken};
 use crate::group::{ReadFilter, attempts};
 use crate::meta::order_info::OrderInfo;
 use crate::names;
-use crate::pipeline::delivery::store_error;
+use crate::pipeline::store_error;
 use crate::pipeline::writer::Ticket;
 use crate::subscription::Subscription;
 
@@ -31,7 +31,7 @@ pub const MAX_MESSAGES: usize = 32;
 /// flight holds back the offset of its queue.
 const MAX_INVISIBLE_MS: i64 = 3 * 24 * 3_600_000;
 /// Bytes of one pop, unless its first message is larger.
-const MAX_BYTES: usize = 4 * 1024 * 1024;
+pub(super) const MAX_BYTES: usize = 4 * 1024 * 1024;
 /// Reads of one pop that may find nothing but messages that the filter skips. A held pop continues in the background.
 const MAX_EMPTY_READS: usize = 64;
 
@@ -117,11 +117,7 @@ pub fn peek(core: &Core, request: &PopRequest, records: &mut Vec<u8>) -> Result<
 
 /// Pops once. The messages may be delivered when the ticket allows it.
 pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>) -> Result<(Popped, Ticket), Refusal> {
-    if request.max_messages > MAX_MESSAGES || (request.max_messages == 0 && !request.wait.is_zero()) {
-        let remark = format!("a pop takes from 1 to {MAX_MESSAGES} messages, not {}", request.max_messages);
-        return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
-    }
-    check_invisible_time(request.invisible_time)?;
+    check_amounts(request)?;
     let checked = check_pop(core, request)?;
     core.writer.acks.check_capacity()?;
     let _exclusive = core.groups.pop_locks.lock(&request.group, request.topic());
@@ -162,6 +158,14 @@ pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>)
         core.stats.got(topic.topic.stats(), &request.group, *queue_id, result, popped.pop_time);
     }
     Ok((popped, ticket))
+}
+
+pub(super) fn check_amounts(request: &PopRequest) -> Result<(), Refusal> {
+    if request.max_messages > MAX_MESSAGES || (request.max_messages == 0 && !request.wait.is_zero()) {
+        let remark = format!("a pop takes from 1 to {MAX_MESSAGES} messages, not {}", request.max_messages);
+        return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
+    }
+    check_invisible_time(request.invisible_time)
 }
 
 pub(super) fn check_invisible_time(invisible_time: i64) -> Result<(), Refusal> {

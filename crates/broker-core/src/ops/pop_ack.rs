@@ -9,6 +9,7 @@ use std::time::Duration;
 use rocketmq_codec::message::{ReceiptHandle, RetryKind};
 use rocketmq_codec::{Refusal, response_code};
 
+use super::lite_ack;
 use super::pop::check_invisible_time;
 use super::send_back::to_dead_letters;
 use super::send_check::no_such_group;
@@ -17,8 +18,9 @@ use crate::context::Core;
 use crate::group::checkpoints::{Redelivery, SourceName};
 use crate::group::{Returned, retries};
 use crate::names;
-use crate::pipeline::delivery::{read_record, store_error};
+use crate::pipeline::delivery::read_record;
 use crate::pipeline::failure;
+use crate::pipeline::store_error;
 use crate::pipeline::writer::Ticket;
 use crate::services::runner::Attempt;
 
@@ -38,6 +40,12 @@ pub fn ack_existing(
     topic: &str,
     handles: &[ReceiptHandle<'_>],
 ) -> Result<(Ticket, Option<Refusal>), Refusal> {
+    if handles.iter().any(|handle| is_lite(core, group, handle)) {
+        for handle in handles {
+            lite_ack::ack(core, [group, topic, &lite_ack::name_of(core, group, topic, handle)?], handle)?;
+        }
+        return Ok((Ticket::default(), None));
+    }
     core.groups.checkpoints.check_loaded()?;
     core.writer.acks.check_capacity()?;
     let (mut acks, mut outcome) = (Vec::with_capacity(handles.len()), Ok(()));
@@ -115,6 +123,9 @@ pub fn has_expired(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle
 }
 
 fn is_in_flight(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle<'_>) -> bool {
+    if is_lite(core, group, handle) {
+        return lite_ack::is_in_flight(core, group, topic, handle);
+    }
     let source = SourceName::new(group, &names::pop_topic(topic, group, handle.retry), handle.queue_id);
     if !handle.is_orderly() {
         return core.groups.checkpoints.is_open(&source, handle);
@@ -144,6 +155,11 @@ fn change<'a>(
     invisible_time: i64,
     redelivery: Redelivery<'_>,
 ) -> Result<(ReceiptHandle<'a>, Ticket), Refusal> {
+    if is_lite(core, group, handle) {
+        let place = [group, topic, &lite_ack::name_of(core, group, topic, handle)?];
+        let changed = lite_ack::change_invisible_time(core, place, handle, invisible_time, redelivery.is_suspended)?;
+        return Ok((changed, Ticket::default()));
+    }
     check_invisible_time(invisible_time)?;
     core.writer.acks.check_capacity()?;
     let (source, (min, max)) = locate(core, group, topic, handle)?;
@@ -172,6 +188,11 @@ fn change<'a>(
 
 /// Copies a message to the group's dead letter topic, and then acknowledges it.
 pub fn dead_letter(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle<'_>) -> Result<Ticket, Refusal> {
+    if is_lite(core, group, handle) {
+        let place = [group, topic, &lite_ack::name_of(core, group, topic, handle)?];
+        let copied = to_dead_letters(core, group, lite_ack::position_of(core, place, handle)?)?;
+        return lite_ack::ack(core, place, handle).map(|()| copied);
+    }
     let (source, (min, max)) = locate(core, group, topic, handle)?;
     check_offset(&source, handle, min..max)?;
     // The commit log offset in a handle is untrusted client input, and could name a message of any topic.
@@ -189,6 +210,10 @@ pub fn dead_letter(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle
     }
     let copied = to_dead_letters(core, group, position)?;
     Ok(copied.and(ack(core, group, topic, &[*handle])?))
+}
+
+fn is_lite(core: &Core, group: &str, handle: &ReceiptHandle<'_>) -> bool {
+    handle.is_orderly() && lite_ack::is_lite_group(core, group)
 }
 
 /// The queue of a handle, with its min and max offset.

@@ -13,6 +13,7 @@ use crate::context::Core;
 use crate::group::{Reader, retries};
 use crate::limits;
 use crate::meta::attributes;
+use crate::meta::lite::LiteGroup;
 use crate::meta::topic::Topic;
 use crate::subscription::Subscription;
 
@@ -74,8 +75,10 @@ pub(super) fn check_pop(core: &Core, request: &PopRequest) -> Result<CheckedPop,
     let (config, group, name) = (core.meta.config(), &*request.group, request.topic());
     let Reader { group: group_config, topic } = core.groups.check_read(group, name, request.queue_id)?;
     let message_type = topic.config().attributes.get(attributes::MESSAGE_TYPE).map(String::as_str);
-    if message_type == Some("LITE") || group_config.attributes.contains_key(attributes::LITE_BIND_TOPIC) {
-        return Err(lite_topics_unsupported());
+    if let Some(LiteGroup { parent, .. }) = LiteGroup::of(&group_config) {
+        let remark =
+            format!("group {group} consumes the lite topics of {parent}; use a lite consumer, or another group");
+        return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
     }
     core.groups.checkpoints.check_loaded()?;
 
@@ -103,12 +106,6 @@ pub(super) fn check_pop(core: &Core, request: &PopRequest) -> Result<CheckedPop,
     topics.rotate_left(usize::from(request.orderly || percent < retries_first));
     let current_filter = core.clients.consumers.popping(group, &request.subscription);
     Ok(CheckedPop { topics, current_filter, max_retries: group_config.retry_max_times })
-}
-
-/// The refusal of every request for lite topics.
-pub fn lite_topics_unsupported() -> Refusal {
-    let remark = "this broker does not support lite topics; use a normal or FIFO topic";
-    Refusal::new(response_code::REQUEST_CODE_NOT_SUPPORTED, remark)
 }
 
 /// The finalizer of SplitMix64.

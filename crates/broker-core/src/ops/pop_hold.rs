@@ -13,7 +13,7 @@ use super::pop::{PopRequest, Popped, blocked_for, peek, pop_once};
 use super::pop_ack::hand_back;
 use super::pop_check::check_pop;
 use crate::context::Core;
-use crate::pipeline::delivery::store_error;
+use crate::pipeline::store_error;
 use crate::pipeline::waiters::{Interest, LineKey, Recheck, Waiter};
 use crate::pipeline::writer::Ticket;
 

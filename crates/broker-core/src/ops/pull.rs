@@ -7,6 +7,7 @@ use rocketmq_codec::body::MASTER_ID;
 use rocketmq_codec::header::{PullMessageRequestHeader, PullMessageResponseHeader, pull_sys_flag};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::{GetResult, GetStatus};
+use smol_str::SmolStr;
 
 use super::forbidden_retries::screen;
 use super::pull_check::{Permitted, check_pull};
@@ -14,7 +15,7 @@ use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 use crate::event::BrokerEvent;
 use crate::group::{Moved, QueueOf, ReadFilter};
-use crate::pipeline::delivery::store_error;
+use crate::pipeline::store_error;
 
 /// A pull.
 #[derive(Debug)]
@@ -23,6 +24,8 @@ pub struct PullRequest<'a> {
     pub header: PullMessageRequestHeader<'a>,
     /// It comes from a lite pull consumer.
     pub is_lite: bool,
+    /// False for a reader that needs no permission on the group in its header, and changes nothing.
+    pub has_group: bool,
     /// The consumer.
     pub channel: Arc<dyn ClientChannel>,
 }
@@ -30,6 +33,18 @@ pub struct PullRequest<'a> {
 impl PullRequest<'_> {
     pub(super) fn has_flag(&self, flag: i32) -> bool {
         self.header.sys_flag & flag != 0
+    }
+
+    /// The group whose permission it needs; empty if none.
+    pub(super) fn authorized_group(&self) -> SmolStr {
+        if self.has_group { (&*self.header.consumer_group).into() } else { SmolStr::default() }
+    }
+
+    /// The count that it may get.
+    pub(super) fn max_count(&self, core: &Core) -> usize {
+        let factor = if self.has_flag(pull_sys_flag::CATCH_UP) { CATCH_UP_FACTOR } else { 1 };
+        let count_limit = core.store.limits().max_transfer_count().saturating_mul(factor);
+        usize::try_from(self.header.max_msg_nums).unwrap_or_default().min(count_limit)
     }
 
     fn queue(&self) -> QueueOf<'_> {
@@ -44,6 +59,7 @@ impl PullRequest<'_> {
         let header = self.header;
         PullRequest {
             is_lite: self.is_lite,
+            has_group: self.has_group,
             channel: self.channel,
             header: PullMessageRequestHeader {
                 consumer_group: own(header.consumer_group),
@@ -62,6 +78,7 @@ impl PullRequest<'_> {
                 request_source: header.request_source,
                 proxy_froward_client_id: header.proxy_froward_client_id.map(own),
                 generation: header.generation,
+                after: header.after,
             },
         }
     }
@@ -98,6 +115,9 @@ pub(super) struct Accepted {
 pub(super) fn accept(core: &Core, pull: &PullRequest<'_>) -> Result<Accepted, Refusal> {
     let asked = &pull.header;
     let permitted = check_pull(core, asked, pull.is_lite)?;
+    if !pull.has_group {
+        return Ok(Accepted { permitted, reset: None });
+    }
     let reset = core.groups.reset_for(pull.queue(), Some(asked.queue_offset))?;
     if reset.is_none()
         && pull.has_flag(pull_sys_flag::COMMIT_OFFSET)
@@ -116,7 +136,7 @@ pub(super) fn read_again(
     records: &mut Vec<u8>,
 ) -> Result<Pulled, Refusal> {
     let permitted = check_pull(core, &pull.header, pull.is_lite)?;
-    let reset = core.groups.reset_for(pull.queue(), None)?;
+    let reset = if pull.has_group { core.groups.reset_for(pull.queue(), None)? } else { None };
     read_queue(core, pull, &Accepted { permitted, reset }, max_bytes, records)
 }
 
@@ -130,9 +150,7 @@ pub(super) fn read_queue(
 ) -> Result<Pulled, Refusal> {
     let (asked, offsets) = (&pull.header, &core.meta.offsets);
     let (group, topic, queue_id, offset) = (&*asked.consumer_group, &*asked.topic, asked.queue_id, asked.queue_offset);
-    let factor = if pull.has_flag(pull_sys_flag::CATCH_UP) { CATCH_UP_FACTOR } else { 1 };
-    let count_limit = core.store.limits().max_transfer_count().saturating_mul(factor);
-    let max_count = usize::try_from(asked.max_msg_nums).unwrap_or_default().min(count_limit);
+    let max_count = pull.max_count(core);
     let filter = ReadFilter::of(group, topic, &permitted.subscription, None);
     let filter = filter.as_ref().map(|filter| filter as _);
     let began_ms = core.clock.now_ms();
@@ -189,7 +207,7 @@ pub(super) fn read_queue(
 }
 
 /// Response code and remark of a get (`PullMessageProcessor#composeResponseHeader`).
-fn outcome(result: &GetResult, asked_offset: i64) -> (i32, &'static str) {
+pub(super) fn outcome(result: &GetResult, asked_offset: i64) -> (i32, &'static str) {
     let moved_unless_zero =
         if asked_offset == 0 { response_code::PULL_NOT_FOUND } else { response_code::PULL_OFFSET_MOVED };
     match result.status {

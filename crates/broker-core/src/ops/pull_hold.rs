@@ -8,10 +8,11 @@ use rocketmq_codec::header::pull_sys_flag;
 use rocketmq_codec::{Refusal, response_code};
 
 use super::backlog::{is_old, overload, read_in_background};
+use super::lite_pull;
 use super::pull::{OnPulled, PullRequest, Pulled, accept, read_again, read_queue};
 use super::pull_check::Permitted;
 use crate::context::Core;
-use crate::pipeline::delivery::store_error;
+use crate::pipeline::store_error;
 use crate::pipeline::waiters::{Interest, NotWaiting, Waiter};
 
 /// How long after its arrival a pull may stream. The next pull commits the group's offset, which should not lag by much more.
@@ -25,6 +26,9 @@ pub fn pull_or_hold(
     records: &mut Vec<u8>,
     later: impl FnOnce() -> OnPulled,
 ) -> Result<Option<Pulled>, Refusal> {
+    if lite_pull::is_of_lite_topic(&request) {
+        return lite_pull::pull_or_hold(core, request, max_bytes, records, later);
+    }
     let accepted = accept(core, &request)?;
     let (asked, channel) = (&request.header, &Arc::clone(&request.channel));
     if accepted.reset.is_none() && is_old(core, &asked.topic, asked.queue_id, asked.queue_offset) {
@@ -47,7 +51,7 @@ pub fn pull_or_hold(
     let queue = topic.queue(&core.store, asked.queue_id).map_err(store_error)?;
     let interest = Interest {
         channel: Arc::clone(channel),
-        group: (&*asked.consumer_group).into(),
+        group: request.authorized_group(),
         subscription,
         offset: asked.queue_offset,
         deadline,

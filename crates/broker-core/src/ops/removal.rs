@@ -116,6 +116,7 @@ pub(super) fn delete_when_confirmed(
 
 fn delete_queues(core: &Core, topics: &[String]) -> Attempt {
     core.store.delete_topics(&topics.iter().map(String::as_str).collect::<Vec<_>>())?;
+    core.writer.lite.forget_deleted();
     for (topic, position) in core.store.deletions().into_iter().filter(|(topic, _)| topics.contains(topic)) {
         core.meta.journal.note(|| Key::Deletion { topic, position });
     }

@@ -27,6 +27,9 @@ pub fn reset(
     for_cpp: bool,
 ) -> Result<BTreeMap<MessageQueueKey, i64>, Refusal> {
     let (topic, group) = (&*asked.topic, &*asked.group);
+    if super::lite_ack::is_lite_group(core, group) {
+        return super::lite_reset::reset(core, asked);
+    }
     // A pending reset reaches one member, and broadcasting members each have their own offsets.
     let is_broadcasting = core.clients.consumers.is_broadcasting(group);
     let is_server_side = core.meta.config().use_server_side_reset_offset;

@@ -13,7 +13,7 @@ use crate::context::Core;
 use crate::meta::journal::Key;
 use crate::names;
 use crate::persist::Written;
-use crate::pipeline::delivery::store_error;
+use crate::pipeline::store_error;
 
 /// Some messages of a topic on this broker.
 #[derive(Debug, Default, Serialize)]

@@ -11,7 +11,7 @@ use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::{PutMessage, PutOutcome, QueueHandle};
 
 use super::recall::RecallHandle;
-use super::send_check::{check_send, dead_letter_topic, queue_of_sent, refuse_unsupported};
+use super::send_check::{check_lite, check_send, concerns_lite, dead_letter_topic, queue_of_sent};
 pub use super::send_request::{SendOptions, SendRequest};
 use crate::context::Core;
 use crate::group::retries;
@@ -19,11 +19,11 @@ use crate::meta::topic::Topic;
 use crate::names;
 use crate::pipeline::batch::{Batch, make_fit};
 use crate::pipeline::deduplication::marks::{Marker, may_be_marked};
-use crate::pipeline::delivery::store_error;
 use crate::pipeline::duplicates::Checks;
 pub use crate::pipeline::duplicates::{Duplicate, FirstCopy};
 use crate::pipeline::parsed_properties::{PRIORITY, push};
 use crate::pipeline::sender_properties::Setter;
+use crate::pipeline::store_error;
 use crate::pipeline::writer::Ticket;
 
 /// A batch that has grown to this size should be stored before more is added.
@@ -234,7 +234,11 @@ impl SendBatch {
         } else if is_retry && retries::mark_as_sent(&mut self.properties, topic) {
             parsed.uniq_key = None;
         }
-        refuse_unsupported(&parsed)?;
+        if parsed.is_lite || topic.is_lite() {
+            check_lite(core, topic, &mut self.properties)?;
+            parsed.uniq_key = None;
+            self.batch.has_lite |= topic.is_lite();
+        }
         if let Some(priority) = parsed.priority {
             if parsed.is_ordered {
                 properties::remove(&mut self.properties, PRIORITY);
@@ -325,13 +329,16 @@ impl SendBatch {
         if is_illegal || request.options.sys_flag & sys_flag::TRANSACTION_ROLLBACK != 0 {
             return Err(core.writer.message_illegal());
         }
-        refuse_unsupported(&parsed)?;
+        self.batch.has_lite |= topic.is_lite();
         let queue = topic.queue(&core.store, queue_id).map_err(store_error)?;
         let (first, stored_before) = (self.batch.records.len(), self.batch.records.byte_len());
         let common = message_to(core, &queue, request, topic);
         for element in batch::iter(request.body) {
             let pushed = element.map_err(|_malformed| core.writer.message_illegal()).and_then(|element| {
                 let mut properties = sender.permitted(&element.properties);
+                if concerns_lite(topic, &properties) {
+                    check_lite(core, topic, properties.to_mut())?;
+                }
                 if let Some(marker) = marker(core, topic, request, false, &properties) {
                     let has_stamp =
                         marker.mark(&element.properties, element.flag, element.body, properties.to_mut())?;

@@ -11,6 +11,7 @@ use rocketmq_codec::{Refusal, response_code};
 use super::send_check::no_such_group;
 use crate::context::Core;
 use crate::group::{attempts, retries};
+use crate::meta::lite::LiteGroup;
 use crate::meta::topic::topic_sys_flag;
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
@@ -81,7 +82,9 @@ pub fn send_back(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Re
     let has_attempts = attempts::allows(retry, back.max_reconsume_times.unwrap_or(group.retry_max_times));
     let level = if back.delay_level == 0 { used.saturating_add(FIRST_RETRY_LEVEL) } else { back.delay_level };
     let mut delivery = Delivery::new(&core.writer);
+    // A lite group reads no retry topic.
     let is_retried = has_attempts
+        && LiteGroup::of(&group).is_none()
         && queues > 0
         && level > 0
         && match delivery.schedule(copy(retry_topic.name(), (message.queue_offset % i64::from(queues)) as i32, level)) {

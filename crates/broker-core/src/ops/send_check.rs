@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rocketmq_codec::body::perm;
-use rocketmq_codec::message::{MAX_PROPERTIES_BYTES, properties, sys_flag};
+use rocketmq_codec::message::{MAX_PROPERTIES_BYTES, batch, properties, sys_flag};
 use rocketmq_codec::{Refusal, response_code};
 
 use super::send_request::SendRequest;
@@ -11,11 +11,15 @@ use crate::context::Core;
 use crate::group::attempts;
 use crate::meta::topic::{Topic, topic_sys_flag};
 use crate::names;
+use crate::pipeline::batch::remove_place;
+use crate::pipeline::destination::set_destination;
 use crate::pipeline::parsed_properties::ParsedProperties;
-use crate::pipeline::routing::{set_destination, waiting_queue};
+use crate::pipeline::routing::waiting_queue;
 
 /// Room for the properties that transaction checks add to a half message.
 const CHECK_PROPERTIES_BYTES: usize = 80;
+/// Room for those that place a message in its lite topic, also after a wait.
+const LITE_PROPERTIES_BYTES: usize = 1_024;
 
 /// The topic to send to, created if that is allowed. `cached` has passed these checks since the topic table last changed.
 pub(super) fn check_send(
@@ -76,10 +80,16 @@ fn create_topic(core: &Core, request: &SendRequest<'_>) -> Result<Arc<Topic>, Re
         false => 0,
     };
     let queue_nums = request.options.default_topic_queue_nums;
+    let has_name = |text: &str| properties::get(text, properties::name::LITE_TOPIC).is_some();
+    let is_lite = !names::holds_failed_messages(request.topic)
+        && match request.options.is_batch {
+            true => batch::iter(request.body).flatten().any(|element| has_name(&element.properties)),
+            false => has_name(request.properties),
+        };
     let created = core
         .meta
         .topics
-        .create_in_send_message(request.topic, request.options.default_topic, queue_nums, flags)
+        .create_in_send_message(request.topic, request.options.default_topic, queue_nums, flags, is_lite)
         .or_else(|| is_retry.then(|| core.meta.topics.ensure(request.topic, 1, false, flags)));
     let Some(created) = created else {
         let remark = format!("topic[{}] not exist, apply first please!{}", request.topic, names::SUGGEST_TODO);
@@ -112,12 +122,35 @@ pub(super) fn no_such_group(group: &str) -> Refusal {
     Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, remark)
 }
 
-/// Messages that need services this broker does not have must not be stored as if they were plain.
-pub(super) fn refuse_unsupported(parsed: &ParsedProperties) -> Result<(), Refusal> {
-    if parsed.is_lite {
-        let remark = "this broker does not support messages of lite topics yet; the message was not stored";
-        return Err(Refusal::new(response_code::REQUEST_CODE_NOT_SUPPORTED, remark));
+/// Whether a message may have to do with lite topics.
+#[inline]
+pub(super) fn concerns_lite(topic: &Topic, text: &str) -> bool {
+    topic.is_lite() || text.contains(properties::name::LITE_TOPIC)
+}
+
+/// Checks that a message names a lite topic exactly if its topic is a parent. One that was received before loses its old place.
+pub(super) fn check_lite(core: &Core, topic: &Topic, text: &mut String) -> Result<(), Refusal> {
+    let (parent, illegal) = (topic.name(), |remark| Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
+    match (properties::get(text, properties::name::LITE_TOPIC), topic.is_lite()) {
+        (None, false) => return Ok(()),
+        (Some(_), false) if names::holds_failed_messages(parent) => {}
+        (Some(_), false) => {
+            return Err(illegal(format!(
+                "the message names a lite topic, but topic {parent} has none: set its attribute message.type to LITE"
+            )));
+        }
+        (None, true) => {
+            return Err(illegal(format!("topic {parent} has message.type=LITE, so a message needs a lite topic")));
+        }
+        (Some(name), true) => {
+            names::validate_lite_topic(name).map_err(illegal)?;
+            if text.len() + LITE_PROPERTIES_BYTES > MAX_PROPERTIES_BYTES {
+                return Err(core.writer.message_illegal());
+            }
+            core.writer.lite.check_send(parent, name)?;
+        }
     }
+    remove_place(text);
     Ok(())
 }
 

@@ -87,7 +87,7 @@ pub fn find_or_create(core: &Core, name: &str, may_create: bool) -> Result<Optio
     let topics = &core.meta.topics;
     // Retry and dead letter topics are created with the queues that their group needs.
     let may_create = may_create && !Resource::topic(name).is_group();
-    let create = || topics.create_in_send_message(name, names::AUTO_CREATE_TOPIC_KEY_TOPIC, i32::MAX, 0);
+    let create = || topics.create_in_send_message(name, names::AUTO_CREATE_TOPIC_KEY_TOPIC, i32::MAX, 0, false);
     topics.select(name).map(Ok).or_else(|| may_create.then(create).flatten()).transpose()
 }
 

@@ -12,9 +12,10 @@ use crate::names;
 use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::deduplication::marks::mark_committed;
 use crate::pipeline::delivery::{Delivery, read_record};
+use crate::pipeline::destination::destination;
 use crate::pipeline::duplicates::Checks;
-use crate::pipeline::half_message::{immunity_ms, origin, prepared_ms};
-use crate::pipeline::routing::destination;
+use crate::pipeline::half_message::{immunity_ms, origin};
+use crate::pipeline::transaction_age::prepared_ms;
 use crate::pipeline::writer::Ticket;
 
 /// How a producer's transaction ended.

@@ -1,7 +1,7 @@
 //! Messages that are appended together, from a producer or from the broker itself.
 
 use rocketmq_codec::message::properties::name;
-use rocketmq_codec::message::{HostAddr, MAX_PROPERTIES_BYTES, MessageRecord, properties};
+use rocketmq_codec::message::{HostAddr, MAX_PROPERTIES_BYTES, MessageRecord, lite, properties};
 use rocketmq_store::{MessageStore, PutBatch, PutError, PutMessage, PutOutcome, QueueHandle};
 
 use super::duplicates::{Checks, Duplicate};
@@ -29,6 +29,14 @@ pub(crate) fn make_fit(text: &mut String) {
         if text.len() > MAX_PROPERTIES_BYTES {
             properties::remove(text, optional);
         }
+    }
+}
+
+/// Removes the place in a lite topic from the properties of a copy. Apache's broker would index a dead letter by it.
+pub(crate) fn remove_place(text: &mut String) {
+    if properties::get(text, name::INNER_MULTI_DISPATCH).is_some_and(|queue| queue.starts_with(lite::QUEUE_PREFIX)) {
+        properties::remove(text, name::INNER_MULTI_DISPATCH);
+        properties::remove(text, name::INNER_MULTI_QUEUE_OFFSET);
     }
 }
 
@@ -96,6 +104,8 @@ pub(crate) struct Batch {
     pub(crate) puts: Puts,
     /// One of its topics is not on disk yet.
     pub(crate) has_new_topic: bool,
+    /// One of its topics is a parent of lite topics.
+    pub(crate) has_lite: bool,
     pub(crate) checks: Checks,
     /// In the order of their indexes, which count all records that were added.
     pub(crate) duplicates: Vec<Duplicate>,
@@ -110,7 +120,9 @@ impl Batch {
         queue: &QueueHandle,
         mut message: InnerMessage<'_>,
     ) -> Result<(), PutError> {
+        remove_place(&mut message.properties);
         make_fit(&mut message.properties);
+        self.has_lite |= topic.is_some_and(Topic::is_lite);
         let put = PutMessage {
             queue,
             flag: message.flag,
@@ -173,6 +185,6 @@ impl Batch {
             self.records.clear();
         }
         self.puts.clear();
-        (self.has_new_topic, self.checks, self.duplicates) = Default::default();
+        (self.has_new_topic, self.has_lite, self.checks, self.duplicates) = Default::default();
     }
 }

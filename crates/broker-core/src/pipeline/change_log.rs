@@ -11,7 +11,8 @@ use rocketmq_store::{MessageStore, StoreError};
 use serde::{Deserialize, Serialize};
 
 use super::batch::{Batch, InnerMessage};
-use super::delivery::{CHUNK, first_offset_from, is_before, read_record, store_error};
+use super::delivery::{CHUNK, first_offset_from, is_before, read_record};
+use super::store_error;
 use crate::meta::Meta;
 use crate::meta::generation::Generation;
 use crate::meta::journal::Key;

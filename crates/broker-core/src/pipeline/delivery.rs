@@ -8,12 +8,13 @@ use std::mem;
 
 use rocketmq_codec::Refusal;
 use rocketmq_codec::message::{MessageRecord, decode_record};
-use rocketmq_log::with_causes;
 use rocketmq_store::{MessageStore, StoreError};
 
 use super::batch::{Batch, InnerMessage};
+use super::destination::destination;
 use super::parsed_properties::ParsedProperties;
-use super::routing::{destination, waiting_queue};
+use super::routing::waiting_queue;
+use super::store_error;
 use super::writer::{Ticket, Writer};
 use crate::meta::topic::Topic;
 use crate::names;
@@ -193,9 +194,4 @@ pub(crate) fn first_offset_from(
         }
     }
     Ok(low)
-}
-
-/// A failure of the store as a refusal, with its causes.
-pub(crate) fn store_error(error: StoreError) -> Refusal {
-    Refusal::system_error(with_causes(&error))
 }

@@ -4,7 +4,7 @@ use rocketmq_codec::message::properties::{self, name};
 use rocketmq_codec::message::{RecordParts, decode_record};
 use rocketmq_store::PutOutcome;
 
-use super::routing::destination;
+use super::destination::destination;
 use crate::names;
 
 /// What the records of a batch are looked up for.

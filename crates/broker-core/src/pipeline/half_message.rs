@@ -5,12 +5,9 @@ use std::collections::HashMap;
 use std::mem;
 
 use parking_lot::Mutex;
-use rocketmq_codec::Refusal;
 use rocketmq_codec::message::properties::name;
 use rocketmq_codec::message::{MessageRecord, properties};
 
-use super::delivery::{read_record, store_error};
-use super::writer::Writer;
 use crate::config::BrokerConfig;
 
 /// Minimum number of outcomes remembered.
@@ -72,17 +69,4 @@ pub(crate) fn checks(half: &MessageRecord<'_>) -> i32 {
 pub(crate) fn immunity_ms(config: &BrokerConfig, half: &MessageRecord<'_>) -> Option<i64> {
     let seconds = properties::get(&half.properties, name::CHECK_IMMUNITY_TIME_IN_SECONDS)?;
     Some(seconds.parse::<i64>().map_or(config.transaction_time_out, |seconds| seconds.saturating_mul(1_000)))
-}
-
-/// When the transaction began, by the broker's clock. The producer's may be wrong, and counts only once the first copy has expired.
-pub(crate) fn prepared_ms(writer: &Writer, half: &MessageRecord<'_>) -> Result<i64, Refusal> {
-    let (origin, stored_ms, mut buffer) = (origin(half), writer.store_times.of(half), Vec::new());
-    if origin == half.queue_offset {
-        return Ok(stored_ms);
-    }
-    let first = match writer.store.entries(&half.topic, half.queue_id, origin, 1).map_err(store_error)?.first() {
-        Some(entry) if entry.queue_offset == origin => read_record(&writer.store, entry.physical_offset, &mut buffer)?,
-        _ => None,
-    };
-    Ok(first.map_or(half.born_timestamp.min(stored_ms), |first| writer.store_times.of(&first)))
 }

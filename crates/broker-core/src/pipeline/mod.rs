@@ -7,13 +7,23 @@ pub(crate) mod change_log;
 pub(crate) mod confirm;
 pub(crate) mod deduplication;
 pub(crate) mod delivery;
+pub(crate) mod destination;
 pub(crate) mod duplicates;
 pub(crate) mod failure;
 pub(crate) mod half_message;
+mod index;
+pub(crate) mod lite;
+mod lite_log;
 pub(crate) mod parsed_properties;
 pub mod replicas;
 pub(crate) mod routing;
 pub(crate) mod sender_properties;
 pub(crate) mod store_times;
+pub(crate) mod transaction_age;
 pub(crate) mod waiters;
 pub mod writer;
+
+/// A failure of the store as a refusal, with its causes.
+pub(crate) fn store_error(error: rocketmq_store::StoreError) -> rocketmq_codec::Refusal {
+    rocketmq_codec::Refusal::system_error(rocketmq_log::with_causes(&error))
+}

@@ -7,7 +7,6 @@ use rocketmq_codec::message::properties::{NAME_VALUE_SEPARATOR, PROPERTY_SEPARAT
 
 use super::sender_properties::Setter;
 
-const LITE_TOPIC: &str = "__LITE_TOPIC";
 /// Property that picks the queue by a number.
 pub(crate) const PRIORITY: &str = "_SYS_MSG_PRIORITY_";
 
@@ -26,7 +25,7 @@ pub(crate) struct ParsedProperties {
     pub(crate) is_half: bool,
     /// WAIT=false: the response does not wait for the disk.
     pub(crate) no_wait: bool,
-    /// For a light-weight topic.
+    /// It names a lite topic.
     pub(crate) is_lite: bool,
     /// INNER_NUM is there.
     pub(crate) has_inner_num: bool,
@@ -98,7 +97,7 @@ impl ParsedProperties {
             name::TRANSACTION_PREPARED => self.is_half = value.eq_ignore_ascii_case("true"),
             name::INNER_NUM => self.has_inner_num = true,
             name::SHARDING_KEY => self.is_ordered = true,
-            LITE_TOPIC => self.is_lite = true,
+            name::LITE_TOPIC => self.is_lite = true,
             PRIORITY => {
                 self.priority = value.parse().ok().filter(|priority| *priority >= 0);
                 return self.priority.is_some();

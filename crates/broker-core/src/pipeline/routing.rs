@@ -6,6 +6,7 @@ use rocketmq_codec::message::properties;
 use rocketmq_codec::message::properties::name;
 use rocketmq_codec::{Refusal, response_code};
 
+use super::destination::set_destination;
 use super::parsed_properties::ParsedProperties;
 use super::writer::Writer;
 use crate::config::BrokerConfig;
@@ -92,17 +93,4 @@ pub(crate) fn asked_ms(properties: &str, from_ms: i64) -> Result<i64, ParseIntEr
         [_, Some(millis), _] => millis.parse::<i64>().map(|delay| from_ms.saturating_add(delay)),
         [.., time] => time.unwrap_or_default().parse(),
     }
-}
-
-/// Records a waiting message's destination in its properties.
-pub(crate) fn set_destination(properties: &mut String, topic: &str, queue_id: i32) {
-    properties::set(properties, properties::name::REAL_TOPIC, topic);
-    properties::set(properties, properties::name::REAL_QUEUE_ID, &queue_id.to_string());
-}
-
-/// A waiting message's destination.
-pub(crate) fn destination(properties: &str) -> Option<(&str, i32)> {
-    let [topic, queue_id] =
-        properties::get_each(properties, [properties::name::REAL_TOPIC, properties::name::REAL_QUEUE_ID]);
-    Some((topic?, queue_id?.parse().ok()?))
 }

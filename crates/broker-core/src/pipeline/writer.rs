@@ -14,6 +14,7 @@ use rocketmq_store::{FlushDiskType, MessageStore, PutError, StoreError};
 use super::acks::{OnAck, PendingAcks};
 use super::batch::Batch;
 use super::deduplication::Deduplication;
+use super::lite::Lite;
 use super::replicas::Replicas;
 use super::store_times::StoreTimes;
 use super::waiters::QueueWaiters;
@@ -72,6 +73,7 @@ pub struct Writer {
     pub replicas: Arc<Replicas>,
     pub(crate) acks: PendingAcks,
     pub(crate) deduplication: Deduplication,
+    pub(crate) lite: Arc<Lite>,
     pub(crate) store_times: StoreTimes,
     /// Timer slots that take no more messages, as time / precision.
     pub(crate) congested_slots: Mutex<BTreeSet<i64>>,
@@ -89,7 +91,7 @@ impl Writer {
         meta: Arc<Meta>,
         stats: Arc<BrokerStats>,
         waiters: Arc<QueueWaiters>,
-        deduplication: Deduplication,
+        (deduplication, lite): (Deduplication, Arc<Lite>),
     ) -> Self {
         let acks = PendingAcks::new(&meta.config());
         let (store_times, congested_slots, writable, recording, store_failed) = Default::default();
@@ -103,6 +105,7 @@ impl Writer {
             replicas,
             acks,
             deduplication,
+            lite,
             store_times,
             congested_slots,
             writable,
@@ -115,10 +118,12 @@ impl Writer {
     pub(crate) fn set_writable(&self, writable: bool) {
         if writable {
             self.deduplication.set_writer(true);
+            self.lite.set_writer(true);
         }
         *self.writable.write() = writable;
         if !writable {
             self.deduplication.set_writer(false);
+            self.lite.set_writer(false);
         }
     }
 
@@ -132,7 +137,10 @@ impl Writer {
     }
 
     pub(super) fn put(&self, batch: &mut Batch) -> Result<Ticket, Refusal> {
-        let ticket = self.deduplication.put(batch, |batch| self.store_new(batch))?;
+        let ticket = self.deduplication.put(batch, |batch| match batch.has_lite {
+            true => self.lite.put(batch, |batch| self.store_new(batch)),
+            false => self.store_new(batch),
+        })?;
         for topic in batch.duplicates.iter().filter_map(|duplicate| self.meta.topics.select(&duplicate.first.topic)) {
             topic.stats().duplicates.add(1, 1, 0);
         }

@@ -5,7 +5,7 @@ use rocketmq_store::ObjectName;
 use serde::{Deserialize, Serialize};
 
 use crate::context::Core;
-use crate::pipeline::delivery::store_error;
+use crate::pipeline::store_error;
 
 const PAGE_OBJECTS: usize = 4_096;
 const PAGE_BYTES: usize = 4 * 1024 * 1024;

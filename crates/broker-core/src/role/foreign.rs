@@ -14,8 +14,9 @@ use crate::meta::Meta;
 use crate::persist::Table;
 use crate::persist::config_file::ConfigFile;
 
-const OFFSETS: &str = "consumerOffset.json";
-const LIGHT_OFFSETS: &str = "lmqConsumerOffset.json";
+pub(super) const OFFSETS: &str = "consumerOffset.json";
+pub(super) const LIGHT_OFFSETS: &str = "lmqConsumerOffset.json";
+pub(super) const ADOPTED_OFFSETS: &str = "lmqConsumerOffset.adopted.json";
 const ALL_TABLES: &[&str] = &["topics.json", "subscriptionGroup.json", OFFSETS];
 /// The RocksDB databases under `config/`, and the files that each replaces.
 const DATABASES: [(&str, &[&str]); 5] = [
@@ -77,9 +78,10 @@ fn last_change_ms(fs: &dyn Fs, directory: &Path) -> Option<i64> {
 
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Offsets {
+pub(super) struct Offsets {
     /// By `topic@group`.
-    offset_table: BTreeMap<String, BTreeMap<i32, i64>>,
+    pub(super) offset_table: BTreeMap<String, BTreeMap<i32, i64>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     data_version: Option<Version>,
 }
 
@@ -92,7 +94,7 @@ struct Version {
 /// With `enableLmq` Apache's broker keeps the offsets of all groups in another file (`LmqConsumerOffsetManager.java`). Unless that
 /// says it is the older one, its offsets move the groups forward. A copy records this, so that they do not undo a later reset.
 pub(super) fn adopt_light_offsets(meta: &Meta, file: impl Fn(&'static str) -> ConfigFile) -> Result<(), BrokerError> {
-    let adopted = file("lmqConsumerOffset.adopted.json");
+    let adopted = file(ADOPTED_OFFSETS);
     let Some(light) = file(LIGHT_OFFSETS).load::<Offsets>()?.filter(|light| *light != adopted.load_or_reset()) else {
         return Ok(());
     };

@@ -4,6 +4,7 @@ pub mod archive;
 mod change;
 mod foreign;
 mod left_over;
+pub mod lite_export;
 mod open;
 mod parts;
 mod reconcile;
@@ -27,7 +28,7 @@ use crate::group::checkpoints::Reviver;
 use crate::group::{contested, retries, stranded};
 use crate::meta::WritePolicy;
 use crate::meta::routes::RouteUpdates;
-use crate::ops::{catalog_copier, delete, pop_ack};
+use crate::ops::{catalog_copier, delete, lite_upkeep, pop_ack};
 use crate::services::runner::start_service;
 use crate::services::transaction_check::TransactionCheck;
 use crate::services::{delay_levels, housekeeping, retention};
@@ -64,7 +65,13 @@ impl Runtime {
         let (neighbors, mut write_changes) = (Arc::clone(&core.neighbors), housekeeping::write_changes(writer.clone()));
         let (retainer, current_rules) = (Parker::new(clock), meta.topics.retention_source());
         let (wake_retainer, mut rules) = (retainer.unparker(), current_rules());
+        let (follower, lite) = (Parker::new(clock), Arc::clone(&writer.lite));
+        lite.set_follower(follower.unparker());
+        let woken = Arc::clone(&lite);
         let on_change = move |last| {
+            if !woken.is_active() {
+                woken.wake_follower();
+            }
             neighbors.wake();
             if !Arc::ptr_eq(&std::mem::replace(&mut rules, current_rules()), &rules) {
                 wake_retainer.unpark();
@@ -75,6 +82,7 @@ impl Runtime {
         writer.deduplication.set_service(ids.unparker());
         let housekeeping = vec![
             start_service("deduplication", ids, stats, move |last| indexed.deduplication.round(last))?,
+            start_service("lite index", follower, stats, move |last| lite.round(last))?,
             start_service("expiry", expiry, stats, expire)?,
             start_service("stats", Parker::new(clock), stats, counters)?,
             start_service("offsets", Parker::new(clock), stats, offsets)?,
@@ -148,6 +156,9 @@ impl Runtime {
                 running.map_or(Ok(Duration::MAX), |core| contested::round(&core.groups))
             };
             writing.push(start_service("filters", Parker::new(clock), stats, round)?);
+            let parker = Parker::new(clock);
+            writer.lite.set_server(Some(parker.unparker()));
+            writing.push(start_service("lite topics", parker, stats, lite_upkeep::service(&self.core))?);
             writing.push(start_service("delays", Parker::new(clock), stats, delay_levels::service(writer.clone()))?);
             let mut check = TransactionCheck::new(writer.clone(), clients.clone());
             writing.push(start_service("transactions", Parker::new(clock), stats, move |last| check.round(last))?);
@@ -172,6 +183,7 @@ impl Runtime {
         }
         // Held pops learn at once that this broker no longer serves them.
         waiters.serve_all();
+        waiters.wake_called(&mut Vec::new());
         Ok(())
     }
 

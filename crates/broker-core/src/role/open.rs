@@ -28,6 +28,7 @@ use crate::persist::table_file::TableFile;
 use crate::pipeline::change_log;
 use crate::pipeline::deduplication::Deduplication;
 use crate::pipeline::half_message::LatestEnds;
+use crate::pipeline::lite::Lite;
 use crate::pipeline::parsed_properties::BrokerProperties;
 use crate::pipeline::waiters::QueueWaiters;
 use crate::pipeline::writer::Writer;
@@ -118,11 +119,15 @@ fn assemble(
     let listener = Arc::clone(&waiters);
     store.set_arrival_listener(Arc::new(move |arrivals| listener.note_arrivals(arrivals)));
     let deduplication = Deduplication::open(fs, clock.clone(), store.clone(), &meta)?;
-    let writer = Writer::new(clock.clone(), store.clone(), meta.clone(), stats.clone(), waiters.clone(), deduplication);
+    let lite = Lite::open(fs, clock.clone(), store.clone(), meta.clone(), waiters.clone())?;
+    let writer =
+        Writer::new(clock.clone(), store.clone(), meta.clone(), stats.clone(), waiters.clone(), (deduplication, lite));
     let writer = Arc::new(writer);
     runs.iter().for_each(|runs| waiters.set_confirmed(runs.confirmed_before().min(store.max_physical_offset())));
     writer.store_times.observe(&store, &*clock);
     replay::recover(&writer).map_err(|refusal| BrokerError::Replication(refusal.remark))?;
+    // The change log may have brought the first parent. The service repeats and reports a failure.
+    let _ = writer.lite.activate();
     let timers = config.timer_wheel_enable.then(|| Timers::load(Arc::clone(&writer), fs)).transpose()?;
     let timers = timers.map(|timers| Arc::new(Mutex::new(timers)));
     let clients = Arc::default();
@@ -178,7 +183,8 @@ fn guard_waiting_messages(writer: &Arc<Writer>, timers: Option<&Arc<Mutex<Timers
     let checkpoints = Arc::downgrade(checkpoints);
     writer.store.set_retention_guard(move |end| {
         let Some((writer, checkpoints)) = weak_writer.upgrade().zip(checkpoints.upgrade()) else { return Ok(true) };
-        if change_log::is_unsaved_before(&writer.store, &writer.meta, end)?
+        if writer.lite.needs_log_before(end)
+            || change_log::is_unsaved_before(&writer.store, &writer.meta, end)?
             || delay_levels::waits_before(&writer, end)?
             || transaction_check::waits_before(&writer, end)?
             || checkpoints.waits_before(end)?

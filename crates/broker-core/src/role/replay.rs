@@ -7,7 +7,7 @@ use rocketmq_codec::Refusal;
 use crate::event::BrokerEvent;
 use crate::group::checkpoints::replay_pops_before;
 use crate::pipeline::change_log::{Change, ChangeSet, read_from};
-use crate::pipeline::delivery::store_error;
+use crate::pipeline::store_error;
 use crate::pipeline::writer::Writer;
 
 /// Replays the records that are newer than the files. Apache's broker and earlier releases drop the position when they write the

@@ -9,13 +9,13 @@ use rocketmq_log::with_causes;
 use rocketmq_store::{MessageStore, RunFile, StoreError};
 
 use super::reconcile::reconcile_offsets;
-use super::snapshot::{Progress, Tables};
+use super::snapshot::{LiteSnapshot, Progress, Tables};
 use super::{Runtime, replay};
 use crate::context::Core;
 use crate::event::BrokerEvent;
 use crate::meta::WritePolicy;
 use crate::names;
-use crate::pipeline::routing::destination;
+use crate::pipeline::destination::destination;
 use crate::services::housekeeping::persist_tables;
 use crate::services::retention;
 use crate::services::runner::Attempt;
@@ -126,7 +126,7 @@ impl Runtime {
         self.has_foreign_progress.store(true, Ordering::Release);
         waiters.log_truncated(end);
         let cut = || -> Attempt {
-            writer.deduplication.truncating(end, || shorten(store))?;
+            writer.lite.truncating(end, || writer.deduplication.truncating(end, || shorten(store)))?;
             meta.rewind_change_position(store.max_physical_offset());
             latest_ends.clear();
             timers.iter().try_for_each(|timers| timers.lock().log_truncated())?;
@@ -161,6 +161,16 @@ impl Runtime {
         // Its own cutoffs may just have been a little ahead. The service repeats and reports a failure.
         let _ = retention::expire(store, meta);
         Ok(())
+    }
+
+    /// Whether the log of this slave does not tell all about its lite topics, so that it has to get the master's.
+    pub fn needs_lite_snapshot(&self) -> Result<bool, String> {
+        self.core.writer.lite.needs_snapshot().map_err(|error| with_causes(&*error))
+    }
+
+    /// Durably replaces the lite topics by the master's. The log must have reached [`LiteSnapshot::log_end`].
+    pub fn adopt_lite_snapshot(&self, snapshot: LiteSnapshot) -> Result<(), String> {
+        self.core.writer.lite.adopt(snapshot).map_err(|error| with_causes(&*error))
     }
 
     fn save(&self, policy: WritePolicy) -> Result<(), String> {

@@ -12,6 +12,12 @@ use crate::meta::locks::HeldLock;
 use crate::meta::offsets::OffsetTables;
 use crate::meta::request_modes::RequestModeFile;
 use crate::meta::versions::{Item, Version};
+pub use crate::pipeline::lite::LiteSnapshot;
+
+/// The lite topics of a master, for [`LiteSnapshot::parse`].
+pub fn lite_topics(core: &Core) -> std::io::Result<Vec<u8>> {
+    core.writer.lite.snapshot()
+}
 
 /// The tables that only the change log changes. A slave copies them whenever it connects, which also undoes its changes that were
 /// never confirmed.
@@ -35,6 +41,9 @@ pub struct Tables {
     pub groups: SubscriptionGroupWrapper,
     /// Whether groups pull or pop.
     pub modes: RequestModeFile,
+    /// Whether the master can send [its lite topics](lite_topics).
+    #[serde(default)]
+    pub knows_lite: bool,
 }
 
 impl Tables {
@@ -53,6 +62,7 @@ impl Tables {
             mappings: meta.static_topics.all(),
             groups: meta.groups.wrapper(),
             modes: meta.request_modes.snapshot(),
+            knows_lite: true,
         }
     }
 }

@@ -22,8 +22,9 @@ use crate::names;
 use crate::names::{TRANS_CHECK_GROUP as GROUP, TRANS_HALF_TOPIC as HALVES, TRANS_OP_TOPIC as OPS};
 use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded, read_record};
-use crate::pipeline::half_message::{checks, immunity_ms, origin, prepared_ms};
-use crate::pipeline::routing::destination;
+use crate::pipeline::destination::destination;
+use crate::pipeline::half_message::{checks, immunity_ms, origin};
+use crate::pipeline::transaction_age::prepared_ms;
 use crate::pipeline::writer::Writer;
 
 /// Half messages with no producer to check stay in place until each round has to scan this many entries after them.

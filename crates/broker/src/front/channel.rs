@@ -94,6 +94,9 @@ impl ClientChannel for RemotingChannel {
             Notification::CheckTransaction(ref header, record) => {
                 self.send_oneway(request_code::CHECK_TRANSACTION_STATE, header, record)
             }
+            Notification::LiteTopicTaken(ref header) => {
+                self.send_oneway(request_code::NOTIFY_UNSUBSCRIBE_LITE, header, &[])
+            }
             Notification::ResetOffsets { reset, offsets, for_cpp } => {
                 let body = if for_cpp {
                     let entries = offsets.iter().map(|(MessageQueueKey(queue), &offset)| MessageQueueForC {

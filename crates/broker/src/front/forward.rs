@@ -5,9 +5,12 @@
 
 use std::sync::Arc;
 
+use rocketmq_broker_core::ops::lite_upkeep;
+use rocketmq_broker_core::ops::tickets::when_acknowledged;
 use rocketmq_codec::{Command, Refusal, language_code, response_code};
 use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::{Asker, Handled, field, succeed_empty};
+use tokio::sync::oneshot;
 
 use super::context::{Call, Front, Session};
 use super::link::{self, Link};
@@ -82,8 +85,15 @@ pub(super) fn forward_for_client(Call { connection, request, out, .. }: Call<'_>
 /// The controller is about to elect another master. The response tells it that no request would fail by that.
 pub(super) fn prepare_hand_over(Call { front, connection, request, .. }: Call<'_>) -> Handled {
     let (asker, drained) = (Asker::of(connection, request), front.master.yield_role());
+    let core = Arc::clone(&front.core);
     tokio::spawn(async move {
-        match drained.await {
+        let is_drained = drained.await;
+        // Or the next master would repeat the last acknowledged messages of lite topics.
+        let logged = lite_upkeep::log(&core).unwrap_or_default();
+        let (sender, copied) = oneshot::channel();
+        when_acknowledged(&core, logged, 0, Box::new(move |_| drop(sender)));
+        let _dropped: Result<(), _> = copied.await;
+        match is_drained {
             true => asker.send(&asker.frame(response_code::SUCCESS, None, |_| {})),
             false => asker.refuse(&Refusal::new(response_code::SYSTEM_BUSY, "requests are still in flight")),
         }

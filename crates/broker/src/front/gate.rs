@@ -2,7 +2,6 @@
 
 use rocketmq_auth::{AuditKind, Denied};
 use rocketmq_broker_core::ops::access::authorize;
-use rocketmq_broker_core::ops::pop::lite_topics_unsupported;
 use rocketmq_codec::response_code::SERVICE_NOT_AVAILABLE;
 use rocketmq_codec::{Command, Refusal, request_code};
 use rocketmq_remoting::reply::Handled;
@@ -74,10 +73,7 @@ fn refusal(front: &Front, connection: &Connection, request: &Command<'_>, denied
 }
 
 fn handle(call: Call<'_>, row: Option<&Row>) -> Handled {
-    let row = row.ok_or_else(|| match call.request.code {
-        request_code::POP_LITE_MESSAGE..=request_code::TRIGGER_LITE_DISPATCH => lite_topics_unsupported(),
-        code => Refusal::not_supported(code),
-    })?;
+    let row = row.ok_or_else(|| Refusal::not_supported(call.request.code))?;
     if matches!(row.class, Class::Send | Class::Data) && call.core.is_stopping() {
         return Err(Refusal::new(SERVICE_NOT_AVAILABLE, "the broker is shutting down"));
     }

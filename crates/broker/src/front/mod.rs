@@ -17,6 +17,7 @@ mod deferred;
 mod forward;
 mod gate;
 mod link;
+mod lite;
 mod offsets;
 pub(crate) mod oneways;
 mod permission;

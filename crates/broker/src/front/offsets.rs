@@ -1,5 +1,7 @@
 //! Offsets: 14, 15 (`broker/processor/ConsumerManageProcessor.java`) and 29 to 32 (`AdminBrokerProcessor.java`).
 
+use std::borrow::Cow;
+
 use rocketmq_broker_core::metrics::queues::{Position, earliest_time, offset_at};
 use rocketmq_broker_core::ops;
 use rocketmq_broker_core::ops::offsets::Committed;
@@ -7,7 +9,8 @@ use rocketmq_codec::header::{
     BoundaryType, GetEarliestMsgStoretimeRequestHeader, GetEarliestMsgStoretimeResponseHeader,
     GetMaxOffsetRequestHeader, GetMinOffsetRequestHeader, OffsetResponseHeader, SearchOffsetRequestHeader,
 };
-use rocketmq_codec::{Head, response_code};
+use rocketmq_codec::message::lite;
+use rocketmq_codec::{Command, Head, response_code};
 use rocketmq_remoting::reply::{Handled, answer, header, succeed_with_header};
 use rocketmq_store::Boundary;
 
@@ -42,25 +45,36 @@ pub(super) fn update_consumer_offset(Call { core, connection, request, out, .. }
     answer(request, out, Head { remark, ..Head::response(response_code::SUCCESS, request.opaque) }, |_| {})
 }
 
+/// The light queue of the lite topic that a request names, or else its topic.
+fn queue_topic<'t>(request: &Command<'_>, topic: &'t str) -> Cow<'t, str> {
+    let name = request.ext.get("liteTopic").filter(|name| !name.is_empty());
+    name.map_or(topic.into(), |name| lite::queue_name(topic, name).into())
+}
+
 pub(super) fn search_offset_by_timestamp(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let asked: SearchOffsetRequestHeader<'_> = header(request)?;
     let boundary = match asked.boundary_type.unwrap_or_default() {
         BoundaryType::Lower => Boundary::Lower,
         BoundaryType::Upper => Boundary::Upper,
     };
-    let offset = offset_at(core, &asked.topic, asked.queue_id, Position::Time(asked.timestamp, boundary))?;
+    let offset = offset_at(
+        core,
+        &queue_topic(request, &asked.topic),
+        asked.queue_id,
+        Position::Time(asked.timestamp, boundary),
+    )?;
     succeed_with_header(request, out, &OffsetResponseHeader { offset })
 }
 
 pub(super) fn get_max_offset(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let asked: GetMaxOffsetRequestHeader<'_> = header(request)?;
-    let offset = offset_at(core, &asked.topic, asked.queue_id, Position::End)?;
+    let offset = offset_at(core, &queue_topic(request, &asked.topic), asked.queue_id, Position::End)?;
     succeed_with_header(request, out, &OffsetResponseHeader { offset })
 }
 
 pub(super) fn get_min_offset(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let asked: GetMinOffsetRequestHeader<'_> = header(request)?;
-    let offset = offset_at(core, &asked.topic, asked.queue_id, Position::Start)?;
+    let offset = offset_at(core, &queue_topic(request, &asked.topic), asked.queue_id, Position::Start)?;
     succeed_with_header(request, out, &OffsetResponseHeader { offset })
 }
 

@@ -18,6 +18,7 @@ use rocketmq_remoting::reply::{Handled, field, json_body};
 
 use super::admin_groups::{DeletedGroups, SubscriptionGroupList};
 use super::admin_topics::{CreateTopicListRequestBody, DeletedTopics};
+use super::lite::Subscriptions;
 use super::send::send_header;
 
 /// Where a request names a resource. A string is the name of a header field.
@@ -119,6 +120,11 @@ pub(super) fn acked_topic(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> 
 pub(super) fn batch_acks(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
     let body: BatchAckMessageRequestBody = json_body(request)?;
     body.acks.iter().try_for_each(|ack| group_and_topics(&ack.consumer_group, [&ack.topic], visit))
+}
+
+pub(super) fn lite_subscriptions(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    let body: Subscriptions = json_body(request)?;
+    body.subscription_set.iter().try_for_each(|each| group_and_topics(&each.group, [&each.topic], visit))
 }
 
 pub(super) fn locked_queues(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {

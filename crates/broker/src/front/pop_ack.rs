@@ -1,9 +1,9 @@
 //! Acknowledging popped messages and changing their invisible time: 200051, 200151, 200053.
 
+use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::names;
-use rocketmq_broker_core::ops::pop::lite_topics_unsupported;
-use rocketmq_broker_core::ops::pop_ack;
 use rocketmq_broker_core::ops::tickets::Ticket;
+use rocketmq_broker_core::ops::{lite_ack, pop_ack};
 use rocketmq_codec::body::{BatchAck, BatchAckMessageRequestBody};
 use rocketmq_codec::header::{AckMessageRequestHeader, ChangeInvisibleTimeResponseHeader};
 use rocketmq_codec::message::{InvalidHandle, ReceiptHandle};
@@ -19,7 +19,10 @@ const MAX_BATCH_MESSAGES: usize = 65_536;
 pub(super) fn ack_message(call: Call<'_>) -> Handled {
     let asked: AckMessageRequestHeader<'_> = header(call.request)?;
     let (topic, handle) = handle_of(&asked)?;
-    let ticket = pop_ack::ack(call.core, &asked.consumer_group, topic, &[handle])?;
+    let ticket = match lite_place(call.core, &asked) {
+        Some(place) => lite_ack::ack(call.core, place, &handle).map(|()| Ticket::default()),
+        None => pop_ack::ack(call.core, &asked.consumer_group, topic, &[handle]),
+    }?;
     acknowledge(call, ticket, |_| {})
 }
 
@@ -77,10 +80,12 @@ pub(super) fn change_invisible_time(mut call: Call<'_>) -> Handled {
     let asked: AckMessageRequestHeader<'_> = header(call.request)?;
     let ((topic, handle), invisible_time) = (handle_of(&asked)?, needed(asked.invisible_time, "invisibleTime")?);
     let (core, group) = (call.core, &*asked.consumer_group);
-    let (renewed, ticket) = match &asked.failure {
-        Some(failure) => pop_ack::retry_after(core, group, topic, &handle, invisible_time, failure),
-        None if asked.renews == Some(true) => pop_ack::renew(core, group, topic, &handle, invisible_time, &channel),
-        None => pop_ack::change_invisible_time(core, group, topic, &handle, invisible_time, asked.suspend),
+    let (renewed, ticket) = match (lite_place(core, &asked), &asked.failure) {
+        (Some(place), _) => lite_ack::change_invisible_time(core, place, &handle, invisible_time, asked.suspend)
+            .map(|changed| (changed, Ticket::default())),
+        (None, Some(failure)) => pop_ack::retry_after(core, group, topic, &handle, invisible_time, failure),
+        _ if asked.renews == Some(true) => pop_ack::renew(core, group, topic, &handle, invisible_time, &channel),
+        _ => pop_ack::change_invisible_time(core, group, topic, &handle, invisible_time, asked.suspend),
     }?;
     let ReceiptHandle { pop_time, invisible_time, revive_queue_id, .. } = renewed;
     let response = ChangeInvisibleTimeResponseHeader { pop_time, invisible_time, revive_qid: revive_queue_id };
@@ -89,13 +94,16 @@ pub(super) fn change_invisible_time(mut call: Call<'_>) -> Handled {
 
 /// The topic that was popped, and the handle. The header's topic decides whether the message came from a retry topic.
 fn handle_of<'a>(asked: &'a AckMessageRequestHeader<'_>) -> Result<(&'a str, ReceiptHandle<'a>), Refusal> {
-    if asked.lite_topic.as_deref().is_some_and(|topic| !topic.is_empty()) {
-        return Err(lite_topics_unsupported());
-    }
     let handle =
         ReceiptHandle::from_extra_info(&asked.extra_info, asked.queue_id, asked.offset).map_err(invalid_handle)?;
     let (topic, retry) = names::pop_origin(&asked.topic, &asked.consumer_group);
     Ok((topic, ReceiptHandle { retry, ..handle }))
+}
+
+/// A proxy also names the lite topic of a message that an ordinary group has popped.
+fn lite_place<'a>(core: &Core, asked: &'a AckMessageRequestHeader<'_>) -> Option<[&'a str; 3]> {
+    let name = asked.lite_topic.as_deref().filter(|name| !name.is_empty())?;
+    lite_ack::is_lite_group(core, &asked.consumer_group).then_some([&asked.consumer_group, &asked.topic, name])
 }
 
 fn invalid_handle(error: InvalidHandle) -> Refusal {

@@ -1,14 +1,20 @@
-//! Pulling: 11 and 361.
+//! Pulling: 11 and 361, and 21040 without a group.
 
 use std::sync::Arc;
 
 use rocketmq_broker_core::ops::pull::{OnPulled, PullRequest, Pulled};
 use rocketmq_broker_core::ops::pull_hold::pull_or_hold;
 use rocketmq_broker_core::ops::traffic::{RequestTimer, ResponseMode};
-use rocketmq_codec::{Command, FLAG_PARTIAL, FLAG_RESPONSE, FrameWriter, Head, Refusal, SerializeType, request_code};
+use rocketmq_codec::header::pull_sys_flag;
+use rocketmq_codec::{
+    Command, FLAG_PARTIAL, FLAG_RESPONSE, FrameWriter, Head, Refusal, SerializeType, request_code, response_code,
+};
 use rocketmq_remoting::reply::{Handled, header};
 
 use super::context::Call;
+
+/// The statistics of reads without a group count for this one, which every broker has.
+const TOOLS_GROUP: &str = "TOOLS_CONSUMER";
 
 /// Once the responses to one read of a connection have this many bytes, further pulls get no more than
 /// [`CROWDED_TRANSFER_BYTES`] each, so that a burst of pulls cannot grow the heap.
@@ -21,7 +27,18 @@ pub(super) fn pull_message(mut call: Call<'_>) -> Handled {
     let channel = call.channel();
     let Call { core, connection, session, request, out, .. } = call;
     let Command { code, serialize_type, opaque, .. } = *request;
-    let pull = PullRequest { header: header(request)?, is_lite: code == request_code::LITE_PULL_MESSAGE, channel };
+    let (is_lite, has_group) = (code == request_code::LITE_PULL_MESSAGE, code != request_code::READ_MESSAGES);
+    let mut pull = PullRequest { header: header(request)?, is_lite, has_group, channel };
+    if !has_group {
+        let flags = pull.header.sys_flag;
+        if flags & pull_sys_flag::COMMIT_OFFSET != 0 {
+            return Err(Refusal::new(
+                response_code::INVALID_PARAMETER,
+                "a read without a group cannot commit an offset",
+            ));
+        }
+        (pull.header.consumer_group, pull.header.sys_flag) = (TOOLS_GROUP.into(), flags | pull_sys_flag::SUBSCRIPTION);
+    }
     let max_bytes = if out.len() > CROWDED_REPLY_BYTES { CROWDED_TRANSFER_BYTES } else { usize::MAX };
     let later = || -> OnPulled {
         let connection = Arc::clone(connection);

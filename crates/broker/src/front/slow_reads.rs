@@ -1,10 +1,12 @@
-//! Requests other than pulls and pops that may read the archive, or much of a queue. They pass the gate on another thread, because
+//! Requests other than pulls and pops that may read the archive, much of a queue, or all lite topics. They pass the gate on another thread, because
 //! the check of their permissions may read the same record.
 
 use std::sync::Arc;
 
 use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::metrics::lite::has_lite_topics;
 use rocketmq_broker_core::ops::backlog::{has_archive, is_archived_at, is_topic_archived, read_in_background};
+use rocketmq_broker_core::ops::lite_ack::is_lite_group;
 use rocketmq_broker_core::ops::send::wake_consumers;
 use rocketmq_codec::Command;
 use rocketmq_remoting::Connection;
@@ -21,8 +23,11 @@ const MAX_FRAME_BYTES: usize = 16 * 1024;
 pub(super) fn is_slow(core: &Core, request: &Command<'_>, frame: &[u8]) -> bool {
     use rocketmq_codec::request_code::*;
     let is_slow = match request.code {
-        GET_TOPIC_STORAGE => true,
-        GET_CONSUME_STATS | GET_BROKER_CONSUME_STATS => has_archive(core),
+        GET_TOPIC_STORAGE | LIST_LITE_TOPICS | GET_BROKER_LITE_INFO | GET_LITE_TOPIC_INFO | GET_LITE_GROUP_INFO => true,
+        GET_CONSUME_STATS | GET_BROKER_CONSUME_STATS => has_archive(core) || has_lite_topics(core),
+        INVOKE_BROKER_TO_RESET_OFFSET if request.ext.get("group").is_some_and(|group| is_lite_group(core, group)) => {
+            true
+        }
         VIEW_MESSAGE_BY_ID | CONSUMER_SEND_MSG_BACK => {
             has_archive(core)
                 && request

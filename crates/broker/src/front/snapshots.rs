@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use rocketmq_auth::{AccessControl, Selection, User};
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::role::archive::ArchiveRequest;
-use rocketmq_broker_core::role::snapshot::{Progress, Tables};
+use rocketmq_broker_core::role::snapshot::{Progress, Tables, lite_topics};
 use rocketmq_codec::{Command, Refusal, response_code};
 use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::{Asker, Handled, field, json_body};
@@ -119,6 +119,7 @@ impl Snapshots {
 
 fn build(core: &Core, part: &str, connection: u64) -> Result<Vec<u8>, Refusal> {
     let bytes = match part {
+        "liteTopics" => return lite_topics(core).map_err(Refusal::system_error),
         "tables" => serde_json::to_vec(&Tables::of(core, connection)),
         _ => serde_json::to_vec(&Progress::of(core, part == "progressAndQueues")),
     };

@@ -8,12 +8,13 @@ use rocketmq_remoting::reply::Handled;
 use super::context::Call;
 use super::permission::{
     Target, acked_topic, assignment, batch_acks, checked_filter, cloned_offsets, deleted_groups, deleted_topics,
-    group_config, group_configs, locked_queues, named_topics, request_mode, subscriptions, topic_configs,
+    group_config, group_configs, lite_subscriptions, locked_queues, named_topics, request_mode, subscriptions,
+    topic_configs,
 };
 use super::{
     admin_groups, admin_offsets, admin_retention, admin_settings, admin_stats, admin_topics, admin_users,
-    call_consumer, clients, consume_stats, forward, offsets, pop, pop_ack, pull, query, query_assignment, query_queue,
-    replication, reply_message, send,
+    call_consumer, clients, consume_stats, forward, lite, offsets, pop, pop_ack, pull, query, query_assignment,
+    query_queue, replication, reply_message, send,
 };
 
 /// How the gate and the batching treat a request.
@@ -84,6 +85,7 @@ const GET: Actions = Actions::GET;
 const LIST: Actions = Actions::LIST;
 
 const TOPIC: Target = Target::Topic("topic");
+const PARENT: Target = Target::Topic("parentTopic");
 const GROUP: Target = Target::Group("group");
 const CONSUMERS: Target = Target::Group("consumerGroup");
 
@@ -100,6 +102,16 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
             row(Send, PUB, &[Destination("b")], send::send_message)
         }
         PULL_MESSAGE | LITE_PULL_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], pull::pull_message),
+        READ_MESSAGES => row(Data, SUB, &[TOPIC], pull::pull_message),
+        POP_LITE_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], lite::pop_lite_message),
+        LITE_SUBSCRIPTION_CTL => row(Data, SUB, &[Each(lite_subscriptions)], lite::lite_subscription_ctl),
+        GET_BROKER_LITE_INFO => row(Control, GET, &[Cluster], lite::get_broker_lite_info),
+        GET_PARENT_TOPIC_INFO => row(Control, GET, &[TOPIC], lite::get_parent_topic_info),
+        GET_LITE_TOPIC_INFO => row(Control, GET, &[PARENT], lite::get_lite_topic_info),
+        GET_LITE_CLIENT_INFO => row(Control, GET, &[PARENT, GROUP], lite::get_lite_client_info),
+        GET_LITE_GROUP_INFO => row(Control, GET, &[GROUP], lite::get_lite_group_info),
+        TRIGGER_LITE_DISPATCH => row(Change, UPDATE, &[GROUP], lite::trigger_lite_dispatch),
+        LIST_LITE_TOPICS => row(Control, GET, &[TOPIC], lite::list_lite_topics),
         POP_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], pop::pop_message),
         PEEK_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], pop::peek_message),
         NOTIFICATION => row(Data, SUB, &[TOPIC, CONSUMERS], pop::notification),

@@ -91,6 +91,8 @@ impl Batch {
         match record_of(&self.records, popped).and_then(|record| to_message(&self.records, &record, topic)) {
             Ok(mut message) => {
                 let system = message.system_properties.get_or_insert_default();
+                // That of a lite topic differs from the record's.
+                system.queue_offset = Some(popped.queue_offset);
                 system.receipt_handle = Some(handle.to_string());
                 system.delivery_attempt = Some(popped.reconsume_times.saturating_add(1));
                 system.invisible_duration = Some(Duration::from_ms(handle.invisible_time));

@@ -12,7 +12,7 @@ use super::caller::Caller;
 use super::client::Client;
 use super::context::{Call, Connection};
 use super::outgoing::check_command;
-use super::proto::TelemetryCommand;
+use super::proto::{Command, NotifyUnsubscribeLiteCommand, TelemetryCommand};
 
 /// A client with the credentials of one call.
 #[derive(Debug)]
@@ -82,8 +82,13 @@ impl ClientChannel for GrpcChannel {
         self.caller.may_keep(Resource::group(group))
     }
 
-    /// POP consumers neither rebalance nor keep offsets, so only transaction checks concern gRPC clients.
+    /// POP consumers neither rebalance nor keep offsets, so only transaction checks and lite topics concern gRPC clients.
     fn notify(&self, notification: &Notification<'_>) {
+        if let Notification::LiteTopicTaken(taken) = notification {
+            let command = NotifyUnsubscribeLiteCommand { lite_topic: taken.lite_topic.to_string() };
+            self.client
+                .send(TelemetryCommand { status: None, command: Some(Command::NotifyUnsubscribeLiteCommand(command)) });
+        }
         let Notification::CheckTransaction(_, record) = notification else { return };
         // The broker repeats a check that gets no result.
         match check_command(record)

@@ -60,6 +60,8 @@ pub(super) struct ClientState {
     pub(super) published_topics: BTreeSet<String>,
     pub(super) group: Option<String>,
     pub(super) subscriptions: BTreeMap<String, SubscriptionData>,
+    /// The group and the parent topic in which it has subscribed to lite topics.
+    pub(super) lite_group: Option<(SmolStr, SmolStr)>,
     /// The latest that it has sent.
     pub(super) settings: Option<Box<Settings>>,
     /// The brokers to which its receives were forwarded.

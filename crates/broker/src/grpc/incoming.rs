@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::fmt::{Display, Write};
 
 use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::names::validate_lite_topic;
 use rocketmq_codec::compression::{CompressionError, inflate};
 use rocketmq_codec::message::properties::{NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR, name};
 
@@ -21,6 +22,7 @@ const MAX_RECOVERY_SECONDS: i64 = 3_600;
 /// A message that has passed the checks.
 pub(super) struct Checked<'a> {
     pub(super) message_type: MessageType,
+    /// See [`ordering_key`].
     pub(super) group: Option<&'a str>,
     pub(super) born_ms: i64,
     pub(super) properties: String,
@@ -30,9 +32,6 @@ pub(super) struct Checked<'a> {
 pub(super) fn check<'a>(core: &Core, message: &'a Message) -> Outcome<Checked<'a>> {
     let system = message.system_properties.as_deref();
     let system = system.ok_or_else(|| Status::new(Code::IllegalMessageId, "the message has no system properties"))?;
-    if !system.lite_topic().is_empty() || system.message_type() == MessageType::Lite {
-        return Err(Status::no_lite_topics());
-    }
     let body = plain_body(core, message, system)?;
     let mut properties = Properties(String::with_capacity(256));
     add_user_properties(&mut properties, message, system)?;
@@ -52,8 +51,13 @@ pub(super) fn check<'a>(core: &Core, message: &'a Message) -> Outcome<Checked<'a
         }
     }
     let message_type = add_type(&mut properties, core, system, now_ms)?;
-    let group = Some(system.message_group()).filter(|group| !group.is_empty());
+    let group = ordering_key(system);
     Ok(Checked { message_type, group, born_ms, properties: properties.0, body })
+}
+
+/// What keeps a message in one queue with others: its message group, or its lite topic.
+pub(super) fn ordering_key(system: &SystemProperties) -> Option<&str> {
+    [system.message_group(), system.lite_topic()].into_iter().find(|key| !key.is_empty())
 }
 
 struct Properties(String);
@@ -117,6 +121,11 @@ fn add_user_properties(properties: &mut Properties, message: &Message, system: &
 /// Adds the properties that give a message its type, and returns that. If there are several, the last one here wins.
 fn add_type(properties: &mut Properties, core: &Core, system: &SystemProperties, now_ms: i64) -> Outcome<MessageType> {
     let mut message_type = MessageType::Normal;
+    if !system.lite_topic().is_empty() || system.message_type() == MessageType::Lite {
+        validate_lite_topic(system.lite_topic()).map_err(|remark| Status::new(Code::IllegalLiteTopic, remark))?;
+        properties.add(name::LITE_TOPIC, system.lite_topic());
+        message_type = MessageType::Lite;
+    }
     if let Some(priority) = system.priority {
         ensure!(priority >= 0, BadRequest, "a priority cannot be negative");
         properties.add(PRIORITY, priority);

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use rocketmq_auth::{Actions, Resource};
 use rocketmq_broker_core::clients::channel::ClientChannelInfo;
+use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::ops::heartbeat::{forget_clients, register};
 use rocketmq_codec::body::{ConsumeFromWhere, ConsumeType, ConsumerData, HeartbeatData, MessageModel, ProducerData};
 use rocketmq_codec::{VERSION, language_code};
@@ -15,9 +16,8 @@ use super::channel::GrpcChannel;
 use super::client::{Client, ClientState};
 use super::context::{Call, Grpc};
 use super::forward::presence;
-use super::proto::{
-    ClientType, HeartbeatRequest, Language, NotifyClientTerminationRequest, Status, StatusResponse, name_of,
-};
+use super::lite;
+use super::proto::{ClientType, HeartbeatRequest, Language, NotifyClientTerminationRequest, StatusResponse, name_of};
 use super::status::{Outcome, ensure};
 
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
@@ -84,7 +84,6 @@ fn heartbeat_of(state: &ClientState) -> HeartbeatData {
 /// It needs no earlier settings: after a restart of the broker, Python takes minutes to send them again.
 pub(super) async fn heartbeat(call: &Call, request: HeartbeatRequest) -> Outcome<StatusResponse> {
     let group = match request.client_type() {
-        ClientType::LitePushConsumer | ClientType::LiteSimpleConsumer => return Err(Status::no_lite_topics()),
         ClientType::Producer => None,
         _ if name_of(&request.group).is_empty() => {
             let is_known =
@@ -105,8 +104,13 @@ pub(super) async fn heartbeat(call: &Call, request: HeartbeatRequest) -> Outcome
     if let Some(group) = known {
         call.authorize(Resource::group(&group), Actions::SUB)?;
     }
+    // It would create an ordinary group.
+    let is_early =
+        lite::is_lite(request.client_type()) && group.is_some_and(|it| tables::group(&call.grpc.core, it).is_none());
     presence::announce(call, Arc::clone(&client), Some(request));
-    register_client(call, &client)?;
+    if !is_early {
+        register_client(call, &client)?;
+    }
     Ok(StatusResponse::ok())
 }
 
@@ -122,6 +126,9 @@ fn remove(grpc: &Grpc, client: &Arc<Client>, has_shut_down: bool) {
     grpc.clients.remove(client);
     client.state.lock().mirrors.clear();
     forget_clients(&grpc.core, &GrpcChannel::anonymous(client));
+    if has_shut_down {
+        lite::leave(grpc, client);
+    }
     client.leases.lock().release_all(&grpc.core, has_shut_down);
 }
 

@@ -25,10 +25,11 @@ pub(super) fn check_type(topic: &TopicConfig, message_type: MessageType) -> Outc
     ensure!(
         accepted.contains(&message_type),
         MessagePropertyConflictWithType,
-        "topic {} accepts only {} messages: set its attribute message.type to {} or MIXED",
+        "topic {} accepts only {} messages: set its attribute message.type to {}{}",
         topic.topic_name,
         accepted.iter().map(name).collect::<String>(),
-        name(&message_type)
+        name(&message_type),
+        if message_type == MessageType::Lite { "" } else { " or MIXED" }
     );
     Ok(())
 }

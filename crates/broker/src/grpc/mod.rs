@@ -14,6 +14,7 @@ mod incoming;
 mod inspect;
 mod leases;
 mod links;
+mod lite;
 mod membership;
 mod memory;
 mod message_types;

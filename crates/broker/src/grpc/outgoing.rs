@@ -70,6 +70,8 @@ pub(super) fn to_message(buffer: &Bytes, record: &MessageRecord<'_>, topic: &str
             name::DLQ_ORIGIN_TOPIC => origin_topic = Some(value),
             name::RETRY_TOPIC => origin_topic = origin_topic.or(Some(value)),
             name::DLQ_ORIGIN_MESSAGE_ID => origin_id = Some(value),
+            name::LITE_TOPIC => system.lite_topic = Some(value.to_owned()),
+            name::INNER_MULTI_DISPATCH => {}
             BORN_HOST => system.born_host = value.to_owned(),
             PRIORITY => system.priority = value.parse().ok(),
             TRACE_CONTEXT => system.trace_context = Some(value.to_owned()),
@@ -92,6 +94,7 @@ pub(super) fn to_message(buffer: &Bytes, record: &MessageRecord<'_>, topic: &str
         (is_delayed, MessageType::Delay),
         (system.message_group.is_some(), MessageType::Fifo),
         (system.priority.is_some(), MessageType::Priority),
+        (system.lite_topic.is_some(), MessageType::Lite),
     ];
     system.set_message_type(types.into_iter().find(|(is, _)| *is).map_or(MessageType::Normal, |(_, kind)| kind));
     message.system_properties = Some(system);

@@ -8,6 +8,7 @@ use smol_str::SmolStr;
 
 use super::context::Grpc;
 use super::directory::Target;
+use super::incoming::ordering_key;
 use super::proto::Message;
 use super::status::{Outcome, ensure};
 
@@ -24,14 +25,14 @@ pub(super) fn brokers(grpc: &Grpc, topic: &str, targets: &[Target], messages: &[
             (queue < 0).then_some(&target.name)
         })
     };
-    let groups = messages.iter().filter_map(|message| message.system_properties.as_ref()?.message_group.as_deref());
-    let mut owners = groups.filter(|group| !group.is_empty()).filter_map(owner);
+    let groups = messages.iter().filter_map(|message| ordering_key(message.system_properties.as_ref()?));
+    let mut owners = groups.filter_map(owner);
     if let Some(first) = owners.next() {
         let is_one = owners.all(|other| other == first);
         ensure!(
             is_one,
             MessageCorrupted,
-            "these message groups of topic {topic} are on different brokers; send them apart"
+            "these message groups or lite topics of topic {topic} are on different brokers; send them apart"
         );
         return Ok(vec![first.clone()]);
     }

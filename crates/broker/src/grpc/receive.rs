@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use rocketmq_auth::Actions;
 use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::meta::lite::LiteGroup;
 use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::ops::groups::find_or_create;
+use rocketmq_broker_core::ops::lite_pop;
 use rocketmq_broker_core::ops::pop::{self, MAX_MESSAGES, PopRequest};
 use rocketmq_broker_core::ops::pop_hold::{OnPopped, pop_or_hold};
 use rocketmq_broker_core::subscription::Subscription;
@@ -77,6 +79,13 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
         let remedy = "create it, or set autoCreateSubscriptionGroup=true";
         Status::new(Code::ConsumerGroupNotFound, format!("consumer group {group} does not exist: {remedy}"))
     })?;
+    let is_lite = LiteGroup::of(&config).is_some();
+    let is_unfiltered = subscription.data.sub_string.trim() == "*";
+    ensure!(
+        !is_lite || is_unfiltered,
+        IllegalFilterExpression,
+        "a lite consumer selects by lite topics, and has no filter"
+    );
     let client = join(call, group, &subscription)?;
     let has_room = !request.auto_renew || client.leases.lock().len() < MAX_LEASES;
     ensure!(has_room, TooManyRequests, "the client has {MAX_LEASES} unacknowledged messages, which is the limit");
@@ -110,7 +119,7 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
             gives_up_at: None,
         };
         // A former master ends its waiting receives. The next one is forwarded, and SDKs pause after an error.
-        let popped = pop_batch(call, &receiver, pop).await;
+        let popped = pop_batch(call, &receiver, pop, is_lite).await;
         let popped = popped.or_else(|status| if status_is_of_role(call, &status) { Ok(None) } else { Err(status) });
         let popped = popped.map_err(|status| {
             // A permission that was revoked during the wait has a status of its own.
@@ -207,7 +216,12 @@ impl Drop for CancelOnDrop {
 }
 
 /// `None` if nothing arrived in time.
-async fn pop_batch(call: &Call, receiver: &Arc<Receiver>, request: PopRequest) -> Outcome<Option<Batch>> {
+async fn pop_batch(
+    call: &Call,
+    receiver: &Arc<Receiver>,
+    request: PopRequest,
+    is_lite: bool,
+) -> Outcome<Option<Batch>> {
     let (wait, mut records, mut held) = (request.wait, Vec::new(), None);
     let later = || -> OnPopped {
         let ((sender, result), receiver) = (oneshot::channel(), Arc::clone(receiver));
@@ -217,7 +231,11 @@ async fn pop_batch(call: &Call, receiver: &Arc<Receiver>, request: PopRequest) -
             drop(sender.send(popped.map(|popped| Batch::new(receiver, popped, records.to_vec()))));
         })
     };
-    if let Some(popped) = pop_or_hold(&call.grpc.core, request, &mut records, later)? {
+    let popped = match is_lite {
+        true => lite_pop::pop_or_hold(&call.grpc.core, request, &call.client.id, &mut records, later),
+        false => pop_or_hold(&call.grpc.core, request, &mut records, later),
+    };
+    if let Some(popped) = popped? {
         return Ok(Batch::new(Arc::clone(receiver), popped, records));
     }
     let Some(held) = held else { return Ok(None) };

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use rocketmq_auth::{Actions, Resource};
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::meta::advertised::host_and_port;
+use rocketmq_broker_core::meta::lite::LiteGroup;
 use rocketmq_broker_core::meta::topic::Topic;
 use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::names;
@@ -163,13 +164,14 @@ pub(super) async fn query_route(call: &Call, request: QueryRouteRequest) -> Outc
     Ok(QueryRouteResponse { status: Some(Status::ok()), message_queues })
 }
 
-/// POP needs no balancing: every member gets every broker, as its queue -1, or all queues if the group is FIFO.
+/// POP needs no balancing: every member gets every broker, as its queue -1, or all queues if the group is FIFO and not lite.
 pub(super) async fn query_assignment(call: &Call, request: QueryAssignmentRequest) -> Outcome<QueryAssignmentResponse> {
     let (topic, group) = (call.topic(&request.topic, Actions::SUB)?, call.group(&request.group)?);
     let mut brokers = find_brokers(call, topic, request.endpoints).await?;
     brokers.retain(|(data, _)| data.perm & perm::READ != 0 && data.read_queue_nums > 0);
     ensure!(!brokers.is_empty(), Forbidden, "topic {topic} has no readable queue");
-    let is_fifo = tables::group(&call.grpc.core, group).is_some_and(|group| group.consume_message_orderly);
+    let is_fifo = tables::group(&call.grpc.core, group)
+        .is_some_and(|group| group.consume_message_orderly && LiteGroup::of(&group).is_none());
     let ids = |data: &QueueData| if is_fifo { 0..data.read_queue_nums } else { -1..0 };
     let queues = list_queues(call, &request.topic, &brokers, ids)?.into_iter();
     let assignments = queues.map(|queue| Assignment { message_queue: Some(queue) }).collect();

@@ -148,7 +148,7 @@ fn store(call: &Call, topic: &str, messages: &[Message], limit: usize) -> Outcom
 
 fn add(call: &Call, batch: &mut SendBatch, topic: &str, checked: &Checked<'_>) -> Outcome<(AddedSend, MessageType)> {
     let core = &call.grpc.core;
-    let own = own_topic(core, topic, true)?;
+    let own = own_topic(core, topic, checked.message_type != MessageType::Lite)?;
     let config = own.config();
     check_type(config, checked.message_type)?;
     let is_writable = config.perm & core.config().broker_permission & perm::WRITE != 0;

@@ -15,9 +15,9 @@ use super::client::ClientKey;
 use super::context::{Call, Connection, Grpc, SERVICE, credentials, header};
 use super::forward::origin;
 use super::framing::{MAX_REQUEST_BYTES, Response, decode, read_message, unary};
-use super::proto::{Status, StatusResponse};
+use super::proto::StatusResponse;
 use super::status::{Outcome, ensure};
-use super::{ack, membership, receive, route, send, telemetry, transaction};
+use super::{ack, lite, membership, receive, route, send, telemetry, transaction};
 use crate::cluster::master_location::Place;
 use crate::identity::Identity;
 
@@ -68,12 +68,12 @@ const METHODS: &[(&str, Class, Handler)] = &[
     ("ForwardMessageToDeadLetterQueue", Class::Data, unary!(ack::forward_to_dead_letter_queue)),
     ("EndTransaction", Class::Data, unary!(transaction::end)),
     ("RecallMessage", Class::Data, unary!(send::recall)),
+    ("SyncLiteSubscription", Class::Data, unary!(lite::sync)),
     ("QueryRoute", Class::Control, unary!(route::query_route)),
     ("QueryAssignment", Class::Control, unary!(route::query_assignment)),
     ("Heartbeat", Class::Control, unary!(membership::heartbeat)),
     ("NotifyClientTermination", Class::Control, unary!(membership::terminate)),
     ("Telemetry", Class::Control, |call, _, body| async move { telemetry::open(call, body) }.boxed()),
-    ("SyncLiteSubscription", Class::Control, |_, _, _| async { Err(Status::no_lite_topics()) }.boxed()),
 ];
 
 async fn read<M: prost::Message + Default>(call: &Call, body: Incoming) -> Outcome<M> {

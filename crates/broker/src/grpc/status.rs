@@ -16,13 +16,6 @@ impl Status {
         Self::new(Code::Ok, "OK")
     }
 
-    pub(super) fn no_lite_topics() -> Self {
-        Self::new(
-            Code::NotImplemented,
-            "this broker does not support lite topics: use a FIFO topic with message groups",
-        )
-    }
-
     /// The status of a request with several entries: theirs if they agree.
     pub(super) fn of_entries<'a>(entries: impl Iterator<Item = &'a Option<Self>>) -> Self {
         let mut statuses = entries.flatten();
@@ -52,6 +45,8 @@ impl From<Refusal> for Status {
             FLUSH_DISK_TIMEOUT => Code::MasterPersistenceTimeout,
             FLUSH_SLAVE_TIMEOUT => Code::SlavePersistenceTimeout,
             SLAVE_NOT_AVAILABLE => Code::HaNotAvailable,
+            LMQ_QUOTA_EXCEEDED => Code::LiteTopicQuotaExceeded,
+            LITE_SUBSCRIPTION_QUOTA_EXCEEDED => Code::LiteSubscriptionQuotaExceeded,
             NO_PERMISSION => Code::Forbidden,
             MESSAGE_ILLEGAL | INVALID_PARAMETER | ILLEGAL_OPERATION => Code::BadRequest,
             _ => Code::InternalServerError,

@@ -8,8 +8,11 @@ use futures_util::stream;
 use hyper::body::Incoming;
 use prost::Message as _;
 use rocketmq_auth::Actions;
+use rocketmq_broker_core::meta::lite::{DEFAULT_QUOTA, LiteGroup};
+use rocketmq_broker_core::names::LITE_TOPIC_MAX_LENGTH;
 use rocketmq_broker_core::ops::groups::find_or_create;
 use rocketmq_broker_core::ops::heartbeat::forget_producers;
+use rocketmq_broker_core::ops::lite_members;
 use rocketmq_broker_core::ops::pop::MAX_MESSAGES;
 use rocketmq_codec::body::{GroupRetryPolicyType, SubscriptionGroupConfig};
 use tokio::sync::mpsc;
@@ -22,10 +25,11 @@ use super::client::Client;
 use super::context::Call;
 use super::forward::presence;
 use super::framing::{MAX_REQUEST_BYTES, Response, streaming};
+use super::lite;
 use super::membership::{MAX_TOPICS, register_client, touch};
 use super::proto::{
-    ClientType, Code, Command, CustomizedBackoff, Duration, ExponentialBackoff, Language, Metric, PubSub, Publishing,
-    Resource, RetryPolicy, Settings, Status, Strategy, Subscription, TelemetryCommand,
+    Code, Command, CustomizedBackoff, Duration, ExponentialBackoff, Language, Metric, PubSub, Publishing, Resource,
+    RetryPolicy, Settings, Status, Strategy, Subscription, TelemetryCommand, name_of,
 };
 use super::receive::{MAX_WAIT, subscription_of};
 use super::status::{Outcome, ensure};
@@ -109,13 +113,11 @@ impl Telemetry {
     /// Registers a client by its settings, and returns them with the server's part filled in.
     fn apply(&mut self, mut settings: Box<Settings>) -> Outcome<Box<Settings>> {
         let call = &self.call;
-        if matches!(settings.client_type(), ClientType::LitePushConsumer | ClientType::LiteSimpleConsumer) {
-            return Err(Status::no_lite_topics());
-        }
+        let is_lite = lite::is_lite(settings.client_type());
         let language = settings.user_agent.as_ref().map(|agent| agent.language());
         let (client, backoff) = match &mut settings.pub_sub {
             Some(PubSub::Publishing(publishing)) => join_as_producer(call, publishing)?,
-            Some(PubSub::Subscription(subscription)) => join_as_consumer(call, subscription, language)?,
+            Some(PubSub::Subscription(subscription)) => join_as_consumer(call, subscription, language, is_lite)?,
             None => return Ok(settings),
         };
         if self.client.as_ref().is_some_and(|known| !Arc::ptr_eq(known, &client)) {
@@ -184,6 +186,7 @@ fn join_as_consumer(
     call: &Call,
     subscription: &mut Subscription,
     language: Option<Language>,
+    is_lite: bool,
 ) -> Outcome<(Arc<Client>, RetryPolicy)> {
     let core = &call.grpc.core;
     ensure!(
@@ -201,7 +204,18 @@ fn join_as_consumer(
         }
     }
     // The same goes for a group that does not exist.
-    let config = find_or_create(core, &group).unwrap_or_default();
+    let parent = subscription.subscriptions.first().map(|entry| name_of(&entry.topic));
+    let config = match parent.filter(|_| is_lite) {
+        Some(parent) => lite_members::find_or_create(core, &group, parent),
+        None => find_or_create(core, &group),
+    };
+    config.iter().try_for_each(|config| lite::check_group(config, is_lite, parent))?;
+    let config = config.unwrap_or_default();
+    if is_lite {
+        let quota = LiteGroup::of(&config).map_or(DEFAULT_QUOTA, |lite| lite.quota());
+        subscription.lite_subscription_quota = Some(quota.try_into().unwrap_or(i32::MAX));
+        subscription.max_lite_topic_size = Some(LITE_TOPIC_MAX_LENGTH as i32);
+    }
     let client = touch(call)?;
     {
         let mut state = client.state.lock();

@@ -1,4 +1,4 @@
-//! POP: 200050 to 200055.
+//! POP: 200050 to 200055, and 200070 to 200073 for lite topics.
 
 use std::borrow::Cow;
 
@@ -38,6 +38,34 @@ headers! {
         timeout: Option<i64> = "timeout",
         /// First ends the pops of this group and topic that are held for the connection.
         ends_held: Option<bool> = "endsHeld",
+    }
+
+    /// Request header of POP_LITE_MESSAGE (200070), `PopLiteMessageRequestHeader.java`.
+    pub struct PopLiteMessageRequestHeader<'a> {
+        /// The member, whose subscriptions select the lite topics.
+        client_id: Cow<'a, str> = "clientId",
+        /// Consumer group.
+        consumer_group: Cow<'a, str> = "consumerGroup",
+        /// The parent topic.
+        topic: Cow<'a, str> = "topic",
+        /// Maximum number of messages.
+        max_msg_num: i32 = "maxMsgNum",
+        /// Milliseconds until an unacknowledged message is redelivered.
+        invisible_time: i64 = "invisibleTime",
+        /// How long the broker may hold the request, in milliseconds.
+        poll_time: i64 = "pollTime" or 0,
+        /// A pop with the id of the previous one gets the same messages again.
+        attempt_id: Option<Cow<'a, str>> = "attemptId",
+    }
+
+    /// Request header of NOTIFY_UNSUBSCRIBE_LITE (200073), `NotifyUnsubscribeLiteRequestHeader.java`.
+    pub struct NotifyUnsubscribeLiteRequestHeader<'a> {
+        /// The member that has lost the lite topic.
+        client_id: Cow<'a, str> = "clientId",
+        /// Its group.
+        consumer_group: Cow<'a, str> = "consumerGroup",
+        /// The lite topic.
+        lite_topic: Cow<'a, str> = "liteTopic",
     }
 
     /// Response header of 200050 and 200052, `PopMessageResponseHeader.java`.

@@ -2,6 +2,7 @@
 
 pub mod batch;
 mod host;
+pub mod lite;
 pub mod message_id;
 pub mod properties;
 mod pulled;

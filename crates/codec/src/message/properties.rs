@@ -68,6 +68,12 @@ pub mod name {
     pub const INNER_NUM: &str = "INNER_NUM";
     /// First queue offset of an inner batch.
     pub const INNER_BASE: &str = "INNER_BASE";
+    /// The light queues that a record also belongs to, joined by commas.
+    pub const INNER_MULTI_DISPATCH: &str = "INNER_MULTI_DISPATCH";
+    /// Its offsets in those.
+    pub const INNER_MULTI_QUEUE_OFFSET: &str = "INNER_MULTI_QUEUE_OFFSET";
+    /// The name of its lite topic.
+    pub const LITE_TOPIC: &str = "__LITE_TOPIC";
     /// Cluster of the broker.
     pub const CLUSTER: &str = "CLUSTER";
     /// Handle of a popped message.

@@ -48,6 +48,19 @@ impl MessageStore {
         self.history.cutoffs.all()
     }
 
+    /// A position of the commit log before which neither the log nor the archive has a record of a topic.
+    pub fn stored_from(&self, topic: &str) -> i64 {
+        // The log first: what leaves it meanwhile is in the archive by then.
+        let log_start = self.min_physical_offset();
+        let archived = self.history.archive.catalog().objects_of(topic).next().map(|first| first.description.log_file);
+        archived.map_or(log_start, |archived| archived.min(log_start))
+    }
+
+    /// As [`stored_from`](Self::stored_from), for the messages that have not expired and were not purged.
+    pub fn readable_from(&self, topic: &str) -> i64 {
+        self.stored_from(topic).max(self.history.cutoffs.of(topic))
+    }
+
     /// Raises the cutoffs to another replica's, as far as this log goes.
     pub fn raise_cutoffs(&self, cutoffs: &BTreeMap<String, i64>) -> Result<(), StoreError> {
         let own = self.cutoffs();

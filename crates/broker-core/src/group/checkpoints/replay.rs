@@ -9,7 +9,8 @@ use super::record::{ACK_TAG, AckRecord, BATCH_ACK_TAG, CHECKPOINT_TAG, COPIED_CH
 use super::revive_log::{Lane, ReviveLog};
 use super::uptime_ms;
 use crate::names;
-use crate::pipeline::delivery::{CHUNK, Delivery, read_record, store_error};
+use crate::pipeline::delivery::{CHUNK, Delivery, read_record};
+use crate::pipeline::store_error;
 use crate::pipeline::writer::Writer;
 use crate::services::runner::Attempt;
 

@@ -4,7 +4,6 @@
 //! Everything here is derived from the commit log. A batch that needs it is looked up and appended under one lock, so that two
 //! attempts cannot both pass. Other batches do not take that lock.
 
-mod index;
 pub(crate) mod marks;
 mod recent;
 mod search;
@@ -13,18 +12,19 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use index::{Files, Index};
 use marks::{LATE_ORIGINAL_MS, Marked};
 use parking_lot::{Mutex, RwLock};
 use recent::Recent;
+use rocketmq_codec::message::RecordParts;
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::{Clock, Fs, Unparker};
 use rocketmq_store::{MessageStore, StoreError};
 use search::Search;
 
 use super::batch::Batch;
-use super::delivery::store_error;
 use super::duplicates::Duplicate;
+use super::index::{Entry, Files, Index};
+use super::store_error;
 use crate::event::BrokerEvent;
 use crate::meta::Meta;
 use crate::meta::deduplication::DEFAULT_WINDOW_MS;
@@ -42,6 +42,7 @@ pub(crate) struct Deduplication {
     store: Arc<MessageStore>,
     /// The locks are taken in this order.
     files: Mutex<Files>,
+    /// Its horizon is the time in seconds, and its note says when the latest retry was stored.
     index: Mutex<Index>,
     recent: Mutex<Recent>,
     /// Read-locked while a send is stored unchecked, so that a retry can wait for those in flight.
@@ -63,7 +64,8 @@ impl Deduplication {
     ) -> Result<Self, StoreError> {
         let windows = meta.topics.all().into_iter().map(|topic| topic.deduplication().window_ms);
         let needed_from_ms = clock.now_ms().saturating_sub(windows.fold(DEFAULT_WINDOW_MS, i64::max));
-        let (files, index, damage) = Files::load(fs, &meta.config().store.root, &store, needed_from_ms)?;
+        let directory = meta.config().store.root.join("deduplication");
+        let (files, index, damage) = Files::load(fs, directory, &store, |_| store.position_at_time(needed_from_ms))?;
         if let Some(damage) = damage {
             let cause = format!("{damage}; the ids are read from the commit log again");
             meta.config().events.emit(BrokerEvent::Repaired { files: "deduplication/", cause });
@@ -117,22 +119,22 @@ impl Deduplication {
     }
 
     fn maintain(&self, is_last: bool) -> Attempt {
-        let written = self.files.lock().maintain(&self.index, &self.store, self.clock.now_ms(), is_last);
+        let written = self.files.lock().maintain(&self.index, &self.store, seconds(self.clock.now_ms()), is_last);
         written.map_err(|error| format!("the files in deduplication/ cannot be written: {error}"))?;
         self.publish(&self.index.lock());
         Ok(())
     }
 
     fn follow(&self, index: &mut Index) -> Result<bool, StoreError> {
-        let is_done = index.follow(&self.store, STEP_BYTES, self.is_writer.load(Ordering::Relaxed));
+        let is_done = index.follow(&self.store, (STEP_BYTES, self.is_writer.load(Ordering::Relaxed)), add);
         self.publish(index);
         is_done
     }
 
     fn publish(&self, index: &Index) {
         self.is_ready.store(index.is_current() && !index.is_full(), Ordering::Relaxed);
-        if index.last_retry_ms > 0 {
-            self.expect_originals(index.last_retry_ms);
+        if index.note > 0 {
+            self.expect_originals(index.note);
         }
     }
 
@@ -225,7 +227,7 @@ impl Deduplication {
         let stored = store(batch)?;
         batch.locate_first_copies();
         if has_marks {
-            batch.records.records().for_each(|record| index.add(&Marked::of(record)));
+            batch.records.records().for_each(|record| add(index, &record));
             self.publish(index);
         }
         if index.should_be_written() {
@@ -247,4 +249,17 @@ impl Deduplication {
         let expects_originals = self.expects_originals();
         Search { store, index, recent, checks, expects_originals, now_ms }.duplicates(&batch.records)
     }
+}
+
+fn add(index: &mut Index, record: &RecordParts<'_>) {
+    let marked = Marked::of(*record);
+    index.note = index.note.max(marked.retried_ms.unwrap_or_default());
+    for (key, until_ms) in marked.entries() {
+        let (position, until) = (record.physical_offset(), seconds(until_ms).saturating_add(1));
+        index.insert(Entry { key, position, until }, seconds(record.store_timestamp()));
+    }
+}
+
+fn seconds(time_ms: i64) -> u32 {
+    u32::try_from(time_ms.max(0) / 1_000).unwrap_or(u32::MAX)
 }

@@ -6,13 +6,13 @@ use rocketmq_codec::Refusal;
 use rocketmq_codec::message::{RecordParts, decode_record};
 use rocketmq_store::{MessageStore, PutBatch};
 
-use super::index::Index;
 use super::marks::Marked;
 use super::recent::Recent;
 use crate::names;
-use crate::pipeline::delivery::store_error;
 use crate::pipeline::duplicates::{Checks, Duplicate, FirstCopy};
 use crate::pipeline::half_message::checks;
+use crate::pipeline::index::Index;
+use crate::pipeline::store_error;
 
 pub(super) struct Search<'a> {
     pub(super) store: &'a MessageStore,

@@ -61,7 +61,7 @@ impl Lines {
         self.by_topic.get_mut(&key.topic)?.iter_mut().find(|line| line.key == *key)
     }
 
-    fn wake_by(&mut self, at: Duration) {
+    pub(super) fn wake_by(&mut self, at: Duration) {
         if at < self.alarm_at {
             self.alarm_at = at;
             self.alarm.iter().for_each(Unparker::unpark);
@@ -118,9 +118,11 @@ impl QueueWaiters {
     /// Ends the selected waiters. The caller holds no lock.
     pub(crate) fn end_in_line(&self, is_selected: impl Fn(&Interest) -> bool) {
         let mut ended = Vec::new();
+        self.numbered.extract_if(&is_selected, &mut ended);
         self.lines.lock().extract_if(is_selected, &mut ended);
         self.count.fetch_sub(ended.len(), Ordering::SeqCst);
         ended.into_iter().for_each(Waiter::end);
+        self.wake_called(&mut Vec::new());
     }
 
     /// Whether the broker holds as many requests as it may.
@@ -223,7 +225,7 @@ impl QueueWaiters {
             let deadlines = line.waiters.iter().map(|waiter| waiter.interest().deadline);
             deadlines.chain(line.recheck.at)
         });
-        let pause = match times.min() {
+        let pause = match times.chain(self.numbered.first_deadline()).min() {
             Some(next) if next <= now => Duration::ZERO,
             Some(next) => (next - now).max(MIN_PAUSE).min(longest),
             None => longest,

@@ -1,6 +1,7 @@
 //! Requests that wait for a message to arrive in a queue (`broker/longpolling/PullRequestHoldService.java`).
 
 mod lines;
+mod numbered;
 
 use std::collections::HashMap;
 use std::mem;
@@ -18,13 +19,14 @@ use crate::clients::channel::ClientChannel;
 use crate::subscription::Subscription;
 use lines::Lines;
 pub(crate) use lines::{LineKey, Recheck};
+use numbered::Numbered;
 
 /// What a waiter waits for.
 #[derive(Debug)]
 pub struct Interest {
     /// The client.
     pub channel: Arc<dyn ClientChannel>,
-    /// Its group.
+    /// Its group; empty for a reader without one.
     pub group: SmolStr,
     /// The topic, and which of its messages wake it.
     pub subscription: Arc<Subscription>,
@@ -38,7 +40,7 @@ impl Interest {
     /// Checks that the client still has the rights that it had when it began to wait.
     pub(crate) fn authorize(&self) -> Result<(), Refusal> {
         self.channel.authorize(Resource::topic(&self.subscription.data.topic), Actions::SUB)?;
-        self.channel.authorize(Resource::group(&self.group), Actions::SUB)
+        if self.group.is_empty() { Ok(()) } else { self.channel.authorize(Resource::group(&self.group), Actions::SUB) }
     }
 }
 
@@ -73,6 +75,7 @@ type Queues = HashMap<i32, Vec<Box<dyn Waiter>>>;
 pub struct QueueWaiters {
     topics: Mutex<HashMap<SmolStr, Queues>>,
     lines: Mutex<Lines>,
+    numbered: Numbered,
     count: AtomicUsize,
     limit: usize,
     arrivals: Mutex<Vec<PendingArrival>>,
@@ -117,6 +120,7 @@ impl QueueWaiters {
             self.unconfirmed.lock().extract_if(.., |(at, _)| *at < confirmed).map(|(_, waiter)| waiter).collect();
         self.wake(woken, &mut Vec::new());
         self.serve_confirmed(confirmed);
+        self.wake_called(&mut Vec::new());
     }
 
     /// Where the message at `offset` is, if the confirm offset may hide it. An error is left to the pull's own read.
@@ -183,6 +187,7 @@ impl QueueWaiters {
 
     /// Wakes the waiters for which messages have arrived. The appender calls it, after responding to its own client.
     pub fn wake_arrived(&self, buffer: &mut Vec<u8>) {
+        self.wake_called(buffer);
         if !self.has_arrivals.load(Ordering::Acquire) {
             return;
         }
@@ -230,8 +235,11 @@ impl QueueWaiters {
             });
             !queues.is_empty()
         });
+        self.numbered.extract_if(&is_selected, &mut woken);
         self.lines.lock().extract_if(is_selected, &mut woken);
-        self.wake(woken, &mut Vec::new())
+        let count = self.wake(woken, &mut Vec::new());
+        self.wake_called(&mut Vec::new());
+        count
     }
 
     fn wake(&self, woken: Vec<Box<dyn Waiter>>, buffer: &mut Vec<u8>) -> usize {

@@ -82,12 +82,16 @@ impl MasterApi {
 
     /// A part that comes in pages, from a master with a change log. Must not be called concurrently.
     pub(super) async fn snapshot<T: DeserializeOwned>(&self, part: &str) -> Attempt<T> {
+        Ok(serde_json::from_slice(&self.snapshot_bytes(part).await?)?)
+    }
+
+    pub(super) async fn snapshot_bytes(&self, part: &str) -> Attempt<Vec<u8>> {
         let (name, mut bytes) = (self.snapshots.fetch_add(1, Ordering::Relaxed).to_string(), Vec::new());
         loop {
             let page = self.ha_part(part, &[("snapshot", &name), ("from", &bytes.len().to_string())], &[]).await?;
             bytes.extend_from_slice(&page.body);
             if page.body.is_empty() || parsed(&page, "length").is_none_or(|length: usize| bytes.len() >= length) {
-                return Ok(serde_json::from_slice(&bytes)?);
+                return Ok(bytes);
             }
         }
     }

@@ -2,6 +2,7 @@
 
 mod archive;
 mod history;
+mod lite;
 mod master_api;
 mod polling;
 mod receiver;
@@ -16,6 +17,7 @@ use tokio::sync::watch;
 use super::node::{Attempt, Node, Retry};
 use archive::ArchiveCopy;
 use history::open_link;
+use lite::LiteCopy;
 use master_api::MasterApi;
 use tables::{Snapshot, TableCopy};
 
@@ -57,13 +59,14 @@ async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>
     let ha_address = node.config.master_address.first().or(api.as_ref().map(|api| &api.ha_address)).ok_or(NO_MASTER)?;
     let snapshot = Snapshot::fetch(api.as_ref()).await?;
     let mut receiver = open_link(node, id, ha_address, api.as_ref(), &snapshot).await?;
+    let mut lite = LiteCopy::new(node, api.as_ref().filter(|_| snapshot.knows_lite()));
     let tables = TableCopy::start(node, api.as_ref().ok_or(NO_MASTER), snapshot).await?;
     tracing::info!(master = ha_address, position = node.core.store.max_physical_offset(), "copying from the master");
     let archive = ArchiveCopy::new(node, api.as_ref());
     let log = async {
         loop {
             tables.follow(receiver.append()?).await?;
-            if archive.allows_reports() && receiver.report()? {
+            if lite.follow().await? & archive.allows_reports() && receiver.report()? {
                 retry.succeeded();
             }
             tokio::select! {

@@ -39,6 +39,10 @@ impl Snapshot {
         })
     }
 
+    pub(super) fn knows_lite(&self) -> bool {
+        self.tables.as_ref().is_some_and(|tables| tables.knows_lite)
+    }
+
     /// Whether this slave's log is known to be a copy of the master's, even if the two do not overlap.
     pub(super) fn is_of_own_log(&self, Node { core, .. }: &Node) -> bool {
         // A log without epochs is that of a former single broker.

@@ -139,6 +139,10 @@ async fn pass_commands(
                     client.send(TelemetryCommand { status: None, command });
                 }
             }
+            // The master repeats it when the client next sends its names.
+            command @ Some(Command::NotifyUnsubscribeLiteCommand(_)) => {
+                client.send(TelemetryCommand { status: None, command });
+            }
             Some(mut command) => {
                 // Masters time out by themselves, and the nonces of several may be equal.
                 while open.try_join_next().is_some() {}

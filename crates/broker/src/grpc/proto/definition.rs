@@ -266,3 +266,21 @@ pub(crate) struct Metric {
     #[prost(message, optional, tag = "2")]
     pub(crate) endpoints: Option<Endpoints>,
 }
+
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(crate) struct OffsetOption {
+    #[prost(oneof = "OffsetType", tags = "1, 2, 3, 4")]
+    pub(crate) offset_type: Option<OffsetType>,
+}
+
+#[derive(Clone, Copy, PartialEq, prost::Oneof)]
+pub(crate) enum OffsetType {
+    #[prost(enumeration = "Policy", tag = "1")]
+    Policy(i32),
+    #[prost(int64, tag = "2")]
+    Offset(i64),
+    #[prost(int64, tag = "3")]
+    TailN(i64),
+    #[prost(int64, tag = "4")]
+    Timestamp(i64),
+}

@@ -4,6 +4,23 @@ use prost::Enumeration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 #[repr(i32)]
+pub(crate) enum LiteSubscriptionAction {
+    PartialAdd = 0,
+    PartialRemove = 1,
+    CompleteAdd = 2,
+    CompleteRemove = 3,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+#[repr(i32)]
+pub(crate) enum Policy {
+    Last = 0,
+    Min = 1,
+    Max = 2,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+#[repr(i32)]
 pub(crate) enum TransactionResolution {
     Unspecified = 0,
     Commit = 1,

@@ -222,7 +222,7 @@ pub(crate) struct RecoverOrphanedTransactionCommand {
 pub(crate) struct TelemetryCommand {
     #[prost(message, optional, tag = "1")]
     pub(crate) status: Option<Status>,
-    #[prost(oneof = "Command", tags = "2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "Command", tags = "2, 3, 4, 5, 6, 7, 9")]
     pub(crate) command: Option<Command>,
 }
 
@@ -240,6 +240,8 @@ pub(crate) enum Command {
     PrintThreadStackTraceCommand(PrintThreadStackTraceCommand),
     #[prost(message, tag = "7")]
     VerifyMessageCommand(VerifyMessageCommand),
+    #[prost(message, tag = "9")]
+    NotifyUnsubscribeLiteCommand(NotifyUnsubscribeLiteCommand),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -290,6 +292,28 @@ pub(crate) struct RecallMessageResponse {
     pub(crate) message_id: String,
 }
 
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct SyncLiteSubscriptionRequest {
+    #[prost(enumeration = "LiteSubscriptionAction", tag = "1")]
+    pub(crate) action: i32,
+    #[prost(message, optional, tag = "2")]
+    pub(crate) topic: Option<Resource>,
+    #[prost(message, optional, tag = "3")]
+    pub(crate) group: Option<Resource>,
+    #[prost(string, repeated, tag = "4")]
+    pub(crate) lite_topic_set: Vec<String>,
+    #[prost(int64, optional, tag = "5")]
+    pub(crate) version: Option<i64>,
+    #[prost(message, optional, tag = "6")]
+    pub(crate) offset_option: Option<OffsetOption>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct NotifyUnsubscribeLiteCommand {
+    #[prost(string, tag = "1")]
+    pub(crate) lite_topic: String,
+}
+
 impl Command {
     /// What pairs a command with its result.
     pub(crate) fn nonce(&mut self) -> Option<&mut String> {
@@ -298,7 +322,9 @@ impl Command {
             | Self::VerifyMessageResult(VerifyMessageResult { nonce })
             | Self::PrintThreadStackTraceCommand(PrintThreadStackTraceCommand { nonce })
             | Self::VerifyMessageCommand(VerifyMessageCommand { nonce, .. }) => Some(nonce),
-            Self::Settings(_) | Self::RecoverOrphanedTransactionCommand(_) => None,
+            Self::Settings(_) | Self::RecoverOrphanedTransactionCommand(_) | Self::NotifyUnsubscribeLiteCommand(_) => {
+                None
+            }
         }
     }
 

@@ -207,6 +207,7 @@ fn pull_headers_decode_and_encode_like_apaches() {
         PullMessageRequestHeader {
             consumer_group: "CG".into(),
             topic: "TopicTest".into(),
+            after: None,
             lite_topic: None,
             queue_id: 3,
             queue_offset: 4_294_967_296,

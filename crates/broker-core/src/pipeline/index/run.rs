@@ -17,12 +17,12 @@ const LOOKUP_ENTRIES: u64 = 128;
 const STREAM_ENTRIES: u64 = 32 * 1024;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Entry {
-    pub(super) key: u64,
+pub(crate) struct Entry {
+    pub(crate) key: u64,
     /// Of the record in the commit log.
-    pub(super) position: i64,
-    /// Seconds since the epoch, from which it is no longer needed.
-    pub(super) until: u32,
+    pub(crate) position: i64,
+    /// The horizon from which it is no longer needed.
+    pub(crate) until: u32,
 }
 
 impl Entry {
@@ -47,7 +47,7 @@ pub(super) struct Summary {
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Run {
+pub(crate) struct Run {
     pub(super) summary: Summary,
     file: Arc<dyn File>,
     /// While it fits into the memory for filters.
@@ -104,7 +104,7 @@ impl Run {
     }
 
     /// Adds the positions that have this key.
-    pub(super) fn find(&self, key: u64, positions: &mut Vec<i64>) -> io::Result<()> {
+    pub(crate) fn find(&self, key: u64, positions: &mut Vec<i64>) -> io::Result<()> {
         if self.filter.as_ref().is_some_and(|filter| !filter.may_have(key)) {
             return Ok(());
         }

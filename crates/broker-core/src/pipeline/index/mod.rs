@@ -1,7 +1,7 @@
-//! Maps the keys of marked records to their positions in the commit log.
+//! Maps keys to positions in the commit log, for deduplication and for lite topics.
 //!
 //! New entries are in a table in memory, and older ones in [files](files). An entry may be outdated, as after a truncation, because
-//! every hit is checked against its record.
+//! every hit is checked against its record. It is dropped once its owner's horizon, a time or a position, has reached its `until`.
 
 mod files;
 mod filter;
@@ -12,11 +12,10 @@ use std::io;
 use std::sync::Arc;
 
 pub(super) use files::Files;
+use rocketmq_codec::message::RecordParts;
 use rocketmq_store::{MessageStore, StoreError};
-use run::{Entry, Run};
+pub(super) use run::{Entry, Run};
 use table::Table;
-
-use super::marks::Marked;
 
 /// A table of this many entries is written to a file. It just fits into 2^19 buckets.
 const TABLE_ENTRIES: usize = 400_000;
@@ -24,15 +23,15 @@ const TABLE_ENTRIES: usize = 400_000;
 const MAX_TABLE_ENTRIES: usize = 2 * TABLE_ENTRIES;
 
 #[derive(Debug, Default)]
-pub(super) struct Index {
+pub(crate) struct Index {
     table: Table,
     /// The table before, until it is in a file.
     sealed: Option<Arc<Table>>,
     runs: Vec<Run>,
     /// The records before this position are indexed; `None` if all are, because the writer adds them itself.
     followed: Option<i64>,
-    /// When the latest retry was stored.
-    pub(super) last_retry_ms: i64,
+    /// A number of the owner's, which is saved with the entries.
+    pub(super) note: i64,
 }
 
 impl Index {
@@ -57,38 +56,52 @@ impl Index {
         self.followed = Some(self.position(store));
     }
 
-    /// Indexes the next records, and returns whether none are left. `is_writer` says that all further ones come through [`add`](Self::add).
-    pub(super) fn follow(&mut self, store: &MessageStore, max_bytes: u64, is_writer: bool) -> Result<bool, StoreError> {
+    /// From now on the owner inserts the entries of the records that it appends.
+    pub(super) fn stop_following(&mut self) {
+        self.followed = None;
+    }
+
+    /// Indexes the next records, and returns whether none are left. `is_writer` says that all further ones are inserted as
+    /// they are appended.
+    pub(super) fn follow(
+        &mut self,
+        store: &MessageStore,
+        (max_bytes, is_writer): (u64, bool),
+        add: impl Fn(&mut Self, &RecordParts<'_>),
+    ) -> Result<bool, StoreError> {
         let Some(from) = self.followed else { return Ok(true) };
         let end = store.max_physical_offset();
         let next = store.walk_log(from, max_bytes, |record| {
-            self.add(&Marked::of(*record));
+            add(self, record);
             !self.is_full()
         })?;
         self.followed = Some(next).filter(|next| !is_writer || *next < end);
         Ok(next >= end)
     }
 
-    pub(super) fn add(&mut self, marked: &Marked<'_>) {
-        self.last_retry_ms = self.last_retry_ms.max(marked.retried_ms.unwrap_or_default());
-        for (key, until_ms) in marked.entries() {
-            let (position, until) = (marked.record.physical_offset(), seconds(until_ms).saturating_add(1));
-            self.table.insert(Entry { key, position, until }, seconds(marked.record.store_timestamp()));
-        }
+    pub(super) fn insert(&mut self, entry: Entry, horizon: u32) {
+        self.table.insert(entry, horizon);
     }
 
     /// Adds the positions that may have this key.
     pub(super) fn find(&self, key: u64, positions: &mut Vec<i64>) -> io::Result<()> {
+        self.find_in_memory(key, positions);
+        self.runs.iter().try_for_each(|run| run.find(key, positions))
+    }
+
+    pub(super) fn find_in_memory(&self, key: u64, positions: &mut Vec<i64>) {
         self.table.find(key, positions);
         self.sealed.iter().for_each(|sealed| sealed.find(key, positions));
-        self.runs.iter().try_for_each(|run| run.find(key, positions))
+    }
+
+    /// The files with entries that outlast a horizon, in the order in which they end.
+    pub(super) fn runs_after(&self, horizon: u32) -> Vec<Run> {
+        let mut runs: Vec<_> = self.runs.iter().filter(|run| run.summary.until > horizon).cloned().collect();
+        runs.sort_by_key(|run| run.summary.until);
+        runs
     }
 
     pub(super) fn log_truncated(&mut self, end: i64) {
         self.followed = self.followed.map(|followed| followed.min(end));
     }
-}
-
-fn seconds(time_ms: i64) -> u32 {
-    u32::try_from(time_ms.max(0) / 1_000).unwrap_or(u32::MAX)
 }

@@ -1,8 +1,8 @@
-//! The directory `deduplication/`: the runs of the index, and a manifest that lists them and says up to where they cover the log.
+//! The directory of an index: its runs, and a manifest that lists them and says up to where they cover the log.
 //!
 //! A run is durable before the manifest names it, and is deleted after the manifest has dropped it.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::{io, mem};
 
@@ -13,8 +13,8 @@ use rocketmq_store::config_file::ConfigFile;
 use rocketmq_store::{MessageStore, StoreError};
 use serde::{Deserialize, Serialize};
 
+use super::Index;
 use super::run::{Entry, Run, Summary, merged};
-use super::{Index, seconds};
 
 /// The manifest follows the log in steps of this size, which bounds what a start has to read. At a stop the step is smaller.
 const CHECKPOINT_BYTES: i64 = 256 << 20;
@@ -29,39 +29,43 @@ const MAX_RUN_ENTRIES: u64 = 32_000_000;
 #[serde(rename_all = "camelCase")]
 struct Manifest {
     position: i64,
-    last_retry_ms: i64,
+    note: i64,
     runs: Vec<Summary>,
 }
 
 #[derive(Debug)]
-pub(in super::super) struct Files {
+pub(crate) struct Files {
     fs: Arc<dyn Fs>,
     directory: PathBuf,
     manifest: ConfigFile,
     /// The index's runs cover the log up to here, and with its sealed table up to `sealed_position`.
     position: i64,
     sealed_position: i64,
+    /// The index's note at those two moments.
+    note: i64,
+    sealed_note: i64,
     /// Whether the manifest differs from that.
     is_outdated: bool,
     last_number: u64,
 }
 
 impl Files {
-    /// Without usable files the index is built from the records that were stored since `needed_from_ms`. The text says what was wrong
-    /// with them.
-    pub(in super::super) fn load(
+    /// Without usable files the index is built from the position that `begin` returns. The text says what was wrong with them.
+    pub(crate) fn load(
         fs: &Arc<dyn Fs>,
-        root: &Path,
+        directory: PathBuf,
         store: &MessageStore,
-        needed_from_ms: i64,
+        begin: impl FnOnce(&mut Index) -> Result<i64, StoreError>,
     ) -> Result<(Self, Index, Option<String>), StoreError> {
-        let directory = root.join("deduplication");
         let manifest = ConfigFile::new(Arc::clone(fs), directory.join("manifest.json"));
-        let (fs, (position, sealed_position, is_outdated, last_number)) = (Arc::clone(fs), Default::default());
-        let mut files = Self { fs, directory, manifest, position, sealed_position, is_outdated, last_number };
+        let (fs, (position, sealed_position, note, sealed_note, is_outdated, last_number)) =
+            (Arc::clone(fs), Default::default());
+        let mut files =
+            Self { fs, directory, manifest, position, sealed_position, note, sealed_note, is_outdated, last_number };
         let (loaded, damage) = files.read().map_or_else(|error| (None, Some(error.to_string())), |it| (it, None));
-        let (index, end) = (loaded.unwrap_or_default(), store.max_physical_offset());
-        let position = index.followed.map_or_else(|| store.position_at_time(needed_from_ms), Ok)?;
+        let (mut index, end) = (loaded.unwrap_or_default(), store.max_physical_offset());
+        let position = index.followed.map_or_else(|| begin(&mut index), Ok)?;
+        files.note = index.note;
         (files.position, files.is_outdated) = (position.min(end), position > end || damage.is_some());
         files.last_number = index.runs.iter().map(|run| run.summary.number).max().unwrap_or_default();
         let followed = Some(files.position);
@@ -70,11 +74,11 @@ impl Files {
 
     fn read(&self) -> io::Result<Option<Index>> {
         let Some(loaded) = self.manifest.load(json::from_slice::<Manifest>)? else { return Ok(None) };
-        let Manifest { position, last_retry_ms, runs } = loaded.value;
+        let Manifest { position, note, runs } = loaded.value;
         let open = |summary: Summary| Run::open(self.fs.open(&self.path(summary.number), OpenMode::Read)?, summary);
         let mut runs = runs.into_iter().map(open).collect::<io::Result<Vec<_>>>()?;
         choose_filters(&mut runs)?;
-        Ok(Some(Index { runs, followed: Some(position), last_retry_ms, ..Index::default() }))
+        Ok(Some(Index { runs, followed: Some(position), note, ..Index::default() }))
     }
 
     fn path(&self, number: u64) -> PathBuf {
@@ -82,14 +86,13 @@ impl Files {
     }
 
     /// Does what is due of writing the table, merging and deleting. `index` is locked only for moments.
-    pub(in super::super) fn maintain(
+    pub(crate) fn maintain(
         &mut self,
         index: &Mutex<Index>,
         store: &MessageStore,
-        now_ms: i64,
+        horizon: u32,
         is_last: bool,
     ) -> io::Result<()> {
-        let now = seconds(now_ms);
         let (sealed, mut runs) = {
             let index = &mut *index.lock();
             // What a power cut takes from the log is replaced by other records.
@@ -98,26 +101,27 @@ impl Files {
             let is_due = index.should_be_written() || position - self.position >= step;
             if is_due && index.sealed.is_none() {
                 (index.sealed, self.sealed_position) = (Some(Arc::new(mem::take(&mut index.table))), position);
+                self.sealed_note = index.note;
             }
             (index.sealed.clone(), index.runs.clone())
         };
         let count = runs.len();
-        runs.retain(|run| run.summary.until > now);
+        runs.retain(|run| run.summary.until > horizon);
         if let Some(table) = sealed {
-            let mut entries: Vec<_> = table.entries().filter(|entry| entry.until > now).collect();
+            let mut entries: Vec<_> = table.entries().filter(|entry| entry.until > horizon).collect();
             entries.sort_unstable_by_key(|entry| entry.key);
             if !entries.is_empty() {
                 runs.push(self.write(entries.len() as u64, entries.into_iter().map(Ok))?);
             }
             self.install(index, runs.clone())?;
-            (index.lock().sealed, self.position) = (None, self.sealed_position);
+            (index.lock().sealed, self.position, self.note) = (None, self.sealed_position, self.sealed_note);
         } else if runs.len() < count {
             self.install(index, runs.clone())?;
         }
         self.save(index)?;
         let parts = if is_last { Vec::new() } else { due_for_merge(&runs) };
         if parts.len() > 1 {
-            let needed = merged(&parts).filter(|entry| entry.as_ref().ok().is_none_or(|entry| entry.until > now));
+            let needed = merged(&parts).filter(|entry| entry.as_ref().ok().is_none_or(|entry| entry.until > horizon));
             runs.retain(|run| parts.iter().all(|part| part.summary.number != run.summary.number));
             runs.push(self.write(parts.iter().map(|part| part.summary.count).sum(), needed)?);
             self.install(index, runs)?;
@@ -148,11 +152,8 @@ impl Files {
         if !self.is_outdated {
             return Ok(());
         }
-        let manifest = {
-            let Index { runs, last_retry_ms, .. } = &*index.lock();
-            let runs = runs.iter().map(|run| run.summary).collect();
-            Manifest { position: self.position, last_retry_ms: *last_retry_ms, runs }
-        };
+        let runs = index.lock().runs.iter().map(|run| run.summary).collect();
+        let manifest = Manifest { position: self.position, note: self.note, runs };
         self.fs.create_dir_all_durably(&self.directory)?;
         self.manifest.persist(&json::to_vec(&manifest))?;
         for entry in self.fs.read_dir(&self.directory)? {
@@ -167,7 +168,7 @@ impl Files {
     }
 
     /// To be called before the log is truncated, so that no start skips the records that replace its end.
-    pub(in super::super) fn rewind(&mut self, index: &Mutex<Index>, end: i64) -> io::Result<()> {
+    pub(crate) fn rewind(&mut self, index: &Mutex<Index>, end: i64) -> io::Result<()> {
         self.sealed_position = self.sealed_position.min(end);
         if end >= self.position {
             return Ok(());

@@ -1,0 +1,345 @@
+//! Lite topics and their groups, as tools show them (`LiteManagerProcessor.java`). What passes over all lite topics blocks.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::sync::Arc;
+
+use rocketmq_codec::body::SubscriptionGroupConfig;
+use rocketmq_codec::message::lite::queue_name;
+use rocketmq_codec::{Refusal, response_code};
+use serde::Serialize;
+use serde_json::{Value, json};
+use smol_str::SmolStr;
+
+use crate::context::Core;
+use crate::limits;
+use crate::meta::lite::{LiteGroup, expiration_minutes};
+use crate::meta::topic::Topic;
+use crate::pipeline::lite::group::Group;
+use crate::pipeline::lite::state::Parent;
+use crate::pipeline::lite::topic::{LiteTopic, Span};
+
+/// Names in one response.
+pub const MAX_LISTED: usize = 10_000;
+
+fn parent_topic(core: &Core, parent: &str) -> Result<Arc<Topic>, Refusal> {
+    let topic = core.meta.topics.find(parent)?;
+    let remark = || format!("topic {parent} has no lite topics: its attribute message.type is not LITE");
+    topic.is_lite().then_some(topic).ok_or_else(|| Refusal::new(response_code::INVALID_PARAMETER, remark()))
+}
+
+/// The parent of a lite group.
+pub fn parent_of(core: &Core, group: &str) -> Result<String, Refusal> {
+    let missing = || Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, format!("Group [{group}] not exist."));
+    let config = core.meta.groups.get(group).ok_or_else(missing)?;
+    let ordinary = || Refusal::new(response_code::INVALID_PARAMETER, format!("Group [{group}] is not a LITE group."));
+    LiteGroup::of(&config).map(|lite| lite.parent.to_owned()).ok_or_else(ordinary)
+}
+
+/// The lite groups of a parent.
+pub(super) fn bound_groups(core: &Core, parent: &str) -> BTreeSet<String> {
+    let groups = if core.writer.lite.is_active() { core.meta.groups.lite_groups() } else { Vec::new() };
+    groups.into_iter().filter(|(_, own)| own == parent).map(|(group, _)| group).collect()
+}
+
+/// A lite group that looks at the lite topics of its parent.
+struct Viewer {
+    group: String,
+    is_wildcard: bool,
+    /// Retention has taken the messages before this position.
+    start: i64,
+}
+
+impl Viewer {
+    fn of(core: &Core, config: &SubscriptionGroupConfig, parent: &str) -> Option<Self> {
+        let is_wildcard = LiteGroup::of(config).filter(|lite| lite.parent == parent)?.is_wildcard();
+        Some(Self { group: config.group_name.clone(), is_wildcard, start: core.store.readable_from(parent) })
+    }
+
+    fn named(core: &Core, group: &str, parent: &str) -> Option<Self> {
+        Self::of(core, &*core.meta.groups.get(group)?, parent)
+    }
+
+    /// The offset at which it continues; `None` unless it follows that name.
+    fn offset(&self, parent: &Parent, name: &str, topic: &LiteTopic) -> Option<i64> {
+        let group = parent.groups.get(&*self.group);
+        let offset = group.map_or(topic.span.first, |group| topic.start(group.number).max(topic.span.first));
+        let offset = if topic.span.last_position < self.start { topic.span.next } else { offset };
+        (self.is_wildcard || group.is_some_and(|group| group.follows(name, topic))).then_some(offset)
+    }
+}
+
+/// Keeps the `limit` least items.
+struct Least<T> {
+    heap: BinaryHeap<T>,
+    limit: usize,
+}
+
+impl<T: Ord> Least<T> {
+    fn new(limit: usize) -> Self {
+        Self { heap: BinaryHeap::new(), limit }
+    }
+
+    fn add(&mut self, item: T) {
+        self.heap.push(item);
+        if self.heap.len() > self.limit {
+            self.heap.pop();
+        }
+    }
+}
+
+/// Span and offset of a name that lags.
+type Lagging = (SmolStr, [i64; 4], i64);
+
+/// A group on all lite topics that it follows.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Progress {
+    /// The sum of their ends.
+    pub(super) end: i64,
+    pub(super) lag: i64,
+    pub(super) in_flight: i64,
+    /// Store time of the oldest unconsumed message, among the names whose last messages are the oldest.
+    pub(super) oldest_ms: Option<i64>,
+}
+
+/// Also returns the `count` names with the largest lag, and those that have waited longest.
+fn measure(core: &Core, viewer: &Viewer, parent: &str, count: usize) -> Result<(Progress, [Vec<LagInfo>; 2]), Refusal> {
+    let (mut progress, mut largest, mut oldest) = (Progress::default(), Least::new(count), Least::new(count.max(16)));
+    core.writer.lite.pass(parent, |of_parent, range| {
+        for (name, topic) in &of_parent.topics[range] {
+            let (Some(offset), span) = (viewer.offset(of_parent, name, topic), topic.span) else { continue };
+            (progress.end, progress.lag) = (progress.end + span.next, progress.lag + span.next - offset);
+            if offset < span.next {
+                // The position of the message at the offset would take a read, so it is estimated.
+                let share = (offset - span.first) as f64 / (span.next - 1 - span.first).max(1) as f64;
+                let position = span.first_position + ((span.last_position - span.first_position) as f64 * share) as i64;
+                let lagging: Lagging = (name.as_ref().into(), span.into(), offset);
+                largest.add((Reverse(span.next - offset), lagging.clone()));
+                oldest.add((position, lagging));
+            }
+        }
+    });
+    let in_flight =
+        |group: &Group| group.batches.values().filter(|it| !it.is_overdue).flat_map(|it| it.info.pending()).count();
+    let in_flight = core.writer.lite.view(|state| state.parents.get(parent)?.groups.get(&*viewer.group).map(in_flight));
+    progress.in_flight = (in_flight.unwrap_or(0) as i64).min(progress.lag);
+    let info = |(name, span, offset): Lagging| {
+        let mut reader = core.writer.lite.reader(parent, &name, span.into());
+        let offset = offset.max(reader.min_offset()?);
+        let (lag_count, earliest_unconsumed_timestamp) =
+            (reader.span.next - offset, reader.stamp(offset)?.map_or(-1, |it| it.1));
+        Ok(LagInfo { lite_topic: name, lag_count, earliest_unconsumed_timestamp })
+    };
+    let largest = largest.heap.into_sorted_vec().into_iter().map(|(_, it)| info(it)).collect::<Result<_, Refusal>>()?;
+    let mut oldest: Vec<_> = oldest.heap.into_iter().map(|(_, it)| info(it)).collect::<Result<_, Refusal>>()?;
+    oldest.retain(|info| info.earliest_unconsumed_timestamp >= 0);
+    oldest.sort_by_key(|info| info.earliest_unconsumed_timestamp);
+    progress.oldest_ms = oldest.first().map(|info| info.earliest_unconsumed_timestamp);
+    oldest.truncate(count);
+    Ok((progress, [largest, oldest]))
+}
+
+/// `None` unless the group consumes the lite topics of this topic.
+pub(super) fn progress(core: &Core, group: &str, topic: &str) -> Result<Option<Progress>, Refusal> {
+    let viewer = core.writer.lite.is_active().then(|| Viewer::named(core, group, topic)).flatten();
+    viewer.map(|viewer| Ok(measure(core, &viewer, topic, 0)?.0)).transpose()
+}
+
+/// Whether this broker has ever had a parent.
+pub fn has_lite_topics(core: &Core) -> bool {
+    core.writer.lite.is_active()
+}
+
+/// `LiteLagInfo.java`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct LagInfo {
+    lite_topic: SmolStr,
+    lag_count: i64,
+    earliest_unconsumed_timestamp: i64,
+}
+
+/// `GetBrokerLiteInfoResponseBody.java`.
+pub fn of_broker(core: &Core) -> Value {
+    let (config, topics) = (core.meta.config(), core.meta.topics.all());
+    let parents = topics.iter().filter(|topic| topic.is_lite());
+    let minutes: BTreeMap<_, _> = parents.map(|it| (it.name(), expiration_minutes(&it.config().attributes))).collect();
+    let mut groups: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+    for (group, parent) in core.meta.groups.lite_groups() {
+        groups.entry(parent).or_default().insert(group);
+    }
+    let mut offsets = 0;
+    for parent in minutes.keys() {
+        core.writer
+            .lite
+            .pass(parent, |of, range| offsets += of.topics[range].values().map(LiteTopic::offset_count).sum::<usize>());
+    }
+    core.writer.lite.view(|state| {
+        json!({
+            "storeType": "default",
+            "maxLmqNum": if config.enable_lmq_quota { config.max_lmq_consume_queue_num } else { limits::MAX_LITE_TOPICS },
+            "currentLmqNum": state.topic_count(),
+            "liteSubscriptionCount": state.groups().map(Group::subscriptions).sum::<usize>(),
+            "orderInfoCount": state.groups().map(|group| group.batches.len()).sum::<usize>(),
+            "cqTableSize": state.topic_count() + topics.len(),
+            "offsetTableSize": offsets,
+            "eventMapSize": state.groups().map(|group| group.members.len()).sum::<usize>(),
+            "topicMeta": minutes,
+            "groupMeta": groups,
+        })
+    })
+}
+
+/// `GetParentTopicInfoResponseBody.java`.
+pub fn of_parent(core: &Core, parent: &str) -> Result<Value, Refusal> {
+    let ttl = expiration_minutes(&parent_topic(core, parent)?.config().attributes);
+    let (all, own) =
+        core.writer.lite.view(|it| (it.topic_count(), it.parents.get(parent).map_or(0, |of| of.topics.len())));
+    Ok(
+        json!({ "topic": parent, "ttl": ttl, "groups": bound_groups(core, parent), "lmqNum": all, "liteTopicCount": own }),
+    )
+}
+
+/// Min and max offset, and the store time of the last message or 0.
+fn extent(core: &Core, parent: &str, name: &str, span: Span) -> Result<[i64; 3], Refusal> {
+    let mut reader = core.writer.lite.reader(parent, name, span);
+    Ok([reader.min_offset()?, span.next, reader.stamp(span.next - 1)?.map_or(0, |(_, stored_ms)| stored_ms)])
+}
+
+/// `GetLiteTopicInfoResponseBody.java`. A name counts as this broker's if it has messages here.
+pub fn of_topic(core: &Core, parent: &str, name: &str) -> Result<Value, Refusal> {
+    parent_topic(core, parent)?;
+    let span = core.writer.lite.view(|state| state.span(parent, name));
+    let mut subscribers = Vec::new();
+    for viewer in bound_groups(core, parent).iter().filter_map(|group| Viewer::named(core, group, parent)) {
+        core.writer.lite.view(|state| {
+            let Some(group) = state.parents.get(parent).and_then(|of| of.groups.get(&*viewer.group)) else { return };
+            let all = (viewer.is_wildcard && !group.members.is_empty()).then_some("*");
+            let clients = group.subscribers(name).iter().map(SmolStr::as_str).chain(all);
+            subscribers.extend(clients.map(|client| json!({ "clientId": client, "group": viewer.group })));
+        });
+    }
+    let [min, max, last_ms] = extent(core, parent, name, span.unwrap_or_default())?;
+    Ok(json!({
+        "parentTopic": parent,
+        "liteTopic": name,
+        "subscriber": subscribers,
+        "topicOffset": { "minOffset": min, "maxOffset": max, "lastUpdateTimestamp": last_ms },
+        "shardingToBroker": span.is_some() || core.neighbors().is_empty(),
+    }))
+}
+
+/// `GetLiteClientInfoResponseBody.java`.
+pub fn of_member(core: &Core, [parent, group, client]: [&str; 3], max_count: usize) -> Result<Value, Refusal> {
+    parent_topic(core, parent)?;
+    if parent_of(core, group)? != parent {
+        return Err(Refusal::new(
+            response_code::INVALID_PARAMETER,
+            format!("Subscription [{group}]-[{parent}] not match."),
+        ));
+    }
+    let mut info = json!({ "parentTopic": parent, "group": group, "clientId": client, "liteTopicCount": -1 });
+    core.writer.lite.view(|state| {
+        let member = state.parents.get(parent)?.groups.get(group)?.members.get(client)?;
+        let silent_ms = core.clock.uptime().saturating_sub(member.seen).as_millis() as i64;
+        let names = member.names.iter().take(max_count.min(MAX_LISTED)).map(|name| queue_name(parent, name));
+        (info["liteTopicCount"], info["liteTopicSet"]) = (member.names.len().into(), names.collect());
+        (info["lastAccessTime"], info["lastConsumeTime"]) =
+            ((core.clock.now_ms() - silent_ms).into(), member.consumed_ms.into());
+        Some(())
+    });
+    Ok(info)
+}
+
+/// `GetLiteGroupInfoResponseBody.java`, for one name or for the `count` that lag most.
+pub fn of_group(core: &Core, group: &str, name: Option<&str>, count: usize) -> Result<Value, Refusal> {
+    let parent = parent_of(core, group)?;
+    let mut info =
+        json!({ "group": group, "parentTopic": parent, "totalLagCount": 0, "earliestUnconsumedTimestamp": -1 });
+    let Some(viewer) = Viewer::named(core, group, &parent) else { return Ok(info) };
+    let Some(name) = name else {
+        let (progress, [largest, oldest]) = measure(core, &viewer, &parent, count.min(MAX_LISTED))?;
+        (info["totalLagCount"], info["earliestUnconsumedTimestamp"]) =
+            (progress.lag.into(), progress.oldest_ms.unwrap_or(-1).into());
+        (info["lagCountTopK"], info["lagTimestampTopK"]) = (json!(largest), json!(oldest));
+        return Ok(info);
+    };
+    info["liteTopic"] = name.into();
+    let found = core.writer.lite.view(|state| {
+        let of_parent = state.parents.get(&*parent)?;
+        of_parent.topics.get(name).map(|topic| (topic.span, viewer.offset(of_parent, name, topic)))
+    });
+    match found {
+        None => info["totalLagCount"] = (-1).into(),
+        Some((_, None)) => {}
+        Some((span, Some(offset))) => {
+            let mut reader = core.writer.lite.reader(&parent, name, span);
+            let offset = offset.max(reader.min_offset()?);
+            let time = |offset| Ok::<_, Refusal>(reader.stamp(offset)?.map(|(_, stored_ms)| stored_ms));
+            (info["totalLagCount"], info["earliestUnconsumedTimestamp"]) =
+                ((span.next - offset).into(), time(offset)?.unwrap_or(-1).into());
+            info["liteTopicOffsetWrapper"] = json!({ "brokerOffset": span.next, "consumerOffset": offset, "lastTimestamp": time(offset - 1)?.unwrap_or(0) });
+        }
+    }
+    Ok(info)
+}
+
+/// Which names of a parent to list.
+#[derive(Debug, Default)]
+pub struct Listing<'a> {
+    /// Only those that begin with this.
+    pub prefix: &'a str,
+    /// Only those that sort after this.
+    pub after: &'a str,
+    /// Only this group's lag counts, instead of that of each group.
+    pub group: Option<&'a str>,
+    /// The largest lag comes first, instead of the first name.
+    pub by_lag: bool,
+    /// At most [`MAX_LISTED`].
+    pub count: usize,
+}
+
+/// Not Apache's: `total` names have the prefix, and `liteTopics` are the first, each with the lag of the groups that follow it.
+pub fn list(core: &Core, parent: &str, asked: &Listing<'_>) -> Result<Value, Refusal> {
+    parent_topic(core, parent)?;
+    limits::check(asked.count, MAX_LISTED, "lite topics in one response")?;
+    if let Some(group) = asked
+        .group
+        .map(|group| parent_of(core, group).map(|own| (own != parent).then_some(group)))
+        .transpose()?
+        .flatten()
+    {
+        return Err(Refusal::new(
+            response_code::INVALID_PARAMETER,
+            format!("group {group} does not consume topic {parent}"),
+        ));
+    }
+    let groups = bound_groups(core, parent).into_iter().filter(|group| asked.group.is_none_or(|only| only == group));
+    let viewers: Vec<_> = groups.filter_map(|group| Viewer::named(core, &group, parent)).collect();
+    let (mut total, mut first, start) = (0, Least::new(asked.count), core.store.readable_from(parent));
+    core.writer.lite.pass(parent, |of_parent, range| {
+        let topics = of_parent.topics[range].iter();
+        for (name, topic) in
+            topics.filter(|(name, topic)| name.starts_with(asked.prefix) && topic.span.last_position >= start)
+        {
+            total += 1;
+            let offsets = || viewers.iter().map(|viewer| viewer.offset(of_parent, name, topic));
+            let rank =
+                Reverse(offsets().flatten().min().filter(|_| asked.by_lag).map_or(0, |least| topic.span.next - least));
+            let is_among_first = first.heap.len() < first.limit
+                || first
+                    .heap
+                    .peek()
+                    .is_some_and(|(last_rank, last, ..): &(_, SmolStr, _, _)| (rank, &**name) < (*last_rank, &**last));
+            if **name > *asked.after && is_among_first {
+                first.add((rank, name.as_ref().into(), <[i64; 4]>::from(topic.span), offsets().collect::<Vec<_>>()));
+            }
+        }
+    });
+    let listed = first.heap.into_sorted_vec().into_iter().map(|(_, name, span, offsets)| {
+        let [min, max, last_ms] = extent(core, parent, &name, span.into())?;
+        let lags = viewers.iter().zip(offsets).filter_map(|(viewer, offset)| Some((&viewer.group, max - offset?.max(min))));
+        Ok(json!({ "name": name, "minOffset": min, "maxOffset": max, "lastTimestamp": last_ms, "lag": lags.collect::<BTreeMap<_, _>>() }))
+    });
+    Ok(json!({ "total": total, "liteTopics": listed.collect::<Result<Vec<_>, Refusal>>()? }))
+}

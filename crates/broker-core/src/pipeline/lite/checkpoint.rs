@@ -1,0 +1,185 @@
+//! The state of the lite topics as lines of JSON: in `config/liteTopics.jsonl`, and on its way to a slave.
+//!
+//! It is written in steps while the state changes. So it has everything before the position in its first line, and some of what precedes
+//! the one in its last. The records in between make it exact.
+
+use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use rocketmq_env::{File, Fs, OpenMode};
+use rocketmq_store::MessageStore;
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+
+use super::entry::Entry;
+use super::state::{Parent, State};
+use super::topic::Span;
+
+pub(super) const FILE: &str = "config/liteTopics.jsonl";
+/// Lite topics that are read under the lock at a time.
+const STEP: usize = 1_024;
+const BUFFER_BYTES: usize = 1 << 20;
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+enum Line {
+    Start { position: i64, is_foreign: bool },
+    Topics { parent: SmolStr, spans: Vec<(SmolStr, Span)> },
+    Entry(Entry),
+    End { position: i64, confirmed: i64 },
+}
+
+/// The part of the log that a checkpoint stands for.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Reach {
+    pub(super) from: i64,
+    pub(super) to: i64,
+    /// How much of that all in-sync replicas had.
+    pub(super) confirmed: i64,
+}
+
+pub(super) fn write(
+    state: &Mutex<State>,
+    store: &MessageStore,
+    confirmed: i64,
+    out: &mut impl Write,
+) -> io::Result<Reach> {
+    let mut put =
+        |line: Line| serde_json::to_writer(&mut *out, &line).map_err(io::Error::from).and(out.write_all(b"\n"));
+    let position = |state: &State| state.applied.unwrap_or_else(|| store.max_physical_offset());
+    let (from, is_foreign, parents) = {
+        let state = state.lock();
+        (position(&state), state.is_foreign, state.parents.keys().cloned().collect::<Vec<_>>())
+    };
+    put(Line::Start { position: from, is_foreign })?;
+    for name in &parents {
+        let lines = subscriptions(name, state.lock().parent(name).0);
+        lines.into_iter().try_for_each(&mut put)?;
+        let mut end = usize::MAX;
+        while end > 0 {
+            let lines = topics(name, state.lock().parent(name).0, &mut end);
+            lines.into_iter().try_for_each(&mut put)?;
+        }
+    }
+    let to = position(&state.lock());
+    put(Line::End { position: to, confirmed })?;
+    Ok(Reach { from, to, confirmed })
+}
+
+fn subscriptions(name: &SmolStr, parent: &Parent) -> Vec<Line> {
+    let members = parent.groups.iter().flat_map(|(group, of)| of.members.iter().map(move |member| (group, member)));
+    let entries = members.filter(|(_, (_, member))| !member.names.is_empty()).map(|(group, (client, member))| {
+        let (parent, names) = (name.clone(), member.names.iter().cloned().collect());
+        Entry::Subscribed { parent, group: group.clone(), client: client.clone(), names }
+    });
+    entries.map(Line::Entry).collect()
+}
+
+/// The last lite topics before the index `end`, which it moves, with their offsets.
+fn topics(name: &SmolStr, parent: &Parent, end: &mut usize) -> Vec<Line> {
+    let before = parent.topics.len().min(*end);
+    *end = before.saturating_sub(STEP);
+    let topics = || parent.topics[*end..before].iter();
+    let spans = topics().map(|(name, topic)| (name.as_ref().into(), topic.span)).collect();
+    let offsets = parent.groups.iter().filter_map(|(group, of)| {
+        let offsets = topics().filter_map(|(name, topic)| Some((topic.offset(of.number)?, name)));
+        let offsets: Vec<_> = offsets.map(|(offset, name)| (name.as_ref().into(), offset)).collect();
+        (!offsets.is_empty()).then(|| Entry::Offsets {
+            parent: name.clone(),
+            group: group.clone(),
+            at: i64::MAX,
+            offsets,
+        })
+    });
+    [Line::Topics { parent: name.clone(), spans }].into_iter().chain(offsets.map(Line::Entry)).collect()
+}
+
+pub(super) fn read(text: impl BufRead) -> io::Result<(State, Reach)> {
+    let mut state = State::default();
+    for line in text.split(b'\n') {
+        match (serde_json::from_slice(&line?)?, state.applied) {
+            (Line::Start { position, is_foreign }, _) => {
+                (state.applied, state.is_foreign) = (Some(position), is_foreign)
+            }
+            (_, None) => break,
+            (Line::Topics { parent, spans }, _) => {
+                let (parent, _) = state.parent(&parent);
+                spans.into_iter().for_each(|(name, span)| parent.insert(&name, span));
+            }
+            (Line::Entry(entry), _) => state.apply(&entry),
+            (Line::End { position: to, confirmed }, Some(from)) => return Ok((state, Reach { from, to, confirmed })),
+        }
+    }
+    Err(io::Error::other("it is incomplete"))
+}
+
+#[derive(Debug)]
+pub(super) struct CheckpointFile {
+    fs: Arc<dyn Fs>,
+    path: PathBuf,
+    /// `None` without a usable file.
+    pub(super) reach: Option<Reach>,
+    pub(super) bytes: u64,
+}
+
+impl CheckpointFile {
+    pub(super) fn new(fs: &Arc<dyn Fs>, root: &Path) -> Self {
+        Self { fs: Arc::clone(fs), path: root.join(FILE), reach: None, bytes: 0 }
+    }
+
+    /// `None` if there is no file.
+    pub(super) fn load(&mut self) -> io::Result<Option<State>> {
+        if !self.fs.exists(&self.path)? {
+            return Ok(None);
+        }
+        let mut stream = Stream { file: self.fs.open(&self.path, OpenMode::Read)?, position: 0 };
+        let (state, reach) = read(BufReader::with_capacity(BUFFER_BYTES, &mut stream))?;
+        (self.reach, self.bytes) = (Some(reach), stream.position);
+        Ok(Some(state))
+    }
+
+    pub(super) fn save(&mut self, state: &Mutex<State>, store: &MessageStore) -> io::Result<()> {
+        let (temporary, directory) = (self.path.with_extension("tmp"), self.path.parent().unwrap_or(&self.path));
+        self.fs.create_dir_all_durably(directory)?;
+        let mut stream = Stream { file: self.fs.open(&temporary, OpenMode::CreateTruncate)?, position: 0 };
+        let mut out = BufWriter::with_capacity(BUFFER_BYTES, &mut stream);
+        let written = write(state, store, 0, &mut out).and_then(|reach| out.flush().map(|()| reach));
+        drop(out);
+        let Stream { file, position } = stream;
+        let written = written.and_then(|reach| file.sync_all().map(|()| reach));
+        drop(file);
+        // On a full disk its space is needed. If this fails too, the next attempt reuses the name.
+        let reach = written.inspect_err(|_| drop(self.fs.remove_file(&temporary)))?;
+        // What a power cut takes from the log is replaced by other records.
+        store.flush().map_err(io::Error::other)?;
+        // If one of the next two calls fails, either file may be the one that a start finds.
+        self.reach = self.reach.map(|old| Reach { from: old.from.min(reach.from), to: old.to.max(reach.to), ..old });
+        self.fs.rename(&temporary, &self.path)?;
+        self.fs.sync_dir(directory)?;
+        (self.reach, self.bytes) = (Some(reach), position);
+        Ok(())
+    }
+}
+
+struct Stream {
+    file: Arc<dyn File>,
+    position: u64,
+}
+
+impl Read for Stream {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.file.read_at(buffer, self.position).inspect(|count| self.position += *count as u64)
+    }
+}
+
+impl Write for Stream {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.file.write_at(bytes, self.position).inspect(|count| self.position += *count as u64)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

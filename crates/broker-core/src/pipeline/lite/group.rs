@@ -1,0 +1,247 @@
+//! A lite group: who subscribes to which name, which names may have a message for whom, and which are closed by a batch in flight.
+
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use smol_str::SmolStr;
+
+use super::topic::LiteTopic;
+use crate::clients::channel::ClientChannel;
+use crate::meta::order_info::OrderInfo;
+
+/// Above this many ready names, a wildcard group finds the others by a pass over all.
+const MAX_WILDCARD_NAMES: usize = 65_536;
+
+/// The names that may have a message for a member, each once, and its held pops. A pop waits only while there is no such name.
+#[derive(Debug, Default)]
+pub(crate) struct Inbox {
+    order: VecDeque<SmolStr>,
+    names: HashSet<SmolStr>,
+    /// The numbers of the waiters.
+    pub(crate) waiting: VecDeque<u64>,
+}
+
+impl Inbox {
+    pub(crate) fn len(&self) -> usize {
+        self.order.len()
+    }
+
+    pub(crate) fn push(&mut self, name: &SmolStr, called: &mut Vec<u64>) {
+        if self.names.insert(name.clone()) {
+            self.order.push_back(name.clone());
+            called.extend(self.waiting.pop_front());
+        }
+    }
+
+    /// Returns a name whose messages were not taken, to the front or to the end.
+    pub(crate) fn put_back(&mut self, name: &SmolStr, is_next: bool) {
+        if self.names.insert(name.clone()) {
+            if is_next { self.order.push_front(name.clone()) } else { self.order.push_back(name.clone()) }
+        }
+    }
+
+    pub(crate) fn pop(&mut self) -> Option<SmolStr> {
+        self.names.take(&self.order.pop_front()?)
+    }
+}
+
+/// The one inbox of a group that gets all names.
+#[derive(Debug, Default)]
+pub(crate) struct Wildcard {
+    pub(crate) inbox: Inbox,
+    /// How many of the parent's lite topics the current pass has yet to look at.
+    pub(crate) unscanned: usize,
+    /// Whether another pass has to follow.
+    pub(crate) needs_pass: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Member {
+    pub(crate) names: HashSet<SmolStr>,
+    pub(crate) inbox: Inbox,
+    /// The uptime of its last subscription or pop.
+    pub(crate) seen: Duration,
+    /// When it last got a message, in milliseconds since the epoch.
+    pub(crate) consumed_ms: i64,
+    pub(crate) channel: Option<Arc<dyn ClientChannel>>,
+    /// The attempt id of its last pop with messages, and their names.
+    pub(crate) last_attempt: Option<(SmolStr, Vec<SmolStr>)>,
+}
+
+/// The messages of one name that a pop has delivered.
+#[derive(Debug)]
+pub(crate) struct Batch {
+    pub(crate) info: OrderInfo,
+    /// The log position of its first message, which its handles have as their start offset.
+    pub(crate) start: i64,
+    /// Its invisible time has passed. It stays for its count of redeliveries.
+    pub(crate) is_overdue: bool,
+}
+
+impl Batch {
+    fn becomes_overdue(&mut self, now_ms: i64) -> bool {
+        let is_due = !self.is_overdue && self.info.blocks_for(None, now_ms).is_none();
+        self.is_overdue |= is_due;
+        is_due
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Group {
+    /// Stands for it in the lite topics.
+    pub(crate) number: u32,
+    pub(crate) members: HashMap<SmolStr, Member>,
+    /// Client ids by name.
+    subscribers: HashMap<SmolStr, Vec<SmolStr>>,
+    /// Pairs of a member and a name.
+    subscriptions: usize,
+    /// From the first pop of a wildcard group until its last member has left.
+    pub(crate) wildcard: Option<Wildcard>,
+    /// The names whose offsets are not in the log yet.
+    pub(super) unlogged: HashSet<SmolStr>,
+    pub(crate) batches: HashMap<SmolStr, Batch>,
+    names_by_start: HashMap<i64, SmolStr>,
+}
+
+impl Group {
+    pub(super) fn new(number: u32) -> Self {
+        Self { number, ..Self::default() }
+    }
+
+    pub(crate) fn subscribers(&self, name: &str) -> &[SmolStr] {
+        self.subscribers.get(name).map_or(&[], Vec::as_slice)
+    }
+
+    pub(crate) fn subscriptions(&self) -> usize {
+        self.subscriptions
+    }
+
+    pub(super) fn subscribe(&mut self, client: &SmolStr, name: SmolStr) {
+        if self.members.entry(client.clone()).or_default().names.insert(name.clone()) {
+            self.subscribers.entry(name).or_default().push(client.clone());
+            self.subscriptions += 1;
+        }
+    }
+
+    pub(super) fn unsubscribe(&mut self, client: &str, name: &str) {
+        if self.members.get_mut(client).is_some_and(|member| member.names.remove(name))
+            && let Some(clients) = self.subscribers.get_mut(name)
+        {
+            clients.retain(|other| other != client);
+            if clients.is_empty() {
+                self.subscribers.remove(name);
+            }
+            self.subscriptions -= 1;
+        }
+    }
+
+    /// Whether a message of this name concerns a member.
+    pub(super) fn wants(&self, name: &str) -> bool {
+        self.wildcard.is_some() || self.subscribers.contains_key(name)
+    }
+
+    /// Notes that a name may have a message, unless it is closed: then that happens when it opens.
+    pub(crate) fn offer(&mut self, name: &SmolStr, called: &mut Vec<u64>) {
+        if self.is_closed(name) {
+            return;
+        }
+        match &mut self.wildcard {
+            Some(wildcard) if wildcard.inbox.len() >= MAX_WILDCARD_NAMES => wildcard.needs_pass = true,
+            Some(wildcard) => wildcard.inbox.push(name, called),
+            None => {}
+        }
+        let Some(clients) = self.subscribers.get_mut(name) else { return };
+        // The first to be called gets it, so they take turns.
+        clients.rotate_left(1);
+        for client in clients.iter() {
+            if let Some(member) = self.members.get_mut(client) {
+                member.inbox.push(name, called);
+            }
+        }
+    }
+
+    /// Offers every name that it subscribes to.
+    pub(crate) fn offer_all(&mut self, called: &mut Vec<u64>) {
+        for name in self.subscribers.keys().cloned().collect::<Vec<_>>() {
+            self.offer(&name, called);
+        }
+        if let Some(wildcard) = &mut self.wildcard {
+            wildcard.needs_pass = true;
+            called.extend(wildcard.inbox.waiting.pop_front());
+        }
+    }
+
+    /// Calls all its held pops.
+    pub(crate) fn call_all(&mut self, called: &mut Vec<u64>) {
+        let inboxes = self.members.values_mut().map(|member| &mut member.inbox);
+        inboxes
+            .chain(self.wildcard.as_mut().map(|it| &mut it.inbox))
+            .for_each(|it| called.extend(it.waiting.drain(..)));
+    }
+
+    /// The inbox from which a member pops.
+    pub(crate) fn inbox(&mut self, client: &str) -> Option<&mut Inbox> {
+        match &mut self.wildcard {
+            Some(wildcard) => Some(&mut wildcard.inbox),
+            None => self.members.get_mut(client).map(|member| &mut member.inbox),
+        }
+    }
+
+    /// Whether a pop of a member may find something.
+    pub(crate) fn has_names(&mut self, client: &str) -> bool {
+        self.wildcard.as_ref().is_some_and(|wildcard| wildcard.unscanned > 0 || wildcard.needs_pass)
+            || self.inbox(client).is_some_and(|inbox| inbox.len() > 0)
+    }
+
+    /// Calls the next held pop of a member's inbox, if it may find something.
+    pub(crate) fn pass_turn(&mut self, client: &str, called: &mut Vec<u64>) {
+        if self.has_names(client) {
+            called.extend(self.inbox(client).and_then(|inbox| inbox.waiting.pop_front()));
+        }
+    }
+
+    /// Whether its lag in a lite topic counts, unless it gets all anyway.
+    pub(crate) fn follows(&self, name: &str, topic: &LiteTopic) -> bool {
+        topic.offset(self.number).is_some() || self.subscribers.contains_key(name)
+    }
+
+    pub(crate) fn is_closed(&self, name: &str) -> bool {
+        self.batches.get(name).is_some_and(|batch| !batch.is_overdue)
+    }
+
+    /// Returns whether the invisible time of a name's batch has just passed.
+    pub(crate) fn reopen_if_due(&mut self, name: &str, now_ms: i64) -> bool {
+        self.batches.get_mut(name).is_some_and(|batch| batch.becomes_overdue(now_ms))
+    }
+
+    /// Offers the names whose invisible time has passed.
+    pub(crate) fn reopen_due(&mut self, now_ms: i64, called: &mut Vec<u64>) {
+        let due =
+            self.batches.iter_mut().filter_map(|(name, batch)| batch.becomes_overdue(now_ms).then(|| name.clone()));
+        due.collect::<Vec<_>>().iter().for_each(|name| self.offer(name, called));
+    }
+
+    pub(crate) fn close(&mut self, name: &SmolStr, batch: Batch) {
+        self.names_by_start.insert(batch.start, name.clone());
+        self.batches.insert(name.clone(), batch);
+    }
+
+    /// Forgets the batch of a name.
+    pub(crate) fn open(&mut self, name: &str) -> Option<Batch> {
+        self.batches.remove(name).inspect(|batch| drop(self.names_by_start.remove(&batch.start)))
+    }
+
+    pub(crate) fn name_of_batch(&self, start: i64) -> Option<&SmolStr> {
+        self.names_by_start.get(&start)
+    }
+
+    /// Forgets what only a master has.
+    pub(super) fn resign(&mut self) {
+        (self.wildcard, self.unlogged, self.batches, self.names_by_start) = Default::default();
+        self.members.retain(|_, member| !member.names.is_empty());
+        for member in self.members.values_mut() {
+            *member = Member { names: std::mem::take(&mut member.names), ..Member::default() };
+        }
+    }
+}

@@ -1,0 +1,311 @@
+//! All lite topics and their groups. It is a function of the commit log: a master changes it and logs that, and everybody else applies
+//! the records. Applying a record twice does no harm.
+
+use std::collections::{BTreeMap, HashMap};
+
+use indexmap::IndexMap;
+use rocketmq_codec::message::RecordParts;
+use rocketmq_store::{LitePlace, MessageStore};
+use smol_str::SmolStr;
+
+use super::entry::{Entry, MAX_NAMES};
+use super::group::Group;
+use super::topic::{LiteTopic, Span};
+
+/// The lite topics of one topic.
+#[derive(Debug, Default)]
+pub(crate) struct Parent {
+    /// A removal moves the last one, so a pass in several steps goes from the end to the start.
+    pub(crate) topics: IndexMap<Box<str>, LiteTopic>,
+    /// None of them starts before this position.
+    oldest: Option<i64>,
+    pub(crate) groups: HashMap<SmolStr, Group>,
+    last_group: u32,
+    /// The numbers of the held pulls, by name.
+    pub(crate) readers: HashMap<SmolStr, Vec<u64>>,
+}
+
+impl Parent {
+    pub(crate) fn group(&mut self, name: &str) -> &mut Group {
+        let last = &mut self.last_group;
+        self.groups.entry(name.into()).or_insert_with(|| {
+            *last += 1;
+            Group::new(*last)
+        })
+    }
+
+    pub(super) fn insert(&mut self, name: &str, span: Span) {
+        self.begins_at(span.first_position);
+        self.topics.insert(name.into(), LiteTopic::new(span));
+    }
+
+    pub(super) fn begins_at(&mut self, position: i64) {
+        self.oldest = Some(self.oldest.map_or(position, |oldest| oldest.min(position)));
+    }
+
+    /// Whether anybody waits for the messages of a name.
+    pub(super) fn is_awaited(&self, name: &str) -> bool {
+        self.readers.contains_key(name) || self.groups.values().any(|group| group.wants(name))
+    }
+
+    /// Moves a group, which is logged later.
+    pub(crate) fn commit(&mut self, group: &str, name: &SmolStr, offset: i64) {
+        if let Some((group, topic)) = self.groups.get_mut(group).zip(self.topics.get_mut(&**name)) {
+            topic.set_offset(group.number, offset);
+            group.unlogged.insert(name.clone());
+        }
+    }
+
+    /// Moves a group to any offset. Acks of the batch that is in flight no longer count.
+    pub(crate) fn seek(&mut self, group: &str, name: &SmolStr, offset: i64, called: &mut Vec<u64>) {
+        self.group(group);
+        self.commit(group, name, offset);
+        let group = self.group(group);
+        if let Some(batch) = group.batches.get_mut(name) {
+            (batch.info, batch.is_overdue) = (Default::default(), true);
+        }
+        group.offer(name, called);
+    }
+
+    fn remove(&mut self, name: &str, called: &mut Vec<u64>) {
+        self.topics.swap_remove(name);
+        self.groups.values_mut().for_each(|group| drop(group.open(name)));
+        called.extend(self.readers.remove(name).unwrap_or_default());
+    }
+
+    fn add(&mut self, LitePlace { name, offset, .. }: LitePlace<'_>, position: i64) {
+        match self.topics.get_mut(name) {
+            Some(topic) if position <= topic.span.last_position => {}
+            Some(LiteTopic { span, .. }) if offset >= span.next => {
+                (span.next, span.last_position) = (offset + 1, position)
+            }
+            // Or it begins again: Apache's broker does not log an expiry.
+            _ => self.insert(name, Span::of(offset, position)),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    pub(crate) parents: IndexMap<SmolStr, Parent>,
+    /// The records before this position are applied; `None` if this broker writes them, or has no lite topics.
+    pub(super) applied: Option<i64>,
+    /// It may differ from what the log says, or from what the start of the log said before retention took that.
+    pub(super) is_foreign: bool,
+    /// The changes that are not in the log yet, besides the groups' offsets.
+    pub(crate) unlogged: Vec<Entry>,
+    /// Parent and name of the awaited messages that are not announced yet, by position.
+    pub(crate) arrivals: BTreeMap<i64, (SmolStr, SmolStr)>,
+    /// The numbers of the waiters to wake.
+    pub(crate) called: Vec<u64>,
+}
+
+impl State {
+    /// Also returns the list of the waiters to wake.
+    pub(crate) fn parent(&mut self, name: &str) -> (&mut Parent, &mut Vec<u64>) {
+        let index = self.parent_index(name);
+        (&mut self.parents[index], &mut self.called)
+    }
+
+    pub(super) fn parent_index(&mut self, name: &str) -> usize {
+        self.parents.get_index_of(name).unwrap_or_else(|| self.parents.insert_full(name.into(), Parent::default()).0)
+    }
+
+    pub(crate) fn span(&self, parent: &str, name: &str) -> Option<Span> {
+        Some(self.parents.get(parent)?.topics.get(name)?.span)
+    }
+
+    pub(crate) fn topic_count(&self) -> usize {
+        self.parents.values().map(|parent| parent.topics.len()).sum()
+    }
+
+    pub(crate) fn groups(&self) -> impl Iterator<Item = &Group> {
+        self.parents.values().flat_map(|parent| parent.groups.values())
+    }
+
+    /// Applies the next record of the log.
+    pub(super) fn apply_record(&mut self, store: &MessageStore, record: &RecordParts<'_>) {
+        if let Some(place) = LitePlace::of(record) {
+            if !store.is_deleted(place.parent, record.physical_offset()) {
+                self.parent(place.parent).0.add(place, record.physical_offset());
+            }
+        } else if let Some(entry) = Entry::of(record) {
+            self.apply(&entry);
+        }
+    }
+
+    /// Applies a record of the archive, whose queues come in any order.
+    pub(super) fn apply_archived(&mut self, place: LitePlace<'_>, position: i64) {
+        let (parent, _) = self.parent(place.parent);
+        parent.begins_at(position);
+        match parent.topics.get_mut(place.name).map(|topic| &mut topic.span) {
+            Some(span) if position < span.first_position && place.offset < span.first => {
+                (span.first, span.first_position) = (place.offset, position);
+            }
+            _ => parent.add(place, position),
+        }
+    }
+
+    pub(super) fn apply(&mut self, entry: &Entry) {
+        match entry {
+            Entry::Offsets { parent, group, at, offsets } => {
+                let (parent, _) = self.parent(parent);
+                let number = parent.group(group).number;
+                for (name, offset) in offsets {
+                    let topic = parent.topics.get_mut(&**name).filter(|topic| topic.span.first_position < *at);
+                    topic.into_iter().for_each(|topic| topic.set_offset(number, *offset));
+                }
+            }
+            Entry::Subscribed { parent, group, client, names } => {
+                let group = self.parent(parent).0.group(group);
+                names.iter().for_each(|name| group.subscribe(client, name.clone()));
+            }
+            Entry::Unsubscribed { parent, group, client, names } => {
+                let is_writer = self.applied.is_none();
+                let group = self.parent(parent).0.group(group);
+                names.iter().for_each(|name| group.unsubscribe(client, name));
+                if !is_writer && group.members.get(client).is_some_and(|member| member.names.is_empty()) {
+                    group.members.remove(client);
+                }
+            }
+            Entry::Expired { parent, at, names } => {
+                let (parent, called) = self.parent(parent);
+                for name in names {
+                    if parent.topics.get(&**name).is_some_and(|topic| topic.span.last_position < *at) {
+                        parent.remove(name, called);
+                    }
+                }
+            }
+            Entry::GroupDeleted { group } => {
+                for parent in self.parents.values_mut() {
+                    let Some(mut deleted) = parent.groups.remove(group) else { continue };
+                    deleted.call_all(&mut self.called);
+                    parent.topics.values_mut().for_each(|topic| topic.forget(deleted.number));
+                }
+            }
+        }
+    }
+
+    /// Applies the entries that `make` returns for the parts of a list of names, and notes them for the log.
+    fn change(&mut self, names: &[SmolStr], make: impl Fn(Vec<SmolStr>) -> Entry) {
+        for entry in names.chunks(MAX_NAMES).map(|names| make(names.to_vec())) {
+            self.apply(&entry);
+            self.unlogged.push(entry);
+        }
+    }
+
+    pub(crate) fn subscribe(&mut self, [parent, group, client]: [&str; 3], names: &[SmolStr]) {
+        self.change(names, |names| Entry::Subscribed {
+            parent: parent.into(),
+            group: group.into(),
+            client: client.into(),
+            names,
+        });
+    }
+
+    pub(crate) fn unsubscribe(&mut self, [parent, group, client]: [&str; 3], names: &[SmolStr]) {
+        self.change(names, |names| Entry::Unsubscribed {
+            parent: parent.into(),
+            group: group.into(),
+            client: client.into(),
+            names,
+        });
+    }
+
+    /// Removes a member with its subscriptions.
+    pub(crate) fn remove_member(&mut self, member @ [parent, group, client]: [&str; 3]) {
+        let Some(found) = self.parent(parent).0.group(group).members.get(client) else { return };
+        let names: Vec<_> = found.names.iter().cloned().collect();
+        self.unsubscribe(member, &names);
+        let (parent, called) = self.parent(parent);
+        let group = parent.group(group);
+        called.extend(group.members.remove(client).into_iter().flat_map(|member| member.inbox.waiting));
+        if group.members.is_empty() {
+            group.call_all(called);
+            group.wildcard = None;
+        }
+    }
+
+    pub(crate) fn expire(&mut self, parent: &str, names: &[SmolStr], log_end: i64) {
+        self.change(names, |names| Entry::Expired { parent: parent.into(), at: log_end, names });
+    }
+
+    pub(super) fn delete_group(&mut self, group: &str) {
+        if self.parents.values().any(|parent| parent.groups.contains_key(group)) {
+            let entry = Entry::GroupDeleted { group: group.into() };
+            self.apply(&entry);
+            self.unlogged.push(entry);
+        }
+    }
+
+    /// Notes the offsets that have changed for the log.
+    pub(crate) fn note_offsets(&mut self, at: i64) {
+        for (parent, Parent { topics, groups, .. }) in &mut self.parents {
+            for (group, Group { number, unlogged, .. }) in groups.iter_mut().map(|(name, group)| (name, &mut *group)) {
+                let with_offset = |name: SmolStr| Some((topics.get(&*name)?.offset(*number)?, name));
+                let changed = std::mem::take(unlogged).into_iter().filter_map(with_offset);
+                let offsets: Vec<_> = changed.map(|(offset, name)| (name, offset)).collect();
+                self.unlogged.extend(offsets.chunks(MAX_NAMES).map(|offsets| Entry::Offsets {
+                    parent: parent.clone(),
+                    group: group.clone(),
+                    at,
+                    offsets: offsets.to_vec(),
+                }));
+            }
+        }
+    }
+
+    /// Calls those who wait for the messages before a position.
+    pub(super) fn announce(&mut self, position: i64) {
+        while let Some(entry) = self.arrivals.first_entry().filter(|first| *first.key() < position) {
+            let (parent, name) = entry.remove();
+            let (parent, called) = self.parent(&parent);
+            called.extend(parent.readers.remove(&name).unwrap_or_default());
+            parent.groups.values_mut().for_each(|group| group.offer(&name, called));
+        }
+    }
+
+    /// Removes the lite topics of the parents whose messages the store has deleted. Subscriptions stay.
+    pub(super) fn forget_deleted(&mut self, store: &MessageStore) {
+        for (name, parent) in &mut self.parents {
+            if parent.oldest.is_some_and(|oldest| store.is_deleted(name, oldest)) {
+                let end = store.deletions().get(&**name).copied().unwrap_or_default();
+                parent.topics.retain(|_, topic| topic.span.last_position >= end);
+                parent.oldest = Some(end);
+                for group in parent.groups.values_mut() {
+                    let void = group.batches.iter().filter(|(_, batch)| batch.start < end);
+                    for name in void.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+                        group.open(&name);
+                    }
+                }
+                self.called.extend(parent.readers.drain().flat_map(|(_, numbers)| numbers));
+            }
+        }
+    }
+
+    /// Takes back a record that is about to be truncated with the log from `log_end` on.
+    pub(super) fn undo(&mut self, record: &RecordParts<'_>, log_end: i64) {
+        let place = LitePlace::of(record);
+        self.is_foreign |= place.is_some() || Entry::of(record).is_some();
+        let Some(LitePlace { parent, name, offset }) = place else { return };
+        let (parent, called) = self.parent(parent);
+        match parent.topics.get_mut(name) {
+            Some(topic) if topic.span.first_position >= log_end => parent.remove(name, called),
+            Some(topic) if topic.span.last_position >= log_end => topic.truncate(offset, log_end),
+            _ => {}
+        }
+    }
+
+    /// Forgets what only a master has, and calls all waiters.
+    pub(super) fn resign(&mut self) {
+        self.is_foreign |= !std::mem::take(&mut self.unlogged).is_empty();
+        self.arrivals.clear();
+        for parent in self.parents.values_mut() {
+            self.called.extend(parent.readers.drain().flat_map(|(_, numbers)| numbers));
+            for group in parent.groups.values_mut() {
+                group.call_all(&mut self.called);
+                group.resign();
+            }
+        }
+    }
+}
