@@ -21,6 +21,7 @@ const IMPORT = /^import .*$/gm
 const GIVEN = `
 declare const namesrvAddr: string, dataDir: string, order: { id: string }, message: import('rocketmq-native').MessageInit
 declare const producer: import('rocketmq-native').Producer, client: typeof producer
+declare const admin: import('rocketmq-native').Admin
 declare const consumer: import('rocketmq-native').PushConsumer
 declare const source: AsyncIterable<string>, pipeline: typeof import('node:stream/promises').pipeline
 declare const book: (order: unknown) => Promise<void>, apply: typeof book, pay: typeof book, keepForLater: typeof book

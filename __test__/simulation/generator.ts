@@ -31,7 +31,8 @@ const ingredients = (mode: Mode) =>
     steps: fc.array(anyStep(mode), { minLength: 400, maxLength: 400 }),
     length: fc.integer(LENGTHS[mode]),
     // Swarm testing: the fewer kinds of steps a scenario has, the more often they meet.
-    kinds: fc.subarray(Object.keys(STEPS[mode]), { minLength: 6 })
+    kinds: fc.subarray(Object.keys(STEPS[mode]), { minLength: 6 }),
+    lite: fc.constantFrom(true, true, false)
   })
 
 /** Where shrinking continues: it removes `size` steps that end before `end`. */

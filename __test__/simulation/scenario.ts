@@ -1,4 +1,5 @@
 import * as fc from 'fast-check'
+import { LiteUser } from './clients/lite-user.js'
 import { FILLER_TOPIC } from './clients/producers.js'
 import { TOPICS } from './model/model.js'
 import type { GroupSpec } from './model/subscriber.js'
@@ -27,6 +28,8 @@ export interface Scenario {
   readonly settings: Settings
   readonly groups: readonly GroupSpec[]
   readonly steps: readonly Step[]
+  /** Whether lite topics are used between the steps. */
+  readonly lite?: boolean
 }
 
 export interface Outcome {
@@ -49,6 +52,7 @@ export async function run(scenario: Scenario, patienceMs = PATIENCE_MS): Promise
     await createTopic(world, FILLER_TOPIC, 1)
     for (const topic of TOPICS) await ensureTopic(world, topic)
     for (const [at, spec] of scenario.groups.entries()) await world.addGroup(spec.name ?? `${spec.kind}${at}`, spec)
+    if (scenario.lite) await (world.lite = new LiteUser(world)).open()
     await fc.asyncModelRun(() => ({ model: world.model, real: world }), commands)
     await finish(world)
     return outcome
@@ -93,6 +97,7 @@ async function finish(world: World): Promise<void> {
   await lagMatches(world, model.subscribers)
   await drainWorker(world)
   await drainReader(world)
+  await world.lite?.drain()
   if (world.mode === 'single') return
   await bringAllBack(world)
   await replicasAgree(world)

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { Admin } from '../../ts/index.js'
 import { RemotingClient } from '../../ts/remoting/remoting-client.js'
 import { GrpcReader } from './clients/grpc-reader.js'
+import type { LiteUser } from './clients/lite-user.js'
 import { Member } from './clients/member.js'
 import { clientOptions } from './clients/options.js'
 import { PopWorker } from './clients/pop-worker.js'
@@ -41,6 +42,7 @@ export class World {
   readonly cluster: Cluster
   readonly wait: Waiter
   admin!: Admin
+  lite: LiteUser | undefined
   readonly #clients: Client[] = []
   #hadFullDisk = false
 

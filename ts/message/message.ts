@@ -1,5 +1,5 @@
 import { InvalidArgumentError, quoted } from '../errors.js'
-import { isMap } from '../realm.js'
+import { isMap, isPlainObject } from '../realm.js'
 import { Fields } from './fields.js'
 import type { MessageBody } from './serializer.js'
 import { bodyBytes } from './serializer.js'
@@ -143,7 +143,7 @@ export class Message {
     this.#hasSpecial = false
     let flag, waitStoreMsgOK, tags, keys, orderingKey, properties, deduplicationId
     let mayBeDelayed = false
-    if (Object.getPrototypeOf(init) === Object.prototype) {
+    if (isPlainObject(init)) {
       // Objects that are built by a spread differ in shape, and then reading a missing field is slow.
       for (const name in init) {
         const value = init[name as keyof MessageInit] as never
@@ -365,7 +365,7 @@ export class Message {
         `properties must be an object or a Map with string values, not ${quoted(properties)}`
       )
     }
-    if (Object.getPrototypeOf(properties) === Object.prototype) {
+    if (isPlainObject(properties)) {
       const record = properties as Readonly<Record<string, string>>
       for (const name in record)
         if (Object.prototype.hasOwnProperty.call(record, name)) this.putUserProperty(name, record[name]!)

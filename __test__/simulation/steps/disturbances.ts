@@ -34,7 +34,7 @@ async function comeBack(world: World, outage: { downMs: number; settings: Partia
 /** Runs a disturbance while so many sends to each topic are in flight. */
 export async function withSends(world: World, count: number, disturb: () => Promise<void> | void): Promise<void> {
   const producer = await world.producers.plain()
-  const sends = []
+  const sends = count > 0 && world.lite ? [world.lite.send()] : []
   for (let round = 0; round < count; round++) {
     for (const topic of world.model.topics.keys()) {
       const message = world.model.createMessage({ topic })

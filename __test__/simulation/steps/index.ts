@@ -79,7 +79,9 @@ export class StepCommand implements fc.AsyncCommand<Model, World> {
     await world.cluster.advance(10)
     await stepsOf(world.mode)[name]!.run(world, args)
     const following = this.next?.[1] ?? {}
-    if (world.cluster.diskFaults.length > 0 || ('atOnce' in following && following.atOnce)) return
+    if ('atOnce' in following && following.atOnce) return
+    await world.lite?.act(JSON.stringify([this.step, this.next]))
+    if (world.cluster.diskFaults.length > 0) return
     await dueMessagesAreStored(world)
     await expiredMessagesAreGone(world)
     // One more step meets a group that has not yet recovered from a fault.

@@ -43,6 +43,7 @@ export function brokerConf({ delayLevels, ...settings }: Settings, ofMachine: ob
     autoCreateTopicEnable: false,
     recallMessageEnable: true,
     enablePropertyFilter: true,
+    liteSubscriptionCheckTimeoutMills: 1e12,
     transactionCheckInterval: 5000,
     transactionCheckMax: TRANSACTION_CHECK_MAX,
     fileReservedTime: RETENTION_MS / HOUR,

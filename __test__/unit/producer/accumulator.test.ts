@@ -435,17 +435,12 @@ describe('automatic batching', () => {
     await producer.shutdown()
   })
 
-  it('forgets kinds that nobody sends any more, and loses nothing by that', async () => {
+  it('forgets lanes that nobody sends in any more, and loses nothing by that', async () => {
     const { remoting, producer } = await started()
     const tags = Array.from({ length: 1_500 }, (_, index) => `tag${index}`)
+    await Promise.all(tags.map(tag => producer.send({ topic: 'T', body: 'b', tags: tag })))
+    remoting.sends.length = 0
     hold(remoting)
-    const sends = tags.map(tag => producer.send({ topic: 'T', body: 'b', tags: tag }))
-    await settle()
-    remoting.sends
-      .splice(0)
-      .toReversed()
-      .forEach(send => stored(send)) // the kind that was used last is forgotten
-    await Promise.all(sends)
     const sending = producer.send({ topic: 'T', body: 'last', tags: tags.at(-1) })
     const ending = producer.shutdown()
     assert.deepEqual(remoting.sends.map(bodiesOf), [['last']])

@@ -170,13 +170,13 @@ fn a_topic_is_created_by_the_first_send_only_where_that_is_allowed() {
 }
 
 #[test]
-fn messages_that_need_what_is_not_there_are_refused_and_not_stored() {
+fn a_message_for_a_lite_topic_is_refused_by_an_ordinary_topic() {
     let server = TestBroker::start();
     let mut peer = server.connect();
     peer.send("T", 0, b"plain", "");
     let refused = peer.send("T", 0, b"x", "__LITE_TOPIC\u{1}a\u{2}");
-    assert_eq!(refused.code, response_code::REQUEST_CODE_NOT_SUPPORTED);
-    assert!(refused.remark.contains("was not stored"), "{}", refused.remark);
+    assert_eq!(refused.code, response_code::MESSAGE_ILLEGAL);
+    assert!(refused.remark.contains("message.type to LITE"), "{}", refused.remark);
     assert_eq!(peer.call(request_code::GET_MAX_OFFSET, &[("topic", "T"), ("queueId", "0")], &[]).number("offset"), 1);
 }
 

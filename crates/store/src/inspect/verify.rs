@@ -26,6 +26,7 @@ use crate::tags::TagsCode;
 use crate::topic_directories::{TopicDirectories, TopicDirectory};
 use crate::unit::Unit;
 use crate::{StoreConfig, StoreError};
+use rocketmq_codec::message::lite;
 
 /// Faults that are kept; further ones are counted only.
 const KEPT_FAULTS: usize = 10_000;
@@ -267,7 +268,10 @@ impl<'a> Verifier<'a> {
     fn list_queues(&mut self) -> Result<(), StoreError> {
         let directory = self.config.root.join("consumequeue");
         let topics = TopicDirectories::load(Arc::clone(self.fs), &self.config.root, &mut self.report.strays)?;
-        for TopicDirectory { topic, name } in topics.all() {
+        // Those of lite topics are a copy that the store does not keep up to date.
+        for TopicDirectory { topic, name } in
+            topics.all().into_iter().filter(|it| !it.topic.starts_with(lite::QUEUE_PREFIX))
+        {
             for (number, path) in subdirectories(&**self.fs, &directory.join(&*name), &mut self.report.strays)? {
                 let Ok(queue_id) = number.parse::<i32>() else { continue };
                 let segment_bytes = self.config.consume_queue_segment_bytes;

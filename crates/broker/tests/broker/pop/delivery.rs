@@ -177,10 +177,5 @@ fn invalid_requests_are_refused_and_take_nothing() {
         forged.handle[field] = value.to_owned();
         assert_eq!(scene.peer.with_handle(ACK_MESSAGE, &forged, &[]).code, code);
     }
-    for lite in
-        [scene.peer.with_handle(ACK_MESSAGE, &job, &[("liteTopic", "L")]), scene.peer.call(POP_LITE_MESSAGE, &[], &[])]
-    {
-        assert!(lite.code == REQUEST_CODE_NOT_SUPPORTED && lite.remark.contains("lite topics"), "{lite:?}");
-    }
     assert_eq!(scene.restart("").peer.backlog(), (1, 1));
 }

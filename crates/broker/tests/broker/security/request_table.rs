@@ -14,20 +14,22 @@ const CLUSTER: &[&str] = &["Cluster:DefaultCluster"];
 const RIGHTS: &[(&str, &[&str], &[i32])] = &[
     ("Pub", TOPIC, &[10, 310, 320, 37, 370, 324, 325, 21022]),
     ("Sub,Get", TOPIC, &[12, 29, 30, 31, 32]),
-    ("Get", TOPIC, &[33, 202, 300, 351, 21030]),
+    ("Sub", TOPIC, &[21040]),
+    ("Get", TOPIC, &[33, 202, 300, 351, 21030, 21041, 200_075, 200_076]),
     ("Create", TOPIC, &[17, 18, 513]),
     ("Update", TOPIC, &[323]),
     ("Sub", GROUP, &[35]),
     ("Sub,Get", GROUP, &[38, 352]),
-    ("Get", GROUP, &[203, 307, 343]),
+    ("Get", GROUP, &[203, 307, 343, 200_078]),
+    ("Update", GROUP, &[200_079]),
     ("Create", GROUP, &[200, 225]),
     ("Sub", BOTH, &[11, 361, 34, 36, 41, 42, 46, 309, 400]),
-    ("Sub", BOTH, &[200_050, 200_051, 200_052, 200_053, 200_054, 200_055, 200_151]),
+    ("Sub", BOTH, &[200_050, 200_051, 200_052, 200_053, 200_054, 200_055, 200_070, 200_071, 200_151]),
     ("Sub,Get", BOTH, &[14]),
     ("Sub,Update", BOTH, &[15]),
-    ("Get", BOTH, &[208, 223, 303, 308, 321, 345]),
+    ("Get", BOTH, &[208, 223, 303, 308, 321, 345, 200_077]),
     ("Update", BOTH, &[222, 314, 353, 401]),
-    ("Get", CLUSTER, &[26, 28, 60, 61, 204, 315, 317, 328, 907, 1007, 3004, 3005, 3009, 3010, 21010]),
+    ("Get", CLUSTER, &[26, 28, 60, 61, 204, 315, 317, 328, 907, 1007, 3004, 3005, 3009, 3010, 21010, 200_074]),
     ("Get,List", CLUSTER, &[21, 43, 45, 201, 305, 402]),
     ("Update", CLUSTER, &[25, 306, 316, 329, 906, 908, 1008, 3001, 3002, 3003, 3006, 3007, 3008, 21020, 21021]),
     ("Delete", GROUP, &[207, 5003]),
@@ -45,7 +47,14 @@ fn served_codes() -> Vec<i32> {
 
 /// A request that names topic T, group CG and a record of T in every way there is.
 fn request(peer: &mut Peer, code: i32, (id, offset): &(String, String)) -> Received {
-    let mut fields = vec![("topic", "T"), ("b", "T"), ("msgId", id), ("offset", offset), ("commitLogOffset", offset)];
+    let mut fields = vec![
+        ("topic", "T"),
+        ("parentTopic", "T"),
+        ("b", "T"),
+        ("msgId", id),
+        ("offset", offset),
+        ("commitLogOffset", offset),
+    ];
     fields.extend(
         ["consumerGroup", "group", "groupName", "srcGroup", "destGroup", "compareGroup"].map(|key| (key, "CG")),
     );
@@ -54,6 +63,7 @@ fn request(peer: &mut Peer, code: i32, (id, offset): &(String, String)) -> Recei
         "subscriptionData": {"topic": "T"}, "mqSet": [{"topic": "T"}],
         "topicConfigList": [{"topicName": "T"}], "groupConfigList": [{"groupName": "CG"}],
         "topicList": ["T"], "groupNameList": ["CG"],
+        "subscriptionSet": [{"action": "COMPLETE_REMOVE", "clientId": "c", "group": "CG", "topic": "T"}],
         "acks": [{"c": "CG", "t": "T"}],
         "consumerDataSet": [{"groupName": "CG", "subscriptionDataSet": [{"topic": "T"}]}],
     });
