@@ -9,10 +9,14 @@ export function originOf(message: MessageExt): string | undefined {
   return message.getProperty(MessageConst.RETRY_TOPIC) ?? message.getProperty('DLQ_ORIGIN_TOPIC')
 }
 
+const NOT_OWN: ReadonlySet<string> = new Set([
+  MessageConst.SHARDING_KEY,
+  MessageConst.FAILURE,
+  MessageConst.INNER_MULTI_DISPATCH
+])
+
 /** The properties that the application set, without those of clients and brokers. */
 export function userProperties(properties: Iterable<readonly [string, string]>): Record<string, string> {
-  const own = [...properties].filter(
-    ([name]) => !RESERVED_PROPERTIES.has(name) && name !== MessageConst.SHARDING_KEY && name !== MessageConst.FAILURE
-  )
+  const own = [...properties].filter(([name]) => !RESERVED_PROPERTIES.has(name) && !NOT_OWN.has(name))
   return Object.fromEntries(own)
 }

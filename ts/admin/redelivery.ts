@@ -47,12 +47,12 @@ export async function sendMessage(
   { signal }: AdminCallOptions,
   extra = { sysFlag: 0, properties: '' }
 ): Promise<SentIds> {
-  const { topic, flag, body, orderingKey } = message
+  const { topic, flag, body } = message
   const msgId = createUniqueId(Date.now())
   const properties = message.encodeProperties(msgId) + extra.properties
   const fields = { sysFlag: extra.sysFlag, flag, bornTimestampMs: Date.now(), properties, body, reconsumeTimes: 0 }
   if (checkedSignal(signal)?.aborted === true) throw new AbortedError('sending the message', signal!)
-  const sent = requests.instance.innerProducer.send(topic, fields, MAX_RECONSUME_TIMES, orderingKey)
+  const sent = requests.instance.innerProducer.send(topic, fields, MAX_RECONSUME_TIMES, message)
   return { msgId, offsetMsgId: await abortable('sending the message', sent, signal) }
 }
 
@@ -64,9 +64,9 @@ export function sendCopy(
   systemProperties: string,
   options: AdminCallOptions
 ): Promise<SentIds> {
-  const { body, tags, keys, flag, orderingKey, msgId } = message
+  const { body, tags, keys, flag, orderingKey, liteTopic, msgId } = message
   const properties = { [ORIGINAL_MSG_ID]: msgId, ...userProperties(message.properties) }
-  const copy = messageFromStored({ topic, body, tags, keys, flag, orderingKey, properties })
+  const copy = messageFromStored({ topic, body, tags, keys, flag, orderingKey, liteTopic, properties })
   // Keeps the compression type, and the flag of a body that could not be decompressed.
   const sysFlag = message.sysFlag & COMPRESSION_FLAGS
   return sendMessage(requests, copy, options, { sysFlag, properties: systemProperties })

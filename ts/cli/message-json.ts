@@ -27,13 +27,14 @@ export function jsonOf(message: MessageExt): object {
   }
 }
 
-const CONTENT_FIELDS = ['body', 'bodyBase64', 'tags', 'keys', 'orderingKey', 'properties', 'flag']
+const CONTENT_FIELDS = ['body', 'bodyBase64', 'tags', 'keys', 'orderingKey', 'liteTopic', 'properties', 'flag']
 /** Fields that describe the stored message. A new message gets its own. */
 const METADATA_FIELDS = new Set([
   'topic',
   'brokerName',
   'queueId',
   'queueOffset',
+  'liteOffset',
   'msgId',
   'offsetMsgId',
   'reconsumeTimes',
@@ -64,6 +65,7 @@ export function parseMessageLine(line: Buffer): ImportedMessage {
     tags = properties[MessageConst.TAGS],
     keys = properties[MessageConst.KEYS],
     orderingKey = properties[MessageConst.SHARDING_KEY],
+    liteTopic = properties[MessageConst.LITE_TOPIC],
     flag
   } = fields as Partial<MessageInit>
   return {
@@ -72,6 +74,7 @@ export function parseMessageLine(line: Buffer): ImportedMessage {
       tags,
       keys,
       orderingKey,
+      ...(liteTopic !== undefined && { liteTopic }),
       flag,
       properties: userProperties(Object.entries(properties))
     },

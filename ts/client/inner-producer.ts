@@ -72,7 +72,7 @@ export class InnerProducer implements ProducerInner {
    *
    * @param maxReconsumeTimes after this many deliveries the broker puts it into the dead letter queue; undefined for
    * the group's limit
-   * @param orderingKey keeps all attempts to the queue of this key
+   * @param place keeps all attempts to the queue of this lite topic or key
    * @returns the `offsetMsgId` of the stored message
    * @throws the failure of the last attempt; RouteError when the topic has no queue
    */
@@ -80,7 +80,7 @@ export class InnerProducer implements ProducerInner {
     topic: string,
     given: SendFields,
     maxReconsumeTimes: number | undefined,
-    orderingKey?: string
+    { orderingKey, liteTopic }: { orderingKey?: string | undefined; liteTopic?: string | undefined } = {}
   ): Promise<string> {
     let fields = await compressed(given)
     const deadlineMs = timers.now() + SEND_TIMEOUT_MS
@@ -90,11 +90,13 @@ export class InnerProducer implements ProducerInner {
       try {
         const info = await this.#find(topic)
         const mq =
-          orderingKey === undefined
-            ? stays
-              ? info.selectOn(lastBrokerName!)
-              : info.selectOneMessageQueue(lastBrokerName)
-            : queueOfOrderingKey(info.messageQueues, orderingKey)
+          liteTopic !== undefined
+            ? info.queueOfLiteTopic(liteTopic)
+            : orderingKey === undefined
+              ? stays
+                ? info.selectOn(lastBrokerName!)
+                : info.selectOneMessageQueue(lastBrokerName)
+              : queueOfOrderingKey(info.messageQueues, orderingKey)
         lastBrokerName = mq.brokerName
         return await this.#sendTo(mq, fields, maxReconsumeTimes)
       } catch (thrown) {

@@ -224,6 +224,17 @@ export class MessageExt {
     return this.#property(MessageConst.SHARDING_KEY)
   }
 
+  /** The lite topic that it was sent to, if any. Retries and dead letters keep it. */
+  get liteTopic(): string | undefined {
+    return this.#property(MessageConst.LITE_TOPIC)
+  }
+
+  /** Its offset in its lite topic, from 0; undefined if it is in none. `queueOffset` is its offset in the parent's queue. */
+  get liteOffset(): number | undefined {
+    const offset = this.#property(MessageConst.INNER_MULTI_QUEUE_OFFSET)
+    return offset === undefined || this.liteTopic === undefined ? undefined : Number.parseInt(offset, 10)
+  }
+
   /** The delay level; 0 for none. */
   get delayTimeLevel(): number {
     return Number(this.#property(MessageConst.DELAY) ?? 0)

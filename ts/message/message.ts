@@ -1,6 +1,7 @@
 import { InvalidArgumentError, quoted } from '../errors.js'
 import { isMap, isPlainObject } from '../realm.js'
 import { Fields } from './fields.js'
+import { checkLiteTopic } from './lite-topic.js'
 import type { MessageBody } from './serializer.js'
 import { bodyBytes } from './serializer.js'
 import {
@@ -35,6 +36,11 @@ export interface MessageInit<Body = MessageBody> {
    */
   orderingKey?: string | undefined
   /**
+   * The lite topic under `topic` that the message goes to: 1 to 64 letters, digits, `-` or `_`. It decides the queue, in place of an
+   * `orderingKey`. `topic` must have the attribute `message.type=LITE`, or not exist yet.
+   */
+  liteTopic?: string | undefined
+  /**
    * The broker stores one message with this id within the topic's window, 2 minutes by default, and acknowledges the others with
    * `duplicate: true`. At most 256 bytes. Apache's broker refuses such a send.
    */
@@ -66,6 +72,7 @@ export interface MessageInit<Body = MessageBody> {
   deliverAt?: Date | number | undefined
 }
 
+/** Without `liteTopic`: a caller's own `siteTopic` or `liveTopic` would count as its misspelling. */
 const FIELDS = new Fields('a message', [
   'topic',
   'body',
@@ -141,7 +148,7 @@ export class Message {
     this.#entries = NO_ENTRIES
     this.#isShared = true
     this.#hasSpecial = false
-    let flag, waitStoreMsgOK, tags, keys, orderingKey, properties, deduplicationId
+    let flag, waitStoreMsgOK, tags, keys, orderingKey, properties, deduplicationId, liteTopic
     let mayBeDelayed = false
     if (isPlainObject(init)) {
       // Objects that are built by a spread differ in shape, and then reading a missing field is slow.
@@ -155,11 +162,12 @@ export class Message {
         else if (name === 'flag') flag = value
         else if (name === 'deduplicationId') deduplicationId = value
         else if (name === 'waitStoreMsgOK') waitStoreMsgOK = value
+        else if (name === 'liteTopic') liteTopic = value
         else if (FIELDS.checkName(init, name)) mayBeDelayed = true
       }
     } else {
       FIELDS.check(init)
-      ;({ flag, waitStoreMsgOK, tags, keys, orderingKey, properties, deduplicationId } = init)
+      ;({ flag, waitStoreMsgOK, tags, keys, orderingKey, properties, deduplicationId, liteTopic } = init)
       mayBeDelayed = true
     }
     if (flag !== undefined) this.flag = checkFlag(flag)
@@ -171,6 +179,7 @@ export class Message {
     if (mayBeDelayed) this.#putDelays(init)
     if (properties !== undefined) this.#putUserProperties(properties)
     if (deduplicationId !== undefined) this.deduplicationId = deduplicationId
+    if (liteTopic !== undefined) this.liteTopic = liteTopic
   }
 
   #putDelays(init: MessageInit): void {
@@ -222,6 +231,15 @@ export class Message {
   set orderingKey(key: string | undefined) {
     if (key === undefined || key === '') this.#delete(MessageConst.SHARDING_KEY)
     else this.#put(MessageConst.SHARDING_KEY, checkPropertyText('orderingKey', key))
+  }
+
+  /** See {@link MessageInit.liteTopic}; undefined for none. */
+  get liteTopic(): string | undefined {
+    return this.#special(MessageConst.LITE_TOPIC)
+  }
+  set liteTopic(name: string | undefined) {
+    if (name === undefined || name === null) this.#delete(MessageConst.LITE_TOPIC)
+    else this.#put(MessageConst.LITE_TOPIC, checkLiteTopic(name))
   }
 
   /** See {@link MessageInit.deduplicationId}; undefined for none. */
@@ -496,6 +514,11 @@ function checkDeduplicationId(id: string): string {
   throw new InvalidArgumentError(
     `deduplicationId must be well-formed text, not blank, of at most ${MAX_DEDUPLICATION_ID_BYTES} bytes: ${quoted(id)}`
   )
+}
+
+/** The lite topic that a message is sent to. A subclass may have a field `liteTopic` of its own, which does not count. */
+export function liteTopicOf(message: Message): string | undefined {
+  return specialOf(message, MessageConst.LITE_TOPIC)
 }
 
 /** The id that the broker has to check, which that of a deliberate copy is not. */

@@ -21,7 +21,11 @@ export const MessageConst = {
   PRIORITY: '_SYS_MSG_PRIORITY_',
   /** The key that messages are ordered by. */
   SHARDING_KEY: '__SHARDINGKEY',
+  /** The name of the message's lite topic. */
+  LITE_TOPIC: '__LITE_TOPIC',
+  /** The light queue that a broker has put the message into, and its offset there. A copy must have neither. */
   INNER_MULTI_DISPATCH: 'INNER_MULTI_DISPATCH',
+  INNER_MULTI_QUEUE_OFFSET: 'INNER_MULTI_QUEUE_OFFSET',
   /** `true` for the half message of a transaction. */
   TRANSACTION_PREPARED: 'TRAN_MSG',
   PRODUCER_GROUP: 'PGROUP',

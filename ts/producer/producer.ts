@@ -34,7 +34,9 @@ import { PendingRequests } from './request/request.js'
 import type { SendArguments } from './send/arguments.js'
 import { hasCallback, readLimits, readSendArguments } from './send/arguments.js'
 import type { MessageList, Sendable } from './send/content.js'
-import { checkedMessages, isList, toMessage } from './send/content.js'
+import { sendByLiteTopic } from './batch/lite-list.js'
+import { LiteTurns } from './send/lite-turns.js'
+import { checkedMessages, hasLiteTopic, isList, toMessage } from './send/content.js'
 import { hasDestination, sendByKey } from './batch/keyed-batch.js'
 import type { SendBatchOptions } from './batch/send-batch.js'
 import { sendInParts } from './batch/send-batch.js'
@@ -158,7 +160,7 @@ export class Producer<Body = MessageBody> {
 
   /**
    * Sends a message, or an array of messages as one batch. The queue is the one you pass, the one a selector returns,
-   * the one for the message's `orderingKey`, or else the next in round-robin order.
+   * the one for the message's `liteTopic` or `orderingKey`, or else the next in round-robin order.
    *
    * Without a callback it returns a promise, and retries a failed round-robin send on other brokers. With a callback as
    * the last argument it returns nothing, and retries only connection failures, like Java's asynchronous sends. While
@@ -230,7 +232,8 @@ export class Producer<Body = MessageBody> {
 
   /**
    * Sends any number of messages to one topic, in sequential batches of at most `maxBytes`. A message that is too large
-   * for a batch is sent individually. Messages with an `orderingKey` go to the queue for their key.
+   * for a batch is sent individually. Messages with an `orderingKey` go to the queue for their key. Those with a
+   * `liteTopic` are sent individually, in order for each name.
    *
    * @returns one result per message, in input order
    * @throws InvalidArgumentError before anything is sent, if a message is invalid or the messages cannot be batched
@@ -256,6 +259,7 @@ export class Producer<Body = MessageBody> {
       throw new InvalidArgumentError('sendBatch takes an array or another iterable of messages')
     }
     const list = checkedMessages([...messages], this.#config)
+    if (list.some(hasLiteTopic)) return sendByLiteTopic(list, async each => (await sending.send(each, read))!)
     const send = (part: readonly Message[], mq: MessageQueue | undefined): Promise<SendResult[]> =>
       sendInParts(part, maxBytes, async each => (await sending.send(each, mq === undefined ? read : { ...read, mq }))!)
     if (read.mq !== undefined || !list.some(hasDestination)) return send(list, undefined)
@@ -440,6 +444,7 @@ export class Producer<Body = MessageBody> {
       faults: startFaultStrategy(this.#config, instance, table),
       versions: new BrokerVersions(instance, producerGroup),
       lines: new SendLines(),
+      turns: new LiteTurns(instance.remoting),
       tracer: undefined,
       waiting: new WaitingSends(),
       hooks: this.#hooks,

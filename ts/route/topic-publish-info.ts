@@ -1,10 +1,11 @@
-import { MessageQueue } from '../message/message-queue.js'
+import { MessageQueue, compareMessageQueues } from '../message/message-queue.js'
 import { timers } from '../timers.js'
 import { brokerOfId } from './deduplication-id.js'
+import { queueOfLiteTopic } from './lite-topic.js'
 import type { LogicalQueues } from './logical-queues.js'
 import { NO_BROKER, realBroker } from './logical-queues.js'
 import type { TopicRouteData } from './topic-route-data.js'
-import { publishQueues, writableBrokers } from './topic-route-data.js'
+import { liteQueues, publishQueues, writableBrokers } from './topic-route-data.js'
 
 /** It outlasts a broker's restart, and the moment in which a new topic is on only one of its brokers. The gRPC port waits as long. */
 const MAX_ABSENCE_MS = 35_000
@@ -30,7 +31,9 @@ export class TopicPublishInfo {
   /** The last index used. It starts at random, so that producers do not all begin with the same queue. */
   #index = Math.floor(Math.random() * 0x1_0000_0000) | 0
 
-  /** Brokers that have left the route keep their ids until these times. */
+  /** Sorted, and with those of absent brokers. */
+  #liteQueues: readonly MessageQueue[]
+  /** Brokers that have left the route keep their ids and lite topics until these times. */
   readonly #absent = new Map<string, number>()
 
   /** @param before the topic's previous state */
@@ -39,11 +42,15 @@ export class TopicPublishInfo {
     this.messageQueues = publishQueues(topic, route)
     this.#logical = route.logicalQueues
     this.#brokerNames = writableBrokers(topic, route)
+    this.#liteQueues = liteQueues(topic, route)
     if (before === undefined) return
     for (const name of before.#idBrokers()) {
       if (route.queueDatas.some(({ brokerName }) => brokerName === name)) continue
       this.#absent.set(name, before.#absent.get(name) ?? timers.now() + MAX_ABSENCE_MS)
     }
+    const present = new Set(this.#liteQueues.map(({ brokerName }) => brokerName))
+    const kept = before.#liteQueues.filter(({ brokerName }) => this.#absent.has(brokerName) && !present.has(brokerName))
+    if (kept.length > 0) this.#liteQueues = [...this.#liteQueues, ...kept].sort(compareMessageQueues)
   }
 
   /** Whether there is a queue to write to. */
@@ -90,10 +97,24 @@ export class TopicPublishInfo {
     return names.length > 1 ? brokerOfId(names, id) : undefined
   }
 
+  /** The queue of a lite topic. Its broker may be away at the moment. */
+  queueOfLiteTopic(name: string): MessageQueue {
+    if (this.#absent.size > 0) this.#forgetAbsent()
+    return queueOfLiteTopic(this.#liteQueues, name)
+  }
+
   #idBrokers(): readonly string[] {
     if (this.#absent.size === 0) return this.#brokerNames
-    for (const [name, untilMs] of this.#absent) if (timers.now() >= untilMs) this.#absent.delete(name)
+    this.#forgetAbsent()
     return [...this.#brokerNames, ...this.#absent.keys()]
+  }
+
+  #forgetAbsent(): void {
+    for (const [name, untilMs] of this.#absent) {
+      if (timers.now() < untilMs) continue
+      this.#absent.delete(name)
+      if (!this.#brokerNames.includes(name)) this.#liteQueues = this.#liteQueues.filter(mq => mq.brokerName !== name)
+    }
   }
 
   /** A random queue of one broker. If that has no master now, its first. */

@@ -192,6 +192,16 @@ export function writableBrokers(topic: string, route: TopicRouteData): string[] 
   return counts.filter(([, count]) => count > 0).map(([brokerName]) => brokerName)
 }
 
+/** The queues that lite topics are spread over. A broker without a master keeps its share, so that no name moves during a failover. */
+export function liteQueues(topic: string, route: TopicRouteData): MessageQueue[] {
+  if (route.orderTopicConf !== undefined || route.logicalQueues !== undefined) return publishQueues(topic, route)
+  const writable = route.queueDatas.filter(({ perm }) => (perm & PermName.WRITE) !== 0)
+  return listQueues(
+    topic,
+    writable.map(data => [data.brokerName, data.writeQueueNums])
+  )
+}
+
 function orderedCounts(topic: string, orderTopicConf: string): QueueCount[] {
   const what = `orderTopicConf of topic ${topic} (broker:queues;broker:queues, set by mqadmin updateOrderConf)`
   return orderTopicConf.split(';').map(part => {

@@ -38,6 +38,7 @@ export class ImportSender {
   #chunk: ImportLine[] = []
   #chunkBytes = 0
   #turn = 0
+  #hasLiteTopics = false
 
   constructor(producer: Producer, firstLine: number) {
     this.#producer = producer
@@ -46,7 +47,7 @@ export class ImportSender {
 
   /** Adds a line. @returns whether a chunk was sent */
   async add(line: ImportLine): Promise<boolean> {
-    const isAlone = this.#queues === undefined || line.bytes > MAX_BATCHED_BYTES
+    const isAlone = (this.#queues === undefined && !this.#hasLiteTopics) || line.bytes > MAX_BATCHED_BYTES
     if (isAlone) await this.flush()
     this.#chunk.push(line)
     this.#chunkBytes += line.bytes
@@ -72,6 +73,14 @@ export class ImportSender {
 
   async #send(chunk: readonly ImportLine[]): Promise<SendResult[]> {
     const limits = { timeoutMs: SEND_TIMEOUT_MS }
+    // Their names decide their queues.
+    if (this.#hasLiteTopics || chunk.some(({ message }) => message.liteTopic !== undefined)) {
+      this.#hasLiteTopics = true
+      return this.#producer.sendBatch(
+        chunk.map(({ message }) => message),
+        limits
+      )
+    }
     if (this.#queues === undefined) {
       // Only a selector learns the queues of a topic that its first message creates.
       const select = (queues: readonly MessageQueue[]): MessageQueue =>

@@ -35,6 +35,8 @@ const STALE_PROPERTIES = [
   MessageConst.MAX_OFFSET,
   MessageConst.DELAY,
   MessageConst.POP_CK,
+  MessageConst.INNER_MULTI_DISPATCH,
+  MessageConst.INNER_MULTI_QUEUE_OFFSET,
   'TRAN_MSG',
   'TIMER_DELIVER_MS',
   'TIMER_DELAY_MS',

@@ -109,7 +109,7 @@ export class Accumulator {
   /**
    * Whether a message can be batched (`DefaultMQProducer.java#canBatch`). Also sent individually are: messages large
    * enough to be compressed (batches are not) or to fill half a batch; those with a priority, which brokers read only
-   * from single messages; replies, which use another request code; and those with their own timeout
+   * from single messages; replies, which use another request code; those of lite topics, which Apache's broker would lose; and those with their own timeout
    * (`DefaultMQProducer.java#send(Message, long)`).
    */
   accepts(message: Message, { timeoutMs }: SendArguments): boolean {
@@ -122,6 +122,7 @@ export class Accumulator {
       (message.tags === undefined || message.tags.length < MAX_LABEL_LENGTH) &&
       (message.orderingKey?.length ?? 0) < MAX_LABEL_LENGTH &&
       !message.topic.startsWith(RETRY_PREFIX) &&
+      specialOf(message, MessageConst.LITE_TOPIC) === undefined &&
       specialOf(message, MessageConst.PRODUCER_GROUP) === undefined &&
       specialOf(message, MessageConst.MESSAGE_TYPE) === undefined
     )

@@ -1,5 +1,6 @@
 import { InvalidArgumentError, quoted } from '../../errors.js'
 import type { Message, MessageInit } from '../../message/message.js'
+import { liteTopicOf } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { queueOfOrderingKey } from '../../route/ordering-key.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
@@ -39,13 +40,20 @@ export function brokerOfIds(info: TopicPublishInfo, ids: readonly string[]): str
 
 /**
  * Returns the queue chooser if the caller named no queue: the call's selector, with its result validated, or the
- * message's ordering key. The send then makes one attempt, on that queue (`DefaultMQProducerImpl.java#sendSelectImpl`).
+ * message's lite topic or ordering key. The send then makes one attempt, on that queue (`DefaultMQProducerImpl.java#sendSelectImpl`).
  */
 export function chooser(
   { mq: given, selector, arg }: SendArguments,
   message: Message,
   topic: string
 ): ChooseQueue | undefined {
+  const name = liteTopicOf(message)
+  if (name !== undefined) {
+    if (given === undefined && selector === undefined) return (_queues, info) => info.queueOfLiteTopic(name)
+    throw new InvalidArgumentError(
+      `the lite topic ${name} of topic ${topic} decides the queue of its messages; send them without a queue or selector`
+    )
+  }
   if (selector === undefined) {
     const key = given === undefined ? message.orderingKey : undefined
     return key === undefined ? undefined : queues => queueOfOrderingKey(queues, key)

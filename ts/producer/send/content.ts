@@ -3,7 +3,7 @@ import { checkMessage, checkMessageContent, checkSendTopic } from '../../client/
 import { InvalidArgumentError, toError } from '../../errors.js'
 import { checkBatch, encodeBatch } from '../../message/batch.js'
 import type { MessageInit } from '../../message/message.js'
-import { Message, idToCheck, specialOf } from '../../message/message.js'
+import { Message, idToCheck, liteTopicOf, specialOf } from '../../message/message.js'
 import { MessageExt } from '../../message/message-ext.js'
 import { createUniqueId, nextUniqueCount, uniqueIdHead, uniqueIdTail } from '../../message/message-id.js'
 import {
@@ -22,7 +22,7 @@ import type { ProducerConfig } from '../options.js'
 /**
  * Anything that can be sent. `Body` is the input of the producer's serializer; the body of a `Message` is already bytes
  * and is not serialized. A received message (`MessageExt`) is sent as a new message with the same topic, body, tags,
- * keys, flag and user properties.
+ * keys, lite topic, flag and user properties.
  */
 export type Sendable<Body = MessageBody> = Message | MessageExt | MessageInit<Body>
 
@@ -55,6 +55,11 @@ export interface SendContent {
   readonly compress: boolean
   /** Those that the broker has to check; undefined for none. */
   readonly deduplicationIds: readonly string[] | undefined
+  readonly liteTopic?: string | undefined
+}
+
+export function hasLiteTopic(message: Message): boolean {
+  return liteTopicOf(message) !== undefined
 }
 
 /** Whether a batch is given. */
@@ -75,12 +80,13 @@ export function toMessage<Body>(given: Sendable<Body>, serializer: Serializer<un
 
 /** Copies a received message for sending, without its ids, delays and broker-added properties. */
 function sendAgain(received: MessageExt): Message {
-  const { topic, body, tags, keys, flag } = received
+  const { topic, body, tags, keys, flag, liteTopic } = received
   // On a retry, `false` comes from the broker and not from the sender.
   const waitStoreMsgOK = received.waitStoreMsgOK || received.reconsumeTimes > 0
-  const message = new Message({ topic, body, tags, keys, flag, waitStoreMsgOK })
+  const message = new Message({ topic, body, tags, keys, flag, waitStoreMsgOK, liteTopic })
   for (const [name, value] of received.properties) {
-    if (!RESERVED_PROPERTIES.has(name)) message.putUserProperty(name, value)
+    const isOldPlace = liteTopic !== undefined && name === MessageConst.INNER_MULTI_DISPATCH
+    if (!RESERVED_PROPERTIES.has(name) && !isOldPlace) message.putUserProperty(name, value)
   }
   message.deduplicationId = undefined
   return message
@@ -134,7 +140,8 @@ export function messageContent(
     timer,
     reply,
     compress,
-    deduplicationIds: id === undefined ? undefined : [id]
+    deduplicationIds: id === undefined ? undefined : [id],
+    liteTopic: liteTopicOf(message)
   }
   return inNamespace(content, config)
 }
@@ -174,6 +181,11 @@ export function batchContent<Body>(
 ): SendContent {
   const messages = checkedMessages(given, config)
   const { topic, waitStoreMsgOK, orderingKey } = messages[0]!
+  if (messages.some(hasLiteTopic)) {
+    throw new InvalidArgumentError(
+      `messages for lite topics of topic ${topic} cannot be one batch, which Apache's broker would never deliver; use sendBatch()`
+    )
+  }
   const { body, uniqueIds } = encodeBatch(messages, nowMs, config.maxMessageSize)
   let ids: string[] | undefined
   for (const message of messages) {

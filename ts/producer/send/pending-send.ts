@@ -33,6 +33,7 @@ import type { SendContent } from './content.js'
 import { batchPropertiesFor4x } from './content.js'
 import { addAttempt, noDeduplicationError, noTimersError, sendError, unsentError } from './failure.js'
 import type { HeldSend, SendLines } from './lines.js'
+import type { LiteTurns } from './lite-turns.js'
 import type { SendTracer, TracedSend } from './tracer.js'
 import type { SendObserver } from './observer.js'
 import type { SendResult } from '../types.js'
@@ -57,6 +58,7 @@ export interface Sender {
   readonly faults: MQFaultStrategy | undefined
   readonly versions: BrokerVersions
   readonly lines: SendLines
+  readonly turns: LiteTurns
   /** Set once the message trace has started. */
   tracer: SendTracer | undefined
   /** Sends that wait for a broker or a route to come back. */
@@ -68,7 +70,7 @@ export interface Sender {
 }
 
 /** Chooses among the queues of a topic; throws when it chooses none of them. */
-export type ChooseQueue = (queues: readonly MessageQueue[]) => MessageQueue
+export type ChooseQueue = (queues: readonly MessageQueue[], info: TopicPublishInfo) => MessageQueue
 
 /**
  * One send in flight: its request fields, its promise or callback, and its retry state. It is the only allocation per
@@ -108,6 +110,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   readonly #timer: boolean
   readonly #reply: boolean
   readonly #ids: SendContent['deduplicationIds']
+  /** Topic and lite topic, if it has one. */
+  readonly #turn: string | undefined
   readonly #oneway: boolean
   readonly #timeoutMs: number
   readonly #signal: AbortSignal | undefined
@@ -158,6 +162,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     this.#timer = content.timer
     this.#reply = content.reply
     this.#ids = content.deduplicationIds
+    this.#turn = content.liteTopic === undefined ? undefined : `${content.topic} ${content.liteTopic}`
     this.#oneway = oneway
     this.#timeoutMs = timeoutMs
     this.#signal = signal
@@ -373,7 +378,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   #startAmong(info: TopicPublishInfo): void {
     let mq: MessageQueue
     try {
-      mq = this.#choose === undefined ? this.#firstQueue(info) : this.#choose(info.messageQueues)
+      mq = this.#choose === undefined ? this.#firstQueue(info) : this.#choose(info.messageQueues, info)
     } catch (error) {
       this.fail(asRocketMQError(error))
       return
@@ -411,6 +416,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
 
   #startAttempt(mq: MessageQueue): void {
     const { instance, table, waiting } = this.#context
+    if (this.#turn !== undefined && !this.#context.turns.take(this.#turn, this, this.#address)) return this.#limitWait()
     if (waiting.any && this.#joinsThoseWaiting()) return
     if (this.#timer && this.#refuseTimer()) return
     const address = instance.routes.masterAddress(table.brokerNameOf(mq))
@@ -472,6 +478,14 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
       return
     }
     if (this.#oneway) this.#succeed(undefined)
+  }
+
+  #endTurn(turn: string): void {
+    if (this.#mq !== undefined) this.#context.turns.ended(turn, this, this.#address)
+  }
+
+  get #address(): string | undefined {
+    return this.#context.instance.routes.masterAddress(this.#brokerName)
   }
 
   /** The broker that has the queue. */
@@ -638,6 +652,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     if (this.#routeTimer !== undefined) timers.clearTimeout(this.#routeTimer)
     const { waiting } = this.#context
     if (waiting.any) this.#leave(waiting, result)
+    if (this.#turn !== undefined) this.#endTurn(this.#turn)
     this.#context.sendEnded(this)
   }
 

@@ -84,7 +84,7 @@ export class Sending<Body> {
       const info = context.table.get(message.topic)
       const needsRoute = choose !== undefined || message.deduplicationId !== undefined
       if (accumulator.accepts(message, args) && (info !== undefined || !needsRoute)) {
-        const chosen = choose === undefined ? mq : choose(info!.messageQueues)
+        const chosen = choose === undefined ? mq : choose(info!.messageQueues, info!)
         if (chosen !== undefined && chosen.topic !== topic) throw wrongTopic(chosen, topic)
         return accumulator.send(message, nowMs, info, chosen, args)
       }
