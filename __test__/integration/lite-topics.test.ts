@@ -1,0 +1,109 @@
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { after, before, describe, it } from 'node:test'
+import { promisify } from 'node:util'
+import type { RPCHook, Server } from '../../ts/index.js'
+import { Message, MessagesExpiredError, Producer, follow, startCluster, startServer } from '../../ts/index.js'
+import { consistentHash } from '../../ts/route/lite-topic.js'
+import { repositoryRoot } from '../interop/helpers/repository.js'
+import { bodies, numbers, sendingAndFollowing, setUp, take } from './helpers/lite-topics.js'
+
+describe('lite topics', () => {
+  let server: Server
+  before(async () => void (server = await startServer()))
+  after(() => server.shutdown())
+
+  sendingAndFollowing(() => server)
+
+  it('names are hashed as by Guava', () => {
+    assert.deepEqual(
+      numbers(12).map(hash => consistentHash(+hash, 100)),
+      [0, 55, 62, 8, 45, 59, 86, 97, 82, 59, 73, 37]
+    )
+  })
+
+  it("a caller's own field with a similar name stays its own", () => {
+    const init = { topic: 'T', body: 'x', siteTopic: 'a/b' }
+    assert.equal(new Message(init).liteTopic, undefined)
+  })
+
+  it('an ordinary topic refuses a name, in a send and in follow()', async () => {
+    await using t = await setUp(server, 'NORMAL')
+    await assert.rejects(t.send('a', 'x'), /LITE/)
+    await assert.rejects(take(1, { ...t.at, liteTopic: 'a' }), /LITE/)
+  })
+
+  it('a deduplicationId applies', async () => {
+    await using t = await setUp(server)
+    const message = { topic: t.at.topic, liteTopic: 'a', body: 'x', deduplicationId: 'one' }
+    assert.deepEqual(
+      (await t.producer.sendBatch([message, message])).map(sent => sent.duplicate),
+      [false, true]
+    )
+  })
+
+  it('follow() refuses a damaged cursor, and that of another name', async () => {
+    await using t = await setUp(server)
+    await t.send('a', 'x')
+    const { cursor } = (await take(1, { ...t.at, liteTopic: 'a' }))[0]!
+    assert.throws(() => follow({ ...t.at, liteTopic: 'b', from: cursor }), { code: 'RMQ_ARGUMENT' })
+    for (const from of [cursor.slice(1), `${cursor}\n`, '_'.repeat(999), 'last', [cursor, cursor], new Date(NaN)]) {
+      assert.throws(() => follow({ ...t.at, liteTopic: 'a', from }), { code: 'RMQ_ARGUMENT' })
+    }
+  })
+
+  it('follow() reports a name that has begun again, and reads it from its start', async () => {
+    await using t = await setUp(server)
+    await t.send('a', 'old', 'unread')
+    const { cursor: from } = (await take(1, { ...t.at, liteTopic: 'a' }))[0]!
+    await t.admin.topics.delete(t.at.topic)
+    await t.send('a', '0', '1', '2')
+    const errors: Error[] = []
+    const read = await take(3, { ...t.at, liteTopic: 'a', from, onError: error => errors.push(error) })
+    assert.deepEqual(bodies(read), numbers(3))
+    assert.deepEqual(
+      errors.map(error => error instanceof MessagesExpiredError),
+      [true]
+    )
+  })
+
+  it('a thousand readers share their route lookups, and send nothing but reads', async () => {
+    await using t = await setUp(server)
+    const codes: number[] = []
+    const rpcHook: RPCHook = { doBeforeRequest: (_address, { code }) => void codes.push(code), doAfterResponse() {} }
+    const readers = numbers(1_000).map(liteTopic => take(1, { ...t.at, liteTopic, rpcHook }))
+    await t.producer.sendBatch(numbers(1_000).map(body => ({ topic: t.at.topic, liteTopic: body, body })))
+    assert.deepEqual(bodies((await Promise.all(readers)).flat()), numbers(1_000))
+    assert.deepEqual([...new Set(codes)], [105, 21040])
+    assert.ok(codes.filter(code => code === 105).length < 20)
+  })
+
+  it('the process exits when its last reader has ended', async () => {
+    await using t = await setUp(server)
+    const program = `const signal = AbortSignal.timeout(300)
+      require('./dist/index.js').follow({ ...${JSON.stringify(t.at)}, signal }).next().then(({ done }) => console.log(done))`
+    const { stdout } = await promisify(execFile)(process.execPath, ['-e', program], {
+      cwd: repositoryRoot,
+      timeout: 10_000
+    })
+    assert.match(stdout, /true/)
+  })
+
+  it('follow() waits for the parent, and reads on through a failover', async () => {
+    await using cluster = await startCluster()
+    const at = { namesrvAddr: cluster.nameServerAddress, topic: 'Chats', onError() {} }
+    const reading = take(20, { ...at, liteTopic: 'a' })
+    await using producer = new Producer({
+      namesrvAddr: at.namesrvAddr,
+      producerGroup: 'p',
+      sendMsgTimeout: 15_000,
+      onError() {}
+    })
+    await producer.start()
+    for (const body of numbers(20)) {
+      if (body === '10') await (await cluster.master()).stop()
+      await producer.send({ topic: 'Chats', liteTopic: 'a', body })
+    }
+    assert.deepEqual(bodies(await reading), numbers(20))
+  })
+})

@@ -1,0 +1,84 @@
+import { InvalidArgumentError } from '../../errors.js'
+import { javaStringHash } from '../../message/java-hash.js'
+
+/** How far a reader has come in one queue, or in a lite topic on one broker. */
+export interface Position {
+  /** Of the next message. */
+  readonly offset: number
+  /** The store time of the message before it, which shows whether offsets still mean the same; 0 if unknown. */
+  readonly timeMs: number
+}
+
+const VERSION = 1
+/** Enough for thousands of queues. */
+const MAX_LENGTH = 65_536
+const QUEUES_PER_BROKER = 2 ** 20
+
+/** The key of a queue. The hash keeps cursors short, and the names of brokers out of browsers. */
+export function placeOf(brokerName: string, queueId: number): number {
+  return (javaStringHash(brokerName) >>> 0) * QUEUES_PER_BROKER + queueId
+}
+
+/**
+ * The positions of a reader. Its text is base64url of variable-length integers: the version, `sinceMs`, three for each position, and a
+ * checksum that includes the stream's name. It is not signed: a forged cursor can only choose another place in the same stream.
+ */
+export class Cursor {
+  /** Queues without a position start at this store time; 0 for their first message. */
+  sinceMs = 0
+  readonly positions = new Map<number, Position>()
+  readonly #seed: number
+
+  /** @param stream identifies the topic and the lite topic */
+  constructor(stream: string) {
+    this.#seed = javaStringHash(stream)
+  }
+
+  /** @throws InvalidArgumentError if the text is not a cursor of this stream */
+  static parse(stream: string, text: unknown): Cursor {
+    const cursor = new Cursor(stream)
+    const isText = typeof text === 'string' && text.length <= MAX_LENGTH
+    const [, sinceMs = 0, ...rest] = isText ? numbersOf(Buffer.from(text, 'base64url')) : []
+    cursor.sinceMs = sinceMs
+    for (let at = 0, place = 0; at + 3 < rest.length; at += 3) {
+      cursor.positions.set((place += rest[at]!), { offset: rest[at + 1]!, timeMs: rest[at + 2]! })
+    }
+    // Writing it again checks everything: alphabet, version, length and checksum.
+    if (cursor.toString() === text) return cursor
+    // The text is not quoted, because it may come from anybody and end up in a log.
+    throw new InvalidArgumentError(`from must be 'first', 'end', a Date, or the cursor of a message of ${stream}`)
+  }
+
+  toString(): string {
+    const bytes = [VERSION]
+    write(bytes, this.sinceMs)
+    let before = 0
+    for (const [place, { offset, timeMs }] of [...this.positions].sort((a, b) => a[0] - b[0])) {
+      if (offset === 0 && this.sinceMs === 0) continue
+      for (const number of [place - before, offset, timeMs]) write(bytes, number)
+      before = place
+    }
+    write(bytes, bytes.reduce((sum, byte) => Math.imul(sum ^ byte, 0x01000193), this.#seed) >>> 0)
+    return Buffer.from(bytes).toString('base64url')
+  }
+}
+
+function write(bytes: number[], number: number): void {
+  for (; number >= 128; number = Math.floor(number / 128)) bytes.push(128 + (number % 128))
+  bytes.push(number)
+}
+
+/** None if one is too large. */
+function numbersOf(bytes: Buffer): number[] {
+  const numbers: number[] = []
+  let [number, factor] = [0, 1]
+  for (const byte of bytes) {
+    number += (byte & 127) * factor
+    factor *= 128
+    if (!Number.isSafeInteger(number)) return []
+    if (byte >= 128) continue
+    numbers.push(number)
+    ;[number, factor] = [0, 1]
+  }
+  return numbers
+}

@@ -1,0 +1,92 @@
+import { checkedSignal } from '../../abort-listeners.js'
+import { CLIENT_OPTIONS, impliedNamespace } from '../../client/client-config.js'
+import { withoutNamespace } from '../../client/namespace.js'
+import { ConfigError, InvalidArgumentError, quoted } from '../../errors.js'
+import { checkLiteTopic } from '../../message/lite-topic.js'
+import { custom, readOptions } from '../../options.js'
+import { isDate } from 'node:util/types'
+import { subscriptionTo } from '../subscription/subscription.js'
+import { Cursor } from './cursor.js'
+import type { FollowOptions } from './options.js'
+import type { FollowedMessage, Following } from './reader.js'
+import { Reader } from './reader.js'
+
+/** Checked below. They are in the table so that a misspelling gets its suggestion. */
+const OWN = custom<unknown>(undefined, (_key, given) => given)
+const OPTIONS = { ...CLIENT_OPTIONS, topic: OWN, liteTopic: OWN, filter: OWN, from: OWN, signal: OWN }
+
+/**
+ * Reads a topic or a lite topic without a consumer group, and then waits for more. It stores nothing on the broker.
+ *
+ * ```ts
+ * const from = request.headers['last-event-id']
+ * for await (const message of follow({ namesrvAddr, topic: 'Chats', liteTopic: 'session-42', from, signal })) {
+ *   response.write(`id: ${message.cursor}\ndata: ${message.body}\n\n`)
+ * }
+ * ```
+ *
+ * The loop ends when the signal fires or you leave it. It outlasts restarts and failovers, which are reported to `onError`, as are
+ * messages that expired unread (`MessagesExpiredError`). Readers with the same client options share their connections, and keep the
+ * process alive.
+ *
+ * The loop throws a RouteError if no name server responds at its start, and a BrokerError if a broker refuses the read.
+ *
+ * @throws InvalidArgumentError if a name or the filter is invalid, or `from` is not a cursor of this topic and lite topic
+ * @throws ConfigError if an option is unknown or invalid
+ */
+export function follow(options: FollowOptions): AsyncIterableIterator<FollowedMessage> {
+  const following = readFollowing(options)
+  let reader: Reader | undefined
+  async function* read(): AsyncGenerator<FollowedMessage, undefined> {
+    if (following.signal?.aborted === true) return
+    reader = new Reader(following)
+    try {
+      for (let message; (message = await reader.next()) !== undefined;) yield message
+    } finally {
+      await reader.close()
+    }
+  }
+  const messages = read()
+  return {
+    next: () => messages.next(),
+    // A generator would first wait for the message that `next()` has asked for, and a destroyed stream would never let go.
+    return() {
+      void reader?.close()
+      return messages.return(undefined)
+    },
+    [Symbol.asyncIterator]() {
+      return this
+    }
+  }
+}
+
+function readFollowing(options: FollowOptions): Following {
+  if (typeof options !== 'object' || options === null) {
+    throw new ConfigError(`follow() takes an object such as { namesrvAddr, topic }, not ${quoted(options)}`)
+  }
+  const { topic: named, liteTopic, filter, from: given, signal, ...client } = options
+  const config = readOptions('follow()', OPTIONS, client)
+  const namespace = config.namespace ?? impliedNamespace(config)
+  const subscription = subscriptionTo({ namespace, logger: config.logger }, named, filter ?? null)
+  const topic = withoutNamespace(namespace, subscription.topic)
+  const stream = liteTopic === undefined ? `topic ${topic}` : `lite topic ${checkLiteTopic(liteTopic)} of ${topic}`
+  if (liteTopic !== undefined && filter !== undefined) {
+    throw new InvalidArgumentError(`${stream} cannot have a filter; skip its messages in the loop`)
+  }
+  const from = (Array.isArray(given) && given.length === 1 ? given[0] : given) ?? ''
+  const isCursor = !isDate(from) && from !== '' && from !== 'first' && from !== 'end'
+  const cursor = isCursor ? Cursor.parse(stream, from) : new Cursor(stream)
+  if (isDate(from)) cursor.sinceMs = Math.max(0, from.getTime())
+  if (Number.isNaN(cursor.sinceMs)) throw new InvalidArgumentError('from is an invalid Date')
+  return {
+    config,
+    topic,
+    wireTopic: subscription.topic,
+    liteTopic,
+    filter: filter === undefined ? undefined : subscription,
+    cursor,
+    notBeforeMs: isDate(from) ? cursor.sinceMs : 0,
+    startsAtEnd: from === 'end',
+    signal: checkedSignal(signal)
+  }
+}

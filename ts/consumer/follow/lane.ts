@@ -1,0 +1,183 @@
+import type { SubscriptionData } from '../../client/heartbeat.js'
+import type { ErrorReporter } from '../../diagnostics.js'
+import { failedMessage } from '../../diagnostics.js'
+import { NotSupportedError } from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import { viewRecords } from '../../message/message-ext.js'
+import { MessageQueue } from '../../message/message-queue.js'
+import { isReadable } from '../../message/sys-flag.js'
+import { ResponseCode } from '../../remoting/request-code.js'
+import { timers } from '../../timers.js'
+import { decompressionError } from '../member/typed-arrivals.js'
+import { MessagesExpiredError } from '../queues/expired-error.js'
+import type { Cursor, Position } from './cursor.js'
+import { placeOf } from './cursor.js'
+import type { ReadResult, Reads, Source } from './reads.js'
+
+const BATCH_SIZE = 32
+/** After this long without a request, the offsets may have begun again unnoticed. */
+const GAP_MS = 2_000
+
+/** What the lanes of a reader share. */
+export interface Stream {
+  /** Without the namespace. */
+  readonly topic: string
+  readonly liteTopic: string | undefined
+  readonly filter: SubscriptionData | undefined
+  /** Earlier messages are skipped. */
+  readonly notBeforeMs: number
+  readonly cursor: Cursor
+  readonly reads: Reads
+  readonly report: ErrorReporter
+}
+
+/** Reads one queue, or a lite topic on one broker, a batch at a time. Its position moves only as its messages are taken. */
+export class Lane {
+  readonly mq: MessageQueue
+  /** Whether the last response reached the end. */
+  isAtEnd = false
+  readonly #stream: Stream
+  readonly #place: number
+  #messages: MessageExt[] = []
+  /** Where the batch ends, which is after its last message if the filter has skipped some. */
+  #next = 0
+  #startsAtEnd: boolean
+  /** When the position was last known to be valid. */
+  #checkedMs = -Infinity
+  #after: number | undefined
+
+  constructor(stream: Stream, mq: MessageQueue, startsAtEnd: boolean) {
+    this.mq = mq
+    this.#stream = stream
+    this.#place = placeOf(mq.brokerName, mq.queueId)
+    this.#startsAtEnd = startsAtEnd
+  }
+
+  /** The next message, if one is buffered. */
+  get head(): MessageExt | undefined {
+    return this.#messages[0]
+  }
+
+  take(): MessageExt {
+    const message = this.#messages.shift()!
+    this.#after = message.commitLogOffset.toNumber()
+    this.#position = { offset: this.#offsetOf(message) + 1, timeMs: message.storeTimestamp }
+    if (this.#messages.length === 0) this.#skipTo(this.#next)
+    return message
+  }
+
+  /** A request has failed. What is sent during the outage must not be skipped as being before the end. */
+  interrupted(): void {
+    this.#checkedMs = -Infinity
+    this.#startsAtEnd = false
+    this.isAtEnd = false
+  }
+
+  /** Reads the next batch, which may be empty. Call it only while nothing is buffered. */
+  async fetch(source: Source, holds: boolean): Promise<void> {
+    const { reads, filter, liteTopic } = this.#stream
+    const isStale = timers.now() - this.#checkedMs > GAP_MS
+    const brokerChecks = liteTopic !== undefined && this.#after !== undefined && !reads.isPullOnly(source.address)
+    if (isStale && !brokerChecks) await this.#check(source)
+    const known = this.#position
+    const offset = known?.offset ?? (await this.#start(source))
+    const after = liteTopic === undefined ? undefined : this.#after
+    const result = await reads.read(source, { offset, count: BATCH_SIZE, holds, filter, after })
+    const hadAll = this.isAtEnd && !isStale
+    this.#checkedMs = timers.now()
+    this.isAtEnd = false
+    if (known === undefined) this.#position = { offset, timeMs: 0 }
+    if (offset < result.min) {
+      if (known !== undefined) this.#reportExpired(offset, result.min)
+      this.#skipTo(result.min)
+    } else if (offset > result.max || (result.code === ResponseCode.PULL_OFFSET_MOVED && result.next < offset)) {
+      if (!hadAll && known !== undefined) this.#reportExpired(offset, NaN)
+      await this.#beginAgain(source, result)
+    } else {
+      if (result.code === ResponseCode.PULL_OFFSET_MOVED && result.next > offset)
+        this.#reportExpired(offset, result.next)
+      this.#accept(source, result, offset)
+    }
+  }
+
+  get #position(): Position | undefined {
+    return this.#stream.cursor.positions.get(this.#place)
+  }
+  set #position(position: Position) {
+    this.#stream.cursor.positions.set(this.#place, position)
+  }
+
+  #skipTo(offset: number): void {
+    if (offset === this.#position?.offset) return
+    this.#position = { offset, timeMs: 0 }
+    this.#after = undefined
+  }
+
+  async #start(source: Source): Promise<number> {
+    const { reads, cursor } = this.#stream
+    if (!this.#startsAtEnd) return cursor.sinceMs === 0 ? 0 : reads.search(source, cursor.sinceMs)
+    return (await reads.read(source, { offset: 0, count: 1 })).max
+  }
+
+  /** Reads the last message again. If another one has its offset, the lite topic has expired or the topic was recreated. */
+  async #check(source: Source): Promise<void> {
+    const { offset = 0, timeMs = 0 } = this.#position ?? {}
+    if (timeMs === 0 || offset === 0) return
+    const result = await this.#stream.reads.read(source, { offset: offset - 1, count: 1 })
+    const [found] = this.#view(source, result)
+    // The read that follows deals with an offset outside the stored range.
+    if (found === undefined || this.#offsetOf(found) !== offset - 1) return
+    if (found.storeTimestamp === timeMs) {
+      this.#after = found.commitLogOffset.toNumber()
+      return
+    }
+    this.#reportExpired(offset, NaN)
+    // With a clock that was set back, a search by time would skip messages.
+    if (found.storeTimestamp < timeMs) this.#skipTo(result.min)
+    else await this.#beginAgain(source, result)
+  }
+
+  /** Continues by time, because a broker that has lost only the end of its log still has messages that were read. */
+  async #beginAgain(source: Source, { min, max }: ReadResult): Promise<void> {
+    const { timeMs } = this.#position!
+    const found = timeMs === 0 || min === max ? min : await this.#stream.reads.search(source, timeMs)
+    this.#position = { offset: Math.min(Math.max(found, min), max), timeMs: 0 }
+    this.#after = undefined
+  }
+
+  #accept(source: Source, result: ReadResult, offset: number): void {
+    const { filter, notBeforeMs, report } = this.#stream
+    const tags = filter?.tagsSet ?? []
+    this.#messages = this.#view(source, result).filter(message => {
+      // Brokers compare only the hashes of tags.
+      if (message.storeTimestamp < notBeforeMs || (tags.length > 0 && !tags.includes(message.tags ?? ''))) return false
+      if (!isReadable(message)) report(decompressionError(), 'skipping a followed message', failedMessage([message]))
+      return isReadable(message)
+    })
+    this.#next = Math.max(offset, result.next)
+    this.isAtEnd = this.#next >= result.max || result.code === ResponseCode.PULL_NOT_FOUND
+    if (this.#messages.length === 0) this.#skipTo(this.#next)
+  }
+
+  #view({ mq, address }: Source, { records, offsetDelta }: ReadResult): MessageExt[] {
+    const { topic, liteTopic } = this.#stream
+    const { brokerName, queueId } = mq
+    const from = { brokerName, topic, offsetDelta, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }
+    if (liteTopic === undefined) return viewRecords(records, { ...from, queueId })
+    const messages = viewRecords(records, from)
+    if (messages.every(message => message.liteTopic === liteTopic && message.liteOffset !== undefined)) return messages
+    throw new NotSupportedError(
+      `broker ${brokerName} (${address}) has no lite topics, and responded with other messages of topic ${topic}; upgrade it`
+    )
+  }
+
+  #offsetOf(message: MessageExt): number {
+    return this.#stream.liteTopic === undefined ? message.queueOffsetNumber : message.liteOffset!
+  }
+
+  #reportExpired(from: number, to: number): void {
+    const { topic, liteTopic, report } = this.#stream
+    const mq = new MessageQueue(topic, this.mq.brokerName, this.mq.queueId)
+    report(new MessagesExpiredError(mq, from, to, liteTopic), `following topic ${topic}`)
+  }
+}

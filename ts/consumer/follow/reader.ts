@@ -1,0 +1,196 @@
+import type { AbortListener } from '../../abort-listeners.js'
+import { listenToAbort, stopListening } from '../../abort-listeners.js'
+import { Backoff } from '../../client/backoff.js'
+import type { ClientConfig } from '../../client/client-config.js'
+import type { ClientStatus } from '../../client/client-status.js'
+import { BrokerError, RouteError, asRocketMQError } from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import type { MessageQueue } from '../../message/message-queue.js'
+import { ResponseCode } from '../../remoting/request-code.js'
+import { timers } from '../../timers.js'
+import { Connections } from './connections.js'
+import type { Stream } from './lane.js'
+import { Lane } from './lane.js'
+import type { RouteListener, RouteWatch } from './route-watch.js'
+
+/** A message from `follow()`. */
+export type FollowedMessage = MessageExt & {
+  /** Pass it as `from` to continue after this message. It consists of letters, digits, `-` and `_`. */
+  readonly cursor: string
+}
+
+/** The checked arguments of `follow()`. */
+export interface Following extends Omit<Stream, 'reads' | 'report'> {
+  readonly config: ClientConfig
+  readonly wireTopic: string
+  readonly startsAtEnd: boolean
+  readonly signal: AbortSignal | undefined
+}
+
+/** The pause after a failure, and between the polls of a lite topic on Apache's broker. */
+const MIN_PAUSE_MS = 10
+const MAX_PAUSE_MS = 500
+
+interface Turn {
+  readonly lane: Lane
+  readonly pause: Backoff
+  /** `catchingUp`: a request is in flight that may bring older messages than those of other lanes. */
+  state: 'idle' | 'catchingUp' | 'waiting'
+  hasFailed: boolean
+  isRouted: boolean
+  timer: NodeJS.Timeout | undefined
+}
+
+/** One loop over `follow()`. It merges its lanes by store time, and fetches only while the application waits for a message. */
+export class Reader implements RouteListener, AbortListener {
+  readonly #following: Following
+  readonly #connections: Connections
+  readonly #status: ClientStatus
+  readonly #stream: Stream
+  readonly #watch: RouteWatch
+  readonly #turns = new Map<string, Turn>()
+  #startsAtEnd: boolean
+  #wake: (() => void) | undefined
+  #error: Error | undefined
+  #closing: Promise<void> | undefined
+
+  constructor(following: Following) {
+    const { config, wireTopic, signal, startsAtEnd } = following
+    this.#following = following
+    this.#startsAtEnd = startsAtEnd
+    this.#connections = Connections.of(config)
+    this.#status = this.#connections.statusOf(config)
+    this.#stream = { ...following, reads: this.#connections.reads, report: this.#status.report }
+    if (startsAtEnd) following.cursor.sinceMs = Date.now()
+    this.#watch = this.#connections.watch(wireTopic, this)
+    if (this.#watch.isKnown) this.routeChanged()
+    if (signal !== undefined) listenToAbort(signal, this)
+  }
+
+  /** The next message; undefined once the reader is closed. */
+  async next(): Promise<FollowedMessage | undefined> {
+    while (this.#closing === undefined) {
+      if (this.#error !== undefined) throw this.#error
+      const lane = this.#advance()
+      if (lane !== undefined) return Object.assign(lane.take(), { cursor: this.#stream.cursor.toString() })
+      await new Promise<void>(resolve => (this.#wake = resolve))
+    }
+    return undefined
+  }
+
+  close(): Promise<void> {
+    const { signal, wireTopic } = this.#following
+    if (signal !== undefined) stopListening(signal, this)
+    for (const { timer } of this.#turns.values()) timers.clearTimeout(timer)
+    this.#wake?.()
+    return (this.#closing ??= this.#connections.leave(wireTopic, this))
+  }
+
+  handleAbort(): void {
+    void this.close()
+  }
+
+  /** A lite topic is read on every broker of its parent, because a change of the queues moves it. */
+  routeChanged(): void {
+    const { queues, route } = this.#watch
+    // All messages of a topic that does not exist yet come after the end.
+    if (this.#startsAtEnd && route === undefined) this.#stream.cursor.sinceMs = 0
+    for (const turn of this.#turns.values()) turn.isRouted = false
+    for (const mq of queues) {
+      if (this.#stream.liteTopic === undefined || mq.queueId === 0) this.#turnOf(mq).isRouted = true
+    }
+    this.#startsAtEnd = false
+    this.#wake?.()
+  }
+
+  routeFailed(error: Error): void {
+    if (this.#watch.isKnown) return this.#status.report(error, 'refreshing topic routes')
+    this.#error = error
+    this.#wake?.()
+  }
+
+  #turnOf(mq: MessageQueue): Turn {
+    const turn = this.#turns.get(mq.key) ?? {
+      lane: new Lane(this.#stream, mq, this.#startsAtEnd),
+      pause: new Backoff(MIN_PAUSE_MS, MAX_PAUSE_MS),
+      state: 'idle',
+      hasFailed: false,
+      isRouted: true,
+      timer: undefined
+    }
+    this.#turns.set(mq.key, turn)
+    return turn
+  }
+
+  /** Starts the requests of empty lanes, and returns the lane whose message is next. */
+  #advance(): Lane | undefined {
+    let oldest: Lane | undefined
+    for (const { lane } of this.#turns.values()) {
+      if ((lane.head?.storeTimestamp ?? Infinity) < (oldest?.head!.storeTimestamp ?? Infinity)) oldest = lane
+    }
+    // Only a lite topic has one order across its lanes.
+    const isOrdered = this.#stream.liteTopic !== undefined
+    let mustWait = false
+    for (const turn of this.#turns.values()) {
+      if (turn.state === 'idle' && turn.isRouted && turn.lane.head === undefined) {
+        void this.#fetch(turn, turn.lane.isAtEnd && !(isOrdered && oldest !== undefined))
+      }
+      mustWait ||= isOrdered && turn.state === 'catchingUp'
+    }
+    return mustWait ? undefined : oldest
+  }
+
+  async #fetch(turn: Turn, holds: boolean): Promise<void> {
+    const { lane, pause } = turn
+    const { topic, liteTopic, reads } = this.#stream
+    const { brokerName, address } = this.#watch.locate(lane.mq)
+    // A broker that is down must not hold up the others.
+    turn.state = holds || turn.hasFailed ? 'waiting' : 'catchingUp'
+    let pauses = true
+    try {
+      if (address === undefined) {
+        throw new RouteError(`broker ${brokerName} of topic ${topic} has no master; waiting for one`, { outage: true })
+      }
+      const startMs = timers.now()
+      await lane.fetch({ address, brokerName, mq: lane.mq, liteTopic }, holds)
+      turn.hasFailed = false
+      this.#connections.responded(address)
+      const isPolled = liteTopic !== undefined && reads.isPullOnly(address)
+      pauses = holds && lane.head === undefined && lane.isAtEnd && (isPolled || timers.now() - startMs < MIN_PAUSE_MS)
+    } catch (error) {
+      turn.hasFailed = true
+      lane.interrupted()
+      // The failure of a closed reader is that of its connection being closed.
+      if (this.#closing === undefined) this.#failed(error, address)
+    }
+    if (this.#closing !== undefined) return
+    if (pauses) {
+      turn.state = 'waiting'
+      turn.timer = timers.setTimeout(() => this.#resume(turn), pause.ms)
+      pause.grow()
+      this.#wake?.()
+    } else {
+      if (lane.head !== undefined || holds) pause.reset()
+      this.#resume(turn)
+    }
+  }
+
+  #resume(turn: Turn): void {
+    turn.state = 'idle'
+    this.#wake?.()
+  }
+
+  #failed(thrown: unknown, address: string | undefined): void {
+    const error = asRocketMQError(thrown)
+    const isMissing = error instanceof BrokerError && error.responseCode === ResponseCode.TOPIC_NOT_EXIST
+    // Apache's broker responds with it while it shuts down.
+    const isFault = error instanceof BrokerError && error.responseCode === ResponseCode.SYSTEM_ERROR
+    if (!error.retryable && !error.outage && !isMissing && !isFault) {
+      this.#error = error
+      return
+    }
+    this.#watch.doubt()
+    if (address !== undefined) this.#connections.failed(address, this.#status)
+    if (!isMissing) this.#status.report(error, `following topic ${this.#stream.topic}`)
+  }
+}

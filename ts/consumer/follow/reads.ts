@@ -1,0 +1,142 @@
+import type { SubscriptionData } from '../../client/heartbeat.js'
+import type { Remoting } from '../../client/remoting.js'
+import { BrokerError, ProtocolError } from '../../errors.js'
+import type { MessageQueue } from '../../message/message-queue.js'
+import { inflateRecords } from '../../message/view-record.js'
+import { PULL_RESULTS, RequestCode, ResponseCode } from '../../remoting/request-code.js'
+import type { ExtField, RemotingCommand } from '../../remoting/types.js'
+
+const HOLD_MS = 15_000
+/** Apache's broker looks at its held pulls only every 5 s. */
+const HOLD_MARGIN_MS = 10_000
+const MAX_BYTES = 256 * 1024
+const SUSPEND = 0x2
+const SUBSCRIPTION = 0x4
+
+/** A queue, or a lite topic on one broker. */
+export interface Source {
+  readonly address: string
+  readonly brokerName: string
+  readonly mq: MessageQueue
+  readonly liteTopic: string | undefined
+}
+
+export interface ReadRequest {
+  readonly offset: number
+  readonly count: number
+  /** Whether the broker may wait for a message. */
+  readonly holds?: boolean
+  readonly filter?: SubscriptionData | undefined
+  /** The commit log offset of the last message read from the lite topic. */
+  readonly after?: number | undefined
+}
+
+export interface ReadResult {
+  readonly code: number
+  readonly next: number
+  readonly min: number
+  readonly max: number
+  readonly offsetDelta: number
+  readonly records: Buffer
+}
+
+/** Reads without a group. Readers that wait at the same place share one request. */
+export class Reads {
+  readonly #remoting: Remoting
+  readonly #timeoutMs: number
+  readonly #held = new Map<string, Promise<ReadResult>>()
+  /** Apache's brokers, and this package's before it had lite topics. */
+  readonly #pullOnly = new Set<string>()
+
+  constructor(remoting: Remoting, timeoutMs: number) {
+    this.#remoting = remoting
+    this.#timeoutMs = timeoutMs
+  }
+
+  /** Whether the broker neither wakes a held read of a lite topic nor checks `after`. */
+  isPullOnly(address: string): boolean {
+    return this.#pullOnly.has(address)
+  }
+
+  /** Another broker may come up at this address. */
+  closed(address: string): void {
+    this.#pullOnly.delete(address)
+  }
+
+  read(source: Source, request: ReadRequest): Promise<ReadResult> {
+    if (request.holds !== true) return this.#read(source, request)
+    const { offset, after, filter } = request
+    const key = [
+      source.address,
+      source.mq.key,
+      source.liteTopic,
+      offset,
+      after,
+      filter?.expressionType,
+      filter?.subString
+    ].join()
+    let result = this.#held.get(key)
+    if (result === undefined) {
+      result = this.#read(source, request).finally(() => this.#held.delete(key))
+      this.#held.set(key, result)
+    }
+    return result
+  }
+
+  /** The offset of the first message stored at or after a time. */
+  async search(source: Source, timestamp: number): Promise<number> {
+    const code = RequestCode.SEARCH_OFFSET_BY_TIMESTAMP
+    const extFields = { ...fieldsOf(source), timestamp }
+    const response = await this.#remoting.invoke(source.address, { code, extFields }, { timeoutMs: this.#timeoutMs })
+    if (response.code !== ResponseCode.SUCCESS)
+      throw new BrokerError(response.code, response.remark, source.address, code)
+    return Math.max(0, numberOf(response, 'offset', source))
+  }
+
+  async #read(source: Source, request: ReadRequest): Promise<ReadResult> {
+    const { address, liteTopic } = source
+    const isPull = this.#pullOnly.has(address)
+    const code = isPull ? RequestCode.PULL_MESSAGE : RequestCode.READ_MESSAGES
+    const holds = request.holds === true && !(isPull && liteTopic !== undefined)
+    const extFields = {
+      ...fieldsOf(source),
+      // Every broker has this group. READ_MESSAGES ignores it, but needs the field, and a binary header has no empty ones.
+      consumerGroup: 'TOOLS_CONSUMER',
+      queueOffset: request.offset,
+      maxMsgNums: request.count,
+      maxMsgBytes: MAX_BYTES,
+      sysFlag: SUBSCRIPTION | (holds ? SUSPEND : 0),
+      commitOffset: 0,
+      suspendTimeoutMillis: holds ? HOLD_MS : 0,
+      subscription: request.filter?.subString ?? '*',
+      expressionType: request.filter?.expressionType ?? 'TAG',
+      subVersion: 0,
+      after: request.after
+    }
+    const timeoutMs = holds ? HOLD_MS + HOLD_MARGIN_MS : this.#timeoutMs
+    const response = await this.#remoting.invoke(address, { code, extFields }, { timeoutMs })
+    if (response.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED && !isPull) {
+      this.#pullOnly.add(address)
+      return this.#read(source, request)
+    }
+    if (!PULL_RESULTS.has(response.code)) throw new BrokerError(response.code, response.remark, address, code)
+    return {
+      code: response.code,
+      next: numberOf(response, 'nextBeginOffset', source),
+      min: numberOf(response, 'minOffset', source),
+      max: numberOf(response, 'maxOffset', source),
+      offsetDelta: Number(response.extFields['offsetDelta'] ?? 0),
+      records: response.body.length === 0 ? response.body : inflateRecords(response.body)
+    }
+  }
+}
+
+function fieldsOf({ mq: { topic, queueId }, brokerName, liteTopic }: Source): Record<string, ExtField> {
+  return { topic, queueId, bname: brokerName, liteTopic }
+}
+
+function numberOf({ extFields }: RemotingCommand, name: string, { address, mq }: Source): number {
+  const value = Number(extFields[name])
+  if (Number.isSafeInteger(value)) return value
+  throw new ProtocolError(`${address} responded to a read of topic ${mq.topic} without ${name}`)
+}
