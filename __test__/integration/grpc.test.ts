@@ -91,7 +91,7 @@ describe('the gRPC port', () => {
       ['MESSAGE_PROPERTY_CONFLICT_WITH_TYPE', message('Plain', 'x', { messageGroup: 'g' })],
       ['ILLEGAL_TOPIC', message('SCHEDULE_TOPIC_XXXX', 'x')],
       ['ILLEGAL_TOPIC', message('a b', 'x')],
-      ['NOT_IMPLEMENTED', message('Plain', 'x', { liteTopic: 'lite' })]
+      ['MESSAGE_PROPERTY_CONFLICT_WITH_TYPE', message('Plain', 'x', { liteTopic: 'lite' })]
     ]
     for (const [code, invalid] of cases) assert.equal((await client.send(invalid)).status.code, code)
     assert.equal((await client.receive('Plain', 'refusals')).code, 'MESSAGE_NOT_FOUND')
@@ -104,7 +104,7 @@ describe('the gRPC port', () => {
     assert.equal(await client.code('SendMessage', Buffer.from('0a00'.repeat(5_000), 'hex')), 'PAYLOAD_TOO_LARGE')
     assert.equal(await client.code('SendMessage', {}), 'MESSAGE_CORRUPTED')
     assert.equal(await client.code('Heartbeat', {}), 'UNRECOGNIZED_CLIENT_TYPE')
-    assert.equal(await client.code('SyncLiteSubscription', {}), 'NOT_IMPLEMENTED')
+    assert.equal(await client.code('SyncLiteSubscription', {}), 'ILLEGAL_TOPIC')
     assert.equal(
       await client.code('EndTransaction', { topic: { name: 'T' }, transactionId: '7' }),
       'INVALID_TRANSACTION_ID'

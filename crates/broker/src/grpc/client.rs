@@ -37,6 +37,8 @@ pub(super) struct Client {
     /// Never held during a call to the core, which may call back.
     pub(super) state: Mutex<ClientState>,
     pub(super) leases: Mutex<Leases>,
+    /// Held during a change of its lite topics; exclusively for a complete set.
+    pub(super) subscribing: tokio::sync::RwLock<()>,
     /// Bytes of the commands that wait in its telemetry stream.
     pub(super) queued_bytes: AtomicUsize,
 }
@@ -62,6 +64,8 @@ pub(super) struct ClientState {
     pub(super) subscriptions: BTreeMap<String, SubscriptionData>,
     /// The group and the parent topic in which it has subscribed to lite topics.
     pub(super) lite_group: Option<(SmolStr, SmolStr)>,
+    /// The number of the latest call that has changed its lite topics.
+    pub(super) last_subscription: u64,
     /// The latest that it has sent.
     pub(super) settings: Option<Box<Settings>>,
     /// The brokers to which its receives were forwarded.
@@ -133,6 +137,7 @@ impl Clients {
                 is_gone: AtomicBool::new(false),
                 state: Mutex::new(ClientState { last_seen: clock.uptime(), ..ClientState::default() }),
                 leases: Mutex::default(),
+                subscribing: Default::default(),
                 queued_bytes: AtomicUsize::new(0),
             })
         });

@@ -148,6 +148,8 @@ pub(super) struct Call {
     pub(super) grpc: Arc<Grpc>,
     pub(super) connection: Arc<Connection>,
     pub(super) method: &'static str,
+    /// Rises in the order in which calls arrive. They may run in another.
+    pub(super) number: u64,
     pub(super) headers: HeaderMap,
     /// The client's address, also if another node has forwarded the call.
     pub(super) peer: SocketAddr,

@@ -3,28 +3,60 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use futures_util::future::join_all;
+use futures_util::future::{Either, join_all};
 use rocketmq_auth::Actions;
 use rocketmq_broker_core::clients::channel::ClientChannel;
 use rocketmq_broker_core::meta::lite::LiteGroup;
+use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::names::validate_lite_topic;
+use rocketmq_broker_core::ops::groups;
 use rocketmq_broker_core::ops::lite_members::{self, Action, Start, Subscribing, check_binding};
 use rocketmq_codec::body::SubscriptionGroupConfig;
-use rocketmq_codec::{Refusal, response_code};
+use rocketmq_codec::{Refusal, language_code, response_code};
 use smol_str::SmolStr;
 
 use super::channel::GrpcChannel;
 use super::client::Client;
 use super::context::{Call, Grpc};
-use super::forward::{self, presence};
+use super::forward::{self, origin, presence};
 use super::membership::touch;
+use super::message_types::accepted_types;
 use super::proto::{
-    ClientType, Code, LiteSubscriptionAction, OffsetType, Policy, Status, StatusResponse, SyncLiteSubscriptionRequest,
+    ClientType, Code, LiteSubscriptionAction, MessageType, OffsetType, Policy, Status, StatusResponse,
+    SyncLiteSubscriptionRequest,
 };
 use super::status::{Outcome, ensure};
 
 pub(super) fn is_lite(client_type: ClientType) -> bool {
     matches!(client_type, ClientType::LitePushConsumer | ClientType::LiteSimpleConsumer)
+}
+
+/// Whether the caller has said that it is a lite consumer, here or to the node that forwards the call.
+pub(super) fn is_lite_caller(call: &Call) -> bool {
+    let has_said = |client: Arc<Client>| client.state.lock().client_type.is_some_and(is_lite);
+    origin::is_of_lite_consumer(&call.headers) || call.grpc.clients.get(&call.client).is_some_and(has_said)
+}
+
+/// The group of a receive, which creates a missing one of the caller's kind. `None` if that is not known yet.
+pub(super) fn group_of_receive(call: &Call, group: &str, topic: &str) -> Outcome<Option<Arc<SubscriptionGroupConfig>>> {
+    let core = &call.grpc.core;
+    if let Some(config) = tables::group(core, group) {
+        return Ok(Some(config));
+    }
+    // Python's simple consumers receive before they have sent their settings.
+    let may_be_lite = || {
+        call.language == language_code::PYTHON
+            && tables::topic(core, topic).is_some_and(|own| accepted_types(own.config()) == [MessageType::Lite])
+    };
+    let config = match is_lite_caller(call) {
+        true => lite_members::find_or_create(core, group, topic),
+        false if core.config().auto_create_subscription_group && may_be_lite() => return Ok(None),
+        false => groups::find_or_create(core, group),
+    };
+    config.map(Some).ok_or_else(|| {
+        let remedy = "create it, or set autoCreateSubscriptionGroup=true";
+        Status::new(Code::ConsumerGroupNotFound, format!("consumer group {group} does not exist: {remedy}"))
+    })
 }
 
 /// Lite consumers join only lite groups, and only they do. `parent` is the topic of a lite consumer.
@@ -44,7 +76,8 @@ pub(super) fn check_group(config: &SubscriptionGroupConfig, is_lite: bool, paren
 }
 
 /// Every broker of the parent gets every name.
-pub(super) async fn sync(call: &Call, request: SyncLiteSubscriptionRequest) -> Outcome<StatusResponse> {
+pub(super) async fn sync(call: &Call, mut request: SyncLiteSubscriptionRequest) -> Outcome<StatusResponse> {
+    join_characters(call, &mut request);
     let grpc = &call.grpc;
     let (parent, group) = (call.topic(&request.topic, Actions::SUB)?, call.group(&request.group)?);
     let action = match LiteSubscriptionAction::try_from(request.action) {
@@ -63,6 +96,19 @@ pub(super) async fn sync(call: &Call, request: SyncLiteSubscriptionRequest) -> O
     let mut brokers: BTreeSet<SmolStr> = targets.iter().map(|target| target.name.clone()).collect();
     brokers.extend(brokers.is_empty().then(|| grpc.broker_name.clone()));
     let client = touch(call)?;
+    // Node.js sends its empty set at its start and does not wait, so that must not undo the subscription that follows it.
+    let _turn = match action {
+        Action::CompleteAdd => Either::Left(client.subscribing.write().await),
+        _ => Either::Right(client.subscribing.read().await),
+    };
+    let latest = {
+        let latest = &mut client.state.lock().last_subscription;
+        *latest = call.number.max(*latest);
+        *latest
+    };
+    if action == Action::CompleteAdd && call.number < latest {
+        return Ok(StatusResponse::ok());
+    }
     if !call.is_forwarded {
         // The masters tell it over its telemetry stream when it loses a name.
         client.state.lock().received_from.extend(brokers.iter().cloned());
@@ -85,6 +131,19 @@ pub(super) async fn sync(call: &Call, request: SyncLiteSubscriptionRequest) -> O
     join_all(brokers.iter().map(at_broker)).await.into_iter().collect::<Outcome<()>>()?;
     client.state.lock().lite_group = Some((group.into(), parent.into()));
     Ok(StatusResponse::ok())
+}
+
+/// Python 5.1.2 subscribes to one name at a time, and sends each of its characters as a name.
+fn join_characters(call: &Call, request: &mut SyncLiteSubscriptionRequest) {
+    let is_add = request.action() == LiteSubscriptionAction::PartialAdd;
+    let names = &mut request.lite_topic_set;
+    if call.language == language_code::PYTHON
+        && is_add
+        && names.len() > 1
+        && names.iter().all(|name| name.chars().count() == 1)
+    {
+        *names = vec![names.concat()];
+    }
 }
 
 fn status_of(refusal: Refusal) -> Status {

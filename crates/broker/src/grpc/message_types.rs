@@ -2,20 +2,20 @@
 
 use rocketmq_codec::body::TopicConfig;
 
-use super::proto::MessageType::{self, Delay, Fifo, Normal, Priority, Transaction};
+use super::proto::MessageType::{self, Delay, Fifo, Lite, Normal, Priority, Transaction};
 use super::status::{Outcome, ensure};
 
-pub(super) const ALL_TYPES: &[MessageType] = &[Normal, Fifo, Delay, Transaction, Priority];
+pub(super) const ALL_TYPES: &[MessageType] = &[Normal, Fifo, Delay, Transaction, Lite, Priority];
 
 /// The types that a topic accepts, by its attribute `message.type`.
 pub(super) fn accepted_types(topic: &TopicConfig) -> &'static [MessageType] {
     match topic.attributes.get("message.type").map_or("", String::as_str) {
-        "MIXED" => ALL_TYPES,
+        "MIXED" => &[Normal, Fifo, Delay, Transaction, Priority],
         "FIFO" => &[Fifo],
         "DELAY" => &[Delay],
         "TRANSACTION" => &[Transaction],
         "PRIORITY" => &[Priority],
-        "LITE" => &[MessageType::Lite],
+        "LITE" => &[Lite],
         _ => &[Normal],
     }
 }
@@ -27,9 +27,9 @@ pub(super) fn check_type(topic: &TopicConfig, message_type: MessageType) -> Outc
         MessagePropertyConflictWithType,
         "topic {} accepts only {} messages: set its attribute message.type to {}{}",
         topic.topic_name,
-        accepted.iter().map(name).collect::<String>(),
+        accepted.iter().map(name).collect::<Vec<_>>().join(", "),
         name(&message_type),
-        if message_type == MessageType::Lite { "" } else { " or MIXED" }
+        if message_type == Lite { "" } else { " or MIXED" }
     );
     Ok(())
 }

@@ -8,7 +8,6 @@ use rocketmq_auth::Actions;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::meta::lite::LiteGroup;
 use rocketmq_broker_core::metrics::tables;
-use rocketmq_broker_core::ops::groups::find_or_create;
 use rocketmq_broker_core::ops::lite_pop;
 use rocketmq_broker_core::ops::pop::{self, MAX_MESSAGES, PopRequest};
 use rocketmq_broker_core::ops::pop_hold::{OnPopped, pop_or_hold};
@@ -24,6 +23,7 @@ use super::context::Call;
 use super::forward;
 use super::framing::{Response, listing};
 use super::leases::{LEASE_MS, MAX_LEASES};
+use super::lite::group_of_receive;
 use super::membership::{MAX_TOPICS, register_client, touch};
 use super::proto::{
     Code, Content, FilterExpression, FilterType, ReceiveMessageRequest, ReceiveMessageResponse, Status, Timestamp,
@@ -75,10 +75,7 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
     if tables::topic(core, topic).is_none() {
         own_topic(core, topic, may_create(call, topic))?;
     }
-    let config = find_or_create(core, group).ok_or_else(|| {
-        let remedy = "create it, or set autoCreateSubscriptionGroup=true";
-        Status::new(Code::ConsumerGroupNotFound, format!("consumer group {group} does not exist: {remedy}"))
-    })?;
+    let Some(config) = group_of_receive(call, group, topic)? else { return Ok(respond(call, not_found(), None)) };
     let is_lite = LiteGroup::of(&config).is_some();
     let is_unfiltered = subscription.data.sub_string.trim() == "*";
     ensure!(

@@ -126,12 +126,15 @@ fn list_queues(
     let own = tables::topic(&call.grpc.core, proto::name_of(topic));
     let types = own.map_or(ALL_TYPES, |topic| accepted_types(topic.config()));
     // These SDKs reject a whole route that has a type they do not know.
-    let is_strict = match call.language {
-        language_code::JAVA => call.version.is_some_and(|version| version < (5, 2, 0)),
-        language_code::DOTNET => call.version.is_none_or(|version| version < (5, 2, 1)),
+    let is_unknown = |kind: MessageType| match (call.language, kind) {
+        (language_code::JAVA, MessageType::Lite) => call.version.is_some_and(|version| version < (5, 1, 0)),
+        (language_code::JAVA, MessageType::Priority) => call.version.is_some_and(|version| version < (5, 2, 0)),
+        (language_code::DOTNET, MessageType::Lite | MessageType::Priority) => {
+            call.version.is_none_or(|version| version < (5, 2, 1))
+        }
         _ => false,
     };
-    let is_listed = |kind: &&MessageType| !is_strict || types.len() == 1 || **kind != MessageType::Priority;
+    let is_listed = |kind: &&MessageType| types.len() == 1 || !is_unknown(**kind);
     let mut queues = Vec::new();
     for (data, broker) in brokers {
         queues.extend(ids_of(data).take_while(|id| *id < MAX_LISTED_QUEUES).map(|id| MessageQueue {

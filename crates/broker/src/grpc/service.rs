@@ -2,7 +2,7 @@
 //! master, because the resources are in the request's message.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -75,6 +75,8 @@ const METHODS: &[(&str, Class, Handler)] = &[
     ("NotifyClientTermination", Class::Control, unary!(membership::terminate)),
     ("Telemetry", Class::Control, |call, _, body| async move { telemetry::open(call, body) }.boxed()),
 ];
+
+static CALLS: AtomicU64 = AtomicU64::new(0);
 
 async fn read<M: prost::Message + Default>(call: &Call, body: Incoming) -> Outcome<M> {
     decode(read_message(call, body, MAX_REQUEST_BYTES).await?)
@@ -149,6 +151,7 @@ fn admit(
         grpc: Arc::clone(grpc),
         connection: Arc::clone(connection),
         method,
+        number: CALLS.fetch_add(1, Ordering::Relaxed),
         peer: origin::client_address(grpc, &headers, connection.peer, user)?,
         is_forwarded: origin::addressee(&headers).is_some(),
         client: ClientKey { user: user.map_or("", |user| user.name()).into(), id: id.into() },

@@ -210,7 +210,9 @@ fn join_as_consumer(
         None => find_or_create(core, &group),
     };
     config.iter().try_for_each(|config| lite::check_group(config, is_lite, parent))?;
-    let config = config.unwrap_or_default();
+    // Another broker may have it. An SDK keeps the order of a name only in an orderly group.
+    let unknown = || SubscriptionGroupConfig { consume_message_orderly: is_lite, ..Default::default() };
+    let config = config.unwrap_or_else(|| Arc::new(unknown()));
     if is_lite {
         let quota = LiteGroup::of(&config).map_or(DEFAULT_QUOTA, |lite| lite.quota());
         subscription.lite_subscription_quota = Some(quota.try_into().unwrap_or(i32::MAX));

@@ -7,12 +7,15 @@ use hyper::header::{HeaderName, HeaderValue};
 use rocketmq_auth::{Actions, Resource, User};
 
 use crate::grpc::context::{Call, Grpc, credentials, header};
+use crate::grpc::lite::is_lite_caller;
 use crate::grpc::proto::{Code, Status};
 use crate::grpc::status::Outcome;
 
 const CLIENT: &str = "x-mq-forwarded-for";
 const BROKER: &str = "x-mq-forwarded-to";
 const NODE: &str = "x-mq-forwarded-by";
+/// A master that has not seen a consumer's settings would create an ordinary group for it.
+const LITE: &str = "x-mq-forwarded-lite";
 const TIMEOUT: &str = "grpc-timeout";
 /// A timeout has at most eight digits.
 const MAX_TIMEOUT_MS: u128 = 99_999_999;
@@ -32,7 +35,8 @@ pub(super) fn headers(call: &Call, method: &str, broker: &str) -> Result<HeaderM
     let time_left = call.time_left().filter(|_| method == call.method);
     let timeout = time_left.map(|left| format!("{}m", left.as_millis().min(MAX_TIMEOUT_MS)));
     let own = [(CLIENT, Some(client)), (BROKER, Some(broker.to_owned())), (NODE, node), (TIMEOUT, timeout)];
-    for (name, value) in own.into_iter().chain([("content-length", None)]) {
+    let lite = (method == "ReceiveMessage" && is_lite_caller(call)).then(|| "true".to_owned());
+    for (name, value) in own.into_iter().chain([(LITE, lite), ("content-length", None)]) {
         match value {
             Some(value) => headers.insert(HeaderName::from_static(name), HeaderValue::try_from(value)?),
             None => headers.remove(name),
@@ -44,6 +48,10 @@ pub(super) fn headers(call: &Call, method: &str, broker: &str) -> Result<HeaderM
 /// The broker for which another node has forwarded a call; `None` for a client's own call.
 pub(in crate::grpc) fn addressee(headers: &HeaderMap) -> Option<&str> {
     header(headers, BROKER)
+}
+
+pub(in crate::grpc) fn is_of_lite_consumer(headers: &HeaderMap) -> bool {
+    headers.contains_key(LITE)
 }
 
 /// The address of the client of a call that came from `peer`. `user` has signed the call.
