@@ -22,7 +22,8 @@ export {
   startBroker,
   startLogging,
   startNameServer,
-  verifyStore
+  verifyStore,
+  writeLiteQueues
 } from '#binding'
 export type {
   NativeBroker,

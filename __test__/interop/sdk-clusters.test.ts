@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, describe, it } from 'node:test'
 import { Admin, startServer } from '../../ts/index.js'
+import { LITE_PARENT } from './helpers/lite.js'
 import { ProcessCluster } from './helpers/process-cluster.js'
 import { SDK_LANGUAGES, Sdk, type SdkLanguage } from './helpers/sdks.js'
 import { until } from './helpers/until.js'
@@ -55,9 +56,15 @@ async function followsFailover(sdk: Sdk, language: SdkLanguage, t: TestContext):
   await producer.send({ body: 'before' })
   const pushed = await sdk.pushConsumer(options)
   await until('the first message is consumed', () => pushed.length > 0)
+  await cluster.admin.topics.create('Chats', LITE_PARENT)
+  const lite = await sdk.litePushConsumer({ endpoints, topic: 'Chats', group: 'agents' })
+  await lite.subscribe('room')
+  const chats = await sdk.producer({ endpoints, topic: 'Chats' })
   const untilConsumed = async (body: string, sinceMs: number) => {
     await until(`the consumer follows ${body}`, () => pushed.some(each => each.body === body), BEFORE_A_REFRESH)
     t.diagnostic(`${language}: consuming again ${Math.round(performance.now() - sinceMs)} ms after ${body}`)
+    await until('a lite topic takes a message', () => chats.send({ body, liteTopic: 'room' }), BEFORE_A_REFRESH)
+    await until('its subscriber has it', () => lite.pushed.some(each => each.body === body), BEFORE_A_REFRESH)
   }
 
   let sinceMs = performance.now()

@@ -56,6 +56,7 @@ export interface SdkMessage {
   keys?: string[]
   properties?: Record<string, string>
   messageGroup?: string
+  liteTopic?: string
   deliverAtMs?: number
   priority?: number
   /** The producer commits one that is left `open` when the broker checks it. */
@@ -65,6 +66,7 @@ export interface SdkMessage {
 export interface Received extends Required<Pick<SdkMessage, 'body' | 'tag' | 'keys' | 'properties'>> {
   id: string
   attempt: number
+  liteTopic?: string
 }
 
 export interface SdkOptions {
@@ -78,6 +80,29 @@ interface ConsumerOptions extends SdkOptions {
   group: string
   filter?: string
 }
+
+/** An offset option. Only Java and Node.js have them. */
+export type LiteStart = `${'min' | 'max'} 0` | `${'offset' | 'tail' | 'time'} ${number}`
+
+type Ask = <T>(op: string, request?: object) => Promise<T>
+
+function receiving(ask: Ask) {
+  /** Receives once. A message that is not acknowledged becomes visible again after a second. */
+  const receive = (ack = true) => ask<Received[]>('receive', { ack })
+  async function take(count: number, ack = true): Promise<Received[]> {
+    const taken: Received[] = []
+    await until(`${count} messages are received`, async () => taken.push(...(await receive(ack))) >= count)
+    return taken
+  }
+  return { receive, take, close: () => ask('close') }
+}
+
+const subscribing = (ask: Ask) => ({
+  subscribe: (liteTopic: string, from?: LiteStart) => ask('subscribe', { liteTopic, from }),
+  unsubscribe: (liteTopic: string) => ask('unsubscribe', { liteTopic }),
+  /** Those that it believes to have. Only Java tells. */
+  names: () => ask<string[]>('names')
+})
 
 /** One SDK. Its clients end with it. */
 export class Sdk implements AsyncDisposable {
@@ -125,15 +150,19 @@ export class Sdk implements AsyncDisposable {
   }
 
   async simpleConsumer(options: ConsumerOptions) {
-    const { ask } = await this.#client('simple', options)
-    /** Receives once. A message that is not acknowledged becomes visible again after a second. */
-    const receive = (ack = true) => ask<Received[]>('receive', { ack })
-    async function take(count: number, ack = true): Promise<Received[]> {
-      const taken: Received[] = []
-      await until(`${count} messages are received`, async () => taken.push(...(await receive(ack))) >= count)
-      return taken
-    }
-    return { receive, take, close: () => ask('close') }
+    return receiving((await this.#client('simple', options)).ask)
+  }
+
+  /** Only Java and Python have one. */
+  async liteSimpleConsumer(options: ConsumerOptions) {
+    const { ask } = await this.#client('liteSimple', options)
+    return { ...receiving(ask), ...subscribing(ask) }
+  }
+
+  /** Its listener fails for the body `fail`. Except in Python, it suspends the first message with the body `suspend` for a second. */
+  async litePushConsumer(options: ConsumerOptions) {
+    const { ask, pushed } = await this.#client('litePush', options)
+    return { pushed, ...subscribing(ask), close: () => ask('close') }
   }
 
   /** Its listener fails for the body `fail`. */

@@ -4,8 +4,9 @@ import os
 import sys
 import threading
 
-from rocketmq import (ClientConfiguration, ConsumeResult, Credentials, FilterExpression, Message, MessageListener,
-                      Producer, PushConsumer, SimpleConsumer, TransactionChecker, TransactionResolution)
+from rocketmq import (ClientConfiguration, ConsumeResult, Credentials, FilterExpression, LitePushConsumer,
+                      LiteSimpleConsumer, Message, MessageListener, Producer, PushConsumer, SimpleConsumer,
+                      TransactionChecker, TransactionResolution)
 from rocketmq.v5.util.misc import Misc
 
 # The SDK would find its own address by pointing a socket at a public one.
@@ -22,7 +23,8 @@ def emit(value):
 
 def view(message):
     return {"id": message.message_id, "body": message.body.decode(), "tag": message.tag or "",
-            "keys": list(message.keys), "properties": dict(message.properties), "attempt": message.delivery_attempt}
+            "keys": list(message.keys), "properties": dict(message.properties), "attempt": message.delivery_attempt,
+            **({"liteTopic": message.lite_topic} if message.lite_topic else {})}
 
 
 class Commit(TransactionChecker):
@@ -44,6 +46,10 @@ def start(request):
     configuration = ClientConfiguration(request["endpoints"], credentials)
     if request["op"] == "producer":
         client = Producer(configuration, (request["topic"],), Commit())
+    elif request["op"] == "liteSimple":
+        client = LiteSimpleConsumer(request["topic"], configuration, request["group"], await_duration=1)
+    elif request["op"] == "litePush":
+        client = LitePushConsumer(configuration, request["group"], request["topic"], Listener(request["name"]))
     else:
         subscription = {request["topic"]: FilterExpression(request["filter"])}
         if request["op"] == "simple":
@@ -57,7 +63,8 @@ def start(request):
 def send(producer, request):
     message = Message()
     message.topic, message.body = request["topic"], request["body"].encode()
-    for field, attribute in [("tag", "tag"), ("messageGroup", "message_group"), ("priority", "priority")]:
+    for field, attribute in [("tag", "tag"), ("messageGroup", "message_group"), ("priority", "priority"),
+                             ("liteTopic", "lite_topic")]:
         if field in request:
             setattr(message, attribute, request[field])
     for key in request.get("keys", []):
@@ -88,7 +95,9 @@ def recall(producer, request):
 
 
 def respond(request):
-    operations = {"send": send, "receive": receive, "recall": recall, "close": lambda client, _: client.shutdown()}
+    operations = {"send": send, "receive": receive, "recall": recall, "close": lambda client, _: client.shutdown(),
+                  "subscribe": lambda client, request: client.subscribe_lite(request["liteTopic"]),
+                  "unsubscribe": lambda client, request: client.unsubscribe_lite(request["liteTopic"])}
     try:
         operation = operations.get(request["op"])
         result = operation(clients[request["name"]], request) if operation else start(request)

@@ -8,6 +8,7 @@ import (
 	"log"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	rmq "github.com/apache/rocketmq-clients/golang/v5"
@@ -18,7 +19,7 @@ import (
 type request struct {
 	ID                                        int
 	Op, Name, Endpoints, AccessKey, SecretKey string
-	Topic, Group, Filter, Handle              string
+	Topic, Group, Filter, Handle, LiteTopic   string
 	Ack                                       bool
 	Body, Tag, MessageGroup, Transaction      string
 	Keys                                      []string
@@ -52,10 +53,14 @@ func view(message *rmq.MessageView) object {
 	if message.GetTag() != nil {
 		tag = *message.GetTag()
 	}
-	return object{
+	seen := object{
 		"id": message.GetMessageId(), "body": string(message.GetBody()), "tag": tag, "keys": message.GetKeys(),
 		"properties": message.GetProperties(), "attempt": message.GetDeliveryAttempt(),
 	}
+	if message.GetLiteTopic() != "" {
+		seen["liteTopic"] = message.GetLiteTopic()
+	}
+	return seen
 }
 
 func create(r request) (client, error) {
@@ -72,14 +77,21 @@ func create(r request) (client, error) {
 	if r.Op == "simple" {
 		return rmq.NewSimpleConsumer(config, rmq.WithSimpleSubscriptionExpressions(subscriptions), rmq.WithSimpleAwaitDuration(time.Second))
 	}
+	var hasSuspended atomic.Bool
 	consume := func(message *rmq.MessageView) rmq.ConsumerResult {
 		emit(object{"name": r.Name, "message": view(message)})
+		if string(message.GetBody()) == "suspend" && !hasSuspended.Swap(true) {
+			return rmq.NewConsumerResultSuspend(time.Second)
+		}
 		if string(message.GetBody()) == "fail" {
 			return rmq.FAILURE
 		}
 		return rmq.SUCCESS
 	}
 	listener := &rmq.FuncMessageListener{Consume: consume}
+	if r.Op == "litePush" {
+		return rmq.NewLitePushConsumer(config, rmq.NewLitePushConsumerConfig(r.Topic, time.Minute), rmq.WithPushMessageListener(listener))
+	}
 	return rmq.NewPushConsumer(config, rmq.WithPushSubscriptionExpressions(subscriptions), rmq.WithPushMessageListener(listener))
 }
 
@@ -94,6 +106,9 @@ func messageOf(r request) (*rmq.Message, error) {
 	}
 	if r.MessageGroup != "" {
 		message.SetMessageGroup(r.MessageGroup)
+	}
+	if r.LiteTopic != "" {
+		message.SetLiteTopic(r.LiteTopic)
 	}
 	if r.DeliverAtMs != 0 {
 		message.SetDelayTimestamp(time.UnixMilli(r.DeliverAtMs))
@@ -161,6 +176,10 @@ func run(r request) (any, error) {
 		return receive(known.(rmq.SimpleConsumer), r)
 	case "recall":
 		return known.(rmq.Producer).Recall(context.Background(), r.Topic, r.Handle)
+	case "subscribe":
+		return nil, known.(rmq.LitePushConsumer).SubscribeLite(r.LiteTopic)
+	case "unsubscribe":
+		return nil, known.(rmq.LitePushConsumer).UnSubscribeLite(r.LiteTopic)
 	case "close":
 		return nil, known.(client).GracefulStop()
 	}
