@@ -64,7 +64,9 @@ describe("the broker's gRPC messages", () => {
     assert.ok(enums.length > 10)
     for (const [name, body] of enums) {
       const ours = [...body.matchAll(/(\w+) = (\d+)/g)].map(([, key, value]) => [plain(key!), Number(value)])
-      const theirs = Object.entries(root.lookupEnum(`apache.rocketmq.v2.${name === 'Policy' ? 'OffsetOption.Policy' : name}`).values)
+      const theirs = Object.entries(
+        root.lookupEnum(`apache.rocketmq.v2.${name === 'Policy' ? 'OffsetOption.Policy' : name}`).values
+      )
       const withoutPrefix = (key: string) => plain(key.replace(/.*(?=UNSPECIFIED)|^SOURCE_/, ''))
       assert.deepEqual(
         ours,

@@ -84,6 +84,12 @@ impl Drop for Mirror {
     }
 }
 
+impl ClientType {
+    pub(super) fn is_lite(self) -> bool {
+        matches!(self, Self::LitePushConsumer | Self::LiteSimpleConsumer)
+    }
+}
+
 impl Client {
     /// Whether too many commands wait for it to read them.
     pub(super) fn is_congested(&self) -> bool {

@@ -1,4 +1,4 @@
-//! SyncLiteSubscription, and which clients may join which groups (`proxy/processor/ClientProcessor.java`).
+//! SyncLiteSubscription.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -6,74 +6,20 @@ use std::sync::Arc;
 use futures_util::future::{Either, join_all};
 use rocketmq_auth::Actions;
 use rocketmq_broker_core::clients::channel::ClientChannel;
-use rocketmq_broker_core::meta::lite::LiteGroup;
-use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::names::validate_lite_topic;
-use rocketmq_broker_core::ops::groups;
-use rocketmq_broker_core::ops::lite_members::{self, Action, Start, Subscribing, check_binding};
-use rocketmq_codec::body::SubscriptionGroupConfig;
+use rocketmq_broker_core::ops::lite_members::{self, Action, Start, Subscribing};
 use rocketmq_codec::{Refusal, language_code, response_code};
 use smol_str::SmolStr;
 
 use super::channel::GrpcChannel;
-use super::client::Client;
-use super::context::{Call, Grpc};
-use super::forward::{self, origin, presence};
+use super::context::Call;
+use super::forward::{self, presence};
+use super::lite_groups::check_group;
 use super::membership::touch;
-use super::message_types::accepted_types;
 use super::proto::{
-    ClientType, Code, LiteSubscriptionAction, MessageType, OffsetType, Policy, Status, StatusResponse,
-    SyncLiteSubscriptionRequest,
+    Code, LiteSubscriptionAction, OffsetType, Policy, Status, StatusResponse, SyncLiteSubscriptionRequest,
 };
-use super::status::{Outcome, ensure};
-
-pub(super) fn is_lite(client_type: ClientType) -> bool {
-    matches!(client_type, ClientType::LitePushConsumer | ClientType::LiteSimpleConsumer)
-}
-
-/// Whether the caller has said that it is a lite consumer, here or to the node that forwards the call.
-pub(super) fn is_lite_caller(call: &Call) -> bool {
-    let has_said = |client: Arc<Client>| client.state.lock().client_type.is_some_and(is_lite);
-    origin::is_of_lite_consumer(&call.headers) || call.grpc.clients.get(&call.client).is_some_and(has_said)
-}
-
-/// The group of a receive, which creates a missing one of the caller's kind. `None` if that is not known yet.
-pub(super) fn group_of_receive(call: &Call, group: &str, topic: &str) -> Outcome<Option<Arc<SubscriptionGroupConfig>>> {
-    let core = &call.grpc.core;
-    if let Some(config) = tables::group(core, group) {
-        return Ok(Some(config));
-    }
-    // Python's simple consumers receive before they have sent their settings.
-    let may_be_lite = || {
-        call.language == language_code::PYTHON
-            && tables::topic(core, topic).is_some_and(|own| accepted_types(own.config()) == [MessageType::Lite])
-    };
-    let config = match is_lite_caller(call) {
-        true => lite_members::find_or_create(core, group, topic),
-        false if core.config().auto_create_subscription_group && may_be_lite() => return Ok(None),
-        false => groups::find_or_create(core, group),
-    };
-    config.map(Some).ok_or_else(|| {
-        let remedy = "create it, or set autoCreateSubscriptionGroup=true";
-        Status::new(Code::ConsumerGroupNotFound, format!("consumer group {group} does not exist: {remedy}"))
-    })
-}
-
-/// Lite consumers join only lite groups, and only they do. `parent` is the topic of a lite consumer.
-pub(super) fn check_group(config: &SubscriptionGroupConfig, is_lite: bool, parent: Option<&str>) -> Outcome<()> {
-    let (group, bound) = (&config.group_name, LiteGroup::of(config).map(|lite| lite.parent));
-    if is_lite {
-        let code = if bound.is_some() { Code::IllegalTopic } else { Code::IllegalConsumerGroup };
-        let parent = parent.or(bound).unwrap_or("a topic");
-        return check_binding(config, parent).map_err(|refusal| Status::new(code, refusal.remark));
-    }
-    ensure!(
-        bound.is_none(),
-        IllegalConsumerGroup,
-        "group {group} consumes lite topics; use a lite consumer, or another group"
-    );
-    Ok(())
-}
+use super::status::Outcome;
 
 /// Every broker of the parent gets every name.
 pub(super) async fn sync(call: &Call, mut request: SyncLiteSubscriptionRequest) -> Outcome<StatusResponse> {
@@ -166,23 +112,4 @@ fn start_of(request: &SyncLiteSubscriptionRequest) -> Outcome<Start> {
         Some(OffsetType::TailN(count)) => Start::Back(count),
         Some(OffsetType::Timestamp(time_ms)) => Start::Time(time_ms),
     })
-}
-
-/// Removes the subscriptions of a client that has shut down. If that fails, they time out.
-pub(super) fn leave(grpc: &Grpc, client: &Arc<Client>) {
-    let Some((group, parent)) = client.state.lock().lite_group.take().filter(|_| grpc.core.is_master()) else { return };
-    let channel: Arc<dyn ClientChannel> = Arc::new(GrpcChannel::anonymous(client));
-    let (action, start) = (Action::CompleteRemove, Start::Current);
-    let asked = Subscribing {
-        channel: &channel,
-        parent: &parent,
-        group: &group,
-        client: &client.key.id,
-        action,
-        names: &[],
-        start,
-    };
-    if let Err(cause) = lite_members::subscribe(&grpc.core, &asked) {
-        tracing::debug!(%group, client = %client.key.id, %cause, "a member's subscriptions were not removed");
-    }
 }

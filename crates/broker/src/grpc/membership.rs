@@ -16,7 +16,7 @@ use super::channel::GrpcChannel;
 use super::client::{Client, ClientState};
 use super::context::{Call, Grpc};
 use super::forward::presence;
-use super::lite;
+use super::lite_groups;
 use super::proto::{ClientType, HeartbeatRequest, Language, NotifyClientTerminationRequest, StatusResponse, name_of};
 use super::status::{Outcome, ensure};
 
@@ -106,7 +106,7 @@ pub(super) async fn heartbeat(call: &Call, request: HeartbeatRequest) -> Outcome
     }
     // It would create an ordinary group.
     let is_early =
-        lite::is_lite(request.client_type()) && group.is_some_and(|it| tables::group(&call.grpc.core, it).is_none());
+        request.client_type().is_lite() && group.is_some_and(|it| tables::group(&call.grpc.core, it).is_none());
     presence::announce(call, Arc::clone(&client), Some(request));
     if !is_early {
         register_client(call, &client)?;
@@ -127,7 +127,7 @@ fn remove(grpc: &Grpc, client: &Arc<Client>, has_shut_down: bool) {
     client.state.lock().mirrors.clear();
     forget_clients(&grpc.core, &GrpcChannel::anonymous(client));
     if has_shut_down {
-        lite::leave(grpc, client);
+        lite_groups::leave(grpc, client);
     }
     client.leases.lock().release_all(&grpc.core, has_shut_down);
 }

@@ -15,6 +15,7 @@ mod inspect;
 mod leases;
 mod links;
 mod lite;
+mod lite_groups;
 mod membership;
 mod memory;
 mod message_types;

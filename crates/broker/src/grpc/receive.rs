@@ -23,7 +23,7 @@ use super::context::Call;
 use super::forward;
 use super::framing::{Response, listing};
 use super::leases::{LEASE_MS, MAX_LEASES};
-use super::lite::group_of_receive;
+use super::lite_groups::group_of_receive;
 use super::membership::{MAX_TOPICS, register_client, touch};
 use super::proto::{
     Code, Content, FilterExpression, FilterType, ReceiveMessageRequest, ReceiveMessageResponse, Status, Timestamp,

@@ -25,7 +25,7 @@ use super::client::Client;
 use super::context::Call;
 use super::forward::presence;
 use super::framing::{MAX_REQUEST_BYTES, Response, streaming};
-use super::lite;
+use super::lite_groups::check_group;
 use super::membership::{MAX_TOPICS, register_client, touch};
 use super::proto::{
     Code, Command, CustomizedBackoff, Duration, ExponentialBackoff, Language, Metric, PubSub, Publishing, Resource,
@@ -113,7 +113,7 @@ impl Telemetry {
     /// Registers a client by its settings, and returns them with the server's part filled in.
     fn apply(&mut self, mut settings: Box<Settings>) -> Outcome<Box<Settings>> {
         let call = &self.call;
-        let is_lite = lite::is_lite(settings.client_type());
+        let is_lite = settings.client_type().is_lite();
         let language = settings.user_agent.as_ref().map(|agent| agent.language());
         let (client, backoff) = match &mut settings.pub_sub {
             Some(PubSub::Publishing(publishing)) => join_as_producer(call, publishing)?,
@@ -209,7 +209,7 @@ fn join_as_consumer(
         Some(parent) => lite_members::find_or_create(core, &group, parent),
         None => find_or_create(core, &group),
     };
-    config.iter().try_for_each(|config| lite::check_group(config, is_lite, parent))?;
+    config.iter().try_for_each(|config| check_group(config, is_lite, parent))?;
     // Another broker may have it. An SDK keeps the order of a name only in an orderly group.
     let unknown = || SubscriptionGroupConfig { consume_message_orderly: is_lite, ..Default::default() };
     let config = config.unwrap_or_else(|| Arc::new(unknown()));

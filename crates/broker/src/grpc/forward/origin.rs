@@ -7,8 +7,7 @@ use hyper::header::{HeaderName, HeaderValue};
 use rocketmq_auth::{Actions, Resource, User};
 
 use crate::grpc::context::{Call, Grpc, credentials, header};
-use crate::grpc::lite::is_lite_caller;
-use crate::grpc::proto::{Code, Status};
+use crate::grpc::proto::{ClientType, Code, Status};
 use crate::grpc::status::Outcome;
 
 const CLIENT: &str = "x-mq-forwarded-for";
@@ -50,8 +49,10 @@ pub(in crate::grpc) fn addressee(headers: &HeaderMap) -> Option<&str> {
     header(headers, BROKER)
 }
 
-pub(in crate::grpc) fn is_of_lite_consumer(headers: &HeaderMap) -> bool {
-    headers.contains_key(LITE)
+/// Whether the caller has said that it is a lite consumer, here or to the node that forwards the call.
+pub(in crate::grpc) fn is_lite_caller(call: &Call) -> bool {
+    let client_type = call.grpc.clients.get(&call.client).and_then(|client| client.state.lock().client_type);
+    call.headers.contains_key(LITE) || client_type.is_some_and(ClientType::is_lite)
 }
 
 /// The address of the client of a call that came from `peer`. `user` has signed the call.
