@@ -155,7 +155,8 @@ for (const language of SDK_LANGUAGES) {
           await send('job', '1', '2')
           await send('other', 'x')
           const consumer = await sdk.liteSimpleConsumer(on)
-          await consumer.subscribe('job')
+          // Python's quota is 0 until the settings arrive, and its start does not wait for them.
+          await until('it has subscribed', () => consumer.subscribe('job').then(() => true))
           assert.deepEqual(bodiesIn(await consumer.take(2, false), 'job'), ['1', '2'])
           assert.deepEqual(bodiesIn(await consumer.take(2), 'job'), ['1', '2'])
           assert.deepEqual(await consumer.receive(), [])
