@@ -22,7 +22,7 @@ pub(super) fn exchange_broker_ha_info(Call { front, core, connection, request, o
         user.filter(|user| user.is_super()).ok_or_else(refusal)
     };
     match request.ext.get("part") {
-        Some(part @ ("tables" | "progress" | "progressAndQueues")) => {
+        Some(part @ ("tables" | "progress" | "progressAndQueues" | "liteTopics")) => {
             return front.snapshots.page(core, connection, request, part);
         }
         Some("selectedUsers") => return front.snapshots.users(access, connection, request, super_user()?),

@@ -3,6 +3,7 @@
 pub mod client;
 mod delivery;
 mod durability;
+mod lite;
 mod orderly;
 mod polling;
 
@@ -14,7 +15,7 @@ use rocketmq_broker::{BrokerConfigFile, BrokerEvent};
 use rocketmq_codec::request_code::*;
 use rocketmq_codec::response_code::{
     INVALID_PARAMETER, MESSAGE_ILLEGAL, NO_MESSAGE, POLLING_FULL, POLLING_TIMEOUT, PULL_NOT_FOUND,
-    REQUEST_CODE_NOT_SUPPORTED, SERVICE_NOT_AVAILABLE, SUBSCRIPTION_PARSE_FAILED, SUCCESS, TOPIC_NOT_EXIST,
+    SERVICE_NOT_AVAILABLE, SUBSCRIPTION_PARSE_FAILED, SUCCESS, TOPIC_NOT_EXIST,
 };
 use rocketmq_env::{Clock, FaultFs, VirtualClock};
 
