@@ -43,5 +43,5 @@ pub fn export_lite_topics(
         Ok(count)
     };
     let (written, closed): (Result<_, Box<dyn Error>>, _) = (write(), store.close());
-    Ok(written.and_then(|count| closed.map(|()| count).map_err(Into::into))?)
+    written.and_then(|count| closed.map(|()| count).map_err(Into::into))
 }
