@@ -87,3 +87,11 @@ export function noDeduplicationError(brokerName: string, topic: string): NotSupp
     `broker ${brokerName} is Apache's or of an earlier release and cannot deduplicate, so it has not stored this message to topic ${topic}: send it without a deduplicationId, or use a current broker of this package`
   )
 }
+
+/** The error for a transaction with a lite topic on Apache's broker. */
+export function noLiteTransactionsError(brokerName: string, topic: string): NotSupportedError {
+  return new NotSupportedError(
+    `broker ${brokerName} would deliver a transactional message to a lite topic of ${topic} before its commit, as Apache's does; ` +
+      "send it after your transaction, or use this package's broker"
+  )
+}

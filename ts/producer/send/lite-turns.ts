@@ -46,14 +46,20 @@ export class LiteTurns {
     for (const next of endsLine ? line : [first(line)]) next.go()
   }
 
+  /** Whether the broker is this package's. @throws the errors of a request */
+  async isOwn(address: string): Promise<boolean> {
+    if (this.#keepsOrder.get(address) === true) return true
+    const request = { code: RequestCode.GET_BROKER_READINESS }
+    const { code } = await this.#remoting.invoke(address, request, { timeoutMs: PROBE_TIMEOUT_MS })
+    const isOwn = code !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED
+    this.#keepsOrder.set(address, isOwn)
+    return isOwn
+  }
+
   #probe(address: string): false {
     this.#keepsOrder.set(address, false)
-    const request = { code: RequestCode.GET_BROKER_READINESS }
-    this.#remoting.invoke(address, request, { timeoutMs: PROBE_TIMEOUT_MS }).then(
-      ({ code }) => this.#keepsOrder.set(address, code !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED),
-      // The send reports what is wrong with the connection, and the next one asks again.
-      () => this.#keepsOrder.delete(address)
-    )
+    // The send reports what is wrong with the connection, and the next one asks again.
+    this.isOwn(address).catch(() => this.#keepsOrder.delete(address))
     return false
   }
 }

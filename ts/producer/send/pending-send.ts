@@ -31,7 +31,14 @@ import type { PublishTable } from '../publish-table.js'
 import { DEFAULT_REGION, readSendResult } from './answer.js'
 import type { SendContent } from './content.js'
 import { batchPropertiesFor4x } from './content.js'
-import { addAttempt, noDeduplicationError, noTimersError, sendError, unsentError } from './failure.js'
+import {
+  addAttempt,
+  noDeduplicationError,
+  noLiteTransactionsError,
+  noTimersError,
+  sendError,
+  unsentError
+} from './failure.js'
 import type { HeldSend, SendLines } from './lines.js'
 import type { LiteTurns } from './lite-turns.js'
 import type { SendTracer, TracedSend } from './tracer.js'
@@ -419,6 +426,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     if (this.#turn !== undefined && !this.#context.turns.take(this.#turn, this, this.#address)) return this.#limitWait()
     if (waiting.any && this.#joinsThoseWaiting()) return
     if (this.#timer && this.#refuseTimer()) return
+    const isLiteHalf = this.#turn !== undefined && (this.sysFlag & MessageSysFlag.TRANSACTION_PREPARED) !== 0
+    if (isLiteHalf) return void this.#sendLiteHalf(mq)
     const address = instance.routes.masterAddress(table.brokerNameOf(mq))
     if (address === undefined) {
       this.#limitWait()
@@ -432,6 +441,19 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
       this.#hand(mq, address, this.#firstTimeoutMs())
     } else {
       this.#send(mq, address, timers.now())
+    }
+  }
+
+  /** Apache's broker puts the half message itself into the lite topic, so readers would get it even after a rollback. */
+  async #sendLiteHalf(mq: MessageQueue): Promise<void> {
+    const { table, turns } = this.#context
+    this.#limitWait()
+    try {
+      const address = await table.masterAddress(mq)
+      if (await turns.isOwn(address)) this.#send(mq, address, timers.now())
+      else this.fail(noLiteTransactionsError(this.#brokerName, this.#topic))
+    } catch (error) {
+      this.#lookupFailed(asRocketMQError(error))
     }
   }
 
