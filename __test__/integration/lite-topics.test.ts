@@ -6,6 +6,8 @@ import type { RPCHook, Server } from '../../ts/index.js'
 import { Message, MessagesExpiredError, Producer, follow, startCluster, startServer } from '../../ts/index.js'
 import { consistentHash } from '../../ts/route/lite-topic.js'
 import { repositoryRoot } from '../interop/helpers/repository.js'
+import { liteConsumers, startConsumer } from './helpers/lite-consumers.js'
+import { until } from '../interop/helpers/until.js'
 import { bodies, numbers, sendingAndFollowing, setUp, take } from './helpers/lite-topics.js'
 
 describe('lite topics', () => {
@@ -13,7 +15,8 @@ describe('lite topics', () => {
   before(async () => void (server = await startServer()))
   after(() => server.shutdown())
 
-  sendingAndFollowing(() => server)
+  sendingAndFollowing(() => server, true)
+  liteConsumers(() => server)
 
   it('names are hashed as by Guava', () => {
     assert.deepEqual(
@@ -89,10 +92,13 @@ describe('lite topics', () => {
     assert.match(stdout, /true/)
   })
 
-  it('follow() waits for the parent, and reads on through a failover', async () => {
+  it('follow() and a consumer wait for the parent, and read on through a failover', async () => {
     await using cluster = await startCluster()
     const at = { namesrvAddr: cluster.nameServerAddress, topic: 'Chats', onError() {} }
     const reading = take(20, { ...at, liteTopic: 'a' })
+    const seen = new Set<string>()
+    await using consumer = await startConsumer({ ...at, consumerGroup: 'new' }, ({ body }) => seen.add(String(body)))
+    await consumer.subscribe('a')
     await using producer = new Producer({
       namesrvAddr: at.namesrvAddr,
       producerGroup: 'p',
@@ -105,5 +111,7 @@ describe('lite topics', () => {
       await producer.send({ topic: 'Chats', liteTopic: 'a', body })
     }
     assert.deepEqual(bodies(await reading), numbers(20))
+    await until('all are consumed', () => seen.size === 20, { timeoutMs: 15_000 })
+    assert.deepEqual([...seen], numbers(20))
   })
 })

@@ -42,8 +42,8 @@ export interface ProducerInner {
 
 /** The interface through which a client instance calls its consumers (`impl/consumer/MQConsumerInner.java`). */
 export interface ConsumerInner {
-  /** Its heartbeat data. */
-  consumerData(): ConsumerData
+  /** Its heartbeat data; undefined if it is in no heartbeat. */
+  consumerData(): ConsumerData | undefined
   /** The topics whose routes it needs: those it subscribes to, and those whose queues it has yet to release. */
   subscribedTopics(): Iterable<string>
   /** A topic's route was discovered or changed. */
@@ -54,6 +54,8 @@ export interface ConsumerInner {
   disconnected?(address: string): void
   /** A broker has accepted a heartbeat after a lost connection. */
   reconnected?(): void
+  /** Another member of its exclusive group has taken a lite topic (request 200073). */
+  liteTopicLost?(name: string): void
   /** Stores the offsets of all its queues. */
   persistConsumerOffset(): void
   /** Resets its assigned queues of a topic to these offsets (request 220); never rejects. */
@@ -461,7 +463,7 @@ export class ClientInstance {
       report,
       v2: this.config.useHeartbeatV2,
       producerGroups: () => [...this.#producers.keys()],
-      consumers: () => [...this.#consumers.values()].map(consumer => consumer.consumerData()),
+      consumers: () => [...this.#consumers.values()].flatMap(consumer => consumer.consumerData() ?? []),
       waitOptions: () => this.waitOptions(),
       isRunning: () => this.#state === ServiceState.RUNNING,
       emit: event => this.emit(event),

@@ -31,6 +31,11 @@ export class ClientRemotingProcessor {
       case RequestCode.GET_ROUTEINFO_BY_TOPIC:
         this.#instance.topicAppeared(request.extFields['topic'] ?? '')
         return { code: ResponseCode.SUCCESS }
+      case RequestCode.NOTIFY_UNSUBSCRIBE_LITE: {
+        const { consumerGroup = '', liteTopic = '' } = request.extFields
+        this.#instance.selectConsumer(consumerGroup)?.liteTopicLost?.(liteTopic)
+        return { code: ResponseCode.SUCCESS }
+      }
       case RequestCode.RESET_CONSUMER_CLIENT_OFFSET:
         return this.#resetOffset(address, request)
       case RequestCode.GET_CONSUMER_STATUS_FROM_CLIENT:

@@ -62,7 +62,7 @@ export async function setUp({ nameServerAddress: namesrvAddr, brokerAddress }: L
   }
 }
 
-export function sendingAndFollowing(server: () => LiteServer): void {
+export function sendingAndFollowing(server: () => LiteServer, isOwn: boolean): void {
   it('concurrent sends of a name keep their order and their queue, also with autoBatch', async () => {
     await using t = await setUp(server())
     const { topic } = t.at
@@ -76,7 +76,7 @@ export function sendingAndFollowing(server: () => LiteServer): void {
     )
   })
 
-  it('one-way sends, timers, transactions and copies reach the lite topic; a list and a chosen queue are refused', async () => {
+  it('each form of send reaches the lite topic once, or is refused', async () => {
     await using t = await setUp(server())
     const message = { topic: t.at.topic, liteTopic: 'a', body: 'plain' }
     const { messageQueue } = await t.producer.send(message)
@@ -94,10 +94,11 @@ export function sendingAndFollowing(server: () => LiteServer): void {
       }
     })
     await transactions.start()
-    await transactions.sendMessageInTransaction({ ...message, body: 'transaction' })
+    const transaction = transactions.sendMessageInTransaction({ ...message, body: 'transaction' })
+    await (isOwn ? transaction : assert.rejects(transaction, /before its commit/))
     await t.producer.send((await take(1, { ...t.at, liteTopic: 'a' }))[0]!)
-    const read = await take(5, { ...t.at, liteTopic: 'a' })
-    assert.deepEqual(bodies(read).sort(), ['one-way', 'plain', 'plain', 'timer', 'transaction'])
+    const read = await take(isOwn ? 5 : 4, { ...t.at, liteTopic: 'a' })
+    assert.deepEqual(bodies(read).sort(), ['one-way', 'plain', 'plain', 'timer', ...(isOwn ? ['transaction'] : [])])
   })
 
   it('follow() waits for a lite topic, and starts at a cursor, a time or the end', async () => {

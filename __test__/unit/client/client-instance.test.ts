@@ -331,7 +331,7 @@ describe('the client instance', () => {
       extFields: { IS_SUPPORT_HEART_BEAT_V2: 'true', IS_SUB_CHANGE: subChange }
     }))
     const instance = instanceOf(remoting, { useHeartbeatV2: true })
-    let data = consumer().consumerData()
+    let data = consumer().consumerData()!
     instance.registerConsumer('CG', { ...consumer(), consumerData: () => data })
     await instance.start()
     await instance.updateTopicRoute('TopicTest')

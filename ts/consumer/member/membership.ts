@@ -1,3 +1,4 @@
+import type { ConsumerInner } from '../../client/client-instance.js'
 import { ClientLifecycle } from '../../client/client-lifecycle.js'
 import type { ClientRegistry } from '../../client/client-registry.js'
 import type { SubscriptionData } from '../../client/heartbeat.js'
@@ -23,6 +24,8 @@ export interface MembershipSteps {
   /** These two replace the methods of the member. */
   join?(member: GroupMember): Promise<void>
   rebalance?(): Promise<boolean>
+  /** Replaces what the member's client instance calls. */
+  readonly inner?: Partial<ConsumerInner>
   /** Called before the member leaves. */
   close?(): void
 }
@@ -86,7 +89,7 @@ export class Membership<Config extends GroupConfig = GroupConfig> {
     const kind = { ...steps.kind(), hooks: this.hooks }
     const instance = registry.getOrCreate(config, messageModel === MessageModel.CLUSTERING)
     const member = await GroupMember.create(instance, config, this.lifecycle.status, kind)
-    const inner = { ...member.inner(), ...(steps.rebalance && { doRebalance: steps.rebalance }) }
+    const inner = { ...member.inner(), ...steps.inner, ...(steps.rebalance && { doRebalance: steps.rebalance }) }
     await this.lifecycle.enter(instance, { consumerGroup }, instance.registerConsumer(consumerGroup, inner), signal)
     this.member = member
     await traceConsumed(this.hooks, this.config, member)

@@ -77,7 +77,8 @@ export class Leases {
   }
 
   hold(message: MessageExt, checkpoint: Checkpoint, nowMs: number): void {
-    this.#held.set(message, new Lease(checkpoint, message.queueOffsetNumber, nowMs))
+    const offset = checkpoint.liteTopic === undefined ? message.queueOffsetNumber : message.liteOffset!
+    this.#held.set(message, new Lease(checkpoint, offset, nowMs))
   }
 
   holds(message: MessageExt): boolean {

@@ -11,7 +11,7 @@ import type { RemotingCommand } from '../../remoting/types.js'
 export const MAX_POP_MESSAGES = 32
 
 /** How much longer than its poll time the response to a long poll may take (`MQClientAPIImpl.java#popMessageAsync`). */
-const LONG_POLL_MARGIN_MS = 10_000
+export const LONG_POLL_MARGIN_MS = 10_000
 
 /** Where messages were read: the topic itself, or the broker's retry topic for it in version 1 or 2. */
 export type RetryFlag = '0' | '1' | '2'
@@ -21,6 +21,8 @@ export interface Checkpoint {
   readonly brokerName: string
   /** The topic in the request, also for messages from its retry topic. */
   readonly topic: string
+  /** Offsets are then those of this lite topic. */
+  readonly liteTopic?: string
   readonly retryFlag: RetryFlag
   readonly queueId: number
   readonly startOffset: number
@@ -143,7 +145,9 @@ export class PopRequests {
     const { brokerApi } = this.#instance
     const address = this.#instance.requireMaster(brokerName)
     const limits = this.#instance.waitOptions()
-    if (!this.#withoutBatchAck.has(address)) {
+    // A batch cannot name a lite topic.
+    const isLite = offsets.keys().next().value?.liteTopic !== undefined
+    if (!isLite && !this.#withoutBatchAck.has(address)) {
       const acks = [...offsets].map(([checkpoint, acked]) => this.#batchAck(checkpoint, acked))
       const body = Buffer.from(JSON.stringify({ brokerName, acks }))
       try {
@@ -189,6 +193,7 @@ export class PopRequests {
       queueId,
       offset,
       extraInfo: [startOffset, popTime, invisibleTime, reviveQueueId, retryFlag, brokerName, queueId, offset].join(' '),
+      ...(checkpoint.liteTopic !== undefined && { liteTopic: checkpoint.liteTopic }),
       bname: brokerName
     }
   }
@@ -230,7 +235,7 @@ function redeliveriesOf({ extFields: { orderCountInfo } }: RemotingCommand): Pic
   return { redeliveries: new Map(entries.map(([, place, count]) => [place!, Number(count)])) }
 }
 
-function timesOf(
+export function timesOf(
   { extFields }: RemotingCommand,
   brokerName: string
 ): Pick<Checkpoint, 'popTime' | 'invisibleTime' | 'reviveQueueId'> {

@@ -1,0 +1,21 @@
+import { after, before, describe } from 'node:test'
+import { liteConsumers } from '../integration/helpers/lite-consumers.js'
+import { sendingAndFollowing } from '../integration/helpers/lite-topics.js'
+import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
+
+describe("lite topics on Apache's broker", { concurrency: 3 }, () => {
+  let names: ApacheNameServer
+  let broker: ApacheBroker
+  before(async () => {
+    names = await ApacheNameServer.start()
+    const properties = { enableLmq: true, enableMultiDispatch: true }
+    broker = await ApacheBroker.start({ nameServerPort: names.port, properties })
+  })
+  after(async () => {
+    for (const each of [broker, names]) await each?.[Symbol.asyncDispose]()
+  })
+  const server = () => ({ nameServerAddress: names.address, brokerAddress: broker.address })
+
+  sendingAndFollowing(server, false)
+  liteConsumers(server)
+})

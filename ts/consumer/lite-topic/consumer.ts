@@ -1,0 +1,176 @@
+import { checkedSignal } from '../../abort-listeners.js'
+import type { ClientRegistry } from '../../client/client-registry.js'
+import { clientRegistry } from '../../client/client-registry.js'
+import { withoutNamespace } from '../../client/namespace.js'
+import { ServiceState } from '../../client/service-state.js'
+import { ConfigError, InvalidArgumentError, quoted } from '../../errors.js'
+import { checkLiteTopic } from '../../message/lite-topic.js'
+import { deadLetterTopicOf } from '../../message/topics.js'
+import { custom, readOptions } from '../../options.js'
+import type { Received } from '../config/deserializer.js'
+import { withPushDefaults } from '../config/options.js'
+import { GroupConsumer } from '../member/group-consumer.js'
+import type { ConsumerKind } from '../member/group-member.js'
+import type { ConsumerHealth } from '../member/health.js'
+import type { ConsumeMessageHook } from '../member/hooks.js'
+import { Membership } from '../member/membership.js'
+import { SUB_ALL, buildSubscriptionData } from '../subscription/subscription.js'
+import type { LiteTopicListener } from './attempt.js'
+import { Attempts } from './attempt.js'
+import { liteHealthOf } from './health.js'
+import type { Change } from './link.js'
+import { Links } from './links.js'
+import type { LiteTopicConsumerConfig, LiteTopicConsumerOptions } from './options.js'
+import { readLiteTopicConsumerOptions } from './options.js'
+import type { LiteTopicStart } from './start.js'
+import { checkStart } from './start.js'
+import { Turns } from './turns.js'
+
+/** Options of `LiteTopicConsumer#subscribe()`. */
+export interface LiteSubscribeOptions {
+  /** Moves the whole group in these names. @default where the group is, or else the first message */
+  readonly from?: LiteTopicStart | undefined
+}
+
+const SUBSCRIBE_OPTIONS = { from: custom<LiteTopicStart | undefined>(undefined, (_key, given) => checkStart(given)) }
+
+/**
+ * Consumes lite topics of one parent: in order for each name, and concurrently across names. Each member of the group has its own set
+ * of names, which it can change at any time. A member of a wildcard group subscribes to nothing, and gets all.
+ *
+ * ```ts
+ * await using consumer = new LiteTopicConsumer({ namesrvAddr: '127.0.0.1:9876', consumerGroup: 'agents', topic: 'Tasks' })
+ * consumer.eachMessage(async message => console.log(message.liteTopic, message.body.toString()))
+ * await consumer.start()
+ * await consumer.subscribe(['task-1', 'task-2'])
+ * ```
+ *
+ * Delivery is at least once. A running consumer keeps the process alive.
+ *
+ * @typeParam Value the result of the `deserializer` option
+ */
+export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicConsumerConfig> {
+  readonly #membership: Membership<LiteTopicConsumerConfig>
+  readonly #names = new Set<string>()
+  readonly #early: Change[] = []
+  #listener: LiteTopicListener | undefined
+  /** Exists once the consumer starts. */
+  #links: Links | undefined
+
+  /**
+   * Validates the options. Does not connect.
+   *
+   * @param registry where client instances live; for tests
+   * @throws ConfigError if an option is unknown or invalid; InvalidArgumentError if the topic is
+   */
+  constructor(options: LiteTopicConsumerOptions<Value>, registry: ClientRegistry = clientRegistry) {
+    const config = readLiteTopicConsumerOptions(options)
+    const membership = new Membership('consumer of lite topics', config, registry, {
+      config: () => withPushDefaults({ ...config, consumeMode: 'POP' }),
+      kind: () => this.#kind(),
+      join: member => {
+        member.subscriptions.current.set(config.topic, buildSubscriptionData(config.topic, SUB_ALL, Date.now()))
+        return this.#links!.start()
+      },
+      inner: {
+        // A heartbeat would create an ordinary group on a broker that does not have this one yet.
+        consumerData: () => undefined,
+        updateTopicRoute: () => this.#links?.update(),
+        liteTopicLost: name => this.#links?.lost(name)
+      }
+    })
+    super(membership)
+    this.#membership = membership
+  }
+
+  /** The names that this member subscribes to. */
+  get liteTopics(): string[] {
+    return [...this.#names]
+  }
+
+  /** The topic that holds this group's dead letters. */
+  get deadLetterTopic(): string {
+    return deadLetterTopicOf(withoutNamespace(this.options.namespace, this.options.consumerGroup))
+  }
+
+  /**
+   * Sets the listener. When it throws, its name waits for the retry; after the last attempt the message becomes a dead letter.
+   *
+   * @throws ClientStateError after `start()`; InvalidArgumentError if it is not a function
+   */
+  eachMessage(listener: LiteTopicListener<Received<Value>>): void {
+    this.#membership.lifecycle.checkFresh()
+    if (typeof listener !== 'function')
+      throw new InvalidArgumentError(`the listener must be a function, not ${quoted(listener)}`)
+    // Messages get their values before the call.
+    this.#listener = listener as LiteTopicListener
+  }
+
+  /**
+   * Adds names, before or after `start()`. They need not exist yet. In an exclusive group it takes them from their holders. It resolves
+   * when the reachable brokers know; the others are told when they are back.
+   *
+   * @throws InvalidArgumentError if a name or `from` is invalid; ClientStateError after the shutdown
+   * @throws BrokerError if a broker refuses, for example above the group's quota. Before the start, `start()` throws this
+   */
+  async subscribe(names: string | Iterable<string>, options: LiteSubscribeOptions = {}): Promise<void> {
+    const { from } = readOptions('subscribe()', SUBSCRIBE_OPTIONS, options)
+    const all = this.#checked(names)
+    const added = all.filter(name => !this.#names.has(name))
+    for (const name of added) this.#names.add(name)
+    try {
+      await this.#change({ action: 'PARTIAL_ADD', names: all, from })
+    } catch (error) {
+      // Otherwise every complete set would be refused too.
+      for (const name of added) this.#names.delete(name)
+      this.#links?.resume()
+      throw error
+    }
+  }
+
+  /**
+   * Drops names. A listener call in progress finishes, and the group keeps its offsets.
+   *
+   * @throws as {@link subscribe}
+   */
+  async unsubscribe(names: string | Iterable<string>): Promise<void> {
+    const all = this.#checked(names)
+    await this.#change({ action: 'PARTIAL_REMOVE', names: all.filter(name => this.#names.delete(name)) })
+  }
+
+  /** Adds a hook that is called before and after each listener call. */
+  registerConsumeMessageHook(hook: ConsumeMessageHook): void {
+    this.#membership.hooks.addConsumeMessageHook(hook)
+  }
+
+  /** Reports which brokers respond, and the lag of the whole group. `queues` is empty. @throws AbortedError if the signal fires */
+  override async health(options: { signal?: AbortSignal } = {}): Promise<ConsumerHealth> {
+    if (this.state !== ServiceState.RUNNING) return super.health(options)
+    return liteHealthOf(this.#links!, checkedSignal(options.signal))
+  }
+
+  #checked(names: string | Iterable<string>): string[] {
+    if (this.state === ServiceState.SHUTDOWN_ALREADY) throw this.#membership.lifecycle.notRunning()
+    const isList = typeof names === 'object' && names !== null && Symbol.iterator in names
+    return [...new Set(isList ? names : [names])].map(checkLiteTopic)
+  }
+
+  async #change(change: Change): Promise<void> {
+    if (change.names.length === 0) return
+    if (this.#links === undefined) this.#early.push(change)
+    else await this.#links.change(change)
+  }
+
+  #kind(): ConsumerKind {
+    const { config, hooks } = this.#membership
+    const listener = this.#listener
+    if (listener === undefined) throw new ConfigError('the consumer has no listener; call eachMessage() before start()')
+    let turns: Turns
+    return {
+      consumeType: 'CONSUME_POP',
+      orderly: false,
+      createArrivals: member => (turns = new Turns(member, config, new Attempts(member, config, hooks, listener))),
+      createPopping: member => (this.#links = new Links(member, config, turns, this.#names, this.#early))
+    }
+  }
+}

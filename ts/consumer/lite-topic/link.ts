@@ -1,0 +1,236 @@
+import { Backoff } from '../../client/backoff.js'
+import { withoutNamespace } from '../../client/namespace.js'
+import { BrokerError, NotSupportedError, ProtocolError, asRocketMQError } from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import { viewRecords } from '../../message/message-ext.js'
+import { MessageQueue } from '../../message/message-queue.js'
+import { inflateRecords } from '../../message/view-record.js'
+import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
+import type { RemotingCommand, RemotingRequest } from '../../remoting/types.js'
+import { timers } from '../../timers.js'
+import { Reads } from '../follow/reads.js'
+import type { GroupMember } from '../member/group-member.js'
+import type { Checkpoint } from '../pop/requests.js'
+import { LONG_POLL_MARGIN_MS, MAX_POP_MESSAGES, timesOf } from '../pop/requests.js'
+import type { LiteTopicStart } from './start.js'
+import { offsetOptionOf } from './start.js'
+
+const POLL_MS = 15_000
+/** As in Apache's SDKs. Brokers forget a member after 3 minutes. */
+const SYNC_INTERVAL_MS = 30_000
+
+/** A change of the member's names. */
+export interface Change {
+  readonly action: 'PARTIAL_ADD' | 'PARTIAL_REMOVE' | 'COMPLETE_ADD' | 'COMPLETE_REMOVE'
+  readonly names: readonly string[]
+  readonly from?: LiteTopicStart | undefined
+}
+
+/** The member that a {@link Link} works for. */
+export interface LinkOwner {
+  readonly member: GroupMember
+  readonly topic: string
+  readonly names: ReadonlySet<string>
+  wantsMore(): boolean
+  /** The next messages of one name. */
+  received(messages: readonly MessageExt[], checkpoint: Checkpoint): void
+}
+
+/** A member's dealings with one broker: it keeps the broker's copy of its names up to date, and pops. */
+export class Link {
+  readonly brokerName: string
+  /** Why the last request failed. */
+  error: Error | undefined
+  readonly #owner: LinkOwner
+  readonly #reads: Reads
+  readonly #pause = new Backoff(20, 1_000)
+  /** Changes that the broker has not confirmed, in order. */
+  readonly #unsent: { readonly change: Change; refused(error: Error): void }[] = []
+  #sending: Promise<unknown> = Promise.resolve()
+  #syncedMs = -Infinity
+  #isPopping = false
+  #isStopped = false
+  #timer: NodeJS.Timeout | undefined
+
+  constructor(owner: LinkOwner, brokerName: string) {
+    this.#owner = owner
+    this.brokerName = brokerName
+    this.#reads = new Reads(owner.member.instance.remoting, owner.member.config.mqClientApiTimeout)
+  }
+
+  /** Rejects if the broker refuses it. If the broker is away, it resolves and the change is sent later. */
+  change(change: Change): Promise<void> {
+    return new Promise((resolve, refused) => {
+      this.#unsent.push({ change, refused })
+      this.#flush().then(resolve, (error: unknown) => resolve(this.#failed(error)))
+    })
+  }
+
+  /** Sends the complete set when it is due. Apache's broker loses it in a restart, and loses a name that expires. */
+  tick(): void {
+    if (timers.now() - this.#syncedMs < SYNC_INTERVAL_MS || this.#isStopped) return
+    this.sync().catch((error: unknown) => this.#failed(error))
+  }
+
+  /** Sends the unconfirmed changes, and then the complete set. */
+  async sync(): Promise<void> {
+    this.#syncedMs = timers.now()
+    await this.#flush(() => ({ action: 'COMPLETE_ADD', names: [...this.#owner.names] }))
+  }
+
+  /** The broker may be another one now. */
+  reconnected(): void {
+    this.#syncedMs = -Infinity
+    this.tick()
+  }
+
+  /** Starts a pop, unless one is in flight or the member has enough to do. */
+  pop(): void {
+    if (this.#isPopping || this.#isStopped || !this.#owner.wantsMore()) return
+    this.#isPopping = true
+    void this.#popOnce()
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    timers.clearTimeout(this.#timer)
+  }
+
+  /** Gives up all names. */
+  async leave(): Promise<void> {
+    this.#unsent.length = 0
+    await this.#flush(() => ({ action: 'COMPLETE_REMOVE', names: [] }))
+  }
+
+  async #popOnce(): Promise<void> {
+    const startMs = timers.now()
+    let found = false
+    try {
+      if (this.error !== undefined) await this.sync()
+      this.error = undefined
+      if (!this.#isStopped) found = await this.#receive()
+    } catch (error) {
+      this.#failed(error)
+    }
+    const again = (): void => {
+      this.#isPopping = false
+      this.pop()
+    }
+    if (this.#isStopped) return
+    if (found || (this.error === undefined && timers.now() - startMs >= this.#pause.ms)) {
+      this.#pause.reset()
+      return again()
+    }
+    this.#timer = timers.setTimeout(again, this.error === undefined ? 10 : this.#pause.ms)
+    if (this.error !== undefined) this.#pause.grow()
+  }
+
+  async #receive(): Promise<boolean> {
+    const { member, topic } = this.#owner
+    const { consumerGroup, invisibleTimeMs: invisibleTime, namespace } = member.config
+    const { brokerName } = this
+    const extFields = {
+      clientId: member.instance.clientId,
+      consumerGroup,
+      topic,
+      maxMsgNum: MAX_POP_MESSAGES,
+      invisibleTime,
+      pollTime: POLL_MS,
+      // The broker substitutes its own time.
+      bornTime: 0,
+      bname: brokerName
+    }
+    const response = await this.#invoke(
+      { code: RequestCode.POP_LITE_MESSAGE, extFields },
+      POLL_MS + LONG_POLL_MARGIN_MS
+    )
+    if (response.body.length === 0) return false
+    const from = { brokerName, offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }
+    const messages = viewRecords(inflateRecords(response.body), { ...from, topic: withoutNamespace(namespace, topic) })
+    // Each entry is a count of redeliveries, or ends with one.
+    const counts = (response.extFields['orderCountInfo'] ?? '')
+      .split(';')
+      .map(entry => Number(/\d{1,6}$/.exec(entry)?.[0]))
+    const byName = new Map<string, MessageExt[]>()
+    for (const [at, message] of messages.entries()) {
+      if (message.liteOffset === undefined) throw new ProtocolError(`${message.toString()} is in no lite topic`)
+      while (message.reconsumeTimes < counts[at]!) message.countRedelivery()
+      const name = message.liteTopic!
+      if (byName.get(name)?.push(message) === undefined) byName.set(name, [message])
+    }
+    const times = timesOf(response, brokerName)
+    for (const [liteTopic, own] of byName) {
+      this.#owner.received(own, { brokerName, topic, liteTopic, retryFlag: '0', queueId: 0, startOffset: 0, ...times })
+    }
+    return true
+  }
+
+  /** One request at a time, so that a complete set never undoes a later change. */
+  #flush(last?: () => Change): Promise<void> {
+    const sent = this.#sending.then(() => this.#sendAll(last))
+    // Its caller handles the failure.
+    this.#sending = sent.catch(() => undefined)
+    return sent
+  }
+
+  async #sendAll(last: (() => Change) | undefined): Promise<void> {
+    for (let next; (next = this.#unsent[0]) !== undefined; this.#unsent.shift()) {
+      try {
+        await this.#send(next.change)
+      } catch (thrown) {
+        const error = asRocketMQError(thrown)
+        if (isTransient(error)) throw error
+        next.refused(error)
+      }
+    }
+    if (last !== undefined) await this.#send(last())
+  }
+
+  async #send({ action, names, from }: Change): Promise<void> {
+    const { member, topic } = this.#owner
+    const { instance, config } = member
+    const { brokerName } = this
+    const common = { action, clientId: instance.clientId, group: config.consumerGroup, topic, version: Date.now() }
+    const place = {
+      address: instance.requireMaster(brokerName),
+      brokerName,
+      mq: new MessageQueue(topic, brokerName, 0)
+    }
+    const starting = async (liteTopic: string): Promise<object> => ({
+      ...common,
+      liteTopicSet: [liteTopic],
+      offsetOption: await offsetOptionOf(from!, this.#reads, { ...place, liteTopic })
+    })
+    const subscriptionSet =
+      from === undefined ? [{ ...common, liteTopicSet: names }] : await Promise.all(names.map(starting))
+    const body = Buffer.from(JSON.stringify({ subscriptionSet }))
+    await this.#invoke({ code: RequestCode.LITE_SUBSCRIPTION_CTL, body }, config.mqClientApiTimeout)
+  }
+
+  async #invoke(request: RemotingRequest, timeoutMs: number): Promise<RemotingCommand> {
+    const { instance } = this.#owner.member
+    const address = instance.requireMaster(this.brokerName)
+    const response = await instance.remoting.invoke(address, request, { timeoutMs })
+    const { code, remark } = response
+    if (code === ResponseCode.SUCCESS || code === ResponseCode.POLLING_TIMEOUT) return response
+    if (code !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED) throw new BrokerError(code, remark, address, request.code)
+    throw new NotSupportedError(
+      `broker ${this.brokerName} (${address}) does not serve the lite topics of ${this.#owner.topic}; upgrade it (RocketMQ 5.5)`
+    )
+  }
+
+  #failed(thrown: unknown): void {
+    if (this.#isStopped) return
+    const { member, topic } = this.#owner
+    this.error = asRocketMQError(thrown)
+    member.report(this.error, `consuming the lite topics of ${topic} at ${this.brokerName}`)
+    const address = member.instance.routes.masterAddress(this.brokerName)
+    if (address !== undefined) member.instance.masters.suspect(address)
+  }
+}
+
+/** Whether the broker is away or busy, as opposed to refusing the request. */
+export function isTransient(thrown: unknown): boolean {
+  const { retryable, outage } = asRocketMQError(thrown)
+  return retryable || outage
+}

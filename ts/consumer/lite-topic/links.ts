@@ -1,0 +1,163 @@
+import { ClientStateError, toError } from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import { PermName } from '../../route/topic-route-data.js'
+import { timers } from '../../timers.js'
+import type { GroupMember } from '../member/group-member.js'
+import type { Popping } from '../member/popping.js'
+import type { Checkpoint } from '../pop/requests.js'
+import { TopicSearch } from '../rebalance/topic-search.js'
+import type { Change, LinkOwner } from './link.js'
+import { Link, isTransient } from './link.js'
+import type { LiteTopicConsumerConfig } from './options.js'
+import type { Turns } from './turns.js'
+
+/** A member's names, and its links to all brokers of the parent: a name may be on any of them. */
+export class Links implements Popping, LinkOwner {
+  readonly queues = []
+  readonly member: GroupMember
+  readonly topic: string
+  readonly names: Set<string>
+  readonly #config: LiteTopicConsumerConfig
+  readonly #turns: Turns
+  readonly #links = new Map<string, Link>()
+  readonly #search: TopicSearch
+  /** The changes from before the start. */
+  #early: Change[] | undefined
+  /** A member that has never subscribed may be in a wildcard group, and takes what it gets. */
+  #hasSubscribed: boolean
+  #timer: NodeJS.Timeout | undefined
+  #isStopped = false
+
+  constructor(member: GroupMember, config: LiteTopicConsumerConfig, turns: Turns, names: Set<string>, early: Change[]) {
+    const { instance, report } = member
+    this.member = member
+    this.topic = config.topic
+    this.names = names
+    this.#config = config
+    this.#turns = turns
+    this.#early = early
+    this.#hasSubscribed = early.length > 0
+    const missing = (): string[] => (instance.routes.get(this.topic) === undefined ? [this.topic] : [])
+    this.#search = new TopicSearch(missing, topic => instance.updateTopicRoute(topic), report)
+    turns.onRoom = () => this.#links.forEach(link => link.pop())
+  }
+
+  get all(): Link[] {
+    return [...this.#links.values()]
+  }
+
+  async start(): Promise<void> {
+    await this.member.instance.updateTopicRoute(this.topic)
+    if (this.#isStopped) return
+    const early = this.#early!
+    this.#early = undefined
+    this.#addLinks()
+    await Promise.all(early.map(change => this.change(change)))
+    await Promise.all(this.all.map(link => this.#firstSync(link)))
+    if (this.#isStopped) return
+    this.#timer = timers.setInterval(() => this.#tick(), Math.min(1_000, this.#config.invisibleTimeMs / 8))
+    this.update()
+  }
+
+  /** The caller has changed {@link names} already. */
+  async change(change: Change): Promise<void> {
+    this.#hasSubscribed = true
+    if (this.#early !== undefined) return void this.#early.push(change)
+    if (change.action === 'PARTIAL_REMOVE' || change.from !== undefined)
+      change.names.forEach(name => this.#turns.drop(name))
+    await Promise.all(this.all.map(link => link.change(change)))
+  }
+
+  /** Every broker says so. */
+  lost(name: string): void {
+    if (!this.names.delete(name)) return
+    this.#turns.drop(name)
+    void this.#tellLost(name)
+  }
+
+  wantsMore(): boolean {
+    return this.#timer !== undefined && this.#turns.hasRoom
+  }
+
+  received(messages: readonly MessageExt[], checkpoint: Checkpoint): void {
+    this.#turns.add(messages, checkpoint, !this.#hasSubscribed || this.names.has(checkpoint.liteTopic!))
+  }
+
+  /** A group starts at the first message of each name anyway. */
+  topicMissing(): void {}
+
+  update(): void {
+    if (this.#timer === undefined || this.#isStopped) return
+    this.#search.begin()
+    this.#addLinks()
+    for (const link of this.all) {
+      link.tick()
+      link.pop()
+    }
+  }
+
+  resume(): void {
+    if (this.#timer !== undefined) for (const link of this.all) link.reconnected()
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#search.stop()
+    for (const link of this.all) link.stop()
+  }
+
+  flush(): Promise<void> {
+    return this.#turns.leases.flush()
+  }
+
+  async close(): Promise<void> {
+    timers.clearInterval(this.#timer)
+    this.#turns.leases.release()
+    await this.flush()
+    const failed = (error: unknown): void =>
+      this.member.report(toError(error), `giving up the lite topics of ${this.topic}`)
+    await Promise.all(this.all.map(link => link.leave().catch(failed)))
+    // A held pop may have returned meanwhile.
+    await this.flush()
+  }
+
+  #tick(): void {
+    this.#turns.tick()
+    for (const link of this.all) link.tick()
+  }
+
+  async #firstSync(link: Link): Promise<void> {
+    try {
+      await link.sync()
+    } catch (error) {
+      if (!isTransient(error)) throw error
+      // Its first pop tries again, and reports a failure.
+      link.error = toError(error)
+    }
+  }
+
+  #addLinks(): void {
+    const queueDatas = this.member.instance.routes.get(this.topic)?.queueDatas ?? []
+    const brokerNames = queueDatas.filter(({ perm }) => (perm & PermName.READ) !== 0).map(data => data.brokerName)
+    for (const name of brokerNames) if (!this.#links.has(name)) this.#links.set(name, new Link(this, name))
+    for (const [name, link] of this.#links) {
+      if (brokerNames.includes(name)) continue
+      link.stop()
+      this.#links.delete(name)
+    }
+  }
+
+  async #tellLost(name: string): Promise<void> {
+    const { onLost, consumerGroup } = this.#config
+    const doing = `giving up lite topic ${name} of ${this.topic}`
+    if (onLost === undefined) {
+      const text = `another member of the exclusive group ${consumerGroup} has subscribed to it; set the option onLost to handle this`
+      return this.member.report(new ClientStateError(text), doing)
+    }
+    try {
+      await onLost(name)
+    } catch (error) {
+      this.member.report(toError(error), doing)
+    }
+  }
+}
