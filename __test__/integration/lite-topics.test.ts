@@ -4,6 +4,8 @@ import { after, before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import type { RPCHook, Server } from '../../ts/index.js'
 import { Message, MessagesExpiredError, Producer, follow, startCluster, startServer } from '../../ts/index.js'
+import { jsonOf, parseMessageLine } from '../../ts/cli/message-json.js'
+import { messageFromStored } from '../../ts/message/message.js'
 import { consistentHash } from '../../ts/route/lite-topic.js'
 import { repositoryRoot } from '../interop/helpers/repository.js'
 import { liteConsumers, startConsumer } from './helpers/lite-consumers.js'
@@ -34,6 +36,21 @@ describe('lite topics', () => {
     await using t = await setUp(server, 'NORMAL')
     await assert.rejects(t.send('a', 'x'), /LITE/)
     await assert.rejects(take(1, { ...t.at, liteTopic: 'a' }), /LITE/)
+  })
+
+  it('an exported message and a resent one keep their name, and get a new place', async () => {
+    await using t = await setUp(server)
+    await t.send('a', 'x')
+    const at = { ...t.at, liteTopic: 'a' }
+    const [original] = await take(1, at)
+    const { content } = parseMessageLine(Buffer.from(JSON.stringify(jsonOf(original!))))
+    assert.deepEqual(content.properties, {})
+    await t.producer.send(messageFromStored({ ...content, topic: at.topic }))
+    await t.admin.messages.resend(original!)
+    assert.deepEqual(
+      (await take(3, at)).map(({ liteOffset }) => liteOffset),
+      [0, 1, 2]
+    )
   })
 
   it('a deduplicationId applies', async () => {
