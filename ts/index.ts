@@ -167,8 +167,16 @@ export type { ControllerCallOptions, Readiness, ReplicaAdmin } from './admin/rep
 export type { ClientAdmin, ConsumerInfo, ProducerInfo } from './admin/clients.js'
 export type { ClientConnection, GroupMembers, GroupSubscription } from './admin/group-members.js'
 export type { GroupConfig, GroupSettings } from './admin/group-settings.js'
+export type { LiteGroupSettings } from './admin/lite-group-settings.js'
 export type { GroupAdmin } from './admin/groups.js'
 export type { GroupLag, QueueLag, QueueTimeSpan } from './admin/lag.js'
+export type {
+  LiteTopicAdmin,
+  LiteTopicDetails,
+  LiteTopicListOptions,
+  LiteTopicPage,
+  LiteTopicStats
+} from './admin/lite-topics.js'
 export type { FailureReason } from './admin/failure-reasons.js'
 export type { DeadLetterOptions, MessageAdmin, ReadOptions } from './admin/messages.js'
 export type { ReplayOptions, ReplaySelection } from './admin/replay.js'

@@ -177,6 +177,42 @@ describe('the page of the console', { skip: executablePath === undefined && 'the
     await page.locator('h2:text("Oldest waiting message") + table').getByRole('link').waitFor()
   })
 
+  it('lists the lite topics of a parent, tails one and publishes to it', async () => {
+    const topic = 'PageChat'
+    await admin.topics.create(topic, { attributes: { 'message.type': 'LITE' } })
+    await admin.groups.create(topic, { liteParent: topic, liteMode: 'wildcard' })
+    const names = [...Array.from({ length: 55 }, (_, at) => `s${at}`), 'z'.repeat(64), 's54']
+    await Promise.all(names.map(liteTopic => producer.send({ topic, liteTopic, body: `to ${liteTopic}` })))
+    await page.goto(`${served.url}/#/topic?topic=${topic}`)
+    const rows = page.locator('table').first().locator('tbody tr')
+    await page.getByRole('link', { name: 'Next' }).click()
+    await page.getByRole('link', { name: 'zzz' }).waitFor()
+    assert.equal(await rows.count(), 6)
+    await page.setViewportSize({ width: 400, height: 800 })
+    assert.ok((await page.evaluate<number>('document.documentElement.scrollWidth')) <= 400)
+    await page.setViewportSize({ width: 1280, height: 800 })
+    await page.getByLabel('Search by prefix').fill('s5')
+    await page.getByText('6 lite topics', { exact: true }).waitFor()
+    await page.getByLabel('Largest lag first').click()
+    await rows.first().getByRole('link', { name: 's54' }).click()
+    await page.getByText('2 messages', { exact: true }).waitFor()
+    await page.getByRole('link', { name: 'Publish' }).click()
+    await page.getByLabel('Lite topic').waitFor()
+    await page.getByLabel('Body').fill('from the page')
+    await page.getByRole('button', { name: 'Publish' }).click()
+    await page.getByText('Published as').waitFor()
+    await page.goBack()
+    await page.getByRole('link', { name: 'from the page' }).click()
+    await page.getByRole('link', { name: 's54', exact: true }).waitFor()
+
+    await page.goto(`${served.url}/#/reset?group=${topic}`)
+    await page.getByLabel('Reset to').selectOption('end')
+    await page.getByRole('button', { name: 'Preview' }).click()
+    await page.getByRole('button', { name: 'Reset offsets' }).click()
+    await page.getByText('Done: the reset moves the group in all its lite topics').waitFor()
+    assert.equal((await admin.groups.lag(topic)).lag.toNumber(), 0)
+  })
+
   it('asks no other server, and breaks no rule of its policy', async () => {
     assert.deepEqual([...asked], [served.url])
     assert.deepEqual(complaints, [])

@@ -10,6 +10,7 @@ import { AccessAdmin } from './access.js'
 import { BrokerAdmin } from './brokers.js'
 import { ClientAdmin } from './clients.js'
 import { GroupAdmin } from './groups.js'
+import { LiteTopicAdmin } from './lite-topics.js'
 import { MessageAdmin } from './messages.js'
 import { NameServerAdmin } from './name-servers.js'
 import { OffsetAdmin } from './offsets.js'
@@ -35,6 +36,8 @@ import { TopicAdmin } from './topics.js'
 export class Admin {
   /** Topics, their settings and queues. */
   readonly topics: TopicAdmin
+  /** The lite topics of a parent, their lag and subscribers. */
+  readonly liteTopics: LiteTopicAdmin
   /** Consumer groups, their settings, members and lag. */
   readonly groups: GroupAdmin
   /** Reading and resetting consumer offsets. */
@@ -85,6 +88,7 @@ export class Admin {
     }, config.mqClientApiTimeout)
     this.nameServers = new NameServerAdmin(requests)
     this.topics = new TopicAdmin(requests, this.nameServers)
+    this.liteTopics = new LiteTopicAdmin(requests)
     this.groups = new GroupAdmin(requests, this.topics)
     this.brokers = new BrokerAdmin(requests)
     this.replicas = new ReplicaAdmin(requests)

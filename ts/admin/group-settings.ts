@@ -1,5 +1,7 @@
 import { checkGroup } from '../client/validators.js'
 import { InvalidArgumentError, toError } from '../errors.js'
+import type { LiteGroupSettings } from './lite-group-settings.js'
+import { liteSettingsOf } from './lite-group-settings.js'
 import type { ResponseBody } from './response-body.js'
 
 /** The settings of a consumer group (`remoting/protocol/subscription/SubscriptionGroupConfig.java`). */
@@ -10,7 +12,7 @@ export interface GroupSettings {
   readonly consumeFromMinEnable?: boolean
   /** Whether members may use `BROADCASTING`. @default true */
   readonly consumeBroadcastEnable?: boolean
-  /** Marks the group as ordered, for POP and gRPC consumers. Pull-based consumers choose by their listener. @default false */
+  /** Marks the group as ordered, for POP and gRPC consumers. Pull-based consumers choose by their listener. @default false, and true for a lite group */
   readonly consumeMessageOrderly?: boolean
   /** The number of queues of its retry topic. @default 1 */
   readonly retryQueueNums?: number
@@ -27,7 +29,7 @@ export interface GroupSettings {
 }
 
 /** The settings of a group on one broker. */
-export type GroupConfig = Required<GroupSettings> & { readonly group: string }
+export type GroupConfig = Required<GroupSettings> & LiteGroupSettings & { readonly group: string }
 
 /** Built-in groups (`common/MixAll.java#PREDEFINE_GROUP_SET`). */
 const PREDEFINED: ReadonlySet<string> = new Set([
@@ -67,7 +69,11 @@ export function groupConfig(response: ResponseBody): GroupConfig {
     const isThere = response.members[name] !== undefined
     return [name, !isThere ? value : typeof value === 'boolean' ? response.flag(name) : response.number(name)]
   })
-  return { group: response.text('groupName'), ...(Object.fromEntries(settings) as Required<GroupSettings>) }
+  return {
+    group: response.text('groupName'),
+    ...(Object.fromEntries(settings) as Required<GroupSettings>),
+    ...liteSettingsOf(response.textEntries('attributes'))
+  }
 }
 
 /** Validates settings, and drops undefined ones. */
@@ -77,7 +83,7 @@ export function givenGroupSettings(settings: GroupSettings): GroupSettings {
     const usual = (GROUP_DEFAULTS as Readonly<Record<string, unknown>>)[name]
     if (usual === undefined) {
       throw new InvalidArgumentError(
-        `unknown group setting ${name}; valid settings are ${Object.keys(GROUP_DEFAULTS).join(', ')}`
+        `unknown group setting ${name}; valid settings are ${Object.keys(GROUP_DEFAULTS).join(', ')}, liteParent, liteMode`
       )
     }
     const fits = typeof usual === 'boolean' ? typeof value === 'boolean' : Number.isInteger(value)

@@ -8,6 +8,9 @@ import type { GroupConfig, GroupSettings } from './group-settings.js'
 import { GROUP_DEFAULTS, checkedGroup, givenGroupSettings, groupConfig, isGroupOfUser } from './group-settings.js'
 import type { GroupLag, QueueTimeSpan } from './lag.js'
 import { readConsumedTopics, readLag, readTimeSpans } from './lag.js'
+import type { LiteGroupSettings } from './lite-group-settings.js'
+import { liteAttributeChanges } from './lite-group-settings.js'
+import { readParentInfo } from './lite-groups.js'
 import { readPages } from './pages.js'
 import { REPLAY_LOG_PREFIX } from './replay-log.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice } from './requests.js'
@@ -61,9 +64,18 @@ export class GroupAdmin {
    * Creates a group on the selected brokers.
    *
    * @throws InvalidArgumentError if the name or a setting is invalid, or the group exists on one of them; nothing is changed
+   * @throws RouteError if `liteParent` does not exist, BrokerError (29) if it is not a parent, NotSupportedError before Apache's 5.5
    */
-  async create(group: string, settings: GroupSettings = {}, where: BrokerChoice = {}): Promise<void> {
-    const wanted = { ...GROUP_DEFAULTS, ...givenGroupSettings(settings), groupName: checkedGroup(group) }
+  async create(
+    group: string,
+    settings: GroupSettings & LiteGroupSettings = {},
+    where: BrokerChoice = {}
+  ): Promise<void> {
+    const { liteParent, liteMode: _, ...others } = settings
+    const attributes = liteAttributeChanges(checkedGroup(group), settings)
+    // Apache's SDKs keep the order of a lite topic only in an orderly group.
+    const lite = liteParent !== undefined && { consumeMessageOrderly: true, attributes }
+    const wanted = { ...GROUP_DEFAULTS, ...lite, ...givenGroupSettings(others), groupName: group }
     const brokers = await this.#requests.chosen(where, 'shared')
     const present = await Promise.all(brokers.map(({ address }) => this.#find(group, address, where)))
     const taken = brokers.find((_broker, at) => present[at] !== undefined)
@@ -73,6 +85,7 @@ export class GroupAdmin {
       )
     }
     this.#checkSupported(brokers, settings)
+    if (liteParent !== undefined) await this.#checkParent(liteParent, where)
     await Promise.all(brokers.map(({ address }) => this.#put(address, wanted, where)))
   }
 
@@ -82,8 +95,9 @@ export class GroupAdmin {
    * @param where @default all brokers that have the group
    * @throws RouteError if a selected broker, or every broker, lacks the group; nothing is changed
    */
-  async update(group: string, settings: GroupSettings, where: BrokerChoice = {}): Promise<void> {
-    const changes = givenGroupSettings(settings)
+  async update(group: string, settings: GroupSettings & LiteGroupSettings, where: BrokerChoice = {}): Promise<void> {
+    const { liteParent: _parent, liteMode: _mode, ...others } = settings
+    const changes = givenGroupSettings(others)
     const brokers = await this.#requests.chosenOrAll(where, 'shared')
     const present = await Promise.all(brokers.map(({ address }) => this.#find(checkedGroup(group), address, where)))
     const missing = brokers.filter((_broker, at) => present[at] === undefined)
@@ -91,11 +105,14 @@ export class GroupAdmin {
       throw new RouteError(`broker ${missing.map(({ brokerName }) => brokerName).join(', ')} has no group ${group}`)
     }
     this.#checkSupported(brokers, changes)
+    const attributes = present.map(
+      config => config && liteAttributeChanges(group, settings, config.textEntries('attributes'))
+    )
     await Promise.all(
       brokers.map(async ({ address }, at) => {
         const config = present[at]
-        // In a request, `attributes` lists changes (`+name`, `-name`); none keeps what the group has.
-        if (config !== undefined) await this.#put(address, { ...config.members, ...changes, attributes: {} }, where)
+        if (config !== undefined)
+          await this.#put(address, { ...config.members, ...changes, attributes: attributes[at] }, where)
       })
     )
   }
@@ -255,6 +272,12 @@ export class GroupAdmin {
       if ((settings[name] ?? GROUP_DEFAULTS[name]) !== GROUP_DEFAULTS[name])
         this.#requests.require5x(brokers, `group setting ${name}`)
     }
+  }
+
+  /** Brokers bind a group to any name, and it would never get a message. */
+  async #checkParent(parent: string, options: AdminCallOptions): Promise<void> {
+    const brokers = await this.#requests.mastersOf(parent, options, 'shared')
+    await Promise.all(brokers.map(({ address }) => readParentInfo(this.#requests, address, parent, options)))
   }
 
   async #isKnown(group: string, options: AdminCallOptions): Promise<boolean> {

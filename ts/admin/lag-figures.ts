@@ -18,10 +18,13 @@ export function oldestAgeOf(queues: readonly QueueLag[]): number | undefined {
   return oldest
 }
 
-/** The offset of the oldest waiting message in a queue, if there is one. Which POP messages are in flight is not known. */
-export function oldestWaitingOffset({ brokerOffset, lag, inflight }: QueueLag, { pop }: GroupLag): Long | undefined {
+/** The offset of the oldest waiting message in a queue, if there is one. Which POP messages are in flight is not known, and a lite group has no offset there. */
+export function oldestWaitingOffset(
+  { brokerOffset, lag, inflight, lite }: QueueLag,
+  { pop }: GroupLag
+): Long | undefined {
   const waiting = pop ? lag.sub(inflight) : lag
-  return waiting.gt(0) ? brokerOffset.sub(waiting) : undefined
+  return waiting.gt(0) && !lite ? brokerOffset.sub(waiting) : undefined
 }
 
 /** Messages of these queues that expired before they were consumed. */

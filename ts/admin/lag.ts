@@ -1,14 +1,14 @@
 import Long from 'long'
-import { BrokerError, NotSupportedError, ProtocolError, RouteError } from '../errors.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { compareMessageQueues } from '../message/message-queue.js'
 import { RequestCode } from '../remoting/request-code.js'
 import { ResponseBody } from './response-body.js'
 import { readMembers } from './group-members.js'
 import { oldestWaitingOffset } from './lag-figures.js'
+import { readLiteLag } from './lite-groups.js'
 import { readMessage } from './read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
-import { orIfUnsupported } from './requests.js'
+import { orIfUnsupported, unlessRefused } from './requests.js'
 
 /** A group's lag in one queue (`remoting/protocol/admin/OffsetWrapper.java`). */
 export interface QueueLag {
@@ -31,6 +31,8 @@ export interface QueueLag {
   readonly expired?: Long
   /** Set when the broker does not report `pullOffset` and `inflight` (4.x). */
   readonly inflightUnknown?: true
+  /** Set for a lite group. The row then has the sums over its lite topics on one broker, and its offsets are no positions in the queue. */
+  readonly lite?: true
 }
 
 /** A group's lag (`remoting/protocol/admin/ConsumeStats.java`). */
@@ -85,16 +87,11 @@ export async function readLag(
       const more = await Promise.all(
         uncommitted.map(({ topic }) => unlessRefused(readStats(requests, address, group, topic, options)))
       )
-      return inspectBacklog(
-        requests,
-        address,
-        group,
-        {
-          ...sumOf([stats, ...more.filter(each => each !== undefined)]),
-          ...(members?.consumeType === 'CONSUME_POP' && { pop: true })
-        },
-        options
-      )
+      const reported: GroupLag = {
+        ...sumOf([stats, ...more.filter(each => each !== undefined)]),
+        ...(members?.consumeType === 'CONSUME_POP' && { pop: true })
+      }
+      return inspectBacklog(requests, address, group, reported, options)
     })
   )
   return sumOf(parts)
@@ -157,6 +154,8 @@ export async function inspectBacklog(
   stats: GroupLag,
   options: AdminCallOptions
 ): Promise<GroupLag> {
+  const lite = await readLiteLag(requests, address, group, stats.queues, options)
+  if (lite !== undefined) return sumOf([{ ...stats, queues: [lite] }])
   const topics = new Set(stats.queues.filter(({ lag }) => lag.gt(0) && !stats.pop).map(({ queue }) => queue.topic))
   const spans = await Promise.all(
     [...topics].map(topic => unlessRefused(readTimeSpans(requests, address, group, topic, options)))
@@ -230,17 +229,6 @@ async function readStats(
     options
   )
   return parseLag([ResponseBody.parse('the consume stats', body)])
-}
-
-/** The details need further requests and permissions. One that is refused stays unknown, and does not hide the lag itself. */
-async function unlessRefused<T>(request: Promise<T>): Promise<T | undefined> {
-  try {
-    return await request
-  } catch (error) {
-    if ([BrokerError, NotSupportedError, ProtocolError, RouteError].some(kind => error instanceof kind))
-      return undefined
-    throw error
-  }
 }
 
 function sumOf(parts: readonly Omit<GroupLag, 'lag' | 'inflight'>[]): GroupLag {

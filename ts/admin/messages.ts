@@ -30,7 +30,7 @@ import type { DroppedMessages, PurgeOptions } from './retention.js'
 import { purgeTime, sumOf } from './retention.js'
 import type { TopicAdmin } from './topics.js'
 import type { MessageTrack } from './track.js'
-import { trackMessage } from './track.js'
+import { liteGroupsOf, trackMessage } from './track.js'
 
 /** The time range to read. */
 export interface ReadOptions extends AdminCallOptions {
@@ -123,7 +123,8 @@ export class MessageAdmin {
 
   /** The delivery state of a message in each group of its topic (`tools/admin/DefaultMQAdminExtImpl.java#messageTrackDetail`). */
   async track(message: MessageExt, options: AdminCallOptions = {}): Promise<MessageTrack[]> {
-    const groups = await this.#topics.groups(message.topic, options)
+    const consuming = await this.#topics.groups(message.topic, options)
+    const groups = [...new Set([...consuming, ...(await liteGroupsOf(this.#requests, message, options))])]
     return Promise.all(
       groups.map(async group => {
         try {
@@ -171,7 +172,7 @@ export class MessageAdmin {
    * @throws InvalidArgumentError if the message is invalid
    */
   async publish(
-    message: Pick<MessageInit, 'topic' | 'body' | 'tags' | 'keys' | 'orderingKey' | 'properties'>,
+    message: Pick<MessageInit, 'topic' | 'body' | 'tags' | 'keys' | 'orderingKey' | 'liteTopic' | 'properties'>,
     options: AdminCallOptions = {}
   ): Promise<string> {
     const created = new Message(message)
@@ -184,7 +185,7 @@ export class MessageAdmin {
   }
 
   /**
-   * Sends a copy of a message with its body, tags, keys and user properties. Every group that subscribes to the topic gets it.
+   * Sends a copy of a message with its body, tags, keys, lite topic and user properties. Every group that subscribes to the topic gets it.
    * The copy has the first message's id in the property `__ORIGINAL_MSG_ID`.
    *
    * @param options `topic` sends it to another topic
@@ -254,7 +255,7 @@ export class MessageAdmin {
    *
    * @returns how many were sent
    * @throws InvalidArgumentError while another replay works on the group, and with `onlyGroup` when the connected members do not
-   *   read their retry topic (pull consumers, broadcasting groups). Also at the end, if letters were skipped because they cannot be
+   *   read their retry topic (pull consumers, broadcasting and lite groups). Also at the end, if letters were skipped because they cannot be
    *   sent, such as one without an original topic; these stay pending
    */
   async replay(group: string, options: ReplayOptions & ReplaySelection = {}): Promise<number> {

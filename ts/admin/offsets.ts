@@ -14,9 +14,10 @@ import type { GroupMembers } from './group-members.js'
 import { readMembers } from './group-members.js'
 import type { GroupAdmin } from './groups.js'
 import { readConsumedTopics } from './lag.js'
+import { isLiteGroupOf } from './lite-groups.js'
 import { firstStoredSince } from './read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
-import { hasResponseCode } from './requests.js'
+import { hasResponseCode, unlessRefused } from './requests.js'
 import type { TopicAdmin } from './topics.js'
 
 /** A group's position in a queue. */
@@ -102,9 +103,10 @@ export class OffsetAdmin {
    * Apache's 5.x brokers pass it to running members in the response to their next pull, which can take 15 seconds.
    *
    * @param to a time for the first message stored at or after it, `begin` for the oldest message, or `end` for new messages only
-   * @returns the new offset in each queue
+   * @returns the new offset in each queue; for a lite group, the sum over its lite topics on each broker
    * @throws RouteError if the topic does not exist or a master is down, BrokerError (26) if a broker does not have the group
-   * @throws NotSupportedError if the group broadcasts and a broker would reset only one member; nothing is changed
+   * @throws NotSupportedError if the group broadcasts and a broker would reset only one member, and for a lite group on
+   *   Apache's broker; nothing is changed
    */
   async reset(
     group: string,
@@ -122,6 +124,7 @@ export class OffsetAdmin {
       throw error
     })
     await this.#checkReachesAll(group, members, brokers, options)
+    await this.#checkResetsLite(group, topic, brokers, options)
     const positions = await Promise.all(brokers.map(broker => this.#reset(broker, group, topic, timestamp, options)))
     return positions.flat().sort((a, b) => compareMessageQueues(a.queue, b.queue))
   }
@@ -129,7 +132,7 @@ export class OffsetAdmin {
   /**
    * Where {@link reset} would move a group, without changing anything.
    *
-   * @throws RouteError if the topic does not exist or a master is down
+   * @throws RouteError if the topic does not exist or a master is down, NotSupportedError for a lite group
    */
   async previewReset(
     group: string,
@@ -141,6 +144,10 @@ export class OffsetAdmin {
       this.#groups.lag(group, { ...options, topic }),
       this.#topics.stats(topic, options)
     ])
+    if (lag.queues.some(({ lite }) => lite))
+      throw new NotSupportedError(
+        `group ${group} has an offset in each lite topic of ${topic}, so its reset has no preview`
+      )
     // Not the committed offset, which may point at messages that have expired.
     const current = new Map(lag.queues.map(each => [each.queue.key, each.brokerOffset.sub(each.lag)]))
     return Promise.all(
@@ -155,16 +162,17 @@ export class OffsetAdmin {
   /**
    * Sets a group's offset in one queue.
    *
-   * @throws InvalidArgumentError if the offset is outside the queue's range; nothing is changed
+   * @throws InvalidArgumentError if the offset is outside the queue's range, or for a lite group; nothing is changed
    * @throws NotSupportedError if members are running and the broker lacks `useServerSideResetOffset`; nothing is changed
    */
   async set(group: string, queue: MessageQueue, offset: LongLike, options: AdminCallOptions = {}): Promise<void> {
     const wanted = toLong('the offset', offset)
+    const address = await this.#requests.masterAddress(checkQueue(queue), options)
+    await this.#checkNotLite(group, queue.topic, [{ brokerName: queue.brokerName, address }], options)
     const [min, max] = await Promise.all([this.min(queue, options), this.max(queue, options)])
     if (wanted.lt(min) || wanted.gt(max)) {
       throw new InvalidArgumentError(`${queue.toString()} has offsets ${min} to ${max}, so ${wanted} is out of range`)
     }
-    const address = await this.#requests.masterAddress(queue, options)
     await this.#checkMovable(group, [{ brokerName: queue.brokerName, address }], options)
     await this.#store(address, group, queue, wanted, options)
     await this.#move(address, group, queue, wanted, options)
@@ -175,7 +183,7 @@ export class OffsetAdmin {
    *
    * @param options `offline` copies even if the source group is connected and does not subscribe to the topic
    * @throws RouteError if the source group has no offsets in the topic, NotSupportedError as {@link set}
-   * @throws InvalidArgumentError if `offline` is needed
+   * @throws InvalidArgumentError if `offline` is needed, or for a lite group
    */
   async clone(
     from: string,
@@ -184,6 +192,7 @@ export class OffsetAdmin {
     options: AdminCallOptions & { readonly offline?: boolean } = {}
   ): Promise<void> {
     const brokers = await this.#requests.mastersOf(topic, options)
+    for (const group of [from, to]) await this.#checkNotLite(group, topic, brokers, options)
     const consumed = await Promise.all(
       brokers.map(async ({ address }) =>
         (await readConsumedTopics(this.#requests, address, from, options)).includes(topic)
@@ -269,6 +278,36 @@ export class OffsetAdmin {
       if (isOurs || !(await this.#resetsItself(address, options))) continue
       throw new NotSupportedError(
         `group ${group} broadcasts, and broker ${brokerName} would reset only one of its ${members.connections.length} members: set useServerSideResetOffset=false there and reset to a time`
+      )
+    }
+  }
+
+  async #checkNotLite(
+    group: string,
+    topic: string,
+    brokers: readonly BrokerAt[],
+    options: AdminCallOptions
+  ): Promise<void> {
+    if (!(await isLiteGroupOf(this.#requests, brokers, group, topic, options))) return
+    throw new InvalidArgumentError(
+      `group ${group} has an offset in each lite topic of ${topic}, and none in its queues: reset it to a time, or subscribe with a start`
+    )
+  }
+
+  /** Apache's broker would move offsets in the parent's queues, which a lite group does not read. */
+  async #checkResetsLite(
+    group: string,
+    topic: string,
+    brokers: readonly BrokerAt[],
+    options: AdminCallOptions
+  ): Promise<void> {
+    for (const broker of brokers) {
+      if (!(await isLiteGroupOf(this.#requests, [broker], group, topic, options))) continue
+      // The right to reset a group does not include the right to inspect the broker.
+      const runtime = await unlessRefused(this.#brokers.runtime(broker.address, options))
+      if (runtime === undefined || isNativeBroker(runtime)) continue
+      throw new NotSupportedError(
+        `broker ${broker.brokerName} is Apache's and cannot reset lite group ${group} in topic ${topic}: subscribe with a start instead`
       )
     }
   }

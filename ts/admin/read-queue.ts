@@ -13,14 +13,14 @@ export const TOOLS_GROUP = 'TOOLS_CONSUMER'
 const SUBSCRIPTION_FLAG = 0x4
 const PULL_MESSAGES = 32
 
-/** Reads one queue from `from` up to, but not including, `to`. It changes no group's offsets. */
+/** Reads one queue from `from` up to, but not including, `to`. It changes no group's offsets. With a `liteTopic`, the offsets are its own. */
 export async function* readQueue(
   requests: AdminRequests,
   queue: MessageQueue,
   from: Long,
   to: Long,
   options: AdminCallOptions,
-  filter = { subscription: '*', expressionType: 'TAG' }
+  only: { readonly subscription?: string; readonly expressionType?: string; readonly liteTopic?: string } = {}
 ): AsyncGenerator<MessageExt, void, void> {
   const { topic, brokerName, queueId } = queue
   const address = await requests.masterAddress(queue, options)
@@ -35,7 +35,9 @@ export async function* readQueue(
       commitOffset: 0,
       suspendTimeoutMillis: 0,
       subVersion: 0,
-      ...filter,
+      subscription: '*',
+      expressionType: 'TAG',
+      ...only,
       bname: brokerName
     }
     const batch = await pullOnce(requests.instance.remoting, address, fields, requests.limits(options))
@@ -45,14 +47,15 @@ export async function* readQueue(
     const { minOffset, maxOffset, nextBeginOffset, offsetDelta } = batch
     const received = {
       brokerName,
-      queueId,
+      // The messages of a lite topic keep their queues in the parent.
+      ...(only.liteTopic === undefined && { queueId }),
       offsetDelta: offsetDelta.toNumber(),
       minOffset,
       maxOffset,
       retryTopic: undefined
     }
     for (const message of viewRecords(batch.messages, received)) {
-      if (message.queueOffset.gte(to)) return
+      if (to.lte(only.liteTopic === undefined ? message.queueOffset : message.liteOffset!)) return
       yield message
     }
     // The offset does not advance at the end of the queue.

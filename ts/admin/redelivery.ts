@@ -19,9 +19,11 @@ import { COMPRESSION_FLAGS } from '../message/sys-flag.js'
 import { deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
 import type { ClientAdmin } from './clients.js'
 import { readMembers } from './group-members.js'
+import { readLiteGroupInfo } from './lite-groups.js'
 import { ORIGINAL_MSG_ID, originOf, userProperties } from './message-content.js'
 import { queueOf } from './read-queue.js'
-import type { AdminCallOptions, AdminRequests } from './requests.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
+import { unlessRefused } from './requests.js'
 
 /** The brokers' default. */
 const MAX_RECONSUME_TIMES = 16
@@ -83,6 +85,25 @@ export async function republish(
   return sendCopy(requests, letter, origin, '', options)
 }
 
+async function checkNotLite(
+  requests: AdminRequests,
+  brokers: readonly BrokerAt[],
+  group: string,
+  options: AdminCallOptions
+): Promise<void> {
+  // Brokers refuse this for other groups. Any name spares them a scan of all names.
+  const infos = await Promise.all(
+    brokers.map(({ address }) =>
+      unlessRefused(readLiteGroupInfo(requests, address, { group, liteTopic: '-' }, options))
+    )
+  )
+  const parent = infos.find(info => info !== undefined)?.text('parentTopic')
+  if (parent === undefined) return
+  throw new InvalidArgumentError(
+    `lite group ${group} reads no retry topic, so a replay cannot reach only this group: replay to all groups of topic ${parent}`
+  )
+}
+
 /**
  * Redelivers dead letters to one group. A copy in its retry topic starts with fresh attempts. But while the group holds queue locks,
  * brokers divert such a copy to the dead letters (`broker/processor/SendMessageProcessor.java#handleRetryAndDLQ`), so an orderly
@@ -107,7 +128,9 @@ export class GroupRedelivery {
     options: AdminCallOptions
   ): Promise<GroupRedelivery> {
     try {
-      const members = await readMembers(requests, await requests.brokersOfGroup(group, options), group, options)
+      const brokers = await requests.brokersOfGroup(group, options)
+      await checkNotLite(requests, brokers, group, options)
+      const members = await readMembers(requests, brokers, group, options)
       if (members === undefined) return new GroupRedelivery(requests, group, false)
       if (!members.subscriptions.some(({ topic }) => topic === retryTopicOf(group))) {
         throw new InvalidArgumentError(

@@ -1,7 +1,15 @@
 import { checkedSignal } from '../abort-listeners.js'
 import type { ClientInstance } from '../client/client-instance.js'
 import type { WaitOptions } from '../client/name-server-api.js'
-import { BrokerError, ClientErrorCode, InvalidArgumentError, NotSupportedError, RouteError, quoted } from '../errors.js'
+import {
+  BrokerError,
+  ClientErrorCode,
+  InvalidArgumentError,
+  NotSupportedError,
+  ProtocolError,
+  RouteError,
+  quoted
+} from '../errors.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { ExtField, RemotingCommand } from '../remoting/types.js'
 import type { BrokerData, TopicRouteData } from '../route/topic-route-data.js'
@@ -291,6 +299,17 @@ export async function orIfUnsupported<T>(request: Promise<T>, fallback: () => Pr
     return await request
   } catch (error) {
     if (error instanceof NotSupportedError) return fallback()
+    throw error
+  }
+}
+
+/** For details that need further requests and permissions: one that is refused stays unknown, and does not hide the rest. */
+export async function unlessRefused<T>(request: Promise<T>): Promise<T | undefined> {
+  try {
+    return await request
+  } catch (error) {
+    if ([BrokerError, NotSupportedError, ProtocolError, RouteError].some(kind => error instanceof kind))
+      return undefined
     throw error
   }
 }

@@ -8,6 +8,9 @@ const MAX_QUEUES = 65_535
 export const RETENTION_ATTRIBUTE = 'retention.ms'
 export const MIN_RETENTION_MS = 1_000
 export const MAX_RETENTION_MS = 36_500 * 86_400_000
+const LITE_EXPIRATION_ATTRIBUTE = 'lite.topic.expiration'
+const MINUTE_MS = 60_000
+const MAX_LITE_EXPIRATION_MS = 30 * 86_400_000
 
 /** The settings of a topic (`common/TopicConfig.java`). */
 export interface TopicSettings {
@@ -26,7 +29,14 @@ export interface TopicSettings {
    * @default the broker's `fileReservedTime`, and at least 14 days for dead letters
    */
   readonly retentionMs?: number | null
-  /** Such as `{ 'message.type': 'FIFO' }`. An undefined value removes the attribute. @default none */
+  /**
+   * For a parent of lite topics: how long after its last message a lite topic is removed, consumed or not. Whole minutes, up to 30
+   * days; `null` is never. Brokers remove none before their `minLiteTTl`, 15 minutes by default.
+   *
+   * @default never
+   */
+  readonly liteExpirationMs?: number | null
+  /** Such as `{ 'message.type': 'FIFO' }`, or `'LITE'` for a parent of lite topics. An undefined value removes the attribute. @default none */
   readonly attributes?: Readonly<Record<string, string | undefined>>
 }
 
@@ -42,16 +52,20 @@ export interface TopicConfig {
   readonly topicSysFlag: number
   /** Absent unless the topic has a retention of its own. `TopicAdmin#storage` has the one that applies. */
   readonly retentionMs?: number
+  /** Absent unless its lite topics expire. */
+  readonly liteExpirationMs?: number
   readonly attributes: Readonly<Record<string, string>>
 }
 
 /** The settings to send. Of the attributes, only the changes. */
-export type WantedConfig = Omit<TopicConfig, 'attributes' | 'retentionMs'> & Pick<TopicSettings, 'attributes'>
+export type WantedConfig = Omit<TopicConfig, 'attributes' | 'retentionMs' | 'liteExpirationMs'> &
+  Pick<TopicSettings, 'attributes'>
 
 /** Parses a topic's settings from a response. */
 export function topicConfig(response: ResponseBody): TopicConfig {
   const attributes = response.textEntries('attributes')
   const retention = attributes[RETENTION_ATTRIBUTE]
+  const liteExpirationMs = Number(attributes[LITE_EXPIRATION_ATTRIBUTE]) * MINUTE_MS
   return {
     topic: response.text('topicName'),
     readQueueNums: response.number('readQueueNums'),
@@ -60,11 +74,20 @@ export function topicConfig(response: ResponseBody): TopicConfig {
     order: response.flag('order'),
     topicSysFlag: response.number('topicSysFlag'),
     ...(retention !== undefined && { retentionMs: Number(retention) }),
+    ...(liteExpirationMs > 0 && { liteExpirationMs }),
     attributes
   }
 }
 
-const SETTINGS: readonly string[] = ['readQueueNums', 'writeQueueNums', 'perm', 'order', 'retentionMs', 'attributes']
+const SETTINGS: readonly string[] = [
+  'readQueueNums',
+  'writeQueueNums',
+  'perm',
+  'order',
+  'retentionMs',
+  'liteExpirationMs',
+  'attributes'
+]
 
 /** Validates the names of settings, and drops undefined ones. */
 function givenTopicSettings({ topic, topicSysFlag }: TopicConfig, settings: TopicSettings): TopicSettings {
@@ -78,9 +101,13 @@ function givenTopicSettings({ topic, topicSysFlag }: TopicConfig, settings: Topi
   return Object.fromEntries(entries)
 }
 
-/** The settings of a topic after a change, as they are sent. @throws InvalidArgumentError for an invalid retention */
+/** The settings of a topic after a change, as they are sent. @throws InvalidArgumentError for an invalid retention or expiration */
 export function wantedConfig(present: TopicConfig, settings: TopicSettings): WantedConfig {
-  const { retentionMs, attributes = {}, ...others } = givenTopicSettings(present, settings)
+  const { retentionMs, liteExpirationMs, attributes: given = {}, ...others } = givenTopicSettings(present, settings)
+  const attributes =
+    liteExpirationMs === undefined
+      ? given
+      : { ...given, [LITE_EXPIRATION_ATTRIBUTE]: liteExpirationMinutes(present, given, liteExpirationMs) }
   const { topic, readQueueNums, writeQueueNums, perm, order, topicSysFlag } = present
   const wanted = { topic, readQueueNums, writeQueueNums, perm, order, topicSysFlag, ...others, attributes }
   if (retentionMs === undefined) return wanted
@@ -89,6 +116,17 @@ export function wantedConfig(present: TopicConfig, settings: TopicSettings): Wan
   // Brokers refuse to remove an attribute that a topic does not have.
   if (retentionMs === null && !(RETENTION_ATTRIBUTE in present.attributes)) delete changes[RETENTION_ATTRIBUTE]
   return { ...wanted, attributes: changes }
+}
+
+function liteExpirationMinutes(present: TopicConfig, changes: TopicSettings['attributes'], ms: number | null): string {
+  if ({ ...present.attributes, ...changes }['message.type'] !== 'LITE')
+    throw new InvalidArgumentError(`topic ${present.topic} has no lite topics to expire: its message.type is not LITE`)
+  if (ms === null) return '-1'
+  if (Number.isInteger(ms) && ms % MINUTE_MS === 0 && ms > 0 && ms <= MAX_LITE_EXPIRATION_MS)
+    return String(ms / MINUTE_MS)
+  throw new InvalidArgumentError(
+    `liteExpirationMs must be null, or whole minutes from ${MINUTE_MS} (1 min) to ${MAX_LITE_EXPIRATION_MS} (30 days), not ${quoted(ms)}`
+  )
 }
 
 /** @throws InvalidArgumentError */

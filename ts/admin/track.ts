@@ -6,9 +6,10 @@ import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { DeadLetterQueue } from './dead-letter-queue.js'
 import type { GroupMembers } from './group-members.js'
 import type { GroupAdmin } from './groups.js'
+import { isLiteGroupOf, readLiteGroupInfo, readParentInfo } from './lite-groups.js'
 import { matchesSql, queueOf } from './read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
-import { hasResponseCode } from './requests.js'
+import { hasResponseCode, unlessRefused } from './requests.js'
 
 /** The delivery state of a message in a group (`tools/admin/api/TrackType.java`). */
 export type TrackType =
@@ -85,6 +86,8 @@ export async function trackMessage(
     const { failure } = letter
     return { trackType: 'DEAD_LETTER', ...(!isPending && { detail: 'replayed since' }), ...(failure && { failure }) }
   }
+  const lite = await trackInLiteTopic(requests, group, message, options)
+  if (lite !== undefined) return lite
   const delayed = scheduled.find(copy => copy.getProperty('REAL_TOPIC') === retryTopicOf(group))
   if (delayed !== undefined && delayed.reconsumeTimes > (retry?.reconsumeTimes ?? 0))
     return afterFailures('RETRYING', delayed)
@@ -103,6 +106,42 @@ export async function trackMessage(
   if (isPop) return { trackType: 'UNKNOWN', detail: 'delivered by POP; brokers do not report acknowledgements' }
   if ((await copiesIn(message.topic)).length > 0) return { trackType: 'CONSUMED' }
   return { trackType: 'CONSUMED', detail: 'or failed: the broker has no index to find its retries' }
+}
+
+/** The lite groups that may get a message. Apache's broker does not count them among the groups of the parent. */
+export async function liteGroupsOf(
+  requests: AdminRequests,
+  message: MessageExt,
+  options: AdminCallOptions
+): Promise<string[]> {
+  if (message.liteOffset === undefined) return []
+  const address = await requests.masterAddress(queueOf(message), options)
+  return (await unlessRefused(readParentInfo(requests, address, message.topic, options)))?.texts('groups') ?? []
+}
+
+/** Undefined unless the group is a lite group. */
+async function trackInLiteTopic(
+  requests: AdminRequests,
+  group: string,
+  message: MessageExt,
+  options: AdminCallOptions
+): Promise<State | undefined> {
+  const { liteTopic, liteOffset: offset } = message
+  if (liteTopic === undefined || offset === undefined) return undefined
+  const address = await requests.masterAddress(queueOf(message), options)
+  if (!(await isLiteGroupOf(requests, [{ address }], group, message.topic, options))) return undefined
+  const info = await readLiteGroupInfo(requests, address, { group, liteTopic }, options)
+  const expired: State = { trackType: 'UNKNOWN', detail: `lite topic ${liteTopic} has expired` }
+  if (info.number('totalLagCount') < 0) return expired
+  if (info.members['liteTopicOffsetWrapper'] === undefined)
+    return { trackType: 'UNKNOWN', detail: `the group does not read lite topic ${liteTopic} now` }
+  const { consumerOffset, brokerOffset } = info
+    .object('liteTopicOffsetWrapper')
+    .numbers(['consumerOffset', 'brokerOffset'])
+  if (offset < consumerOffset) return { trackType: 'CONSUMED' }
+  // A name that has expired begins again at offset 0.
+  const isOlder = offset >= brokerOffset || info.number('earliestUnconsumedTimestamp') > message.storeTimestamp
+  return isOlder ? expired : { trackType: 'NOT_CONSUME_YET' }
 }
 
 function afterFailures(trackType: TrackType, { reconsumeTimes, failure }: MessageExt): State {

@@ -6,6 +6,7 @@ import { configCommand } from './admin/config.js'
 import { deadLettersCommand } from './admin/dead-letters.js'
 import { groupsCommand } from './admin/groups.js'
 import { lagCommand } from './admin/lag.js'
+import { liteCommand } from './admin/lite.js'
 import { messagesCommand } from './admin/messages.js'
 import { offsetsCommand } from './admin/offsets.js'
 import { peersCommand } from './admin/peers.js'
@@ -54,6 +55,7 @@ const administration = [
   topicsCommand(),
   groupsCommand(),
   lagCommand(),
+  liteCommand(),
   offsetsCommand(),
   messagesCommand(),
   deadLettersCommand(),

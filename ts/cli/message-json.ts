@@ -15,6 +15,7 @@ export function jsonOf(message: MessageExt): object {
     brokerName,
     queueId,
     queueOffset: queueOffset.toString(),
+    ...(message.liteTopic !== undefined && { liteTopic: message.liteTopic, liteOffset: message.liteOffset }),
     msgId,
     reconsumeTimes,
     bornHost,

@@ -14,6 +14,7 @@ interface Options extends ConnectionFlags {
   readonly tags?: string
   readonly keys?: string
   readonly orderingKey?: string
+  readonly liteTopic?: string
   readonly deduplicationId?: string
   readonly property?: Readonly<Record<string, string>>
   /** In milliseconds. */
@@ -39,6 +40,7 @@ export function sendCommand(): Command {
     .option('--tags <tag>', 'tag, for consumers to filter by')
     .option('--keys <keys>', 'lookup keys, separated by spaces')
     .option('--ordering-key <key>', 'messages with the same key go to one queue, in order')
+    .option('--lite-topic <name>', 'send to this lite topic of the topic')
     .option('--deduplication-id <id>', 'the topic stores one message with this id in its window')
     .option('-p, --property <name=value>', 'user property; can be repeated', pairs)
     .option('--delay <duration>', 'deliver after this time: 30s, 10m, 2h or 1d', duration)
@@ -101,13 +103,25 @@ async function send(producer: Producer, body: string | Buffer, options: Options)
     tags,
     keys,
     orderingKey,
+    liteTopic,
     deduplicationId,
     property: properties,
     delay: delayMs,
     delayLevel: delayTimeLevel,
     count
   } = options
-  const message = { topic, body, tags, keys, orderingKey, deduplicationId, properties, delayMs, delayTimeLevel }
+  const message = {
+    topic,
+    body,
+    tags,
+    keys,
+    orderingKey,
+    liteTopic,
+    deduplicationId,
+    properties,
+    delayMs,
+    delayTimeLevel
+  }
   for (let i = 0; i < count; i++) {
     const { sendStatus, msgId, messageQueue, queueOffset, duplicate } = await producer.send(message)
     const place = `${messageQueue.brokerName} ${messageQueue.queueId} ${queueOffset.toString()}`

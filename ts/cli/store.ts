@@ -7,7 +7,9 @@ import { printError } from './terminal.js'
 export function storeCommand(): Command {
   const store = new Command('store')
     .summary('inspect the files of a stopped broker')
-    .description('Inspects the store directory of a stopped broker, including Apache\'s.\nOnly "rebuild" writes to it.')
+    .description(
+      'Inspects the store directory of a stopped broker, including Apache\'s.\nOnly "rebuild" and "lite-queues" write to it.'
+    )
   const add = (name: string, summary: string): Command => {
     const command = new Command(name).summary(summary).description(summary)
     command.argument('<directory>', 'directory of the store').helpOption('-h, --help', 'print this help')
@@ -27,6 +29,10 @@ export function storeCommand(): Command {
   add('rebuild', 'Rebuild the consume queues and the index from the commit log.').action(
     async (directory: string, options: { json?: boolean }) =>
       (await import('./store/rebuild.js')).rebuildStore(directory, options)
+  )
+  add('lite-queues', "Write the files that Apache's broker needs for lite topics.").action(
+    async (directory: string, options: { json?: boolean }) =>
+      (await import('./store/lite-queues.js')).liteQueues(directory, options)
   )
   const cat = new Command('cat')
     .summary('Print messages, one JSON object per line.')

@@ -75,7 +75,8 @@ export async function showGroup(
       total: queues.length,
       rows: queues
         .slice(0, PAGE_ROWS)
-        .map(({ queue, consumerOffset, brokerOffset, lag, lastTimestamp, oldestAgeMs }) => ({
+        .map(({ queue, consumerOffset, brokerOffset, lag, lastTimestamp, oldestAgeMs, lite }) => ({
+          ...(lite && { lite }),
           topic: queue.topic,
           brokerName: queue.brokerName,
           queueId: queue.queueId,

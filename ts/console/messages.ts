@@ -116,7 +116,7 @@ export async function messageAt(admin: Admin, query: Query, options: AdminCallOp
 
 /** A message as lists show it. */
 export function rowOf(message: MessageExt): MessageRow {
-  const { failure } = message
+  const { failure, liteTopic } = message
   const origin = originOf(message)
   return {
     topic: message.storedTopic,
@@ -127,6 +127,7 @@ export function rowOf(message: MessageExt): MessageRow {
     storeTimestamp: message.storeTimestamp,
     tags: message.tags ?? '',
     keys: message.keys ?? '',
+    ...(liteTopic !== undefined && { liteTopic }),
     ...(origin !== undefined && { origin }),
     attempts: message.reconsumeTimes,
     ...(failure && { failure }),

@@ -9,6 +9,10 @@ export async function publish(admin: Admin, query: Query, body: Buffer, options:
   const properties = query.pairs('property')
   // A typo must not create a topic.
   await admin.topics.route(topic, options)
-  const [tags, keys, orderingKey] = ['tags', 'keys', 'orderingKey'].map(name => query.optional(name))
-  return { msgId: await admin.messages.publish({ topic, body, tags, keys, orderingKey, properties }, options) }
+  const [tags, keys, orderingKey, liteTopic] = ['tags', 'keys', 'orderingKey', 'liteTopic'].map(name =>
+    query.optional(name)
+  )
+  return {
+    msgId: await admin.messages.publish({ topic, body, tags, keys, orderingKey, liteTopic, properties }, options)
+  }
 }

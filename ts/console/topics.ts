@@ -1,6 +1,7 @@
 import type { Admin } from '../admin/admin.js'
+import { addressOf } from '../admin/broker-address.js'
 import type { AdminCallOptions } from '../admin/requests.js'
-import { orIfUnsupported } from '../admin/requests.js'
+import { orIfUnsupported, unlessRefused } from '../admin/requests.js'
 import type * as admin from '../admin/topics.js'
 import { matching, orFailed, pageOf } from './pages.js'
 import type { Query } from './query.js'
@@ -20,10 +21,11 @@ export async function listTopics(client: Admin, query: Query, options: AdminCall
 /** One topic. */
 export async function showTopic(client: Admin, query: Query, options: AdminCallOptions): Promise<TopicDetails> {
   const topic = query.text('topic')
-  const [stats, storage, groups] = await Promise.all([
+  const [stats, storage, groups, isParent] = await Promise.all([
     client.topics.stats(topic, options),
     storageOf(client, topic, options),
-    client.topics.groups(topic, options)
+    client.topics.groups(topic, options),
+    hasLiteTopics(client, topic, options)
   ])
   const queues = stats.queues.map(({ queue, minOffset, maxOffset, lastUpdateTimestamp }) => ({
     brokerName: queue.brokerName,
@@ -32,7 +34,13 @@ export async function showTopic(client: Admin, query: Query, options: AdminCallO
     maxOffset: maxOffset.toNumber(),
     lastTimestamp: lastUpdateTimestamp
   }))
-  return { stats: sumOf(stats, storage), queues, groups }
+  return { stats: sumOf(stats, storage), queues, groups, isParent }
+}
+
+async function hasLiteTopics(client: Admin, topic: string, options: AdminCallOptions): Promise<boolean> {
+  const [broker] = (await client.topics.route(topic, options)).brokerDatas
+  const config = await unlessRefused(client.topics.config(topic, addressOf(broker!), options))
+  return config?.attributes['message.type'] === 'LITE'
 }
 
 function storageOf(client: Admin, topic: string, options: AdminCallOptions): Promise<TopicStorage | null> {

@@ -114,6 +114,25 @@ export interface TopicDetails {
   readonly queues: readonly TopicQueue[]
   /** The groups that read it. */
   readonly groups: readonly string[]
+  /** Whether it has lite topics. */
+  readonly isParent: boolean
+}
+
+/** A lite topic on one broker. */
+export interface LiteTopicRow {
+  readonly name: string
+  readonly brokerName: string
+  readonly minOffset: number
+  readonly maxOffset: number
+  readonly lastTimestamp: number
+  /** By group. */
+  readonly lag: Readonly<Record<string, number>>
+}
+
+/** A page of the lite topics of a parent. */
+export interface LiteTopicList extends Page<LiteTopicRow> {
+  /** The parameters of the next page. */
+  readonly next?: { readonly after: string } | { readonly from: number }
 }
 
 /** A queue, as its broker has it. */
@@ -192,6 +211,8 @@ export interface GroupDetails {
 
 /** A group's lag in one queue. */
 export interface GroupQueue {
+  /** Set if the row has the sums over the lite topics of a lite group. */
+  readonly lite?: true
   readonly topic: string
   readonly brokerName: string
   readonly queueId: number
@@ -218,6 +239,8 @@ export interface GroupMember {
 
 /** What an offset reset does. */
 export interface ResetPlan {
+  /** Set for a lite group. It has an offset in each lite topic, so the other members are empty. */
+  readonly isLite?: true
   readonly queues: readonly {
     readonly brokerName: string
     readonly queueId: number
@@ -242,6 +265,7 @@ export interface MessageRow extends MessagePosition {
   readonly storeTimestamp: number
   readonly tags: string
   readonly keys: string
+  readonly liteTopic?: string
   /** The topic that a dead letter came from. */
   readonly origin?: string
   /** Failed delivery attempts so far. */

@@ -12,7 +12,7 @@ import { counted } from '../format.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 import type { Deliveries, Progress } from './progress.js'
-import { backlogFindings, failureFindings, lossFindings, readProgress } from './progress.js'
+import { backlogFindings, failureFindings, isLite, lossFindings, readProgress } from './progress.js'
 import { retentionFindings, routeOf } from './topic.js'
 import { RETRY_PREFIX, deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
 import { isError } from '../realm.js'
@@ -98,6 +98,11 @@ export async function judgeGroup(
 ): Promise<Finding[]> {
   const settings = disabledFindings(group, disabledAt)
   const waiting = `${counted(progress.lag, 'message')} waiting`
+  // A LiteTopicConsumer sends no heartbeat, so only the lag shows whether it runs.
+  if (members === undefined && isLite(progress)) {
+    const found = [...settings, ...lossFindings(group, before, progress), ...backlogFindings(group, before, progress)]
+    return found.length > 0 ? found : [ok(`lite group ${group} has ${waiting}; its members are unknown`)]
+  }
   if (members === undefined) {
     return [
       ...settings,

@@ -126,7 +126,7 @@ export function lossFindings(group: string, before: Progress | undefined, after:
     findings.push(
       warning(
         `group ${group} has ${counted(deadLetters, 'dead letter')}${added > 0 ? `, ${grouped(added)} of them new` : ''}${lastError(after)}`,
-        `rocketmq-native dlq -g ${group} lists them by reason; after the fix, dlq replay -g ${group} --only-group redelivers them`
+        `rocketmq-native dlq -g ${group} lists them by reason; after the fix, dlq replay -g ${group} ${isLite(after) ? 'sends them to their lite topics again' : '--only-group redelivers them'}`
       )
     )
   }
@@ -155,6 +155,15 @@ export function lossFindings(group: string, before: Progress | undefined, after:
 export function backlogFindings(group: string, before: Progress | undefined, after: Progress): Finding[] {
   if (before === undefined) return []
   const waiting = `group ${group} has ${counted(after.lag, 'message')} waiting`
+  const old = after.queues.find(({ lite, oldestAgeMs = 0 }) => lite && oldestAgeMs > STUCK_MS)
+  if (old !== undefined) {
+    return [
+      warning(
+        `${waiting}, the oldest for more than ${span(STUCK_MS)}`,
+        `check that its consumers run; rocketmq-native lite ls -t ${old.queue.topic} -g ${group} --by-lag lists the lite topics that are behind`
+      )
+    ]
+  }
   const offsets = new Map(before.queues.map(each => [each.queue.key, oldestWaitingOffset(each, after.reported)]))
   const standing = after.queues.filter(each =>
     oldestWaitingOffset(each, after.reported)?.eq(offsets.get(each.queue.key) ?? -1)
@@ -175,9 +184,14 @@ export function backlogFindings(group: string, before: Progress | undefined, aft
   return [
     warning(
       `${waiting}, ${grouped(grown)} more than ${span(after.atMs - before.atMs)} ago`,
-      'add members while there are more queues than members, raise the concurrency, or make the listener faster'
+      `add members${isLite(after) ? '' : ' while there are more queues than members'}, raise the concurrency, or make the listener faster`
     )
   ]
+}
+
+/** Whether the group consumes lite topics. */
+export function isLite({ reported }: Progress): boolean {
+  return reported.queues.some(({ lite }) => lite)
 }
 
 function namesOf(queues: readonly QueueLag[]): string {

@@ -1,4 +1,4 @@
-import { type NativeVerifyReport, rebuildStore, verifyStore } from '../native.js'
+import { type NativeVerifyReport, rebuildStore, verifyStore, writeLiteQueues } from '../native.js'
 import { storeError } from './message-store.js'
 
 /** The result of verifying a stopped store. */
@@ -20,6 +20,15 @@ export async function verify(directory: string, onProgress: Progress): Promise<V
 export async function rebuild(directory: string, onProgress: Progress): Promise<VerifyReport> {
   try {
     return await rebuildStore(directory, ([done = 0, total = 0]) => onProgress(done, total))
+  } catch (error) {
+    throw storeError(error)
+  }
+}
+
+/** Writes the light queues and offsets that Apache's broker needs for the lite topics of a stopped store. @returns how many */
+export async function writeLightQueues(directory: string, onProgress: Progress): Promise<number> {
+  try {
+    return await writeLiteQueues(directory, ([done = 0, total = 0]) => onProgress(done, total))
   } catch (error) {
     throw storeError(error)
   }

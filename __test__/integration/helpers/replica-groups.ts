@@ -30,7 +30,13 @@ export async function messageCount(admin: Admin, topic: string, broker?: string)
   return queues.reduce((sum, { minOffset, maxOffset }) => sum + maxOffset.subtract(minOffset).toNumber(), 0)
 }
 
-async function request(address: string, code: number, fields: Record<string, string>, body?: Buffer): Promise<string> {
+/** Sends a request to the broker at `address`, which has to succeed. */
+export async function request(
+  address: string,
+  code: number,
+  fields: Record<string, string>,
+  body?: Buffer
+): Promise<string> {
   const response = await rawCommand(Number(address.split(':')[1]), code, fields, body)
   assert.equal(response.code, 0, response.remark ?? '')
   return response.body.toString()

@@ -54,8 +54,9 @@ const REASON_HELP = 'only letters whose failure reason contains this text, in an
 const NOTES = `
 Dead letters are republished to their original topics, where every subscribed
 group gets them; a terminal asks first. --only-group redelivers them only to
-the group that failed. Brokers record which letters were replayed, so the next
-run skips them. Each copy has the original id in the property __ORIGINAL_MSG_ID.
+the group that failed, unless that is a lite group. Brokers record which letters
+were replayed, so the next run skips them. Each copy has the original id in the
+property __ORIGINAL_MSG_ID.
 
 Examples:
   rocketmq-native dlq replay -g billing --only-group
@@ -227,7 +228,9 @@ async function confirmRepublish(admin: Admin, total: number, topics: string[], o
   const others = [...new Set(groups.flat())].filter(group => group !== options.group)
   const including = others.length > 0 ? `, including ${others.join(', ')}` : ''
   printError(`Every group that subscribes to ${topics.join(', ')} will get these messages again${including}.`)
-  printError(`Use --only-group to redeliver them only to ${options.group}.`)
+  const lag = await admin.groups.lag(options.group!).catch(() => undefined)
+  if (lag?.queues.some(({ lite }) => lite) !== true)
+    printError(`Use --only-group to redeliver them only to ${options.group}.`)
   await confirm(`Republish ${counted(total, 'dead letter')}?`, options)
 }
 

@@ -1,6 +1,7 @@
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 import type { GroupMembers } from '../../admin/group-members.js'
 import type { GroupConfig, GroupSettings } from '../../admin/group-settings.js'
+import type { LiteGroupSettings } from '../../admin/lite-group-settings.js'
 import { compareText } from '../../message/message-queue.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
 import { whole } from '../arguments.js'
@@ -32,6 +33,8 @@ interface Options extends AdminCommandOptions {
   readonly retries?: number
   readonly orderly?: boolean
   readonly enabled?: boolean
+  readonly liteParent?: string
+  readonly liteMode?: string
   readonly keepOffsets?: true
 }
 
@@ -53,7 +56,11 @@ export function groupsCommand(): Command {
       .addOption(watchOption())
       .action(describe)
   )
-  groups.addCommand(settings(changeCommand('create', 'create a group')).action(create))
+  groups.addCommand(
+    settings(changeCommand('create', 'create a group'))
+      .option('--lite-parent <topic>', 'make it a lite group of this topic, orderly by default')
+      .action(create)
+  )
   groups.addCommand(settings(changeCommand('update', 'change the given settings of a group')).action(update))
   groups.addCommand(
     changeCommand('delete', 'delete a group, its offsets and its dead letters')
@@ -79,22 +86,45 @@ function settings(command: Command): Command {
     .option('--no-orderly', 'mark the group as unordered')
     .option('--enabled', 'allow the group to consume')
     .option('--no-enabled', 'stop deliveries to the group')
+    .addOption(
+      new Option('--lite-mode <mode>', 'who gets a lite topic in a lite group').choices([
+        'shared',
+        'exclusive',
+        'wildcard'
+      ])
+    )
 }
 
 async function list(options: Options): Promise<void> {
   await withAdmin(options, async admin => {
     const load = (report: ReportGap): Promise<GroupConfig[]> => listGroups(admin, options, report)
     await show(options, load, (configs, width) => {
-      const rows = configs.map(config => [config.group, ...settingCells(config)])
-      return tableOr('no groups', ['GROUP', ...SETTING_COLUMNS], rows, width)
+      return settingLines('no groups', 'GROUP', configs, ({ group }) => group, width)
     })
   })
 }
 
-const SETTING_COLUMNS = ['ENABLED', 'ORDERLY', 'RETRIES']
-
-function settingCells({ consumeEnable, consumeMessageOrderly, retryMaxTimes }: GroupConfig): string[] {
-  return [consumeEnable ? 'yes' : 'no', consumeMessageOrderly ? 'yes' : 'no', grouped(retryMaxTimes)]
+function settingLines<Config extends GroupConfig>(
+  empty: string,
+  title: string,
+  configs: readonly Config[],
+  nameOf: (config: Config) => string,
+  width: number
+): string[] {
+  const hasLite = configs.some(({ liteParent }) => liteParent !== undefined)
+  const rows = configs.map(config => [
+    nameOf(config),
+    config.consumeEnable ? 'yes' : 'no',
+    config.consumeMessageOrderly ? 'yes' : 'no',
+    grouped(config.retryMaxTimes),
+    ...(hasLite ? [config.liteParent ?? '-', config.liteMode ?? '-'] : [])
+  ])
+  return tableOr(
+    empty,
+    [title, 'ENABLED', 'ORDERLY', 'RETRIES', ...(hasLite ? ['LITE PARENT', 'MODE'] : [])],
+    rows,
+    width
+  )
 }
 
 type BrokerGroupConfig = GroupConfig & { readonly brokerName: string }
@@ -121,16 +151,17 @@ async function describe(group: string, options: Options): Promise<void> {
       return { members: members ?? null, lag, configs: configs.sort((a, b) => compareText(a.brokerName, b.brokerName)) }
     }
     await show(options, load, ({ members, lag, configs }, width) => [
-      ...(members === null ? ['no members are connected'] : memberLines(members, width)),
+      ...(members === null
+        ? [
+            lag.queues.some(({ lite }) => lite)
+              ? 'its members are unknown; "lite show" prints the subscribers of a name'
+              : 'no members are connected'
+          ]
+        : memberLines(members, width)),
       '',
       ...lagLines(lag, width),
       '',
-      ...tableOr(
-        'no broker has settings for this group',
-        ['BROKER', ...SETTING_COLUMNS],
-        configs.map(config => [config.brokerName, ...settingCells(config)]),
-        width
-      )
+      ...settingLines('no broker has settings for this group', 'BROKER', configs, ({ brokerName }) => brokerName, width)
     ])
   })
 }
@@ -153,11 +184,13 @@ function memberLines({ connections, subscriptions, consumeType, messageModel }: 
   ]
 }
 
-function settingsOf({ retries, orderly, enabled }: Options): GroupSettings {
+function settingsOf({ retries, orderly, enabled, liteParent, liteMode }: Options): GroupSettings & LiteGroupSettings {
   const given: Record<string, unknown> = {
     retryMaxTimes: retries,
     consumeMessageOrderly: orderly,
-    consumeEnable: enabled
+    consumeEnable: enabled,
+    liteParent,
+    liteMode
   }
   return given
 }

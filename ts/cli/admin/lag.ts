@@ -185,16 +185,20 @@ export function lagLines(report: GroupReport, width: number): string[] {
   const rows = queues.map(each => [
     each.queue.topic,
     each.queue.brokerName,
-    String(each.queue.queueId),
-    ...[each.consumerOffset, each.brokerOffset, each.lag].map(offset => grouped(offset.toNumber())),
+    ...(each.lite
+      ? ['-', '-', '-']
+      : [String(each.queue.queueId), grouped(each.consumerOffset.toNumber()), grouped(each.brokerOffset.toNumber())]),
+    grouped(each.lag.toNumber()),
     fetched([each]),
     behind(each.lag.toNumber(), each.oldestAgeMs)
   ])
   const expired = expiredOf(queues)
+  const parent = queues.find(({ lite }) => lite)?.queue.topic
   return [
     ...table(['TOPIC', 'BROKER', 'ID', 'OFFSET', 'END', 'LAG', 'FETCHED', 'BEHIND'], rows, width),
     '',
     `lag ${grouped(lag.toNumber())}, fetched ${fetched(queues)}, ${consumeTps.toFixed(1)} messages/s`,
+    ...(parent === undefined ? [] : [`summed over its lite topics, which "lite ls -t ${parent}" lists`]),
     ...(retries > 0 ? [`${counted(retries, 'message')} in the retry topic of the group`] : []),
     ...(expired > 0 ? [expiredNote(expired)] : []),
     ...(deadLetters === 0 ? [] : [deadLetters === null ? UNCOUNTED : counted(deadLetters, 'dead letter')])

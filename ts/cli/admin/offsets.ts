@@ -1,6 +1,7 @@
 import { Command, InvalidArgumentError } from 'commander'
 import Long from 'long'
 import type { Admin } from '../../admin/admin.js'
+import type { GroupLag } from '../../admin/lag.js'
 import type { OffsetMove } from '../../admin/offsets.js'
 import { resetEffect } from '../../admin/reset-effect.js'
 import { MessageQueue } from '../../message/message-queue.js'
@@ -82,6 +83,8 @@ async function reset(options: Options): Promise<void> {
     throw new Error('give either --to, or --queue and --offset')
   }
   await withAdmin(options, async admin => {
+    const lag = await admin.groups.lag(group, { topic })
+    if (lag.queues.some(({ lite }) => lite)) return resetLite(admin, lag, options)
     const wanted =
       to === undefined ? [await singleMove(admin, options)] : await admin.offsets.previewReset(group, topic, to)
     const present = new Map(wanted.map(each => [each.queue.key, each.from]))
@@ -108,6 +111,22 @@ async function reset(options: Options): Promise<void> {
         )
     )
   })
+}
+
+/** A lite group has an offset in each lite topic, so there is no preview. */
+async function resetLite(admin: Admin, before: GroupLag, options: Options): Promise<void> {
+  const { group, topic, to } = options
+  if (to === undefined)
+    throw new Error(`group ${group} has an offset in each lite topic, and none in a queue: use --to`)
+  const effect = to === 'end' ? `skips ${counted(before.lag.toNumber(), 'message')}` : 'may skip or redeliver messages'
+  await confirm(`Reset group ${group} in all its lite topics of ${topic}? This ${effect}.`, options)
+  const positions = await admin.offsets.reset(group, topic, to)
+  const { lag } = await admin.groups.lag(group, { topic })
+  await show(
+    options,
+    async () => positions,
+    () => [`the lag was ${grouped(before.lag.toNumber())}, and is ${grouped(lag.toNumber())}`]
+  )
 }
 
 /** The move that `--queue` and `--offset` describe. */

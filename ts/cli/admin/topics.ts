@@ -6,7 +6,7 @@ import type { TopicConfig, TopicSettings } from '../../admin/topic-settings.js'
 import type { TopicStats } from '../../admin/topics.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
 import { PermName } from '../../route/topic-route-data.js'
-import { whole } from '../arguments.js'
+import { spanMs, whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
 import { table, tableOr } from '../table.js'
 import { exactSpan, grouped, size } from '../../format.js'
@@ -40,6 +40,7 @@ interface Options extends AdminCommandOptions {
   readonly static?: true
   readonly type?: string
   readonly retention?: number | 'default'
+  readonly liteExpiration?: number | 'never'
 }
 
 /** `rocketmq-native topics` */
@@ -87,10 +88,22 @@ function settings(command: Command): Command {
     .option('-p, --perm <perm>', 'rw, r or w', permOf)
     .option('--static', 'a static topic: --queues is the total across brokers, and can only increase')
     .option('--order', 'pin the queue list on the name servers, for ordered messages')
-    .option('--type <type>', 'message type: NORMAL, FIFO, DELAY or TRANSACTION')
+    .option('--type <type>', 'message type: NORMAL, FIFO, DELAY, TRANSACTION, or LITE for a parent of lite topics')
     .option('--retention <duration>', 'how long messages are kept: 6h, 90d, or default', retentionOf)
+    .option(
+      '--lite-expiration <duration>',
+      'remove a lite topic this long after its last message: 30m, 7d, or never',
+      expirationOf
+    )
     .option('-c, --cluster <name>', 'cluster name; needed if there are several')
     .option('-b, --broker <broker...>', 'only these brokers: names or addresses')
+}
+
+function expirationOf(text: string): number | 'never' {
+  if (text === 'never') return text
+  const ms = spanMs(text) ?? 0
+  if (ms > 0 && ms % 60_000 === 0 && ms <= 30 * 86_400_000) return ms
+  throw new InvalidArgumentError('It must be whole minutes from 1m to 30d, or never.')
 }
 
 function permOf(text: string): number {
@@ -206,13 +219,23 @@ function storageTable({ brokers }: TopicStorage, width: number): string[] {
   return table(['BROKER', 'RETENTION', 'OLDEST MESSAGE', 'SIZE', 'ARCHIVED'], rows, width)
 }
 
-function settingsOf({ queues, readQueues, writeQueues, perm, order, type, retention }: Options): TopicSettings {
+function settingsOf({
+  queues,
+  readQueues,
+  writeQueues,
+  perm,
+  order,
+  type,
+  retention,
+  liteExpiration
+}: Options): TopicSettings {
   const given: Record<string, unknown> = {
     readQueueNums: readQueues ?? queues,
     writeQueueNums: writeQueues ?? queues,
     perm,
     order,
     retentionMs: retention === 'default' ? null : retention,
+    liteExpirationMs: liteExpiration === 'never' ? null : liteExpiration,
     attributes: type === undefined ? undefined : { 'message.type': type.toUpperCase() }
   }
   return given
@@ -227,8 +250,8 @@ async function create(topic: string, options: Options): Promise<void> {
 async function putStatic(topic: string, options: Options): Promise<void> {
   const { queues } = options
   if (queues === undefined) throw new Error('a static topic needs --queues')
-  const { readQueues, writeQueues, perm, order, type, retention } = options
-  if ((readQueues ?? writeQueues ?? perm ?? order ?? type ?? retention) !== undefined)
+  const { readQueues, writeQueues, perm, order, type, retention, liteExpiration } = options
+  if ((readQueues ?? writeQueues ?? perm ?? order ?? type ?? retention ?? liteExpiration) !== undefined)
     throw new Error('a static topic accepts only --queues')
   await withAdmin(options, admin => admin.topics.putStatic(topic, queues, whereOf(options)))
   done(`topic ${topic} has ${queues} queues`)

@@ -13,7 +13,15 @@ import { useApi } from './use-api.js'
 
 const QUEUE_COLUMNS: readonly Column<GroupQueue>[] = [
   { title: 'Topic', cell: ({ topic }) => <a href={href('topic', { topic })}>{topic}</a> },
-  { title: 'Queue', cell: ({ brokerName, queueId }) => `${brokerName}:${queueId}` },
+  {
+    title: 'Queue',
+    cell: ({ topic, brokerName, queueId, lite }) =>
+      lite ? (
+        <a href={href('topic', { topic, byLag: true })}>lite topics on {brokerName}</a>
+      ) : (
+        `${brokerName}:${queueId}`
+      )
+  },
   { title: 'Lag', kind: 'number', cell: ({ lag }) => count(lag) },
   { title: 'Oldest waiting', kind: 'number', isMinor: true, cell: ({ behindMs }) => age(behindMs) },
   { title: 'Committed offset', kind: 'number', isMinor: true, cell: ({ consumerOffset }) => count(consumerOffset) },
@@ -67,7 +75,10 @@ export function Group({ group }: { readonly group: string }): JSX.Element {
               ...(data.state.expired > 0 ? [['Expired unconsumed', count(data.state.expired)] as const] : []),
               ['Out/s', rate(data.state.consumeTps)],
               ['Failed/s', rate(data.failedTps)],
-              ['Members', count(data.members.total)],
+              [
+                'Members',
+                count(data.members.total === 0 && data.queues.rows.some(({ lite }) => lite) ? null : data.members.total)
+              ],
               [
                 'Dead letters',
                 <a key="dead" href={href('dead-letters', { group })}>
@@ -90,14 +101,22 @@ export function Group({ group }: { readonly group: string }): JSX.Element {
           <Messages
             rows={data.oldest}
             extra={TOPIC_COLUMN}
-            empty={data.state.lag === null ? 'Unknown for a broadcasting group.' : 'No messages are waiting.'}
+            empty={
+              data.state.lag === null
+                ? 'Unknown for a broadcasting group.'
+                : data.state.lag > 0 && data.queues.rows.some(({ lite }) => lite)
+                  ? "It is in one of the lite topics, which the parent's page lists by lag."
+                  : 'No messages are waiting.'
+            }
           />
           <h2>Members</h2>
           <Table
             columns={MEMBER_COLUMNS}
             rows={data.members.rows}
             keyOf={({ clientId }) => clientId}
-            empty="No members are connected."
+            empty={
+              data.queues.rows.some(({ lite }) => lite) ? 'Unknown for this lite group.' : 'No members are connected.'
+            }
           />
           <Rest of={data.members} />
           <h2>Lag over time</h2>

@@ -25,11 +25,11 @@ const VIEWS: Readonly<Record<string, { readonly view: View; readonly title?: str
   'dead-letters': { title: 'Dead letters', view: query => <DeadLetters query={query} /> },
   delayed: { title: 'Delayed', view: query => <Delayed query={query} /> },
   brokers: { title: 'Brokers', view: () => <Brokers /> },
-  topic: { of: 'topics', view: query => <Topic key={query.toString()} topic={query.get('topic') ?? ''} /> },
+  topic: { of: 'topics', view: query => <Topic key={query.get('topic')} query={query} /> },
   group: { of: 'groups', view: query => <Group key={query.toString()} group={query.get('group') ?? ''} /> },
   reset: { of: 'groups', view: query => <Reset key={query.toString()} group={query.get('group') ?? ''} /> },
-  tail: { of: 'messages', view: query => <Tail key={query.toString()} topic={query.get('topic') ?? ''} /> },
-  publish: { of: 'messages', view: query => <Publish key={query.toString()} topic={query.get('topic') ?? ''} /> },
+  tail: { of: 'messages', view: query => <Tail key={query.toString()} query={query} /> },
+  publish: { of: 'messages', view: query => <Publish key={query.toString()} query={query} /> },
   message: { of: 'messages', view: query => <Message key={query.toString()} query={query} /> }
 }
 

@@ -29,6 +29,7 @@ const OPTIONAL_COLUMNS: readonly (Column<MessageRow> & { cell: (row: MessageRow)
     kind: 'text',
     cell: ({ failure }) => (failure === undefined ? '' : shortError(failureText(failure)))
   },
+  { title: 'Lite topic', kind: 'name', cell: ({ liteTopic }) => liteTopic ?? '' },
   { title: 'Keys', kind: 'name', isMinor: true, cell: ({ keys }) => keys },
   { title: 'Tag', isMinor: true, cell: ({ tags }) => tags },
   { title: 'Original topic', isMinor: true, cell: ({ origin }) => origin ?? '' }

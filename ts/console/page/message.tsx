@@ -70,6 +70,16 @@ export function Message({ query }: { readonly query: URLSearchParams }): JSX.Ele
                   {topic}
                 </a>
               ],
+              ...(data.liteTopic === undefined
+                ? []
+                : [
+                    [
+                      'Lite topic',
+                      <a key="lite" href={href('tail', { topic: data.origin ?? topic, liteTopic: data.liteTopic })}>
+                        {data.liteTopic}
+                      </a>
+                    ] as const
+                  ]),
               ...(data.origin === undefined ? [] : [['Original topic', data.origin] as const]),
               ['Stored', time(data.storeTimestamp)],
               ['Sent', `${time(data.bornTimestamp)} by ${data.bornHost}`],

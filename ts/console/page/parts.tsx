@@ -82,7 +82,7 @@ export function Search(properties: {
   readonly query: URLSearchParams
 }): JSX.Element {
   const { view, label, query } = properties
-  const others = Object.fromEntries([...query].filter(([name]) => name !== 'from'))
+  const others = Object.fromEntries([...query].filter(([name]) => name !== 'from' && name !== 'after'))
   return (
     <input
       type="search"

@@ -1,12 +1,15 @@
 import type { JSX } from 'preact'
-import type { Published } from '../types.js'
+import type { Published, TopicDetails } from '../types.js'
 import { Alert, ReadOnly } from './parts.js'
 import { href } from './route.js'
 import { address, isWritable, post } from './server.js'
 import { useAction } from './use-action.js'
+import { useApi } from './use-api.js'
 
 /** A form that publishes one message. */
-export function Publish({ topic }: { readonly topic: string }): JSX.Element {
+export function Publish({ query }: { readonly query: URLSearchParams }): JSX.Element {
+  const topic = query.get('topic') ?? ''
+  const isParent = useApi<TopicDetails>(address('/api/topic', { topic })).data?.isParent ?? false
   const { result, error, isRunning = false, run } = useAction<Published>()
   const submit = (event: SubmitEvent): void => {
     event.preventDefault()
@@ -15,7 +18,8 @@ export function Publish({ topic }: { readonly topic: string }): JSX.Element {
     const property = text('properties')
       .split('\n')
       .filter(line => line.trim() !== '')
-    const values = { topic, tags: text('tags'), keys: text('keys'), orderingKey: text('orderingKey'), property }
+    const place = isParent ? 'liteTopic' : 'orderingKey'
+    const values = { topic, tags: text('tags'), keys: text('keys'), [place]: text(place), property }
     run(post(address('/api/messages/publish', values), { body: text('body') }))
   }
   return (
@@ -35,9 +39,15 @@ export function Publish({ topic }: { readonly topic: string }): JSX.Element {
             <label>
               Keys, separated by spaces <input name="keys" />
             </label>
-            <label>
-              Ordering key <input name="orderingKey" />
-            </label>
+            {isParent ? (
+              <label key="lite">
+                Lite topic <input name="liteTopic" required defaultValue={query.get('liteTopic') ?? ''} />
+              </label>
+            ) : (
+              <label>
+                Ordering key <input name="orderingKey" />
+              </label>
+            )}
           </div>
           <label>
             Properties, one name=value per line <textarea name="properties" rows={3} spellcheck={false} />

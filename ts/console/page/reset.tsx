@@ -84,21 +84,25 @@ function Preview({
   const { result, error, isRunning = false, run } = useAction<ResetPlan>()
   const plan = result ?? preview.data
   if (plan === undefined) return <Alert error={preview.error} />
-  const effect = isBroadcasting
-    ? 'moves every connected member to these offsets'
-    : `skips ${counted(plan.skipped, 'message')} and redelivers ${count(plan.redelivered)}`
+  const effect = plan.isLite
+    ? 'moves the group in all its lite topics, which may skip or redeliver messages'
+    : isBroadcasting
+      ? 'moves every connected member to these offsets'
+      : `skips ${counted(plan.skipped, 'message')} and redelivers ${count(plan.redelivered)}`
   return (
     <>
       <p role="status">
         <strong>{result === undefined ? `Preview: this reset ${effect}.` : `Done: the reset ${effect}.`}</strong>
       </p>
-      <Table
-        // Members of a broadcasting group keep their own offsets, so the old ones are unknown.
-        columns={COLUMNS.filter(({ title }) => !isBroadcasting || title === 'Queue' || title === 'New offset')}
-        rows={plan.queues}
-        keyOf={({ brokerName, queueId }) => `${brokerName}:${queueId}`}
-        empty="The topic has no queues."
-      />
+      {!plan.isLite && (
+        <Table
+          // Members of a broadcasting group keep their own offsets, so the old ones are unknown.
+          columns={COLUMNS.filter(({ title }) => !isBroadcasting || title === 'Queue' || title === 'New offset')}
+          rows={plan.queues}
+          keyOf={({ brokerName, queueId }) => `${brokerName}:${queueId}`}
+          empty="The topic has no queues."
+        />
+      )}
       <Alert error={error} />
       {!isWritable && <ReadOnly action="reset offsets" />}
       {isWritable && result === undefined && (

@@ -6,14 +6,16 @@ import { count } from './format.js'
 import { MessageTable } from './message-table.js'
 import { Alert } from './parts.js'
 import { href } from './route.js'
-import { address, get } from './server.js'
+import { address, get, isWritable } from './server.js'
 import { nextPoll } from './use-api.js'
 
 const POLL_MS = 1_000
 const MAX_ROWS = 200
 
-/** The messages of a topic as they arrive. It joins no group and changes no offsets. */
-export function Tail({ topic }: { readonly topic: string }): JSX.Element {
+/** The messages of a topic or lite topic as they arrive. It joins no group and changes no offsets. */
+export function Tail({ query }: { readonly query: URLSearchParams }): JSX.Element {
+  const [topic, liteTopic] = [query.get('topic') ?? '', query.get('liteTopic') || undefined]
+  const path = liteTopic === undefined ? '/api/messages/tail' : '/api/lite-topics/tail'
   const [seen, setSeen] = useState<{ rows: readonly MessageRow[]; arrived: number; skipped: number }>()
   const [isPaused, setPaused] = useState(false)
   const [error, setError] = useState<string>()
@@ -25,7 +27,7 @@ export function Tail({ topic }: { readonly topic: string }): JSX.Element {
     const poll = async (): Promise<void> => {
       while (!signal.aborted) {
         try {
-          const step = await get<TailStep>(address('/api/messages/tail', { topic, cursor: cursor.current }), signal)
+          const step = await get<TailStep>(address(path, { topic, liteTopic, cursor: cursor.current }), signal)
           cursor.current = step.cursor
           setSeen(({ rows, arrived, skipped } = { rows: [], arrived: 0, skipped: 0 }) => ({
             rows: [...step.rows, ...rows].slice(0, MAX_ROWS),
@@ -46,7 +48,8 @@ export function Tail({ topic }: { readonly topic: string }): JSX.Element {
   return (
     <>
       <h1>
-        Live tail of <a href={href('topic', { topic })}>{topic}</a>
+        Live tail of {liteTopic !== undefined && `${liteTopic} in `}
+        <a href={href('topic', { topic })}>{topic}</a>
       </h1>
       <Alert error={error} />
       {seen !== undefined && (
@@ -55,8 +58,13 @@ export function Tail({ topic }: { readonly topic: string }): JSX.Element {
             <button type="button" onClick={() => setPaused(!isPaused)}>
               {isPaused ? 'Resume' : 'Pause'}
             </button>
+            {liteTopic !== undefined && isWritable && (
+              <a class="button" href={href('publish', { topic, liteTopic })}>
+                Publish
+              </a>
+            )}
             <span class="quiet">
-              {counted(seen.arrived, 'new message')}
+              {counted(seen.arrived, liteTopic === undefined ? 'new message' : 'message')}
               {seen.skipped > 0 && `, ${count(seen.skipped)} skipped to keep up`}
             </span>
           </p>

@@ -2,6 +2,7 @@ import type { JSX } from 'preact'
 import { exactSpan, size } from '../../format.js'
 import type { Page, TopicDetails, TopicQueue, TopicRow, TopicStorage } from '../types.js'
 import { ago, count, rate } from './format.js'
+import { LiteTopics } from './lite-topics.js'
 import { TopicActions } from './messages.js'
 import type { Column } from './parts.js'
 import { Facts, Alert, Pages, Search, Table } from './parts.js'
@@ -91,7 +92,8 @@ const QUEUE_COLUMNS: readonly Column<TopicQueue>[] = [
 ]
 
 /** One topic with its queues and groups. */
-export function Topic({ topic }: { readonly topic: string }): JSX.Element {
+export function Topic({ query }: { readonly query: URLSearchParams }): JSX.Element {
+  const topic = query.get('topic') ?? ''
   const { data, error } = useApi<TopicDetails>(address('/api/topic', { topic }), 5_000)
   const storage = data?.stats.storage
   return (
@@ -114,6 +116,7 @@ export function Topic({ topic }: { readonly topic: string }): JSX.Element {
             </a>
             <TopicActions topic={topic} />
           </p>
+          {data.isParent && <LiteTopics topic={topic} query={query} />}
           <h2>Groups</h2>
           {data.groups.length === 0 && <p class="quiet">No group consumes this topic.</p>}
           <ul class="names">
