@@ -66,6 +66,13 @@ export class MeasuredBroker implements AsyncDisposable {
     this.#broker = undefined
   }
 
+  /** Kills the broker with SIGKILL. */
+  async kill(): Promise<void> {
+    await this.#broker?.process.kill()
+    await this.#broker?.[Symbol.asyncDispose]()
+    this.#broker = undefined
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#broker?.[Symbol.asyncDispose]()
     await this.names[Symbol.asyncDispose]()

@@ -59,16 +59,26 @@ function rocketmq(server: BenchServer, startLoad: (nameServer: string) => Load |
 async function program(command: string, argumentsFor: (port: string, directory: string) => string[]) {
   const directory = new TemporaryDirectory()
   const port = await freePort()
-  const child = new OwnedProcess(command, argumentsFor(String(port), directory.path))
-  await until(`${command} listens`, async () => {
-    const socket = connect(port, '127.0.0.1')
-    return once(socket, 'connect').then(
-      () => Boolean(socket.end()),
-      () => false
-    )
-  })
+  const spawn = () => new OwnedProcess(command, argumentsFor(String(port), directory.path))
+  let child = spawn()
+  const listens = () =>
+    until(`${command} listens`, async () => {
+      const socket = connect(port, '127.0.0.1')
+      return once(socket, 'connect').then(
+        () => Boolean(socket.end()),
+        () => false
+      )
+    })
+  await listens()
+  const pids = [child.pid]
   return {
-    pids: [child.pid],
+    pids,
+    kill: () => child.kill(),
+    async restart() {
+      child = spawn()
+      pids[0] = child.pid
+      await listens()
+    },
     address: `127.0.0.1:${port}`,
     logDirectory: directory.path,
     createTopics: (topics: readonly string[], _queues: number, load: Load) => load.createTopics(topics),
