@@ -3,11 +3,12 @@ import { execFile } from 'node:child_process'
 import { after, before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import type { RPCHook, Server } from '../../ts/index.js'
-import { Message, MessagesExpiredError, Producer, follow, startCluster, startServer } from '../../ts/index.js'
+import { Admin, Message, MessagesExpiredError, Producer, follow, startCluster, startServer } from '../../ts/index.js'
 import { jsonOf, parseMessageLine } from '../../ts/cli/message-json.js'
 import { messageFromStored } from '../../ts/message/message.js'
 import { consistentHash } from '../../ts/route/lite-topic.js'
 import { repositoryRoot } from '../interop/helpers/repository.js'
+import { startProducer } from './helpers/clients.js'
 import { liteConsumers, startConsumer } from './helpers/lite-consumers.js'
 import { until } from '../interop/helpers/until.js'
 import { bodies, numbers, sendingAndFollowing, setUp, take } from './helpers/lite-topics.js'
@@ -107,6 +108,20 @@ describe('lite topics', () => {
       timeout: 10_000
     })
     assert.match(stdout, /true/)
+  })
+
+  it('follow() reads names whose parent is on several brokers', async () => {
+    await using cluster = await startCluster({ replicaGroups: 2 })
+    const at = { namesrvAddr: cluster.nameServerAddress, topic: 'Chats' }
+    await using admin = new Admin({ namesrvAddr: at.namesrvAddr })
+    await admin.start()
+    await admin.topics.create(at.topic, { attributes: { 'message.type': 'LITE' } })
+    await until('both have it', async () => (await admin.topics.route(at.topic)).queueDatas.length === 2)
+    await using producer = await startProducer(cluster)
+    for (const liteTopic of numbers(8)) {
+      await producer.sendBatch(numbers(40).map(body => ({ topic: at.topic, liteTopic, body })))
+      assert.deepEqual(bodies(await take(40, { ...at, liteTopic })), numbers(40))
+    }
   })
 
   it('follow() and a consumer wait for the parent, and read on through a failover', async () => {

@@ -38,6 +38,9 @@ interface Turn {
   state: 'idle' | 'catchingUp' | 'waiting'
   hasFailed: boolean
   isRouted: boolean
+  /** The reader's count of responses when its last request began, and when that ended. */
+  askedAt: number
+  answeredAt: number
   timer: NodeJS.Timeout | undefined
 }
 
@@ -50,6 +53,7 @@ export class Reader implements RouteListener, AbortListener {
   readonly #watch: RouteWatch
   readonly #turns = new Map<string, Turn>()
   #startsAtEnd: boolean
+  #responses = 0
   #wake: (() => void) | undefined
   #error: Error | undefined
   #closing: Promise<void> | undefined
@@ -116,6 +120,8 @@ export class Reader implements RouteListener, AbortListener {
       state: 'idle',
       hasFailed: false,
       isRouted: true,
+      askedAt: 0,
+      answeredAt: 0,
       timer: undefined
     }
     this.#turns.set(mq.key, turn)
@@ -124,20 +130,22 @@ export class Reader implements RouteListener, AbortListener {
 
   /** Starts the requests of empty lanes, and returns the lane whose message is next. */
   #advance(): Lane | undefined {
-    let oldest: Lane | undefined
-    for (const { lane } of this.#turns.values()) {
-      if ((lane.head?.storeTimestamp ?? Infinity) < (oldest?.head!.storeTimestamp ?? Infinity)) oldest = lane
+    let oldest: Turn | undefined
+    for (const turn of this.#turns.values()) {
+      if ((turn.lane.head?.storeTimestamp ?? Infinity) < (oldest?.lane.head!.storeTimestamp ?? Infinity)) oldest = turn
     }
     // Only a lite topic has one order across its lanes.
     const isOrdered = this.#stream.liteTopic !== undefined
     let mustWait = false
     for (const turn of this.#turns.values()) {
       if (turn.state === 'idle' && turn.isRouted && turn.lane.head === undefined) {
-        void this.#fetch(turn, turn.lane.isAtEnd && !(isOrdered && oldest !== undefined))
+        // A lane that was at its end after that message arrived has no earlier one.
+        const mayHaveEarlier = isOrdered && turn.askedAt < (oldest?.answeredAt ?? 0)
+        void this.#fetch(turn, turn.lane.isAtEnd && !mayHaveEarlier)
       }
       mustWait ||= isOrdered && turn.state === 'catchingUp'
     }
-    return mustWait ? undefined : oldest
+    return mustWait ? undefined : oldest?.lane
   }
 
   async #fetch(turn: Turn, holds: boolean): Promise<void> {
@@ -146,6 +154,7 @@ export class Reader implements RouteListener, AbortListener {
     const { brokerName, address } = this.#watch.locate(lane.mq)
     // A broker that is down must not hold up the others.
     turn.state = holds || turn.hasFailed ? 'waiting' : 'catchingUp'
+    turn.askedAt = this.#responses
     let pauses = true
     try {
       if (address === undefined) {
@@ -153,6 +162,7 @@ export class Reader implements RouteListener, AbortListener {
       }
       const startMs = timers.now()
       await lane.fetch({ address, brokerName, mq: lane.mq, liteTopic }, holds)
+      turn.answeredAt = ++this.#responses
       turn.hasFailed = false
       this.#connections.responded(address)
       const isPolled = liteTopic !== undefined && reads.isPullOnly(address)
