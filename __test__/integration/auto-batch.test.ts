@@ -1,7 +1,7 @@
 /** Automatic batching through the embedded server. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { type Server, startServer } from '../../ts/index.js'
+import { type Server, startCluster, startServer } from '../../ts/index.js'
 import { TestConsumer, numbered, startProducer } from './helpers/clients.js'
 
 describe('automatic batching through the embedded server', () => {
@@ -26,6 +26,20 @@ describe('automatic batching through the embedded server', () => {
       assert.equal(message.queueId, messageQueue.queueId)
       assert.ok(message.queueOffset.equals(queueOffset))
     }
+  })
+
+  it('keeps the order of a batch and a list that both wait for their broker', async () => {
+    await using cluster = await startCluster()
+    await using producer = await startProducer(cluster, { autoBatch: true, sendMsgTimeout: 20_000, onError() {} })
+    const message = { topic: 'Outage', orderingKey: 'k', body: 'x' }
+    await producer.send([message])
+    await Promise.all(cluster.nodes.map(node => node.stop()))
+    const sent = Promise.all([producer.send(message), producer.send([message]), producer.send(message)])
+    await Promise.all(cluster.nodes.map(node => node.restart()))
+    assert.deepEqual(
+      (await sent).map(({ queueOffset }) => queueOffset.toNumber()),
+      [1, 2, 3]
+    )
   })
 
   it('keeps the order of the messages of one sender', async () => {

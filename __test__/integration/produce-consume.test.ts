@@ -4,6 +4,7 @@ import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import {
+  Message,
   type MessageExt,
   MessageQueue,
   MessageSysFlag,
@@ -81,6 +82,28 @@ describe('a message sent through the embedded server', () => {
     assert.equal(inOrder.map(message => message.msgId).join(), sent.msgId)
     assert.equal(inOrder.map(message => message.offsetMsgId).join(), sent.offsetMsgId)
     assert.ok(inOrder.every(message => message.getUserProperty('of') === message.body.toString()))
+  })
+
+  it('is what it was when sendBatch() was called, and a shutdown waits for all of its requests', async () => {
+    const topic = 'Reused'
+    await using consumer = await TestConsumer.start(server, { topic, consumerGroup: topic })
+    const producer = await startProducer(server)
+    const message = new Message({ topic, body: '', orderingKey: 'k' })
+    const sent = numbered('m', 3).map(body =>
+      producer.sendBatch([Object.assign(message, { body }), message], { maxBytes: 1 })
+    )
+    await producer.shutdown()
+    await Promise.all(sent)
+    const received = (await consumer.untilReceived(6)).map(({ body }) => body.toString())
+    assert.deepEqual(
+      received.toSorted(),
+      numbered('m', 3).flatMap(body => [body, body])
+    )
+  })
+
+  it('has the fields that are not enumerable too', () => {
+    const init = Object.defineProperty({ topic: 'T', body: '' }, 'tags', { value: 'hidden' })
+    assert.equal(new Message(init).tags, 'hidden')
   })
 
   it('arrives when sent without an answer', async () => {

@@ -150,22 +150,26 @@ export class Message {
     this.#hasSpecial = false
     let flag, waitStoreMsgOK, tags, keys, orderingKey, properties, deduplicationId, liteTopic
     let mayBeDelayed = false
+    let unseen = -1
     if (isPlainObject(init)) {
+      unseen = Object.getOwnPropertyNames(init).length
       // Objects that are built by a spread differ in shape, and then reading a missing field is slow.
       for (const name in init) {
-        const value = init[name as keyof MessageInit] as never
+        unseen--
         if (name === 'topic' || name === 'body') continue
-        else if (name === 'tags') tags = value
-        else if (name === 'keys') keys = value
-        else if (name === 'properties') properties = value
-        else if (name === 'orderingKey') orderingKey = value
-        else if (name === 'flag') flag = value
-        else if (name === 'deduplicationId') deduplicationId = value
-        else if (name === 'waitStoreMsgOK') waitStoreMsgOK = value
-        else if (name === 'liteTopic') liteTopic = value
+        else if (name === 'tags') tags = init[name]
+        else if (name === 'keys') keys = init[name]
+        else if (name === 'properties') properties = init[name]
+        else if (name === 'orderingKey') orderingKey = init[name]
+        else if (name === 'flag') flag = init[name]
+        else if (name === 'deduplicationId') deduplicationId = init[name]
+        else if (name === 'waitStoreMsgOK') waitStoreMsgOK = init[name]
+        else if (name === 'liteTopic') liteTopic = init[name]
         else if (FIELDS.checkName(init, name)) mayBeDelayed = true
       }
-    } else {
+    }
+    // The loop misses fields that are not enumerable, such as the getters of a class.
+    if (unseen !== 0) {
       FIELDS.check(init)
       ;({ flag, waitStoreMsgOK, tags, keys, orderingKey, properties, deduplicationId, liteTopic } = init)
       mayBeDelayed = true

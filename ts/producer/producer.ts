@@ -11,7 +11,7 @@ import { clientRegistry } from '../client/client-registry.js'
 import { checkQueue, maxOffset, minOffset, searchOffset } from '../client/queue-queries.js'
 import { ServiceState } from '../client/service-state.js'
 import { checkGroup } from '../client/validators.js'
-import type { Message } from '../message/message.js'
+import { Message } from '../message/message.js'
 import type { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import type { MessageBody } from '../message/serializer.js'
@@ -34,12 +34,10 @@ import { PendingRequests } from './request/request.js'
 import type { SendArguments } from './send/arguments.js'
 import { hasCallback, readLimits, readSendArguments } from './send/arguments.js'
 import type { MessageList, Sendable } from './send/content.js'
-import { sendByLiteTopic } from './batch/lite-list.js'
 import { LiteTurns } from './send/lite-turns.js'
-import { checkedMessages, hasLiteTopic, isList, toMessage } from './send/content.js'
-import { hasDestination, sendByKey } from './batch/keyed-batch.js'
+import { checkedMessages, isList, toMessage } from './send/content.js'
 import type { SendBatchOptions } from './batch/send-batch.js'
-import { sendInParts } from './batch/send-batch.js'
+import { sendList } from './batch/send-list.js'
 import { SendLines } from './send/lines.js'
 import { Sending } from './send/sending.js'
 import { createTopic, fetchPublishQueues } from './topics.js'
@@ -258,14 +256,9 @@ export class Producer<Body = MessageBody> {
     if (typeof messages !== 'object' || messages === null || !(Symbol.iterator in messages)) {
       throw new InvalidArgumentError('sendBatch takes an array or another iterable of messages')
     }
-    const list = checkedMessages([...messages], this.#config)
-    if (list.some(hasLiteTopic)) return sendByLiteTopic(list, async each => (await sending.send(each, read))!)
-    const send = (part: readonly Message[], mq: MessageQueue | undefined): Promise<SendResult[]> =>
-      sendInParts(part, maxBytes, async each => (await sending.send(each, mq === undefined ? read : { ...read, mq }))!)
-    if (read.mq !== undefined || !list.some(hasDestination)) return send(list, undefined)
-    const { table } = sending.context
-    const { topic } = list[0]!
-    return sendByKey(list, table.get(topic) ?? (await table.find(topic)), send)
+    // The caller may change a `Message` while earlier requests are in flight.
+    const copies = [...messages].map(each => (each instanceof Message ? each.clone() : each))
+    return sending.during(sendList(sending, checkedMessages(copies, this.#config), read, maxBytes))
   }
 
   /**

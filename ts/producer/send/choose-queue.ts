@@ -85,14 +85,14 @@ export function batchChooser(
   // Missing list entries are rejected later, with a clear error.
   const first = messages.find(message => message?.orderingKey !== undefined)?.orderingKey
   if (mq !== undefined || first === undefined) return undefined
+  // The caller may change its list while the route is looked up.
+  const keys = messages.map(message => message?.orderingKey)
   return queues => {
     const chosen = queueOfOrderingKey(queues, first)
-    const other = messages.find(
-      ({ orderingKey: key }) => key !== undefined && key !== first && queueOfOrderingKey(queues, key) !== chosen
-    )
+    const other = keys.find(key => key !== undefined && key !== first && queueOfOrderingKey(queues, key) !== chosen)
     if (other === undefined) return chosen
     throw new InvalidArgumentError(
-      `the ordering keys ${quoted(first)} and ${quoted(other.orderingKey)} belong to different queues, but a batch goes to one queue; ` +
+      `the ordering keys ${quoted(first)} and ${quoted(other)} belong to different queues, but a batch goes to one queue; ` +
         'use sendBatch(), which splits messages by queue'
     )
   }

@@ -94,7 +94,7 @@ export type ChooseQueue = (queues: readonly MessageQueue[], info: TopicPublishIn
  * out; here the SendError lists the attempts.
  */
 export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSend, AbortListener {
-  readonly serial = nextSerial++
+  serial = nextSerial++
   /** Marks the body as compressed in advance; cleared if it is sent uncompressed. */
   sysFlag: number
   readonly flag: number
@@ -401,9 +401,13 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   }
 
   #attempt(mq: MessageQueue): void {
+    const isFirst = this.#mq === undefined
     this.#mq = mq
     if (this.#batch || this.#timer) this.#lookUpVersion(mq)
-    if (this.#context.lines.enter(mq, this)) this.#startAttempt(mq)
+    const mayStart = this.#context.lines.enter(mq, this)
+    // Entering may have launched a batch of earlier messages, which must also resume before it.
+    if (isFirst) this.serial = nextSerial++
+    if (mayStart) this.#startAttempt(mq)
     else this.#limitWait()
   }
 

@@ -48,9 +48,18 @@ export class Sending<Body> {
 
   /** Called when a send succeeds or fails. */
   ended(send: PendingSend): void {
-    this.#underWay--
     this.#backPressure.ended(send)
-    if (this.#underWay === 0) this.#onIdle?.()
+    this.#leave()
+  }
+
+  /** Makes {@link drained} wait for work that sends one request after another. */
+  during<T>(work: Promise<T>): Promise<T> {
+    this.#underWay++
+    return work.finally(() => this.#leave())
+  }
+
+  #leave(): void {
+    if (--this.#underWay === 0) this.#onIdle?.()
   }
 
   /** Flushes open batches, stops waiting for unavailable brokers, and resolves once no send is in flight. */

@@ -5,7 +5,7 @@ import { waitsForBroker } from './failover.js'
 
 /** A send that may have to wait. */
 export interface WaitingSend {
-  /** Increases with each call. Sends fail in any order, and resume in this one. */
+  /** Increases with each send that enters a queue's line. Sends fail in any order, and resume in this one. */
   readonly serial: number
   /** Why its last attempt failed. */
   readonly lastError: RocketMQError | undefined

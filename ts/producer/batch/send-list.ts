@@ -1,0 +1,25 @@
+import type { Message } from '../../message/message.js'
+import type { MessageQueue } from '../../message/message-queue.js'
+import type { SendArguments } from '../send/arguments.js'
+import { hasLiteTopic } from '../send/content.js'
+import type { Sending } from '../send/sending.js'
+import type { SendResult } from '../types.js'
+import { hasDestination, sendByKey } from './keyed-batch.js'
+import { sendByLiteTopic } from './lite-list.js'
+import { sendInParts } from './send-batch.js'
+
+/** The requests of `sendBatch()`, for messages that were checked. */
+export async function sendList<Body>(
+  sending: Sending<Body>,
+  list: readonly Message[],
+  args: SendArguments,
+  maxBytes: number
+): Promise<SendResult[]> {
+  if (list.some(hasLiteTopic)) return sendByLiteTopic(list, async each => (await sending.send(each, args))!)
+  const send = (part: readonly Message[], mq: MessageQueue | undefined): Promise<SendResult[]> =>
+    sendInParts(part, maxBytes, async each => (await sending.send(each, mq === undefined ? args : { ...args, mq }))!)
+  if (args.mq !== undefined || !list.some(hasDestination)) return send(list, undefined)
+  const { table } = sending.context
+  const { topic } = list[0]!
+  return sendByKey(list, table.get(topic) ?? (await table.find(topic)), send)
+}
