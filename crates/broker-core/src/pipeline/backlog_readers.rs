@@ -57,6 +57,8 @@ impl BacklogReaders {
     }
 
     fn work(&self) {
+        // When the cores are busy, live readers come first.
+        rocketmq_env::lower_thread_priority();
         let mut buffer = Vec::new();
         while let Some(read) = self.next() {
             // A thread killed by a panic would still be counted, and losing the last one would strand all jobs.
