@@ -88,6 +88,30 @@ describe('lite topics', () => {
     )
   })
 
+  it('a wildcard member goes on after a refused subscription', async () => {
+    await using t = await setUp(server)
+    const [consumerGroup, seen] = [await t.group({ 'lite.sub.wildcard': 'true' }), new Set<string>()]
+    await using consumer = await startConsumer({ ...t.at, consumerGroup }, ({ body }) => seen.add(String(body)))
+    await assert.rejects(consumer.subscribe('a'))
+    await t.send('b', 'after')
+    await until('it arrives', () => seen.has('after'))
+  })
+
+  it('a member sends its names again as soon as the broker has lost them', async () => {
+    await using t = await setUp(server)
+    const [consumerGroup, seen] = [await t.group(), new Set<string>()]
+    const options = { ...t.at, consumerGroup, onError() {} }
+    await using consumer = await startConsumer(options, ({ body }) => seen.add(String(body)))
+    await consumer.subscribe('a')
+    await t.send('a', 'before')
+    await until('the first arrives', () => seen.has('before'))
+    await using admin = new Admin({ namesrvAddr: t.at.namesrvAddr })
+    await admin.start()
+    await admin.groups.delete(consumerGroup)
+    await t.send('a', 'after')
+    await until('the second arrives', () => seen.has('after'), { timeoutMs: 10_000 })
+  })
+
   it('a thousand readers share their route lookups, and send nothing but reads', async () => {
     await using t = await setUp(server)
     const codes: number[] = []

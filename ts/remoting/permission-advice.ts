@@ -14,6 +14,13 @@ const ACTIONS: Readonly<Record<string, readonly number[]>> = {
   ],
   Sub: [
     RequestCode.PULL_MESSAGE,
+    RequestCode.READ_MESSAGES,
+    RequestCode.POP_MESSAGE,
+    RequestCode.ACK_MESSAGE,
+    RequestCode.BATCH_ACK_MESSAGE,
+    RequestCode.CHANGE_MESSAGE_INVISIBLETIME,
+    RequestCode.POP_LITE_MESSAGE,
+    RequestCode.LITE_SUBSCRIPTION_CTL,
     RequestCode.QUERY_CONSUMER_OFFSET,
     RequestCode.UPDATE_CONSUMER_OFFSET,
     RequestCode.HEART_BEAT,

@@ -25,7 +25,8 @@ export interface LiteTopicContext {
   /** The message's queue in the parent. */
   readonly messageQueue: MessageQueue
   /**
-   * Pauses this name when the listener returns, and then delivers the same message again. It uses no attempt, and holds up no other name.
+   * Pauses this name when the listener returns, and then delivers the same message again. It uses no attempt. Other names go on,
+   * unless 10,000 messages wait in this member.
    *
    * @param ms from 0 to 43200000 (12 hours)
    * @throws InvalidArgumentError

@@ -48,6 +48,7 @@ export class Link {
   readonly #unsent: { readonly change: Change; refused(error: Error): void }[] = []
   #sending: Promise<unknown> = Promise.resolve()
   #syncedMs = -Infinity
+  #lacksNames = false
   #isPopping = false
   #isStopped = false
   #timer: NodeJS.Timeout | undefined
@@ -106,11 +107,15 @@ export class Link {
     const startMs = timers.now()
     let found = false
     try {
-      if (this.error !== undefined) await this.sync()
+      if (this.error !== undefined || this.#lacksNames) await this.sync()
+      this.#lacksNames = false
       this.error = undefined
       if (!this.#isStopped) found = await this.#receive()
     } catch (error) {
-      this.#failed(error)
+      // The broker has lost the names, or has not got them yet. The next pop sends them first.
+      if (error instanceof BrokerError && error.responseCode === ResponseCode.SUBSCRIPTION_NOT_EXIST)
+        this.#lacksNames = true
+      else this.#failed(error)
     }
     const again = (): void => {
       this.#isPopping = false
@@ -138,6 +143,7 @@ export class Link {
       pollTime: POLL_MS,
       // The broker substitutes its own time.
       bornTime: 0,
+      hasNames: this.#owner.names.size > 0,
       bname: brokerName
     }
     const response = await this.#invoke(

@@ -24,7 +24,7 @@ export class Links implements Popping, LinkOwner {
   /** The changes from before the start. */
   #early: Change[] | undefined
   /** A member that has never subscribed may be in a wildcard group, and takes what it gets. */
-  #hasSubscribed: boolean
+  #hasSubscribed = false
   #timer: NodeJS.Timeout | undefined
   #isStopped = false
 
@@ -36,7 +36,6 @@ export class Links implements Popping, LinkOwner {
     this.#config = config
     this.#turns = turns
     this.#early = early
-    this.#hasSubscribed = early.length > 0
     const missing = (): string[] => (instance.routes.get(this.topic) === undefined ? [this.topic] : [])
     this.#search = new TopicSearch(missing, topic => instance.updateTopicRoute(topic), report)
     turns.onRoom = () => this.#links.forEach(link => link.pop())
@@ -61,11 +60,11 @@ export class Links implements Popping, LinkOwner {
 
   /** The caller has changed {@link names} already. */
   async change(change: Change): Promise<void> {
-    this.#hasSubscribed = true
     if (this.#early !== undefined) return void this.#early.push(change)
     if (change.action === 'PARTIAL_REMOVE' || change.from !== undefined)
       change.names.forEach(name => this.#turns.drop(name))
     await Promise.all(this.all.map(link => link.change(change)))
+    this.#hasSubscribed = true
   }
 
   /** Every broker says so. */

@@ -1,7 +1,7 @@
 import { abortable } from '../../client/abortable.js'
 import type { ConsumeMessageDirectlyResult } from '../../client/consumer-info.js'
 import { failedMessage } from '../../diagnostics.js'
-import { NotSupportedError, TimeoutError } from '../../errors.js'
+import { BusyError, NotSupportedError, TimeoutError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { timers } from '../../timers.js'
 import type { GroupMember } from '../member/group-member.js'
@@ -52,6 +52,7 @@ export class Turns implements Arrivals {
   #onCallEnded: (() => void)[] = []
   /** How many calls await `shutdown()`. */
   #awaitingShutdown = 0
+  #wasFull = false
   #isStopped = false
 
   constructor(member: GroupMember, config: LiteTopicConsumerConfig, attempts: Attempts) {
@@ -97,9 +98,15 @@ export class Turns implements Arrivals {
     else call.isLast = true
   }
 
-  /** Renews leases, and reports calls that take too long. */
+  /** Renews leases, and reports calls that take too long and names that take all the room. */
   tick(): void {
     this.leases.renew()
+    const isFull = this.leases.heldCount >= MAX_HELD_MESSAGES
+    if (isFull && !this.#wasFull) {
+      const text = `${MAX_HELD_MESSAGES} messages wait for a retry or are suspended, so no other name is fetched; add members`
+      this.#member.report(new BusyError(text), 'consuming lite topics')
+    }
+    this.#wasFull = isFull
     for (const [{ name }, call] of this.#calls) {
       if (timers.now() < call.dueMs) continue
       call.dueMs = Infinity

@@ -31,6 +31,7 @@ const PASS_NAMES: usize = 64;
 struct LitePop {
     request: PopRequest,
     client: SmolStr,
+    has_names: bool,
     deadline: Duration,
 }
 
@@ -42,17 +43,17 @@ enum Outcome {
 }
 
 /// Pops into `records` for the member `client`. Returns `None` if the pop is held or runs on another thread; the callback that `later`
-/// creates gets the result then.
+/// creates gets the result then. A member that `has_names` is refused if the broker knows none of them, as after its group was deleted.
 pub fn pop_or_hold(
     core: &Arc<Core>,
     request: PopRequest,
-    client: &str,
+    (client, has_names): (&str, bool),
     records: &mut Vec<u8>,
     later: impl FnOnce() -> OnPopped,
 ) -> Result<Option<Popped>, Refusal> {
     check_amounts(&request)?;
     let deadline = core.clock.uptime().saturating_add(request.wait);
-    let pop = LitePop { request, client: client.into(), deadline };
+    let pop = LitePop { request, client: client.into(), has_names, deadline };
     let outcome = pop.once(core, false, records);
     core.waiters.wake_called(&mut Vec::new());
     let is_old = match outcome? {
@@ -138,6 +139,10 @@ impl LitePop {
             group.wildcard = is_wildcard.then(|| Wildcard { needs_pass: true, ..Wildcard::default() });
         }
         let member = touch(core, group, &self.client, &self.request.channel)?;
+        if self.has_names && !is_wildcard && member.names.is_empty() {
+            let remark = format!("member {} of group {} has no lite topics here", self.client, self.request.group);
+            return Err(Refusal::new(response_code::SUBSCRIPTION_NOT_EXIST, remark));
+        }
         // Its client has not got the response.
         let repeated = member.last_attempt.take_if(|(id, _)| Some(&*id) == self.request.attempt_id.as_ref());
         if let Some(((_, names), inbox)) = repeated.zip(group.inbox(&self.client)) {

@@ -116,7 +116,7 @@ pub(super) fn pop_lite_message(mut call: Call<'_>) -> Handled {
             connection.send_coalesced(&frame);
         })
     };
-    let popped = pop_or_hold(core, pop, &asked.client_id, &mut session.records, later)?;
+    let popped = pop_or_hold(core, pop, (&asked.client_id, asked.has_names), &mut session.records, later)?;
     popped.map_or(Ok(()), |popped| write(&popped, &session.records, (serialize_type, opaque), out))
 }
 

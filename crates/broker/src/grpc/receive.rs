@@ -229,7 +229,7 @@ async fn pop_batch(
         })
     };
     let popped = match is_lite {
-        true => lite_pop::pop_or_hold(&call.grpc.core, request, &call.client.id, &mut records, later),
+        true => lite_pop::pop_or_hold(&call.grpc.core, request, (&call.client.id, false), &mut records, later),
         false => pop_or_hold(&call.grpc.core, request, &mut records, later),
     };
     if let Some(popped) = popped? {

@@ -56,6 +56,8 @@ headers! {
         poll_time: i64 = "pollTime" or 0,
         /// A pop with the id of the previous one gets the same messages again.
         attempt_id: Option<Cow<'a, str>> = "attemptId",
+        /// Not Apache's: the member has subscribed to names, and is to be told if the broker knows none.
+        has_names: bool = "hasNames" or false,
     }
 
     /// Request header of NOTIFY_UNSUBSCRIBE_LITE (200073), `NotifyUnsubscribeLiteRequestHeader.java`.

@@ -1,6 +1,6 @@
 //! An immutable file of entries in the order of their keys, followed by their filter.
 //!
-//! An entry is `key u64 | position i64 | until u32`, big endian.
+//! An entry is `key u64 | position i64 | until u32 | check u32`, big endian. Without the check, a damaged entry would look like an expired one.
 
 use std::io;
 use std::sync::Arc;
@@ -11,7 +11,8 @@ use twox_hash::XxHash3_64 as Hash;
 
 use super::filter::{Filter, scaled};
 
-const ENTRY_BYTES: usize = 20;
+const ENTRY_BYTES: usize = 24;
+const CHECKED_BYTES: usize = 20;
 /// Entries that a lookup reads at a time, and that a merge does.
 const LOOKUP_ENTRIES: u64 = 128;
 const STREAM_ENTRIES: u64 = 32 * 1024;
@@ -23,6 +24,11 @@ pub(crate) struct Entry {
     pub(crate) position: i64,
     /// The horizon from which it is no longer needed.
     pub(crate) until: u32,
+}
+
+/// `number` is that of the entry in its file.
+fn check_of(number: u64, fields: &[u8]) -> [u8; 4] {
+    (Hash::oneshot_with_seed(number, fields) as u32).to_be_bytes()
 }
 
 impl Entry {
@@ -78,6 +84,7 @@ impl Run {
             bytes.extend(key.to_be_bytes());
             bytes.extend(position.to_be_bytes());
             bytes.extend(until.to_be_bytes());
+            bytes.extend(check_of(summary.count, &bytes[bytes.len() - CHECKED_BYTES..]));
             filter.add(key);
             (summary.count, summary.until) = (summary.count + 1, summary.until.max(until));
             if summary.count % STREAM_ENTRIES == 0 {
@@ -152,7 +159,12 @@ impl Run {
     fn read(&self, start: u64, most: u64) -> io::Result<Vec<Entry>> {
         let mut bytes = vec![0; most.min(self.summary.count.saturating_sub(start)) as usize * ENTRY_BYTES];
         self.file.read_exact_at(&mut bytes, start * ENTRY_BYTES as u64)?;
-        Ok(bytes.as_chunks().0.iter().map(Entry::decode).collect())
+        let entries = bytes.as_chunks::<ENTRY_BYTES>().0;
+        if (start..).zip(entries).any(|(at, it)| it[CHECKED_BYTES..] != check_of(at, &it[..CHECKED_BYTES])) {
+            let remedy = "stop the broker and delete that directory, which it rebuilds from the log";
+            return Err(io::Error::other(format!("file {} is damaged; {remedy}", self.summary.number)));
+        }
+        Ok(entries.iter().map(Entry::decode).collect())
     }
 }
 
@@ -203,6 +215,13 @@ mod tests {
                 assert!(found(&run, key ^ 1).is_empty());
             }
         }
+    }
+
+    #[test]
+    fn a_damaged_entry_is_an_error_and_not_a_miss() {
+        let run = run_of((1..=3).map(|key| Entry { key, position: 7, until: 1 }).collect());
+        run.file.write_all_at(&[0; ENTRY_BYTES], ENTRY_BYTES as u64).unwrap();
+        assert!(run.find(2, &mut Vec::new()).unwrap_err().to_string().contains("file 1 is damaged"));
     }
 
     #[test]
