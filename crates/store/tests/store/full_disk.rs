@@ -62,7 +62,7 @@ fn a_store_that_messages_filled_stops_starts_and_is_read_and_takes_puts_once_the
         let mut store = fixture.open();
         (0..20).for_each(|number| fixture.put(&store, number).unwrap());
         fixture.fs.set_free_bytes(Some(16 * 1024));
-        let refused = (20..400).find(|number| fixture.put(&store, *number).is_err()).unwrap();
+        let mut refused = (20..400).find(|number| fixture.put(&store, *number).is_err()).unwrap();
         fixture.fs.set_free_bytes(Some(0));
         for _ in 0..2 {
             if is_killed {
@@ -73,9 +73,10 @@ fn a_store_that_messages_filled_stops_starts_and_is_read_and_takes_puts_once_the
             drop(store);
             store = fixture.open();
             fixture.check(&store);
-            let mut large = vec![0; 1_500];
-            large[..6].copy_from_slice(b"refuse");
-            let error = put(&store, "Topic", 0, &large).unwrap_err();
+            // Which file met the full disk first depends on the threads, so the log may have some room left.
+            let error;
+            (refused, error) =
+                (refused..400).find_map(|number| Some((number, fixture.put(&store, number).err()?))).unwrap();
             assert!(error.is_storage_full() || matches!(error, StoreError::ConsumeQueuesBehind { .. }), "{error:?}");
         }
         fixture.fs.set_free_bytes(None);
