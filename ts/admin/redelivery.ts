@@ -69,6 +69,8 @@ export function sendCopy(
   const { body, tags, keys, flag, orderingKey, liteTopic, msgId } = message
   const properties = { [ORIGINAL_MSG_ID]: msgId, ...userProperties(message.properties) }
   const copy = messageFromStored({ topic, body, tags, keys, flag, orderingKey, liteTopic, properties })
+  const priority = Number(message.getProperty(MessageConst.PRIORITY))
+  if (Number.isSafeInteger(priority) && priority >= 0) copy.priority = priority
   // Keeps the compression type, and the flag of a body that could not be decompressed.
   const sysFlag = message.sysFlag & COMPRESSION_FLAGS
   return sendMessage(requests, copy, options, { sysFlag, properties: systemProperties })

@@ -2,6 +2,11 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { ConfigError, quoted, toError } from '../../errors.js'
 import type { MessageFailure } from '../../message/failure.js'
 import type { MessageExt } from '../../message/message-ext.js'
+import { isError } from '../../realm.js'
+
+/** They bound the work for a cycle of causes, and for a long list of errors. */
+const MAX_DEPTH = 4
+const MAX_PARTS = 4
 
 /** Returns the name and message to store as a failure's reason, or undefined to store none. It must be synchronous. */
 export type FailureRedactor = (
@@ -31,9 +36,7 @@ export function failureOf(
   if (error === undefined || recordFailure === false) return undefined
   try {
     const reason =
-      recordFailure === true
-        ? { name: String(error.name), message: String(error.message) }
-        : recordFailure(error, message)
+      recordFailure === true ? { name: String(error.name), message: withCauses(error) } : recordFailure(error, message)
     if (reason === undefined) return undefined
     if (typeof reason?.name !== 'string' || typeof reason.message !== 'string') {
       throw new ConfigError(`option recordFailure must return { name, message } or undefined, not ${quoted(reason)}`)
@@ -43,4 +46,14 @@ export function failureOf(
     report(toError(thrown), 'recording the reason for a failure')
     return undefined
   }
+}
+
+/** `fetch()` always says "fetch failed", and a failed connection to a host with several addresses says nothing itself. */
+function withCauses(error: Error, depth = 0): string {
+  const own = String(error.message)
+  if (depth === MAX_DEPTH) return own
+  const { errors } = error as Partial<AggregateError>
+  const inner = [...(Array.isArray(errors) ? errors.slice(0, MAX_PARTS) : []), error.cause].filter(isError)
+  const added = new Set(inner.map(each => withCauses(each, depth + 1)).filter(text => !own.includes(text)))
+  return [own, [...added].join('; ')].filter(text => text !== '').join(': ')
 }
