@@ -139,6 +139,8 @@ const OWN_OPTIONS = {
       `option ${key} must be a number of minutes above 0, at most ${MAX_CONSUME_TIMEOUT}, not ${String(given)}`
     )
   }),
+  /** The same limit in milliseconds; set only one of the two. @default `consumeTimeout` */
+  consumeTimeoutMs: custom<number | undefined, number>(undefined, int(1, 1, MAX_CONSUME_TIMEOUT * 60_000).parse),
   /**
    * The delay before an orderly listener's failed messages are retried, in milliseconds, from 10 to 30000.
    * `retry.backoff` and the call's context override it.
@@ -236,7 +238,12 @@ export function readPushConsumerOptions(given: PushConsumerOptions): PushConsume
   if (config.consumeMode === 'POP') checkPopMode(config)
   // With `pullInterval`, the size of a pull is the application's rate limit.
   const mayGrow = given.pullBatchSize === undefined && config.pullInterval === 0
-  return resolveGroupOptions({ ...config, catchUpBatchSize: mayGrow ? CATCH_UP_BATCH_SIZE : undefined })
+  const { consumeTimeoutMs } = config
+  if (consumeTimeoutMs !== undefined && given.consumeTimeout !== undefined) {
+    throw new ConfigError('options consumeTimeout (minutes) and consumeTimeoutMs are mutually exclusive; set only one')
+  }
+  const consumeTimeout = consumeTimeoutMs === undefined ? config.consumeTimeout : consumeTimeoutMs / 60_000
+  return resolveGroupOptions({ ...config, consumeTimeout, catchUpBatchSize: mayGrow ? CATCH_UP_BATCH_SIZE : undefined })
 }
 
 /** The member's options for another kind of consumer: those that it lacks have the defaults of a push consumer. */

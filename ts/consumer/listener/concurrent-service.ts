@@ -169,7 +169,7 @@ export class ConsumeConcurrentlyService
    * (`ConsumeMessageConcurrentlyService.java#cleanExpireMsg`). Java checks only the oldest messages of each queue, and
    * its thread stays blocked until the listener returns.
    */
-  protected timedOut(worker: Worker, heldMs: number): void {
+  protected timedOut(worker: Worker, heldMs: number): Error {
     const { timeoutMs, timeoutDelayLevel = TIMED_OUT, listener } = this.#options
     const error = new ConsumeTimeoutError(worker.messages, heldMs, timeoutMs)
     this.reportCall(worker, error)
@@ -178,6 +178,7 @@ export class ConsumeConcurrentlyService
     const replacement = new ListenerWorker(this, listener)
     this.workers[this.workers.indexOf(worker)] = replacement
     void replacement.run()
+    return error
   }
 
   #fail(messages: readonly MessageExt[], processQueue: HeldMessages, delayLevel: number, cause: Error): void {

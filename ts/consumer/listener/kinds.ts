@@ -83,7 +83,7 @@ function serviceOptions(
   statuses: ListenerStatuses
 ): ListenerServiceOptions<{ readonly messageQueue: MessageQueue }> {
   const { consumerGroup, namespace } = config
-  const timeoutMs = config.consumeTimeout * 60_000
+  const timeoutMs = config.consumeTimeoutMs ?? config.consumeTimeout * 60_000
   const statusOf = statusReader(statuses, config.strictListenerResult, report)
   return {
     listener: observed(listeners.dispatch, statuses, {

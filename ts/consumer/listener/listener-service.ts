@@ -8,9 +8,10 @@ import type { RateLimit } from '../config/rate-limit.js'
 import type { HeldMessages } from '../queues/arrivals.js'
 import type { Frame } from '../queues/call-stack.js'
 import { InFlight } from '../queues/in-flight.js'
+import type { CallContext } from './call-signals.js'
+import { isOwnAbort, timeoutOf } from './call-signals.js'
 import { RateLimiter } from './rate-limiter.js'
 import type { StatusOf } from './results.js'
-import { isShutdownAbort } from './types.js'
 import type { Source } from './worker.js'
 import { ListenerWorker } from './worker.js'
 
@@ -35,7 +36,7 @@ export interface ListenerServiceOptions<Context> {
 }
 
 /** The workers of a listener, with their rate limit, timeouts and shutdown. A subclass decides which messages come next. */
-export abstract class ListenerService<From extends Source, Context extends { readonly signal: AbortSignal }> {
+export abstract class ListenerService<From extends Source, Context extends CallContext> {
   readonly concurrency: number
   readonly maxSpan: number
   readonly statusOf: StatusOf
@@ -71,15 +72,15 @@ export abstract class ListenerService<From extends Source, Context extends { rea
   /** The listener returned, or its promise was fulfilled. */
   abstract returned(worker: ListenerWorker<From, Context>, context: Context, status: string): void
   protected abstract failed(worker: ListenerWorker<From, Context>, context: Context, error: Error): void
-  /** Called once for a call that exceeds `timeoutMs`. It may replace the worker in {@link workers}. */
-  protected abstract timedOut(worker: ListenerWorker<From, Context>, heldMs: number): void
+  /** Called once for a call that exceeds `timeoutMs`. It may replace the worker in {@link workers}. Returns the error. */
+  protected abstract timedOut(worker: ListenerWorker<From, Context>, heldMs: number): Error
   /** Whether messages wait for a worker. */
   protected abstract hasWaiting(): boolean
 
   /** The listener threw, or its promise was rejected. */
   threw(worker: ListenerWorker<From, Context>, context: Context, thrown: unknown): void {
     const error = toError(thrown)
-    if (!isShutdownAbort(context, error)) this.reportCall(worker, error)
+    if (!isOwnAbort(context, error)) this.reportCall(worker, error)
     this.failed(worker, context, error)
   }
 
@@ -132,7 +133,7 @@ export abstract class ListenerService<From extends Source, Context extends { rea
     for (const worker of this.workers.filter(each => each.canTimeOut)) {
       if (nowMs - worker.waitsSinceMs < timeoutMs) continue
       worker.timedOut = true
-      this.timedOut(worker, nowMs - worker.waitsSinceMs)
+      timeoutOf(worker.context!).abort(this.timedOut(worker, nowMs - worker.waitsSinceMs))
     }
     this.#timeoutCheck = undefined
     const oldestMs = Math.min(...this.workers.filter(each => each.canTimeOut).map(worker => worker.waitsSinceMs))

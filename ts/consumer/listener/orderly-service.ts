@@ -123,8 +123,10 @@ export class ConsumeOrderlyService extends ListenerService<Lane, ConsumeOrderlyC
   }
 
   /** The call is only reported. It keeps its lane, or the order would break. */
-  protected timedOut(worker: Worker, heldMs: number): void {
-    this.reportCall(worker, new ConsumeTimeoutError(worker.messages, heldMs, this.#options.timeoutMs, true))
+  protected timedOut(worker: Worker, heldMs: number): Error {
+    const error = new ConsumeTimeoutError(worker.messages, heldMs, this.#options.timeoutMs, true)
+    this.reportCall(worker, error)
+    return error
   }
 
   protected hasWaiting(): boolean {

@@ -1,5 +1,6 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
+import { timeoutOf } from './call-signals.js'
 import { NEVER, invalid } from './types.js'
 
 /** The result of an orderly listener (`client/consumer/listener/ConsumeOrderlyStatus.java`). */
@@ -33,6 +34,11 @@ export class ConsumeOrderlyContext {
   constructor(messageQueue: MessageQueue, signal = NEVER) {
     this.messageQueue = messageQueue
     this.signal = signal
+  }
+
+  /** Fires with a `ConsumeTimeoutError` when this call exceeds `consumeTimeout`. Later messages wait until the call ends. */
+  get timeoutSignal(): AbortSignal {
+    return timeoutOf(this).signal
   }
 
   /**

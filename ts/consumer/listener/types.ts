@@ -2,7 +2,7 @@ import { inspect } from 'node:util'
 import { InvalidArgumentError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { isError } from '../../realm.js'
+import { timeoutOf } from './call-signals.js'
 
 /** The result of a listener (`client/consumer/listener/ConsumeConcurrentlyStatus.java`). */
 export const ConsumeConcurrentlyStatus = {
@@ -29,6 +29,11 @@ export class ConsumeConcurrentlyContext {
   constructor(messageQueue: MessageQueue, signal = NEVER) {
     this.messageQueue = messageQueue
     this.signal = signal
+  }
+
+  /** Fires with a `ConsumeTimeoutError` when this call exceeds `consumeTimeout`. Stop the work then, or it runs beside its retry. */
+  get timeoutSignal(): AbortSignal {
+    return timeoutOf(this).signal
   }
 
   /**
@@ -78,11 +83,6 @@ export type ListenerResult = ConsumeConcurrentlyStatus | undefined | void
 /** How many messages a listener call acknowledged, counted from the first. */
 export function acknowledgedBy(status: string, context: ConsumeConcurrentlyContext, count: number): number {
   return status === ConsumeConcurrentlyStatus.CONSUME_SUCCESS ? Math.min(context.ackIndex + 1, count) : 0
-}
-
-/** Whether the listener was aborted by its consumer's shutdown, which is not reported. */
-export function isShutdownAbort({ signal }: { readonly signal: AbortSignal }, error: unknown): boolean {
-  return signal.aborted && isError(error) && (error.name === 'AbortError' || error.cause === signal.reason)
 }
 
 /**

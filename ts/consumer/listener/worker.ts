@@ -2,6 +2,7 @@ import type { MessageExt } from '../../message/message-ext.js'
 import type { ConsumeStats } from '../queues/consume-stats.js'
 import type { HeldMessages } from '../queues/arrivals.js'
 import { timers } from '../../timers.js'
+import type { CallContext } from './call-signals.js'
 import type { ListenerService } from './listener-service.js'
 
 /** Where messages of a queue wait for the listener. */
@@ -10,11 +11,13 @@ export interface Source {
 }
 
 /** Runs one listener call at a time, until no messages are left. */
-export class ListenerWorker<From extends Source, Context extends { readonly signal: AbortSignal }> {
+export class ListenerWorker<From extends Source, Context extends CallContext> {
   messages: readonly MessageExt[] = []
   source: From | undefined
   /** When the awaited call started, in epoch milliseconds; 0 if there is none. */
   waitsSinceMs = 0
+  /** Of the call that was last awaited. */
+  context: Context | undefined
   /** Whether the current call was reported as too slow. */
   timedOut = false
   /** Whether another worker replaced it after a timeout. It then takes no more messages. */
@@ -54,6 +57,7 @@ export class ListenerWorker<From extends Source, Context extends { readonly sign
         let result = this.#listener(this.messages, context)
         if (isThenable(result)) {
           this.waitsSinceMs = this.#count === 1 ? this.#startMs : timers.now()
+          this.context = context
           result = await result
           this.#recordCalls()
         }
