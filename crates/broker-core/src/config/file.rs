@@ -81,6 +81,9 @@ impl ConfigError {
     }
 }
 
+/// Apache's switches for lite topics, with its defaults. This broker serves lite topics with either value.
+const LITE_SWITCHES: &[(&str, &str)] = &[("enableLmq", "false"), ("enableMultiDispatch", "false")];
+
 /// Keys of unsupported features, with the only value that this broker can honour.
 const ONLY_VALUES: &[(&str, &str)] = &[
     ("configManagerVersion", "v1"),
@@ -157,6 +160,10 @@ impl BrokerConfigFile {
             if !value.eq_ignore_ascii_case(supported) {
                 return Err(ConfigError::NotSupported { line, key, value: value.to_owned(), supported });
             }
+        } else if LITE_SWITCHES.iter().any(|(name, _)| *name == key) {
+            if !["true", "false"].iter().any(|allowed| value.eq_ignore_ascii_case(allowed)) {
+                return Err(bad_value(line, key, value, "true or false"));
+            }
         } else if let Some(setting) = SETTINGS.iter().find(|setting| setting.key == key) {
             if let Err(expected) = (setting.set)(&mut self.config, value) {
                 return Err(bad_value(line, key, value, expected));
@@ -201,7 +208,7 @@ impl BrokerConfig {
     /// Apache's settings that have no effect here if the file has them, except those that may hold a secret.
     pub fn settings(&self) -> BTreeMap<String, String> {
         let own = SETTINGS.iter().map(|setting| (setting.key, (setting.show)(self)));
-        let fixed = ONLY_VALUES.iter().map(|(key, value)| (*key, (*value).to_owned()));
+        let fixed = ONLY_VALUES.iter().chain(LITE_SWITCHES).map(|(key, value)| (*key, (*value).to_owned()));
         let mut all: BTreeMap<String, String> = own.chain(fixed).map(|(key, value)| (key.to_owned(), value)).collect();
         all.retain(|_, value| !value.is_empty());
         all.extend(self.given.clone());
