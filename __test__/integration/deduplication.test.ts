@@ -189,7 +189,7 @@ describe('a message with a deduplication id', { concurrency: 3 }, () => {
     assert.deepEqual(await bodiesIn(setup.admin, topic), ['first'])
   })
 
-  it('is refused if the id or the window is invalid, or nobody would hear of a refusal', async () => {
+  it('is refused if the id or the window is invalid, or the sender would get no response', async () => {
     await using setup = await setUp([topic])
     const { admin, producer } = setup
     for (const id of ['', ' ', 'é'.repeat(129), '\ud83d'])

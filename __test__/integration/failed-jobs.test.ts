@@ -60,8 +60,8 @@ describe('a failed job', () => {
     })
     await consumer.start()
     await until('it is a dead letter', async () => (await admin.messages.countDeadLetters('Hooks')) === 1)
-    const [{ reason }] = (await admin.messages.deadLetterReasons('Hooks')) as unknown as [{ reason: string }]
-    assert.match(reason, /^TypeError: fetch failed: refused by .*; refused by /)
+    const [first] = await admin.messages.deadLetterReasons('Hooks')
+    assert.match(String(first?.reason), /^TypeError: fetch failed: refused by .*; refused by /)
     await admin.messages.replay('Hooks')
     await until('it is back', () => priorities.length === 2)
     assert.deepEqual(priorities, ['2', '2'])

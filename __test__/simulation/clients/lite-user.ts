@@ -165,6 +165,7 @@ export class LiteUser {
 
   async #call(request: (client: StaleClient) => Promise<Response>): Promise<Response | undefined> {
     using client = new StaleClient(this.world.cluster.master.link.address)
+    // A deadline for a master that never responds.
     const timer = setTimeout(() => client[Symbol.dispose](), TIMEOUT_MS)
     return await request(client)
       .catch(() => undefined)

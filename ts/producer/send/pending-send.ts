@@ -48,7 +48,7 @@ import { SendStatus, sendStatusOf } from '../types.js'
 import type { WaitingSend, WaitingSends } from './waiting.js'
 import { timers } from '../../timers.js'
 
-/** How long a retry is assumed to be under way at most. The broker reads so much more of its log to find the original. */
+/** The longest time that a retry is assumed to be in flight. The broker reads so much more of its log to find the original. */
 const MAX_TRANSIT_MS = 10_000
 
 /** LZ4 compresses so many bytes in less time than another thread would cost. */

@@ -12,8 +12,8 @@ use crate::event::EventSink;
 use crate::persist::config_file::ConfigFile;
 use crate::pipeline::lite::export::write_queues;
 
-/// Writes the light queues and `config/lmqConsumerOffset.json`, and returns how many queues those are. `progress` hears of the bytes of
-/// the log that are done, and of all.
+/// Writes the light queues and `config/lmqConsumerOffset.json`, and returns how many queues those are. `progress` receives the processed
+/// and total bytes of the log.
 ///
 /// # Errors
 /// If a broker runs on the directory, it has no lite topics, or a file cannot be read or written.

@@ -10,7 +10,7 @@ const STEP_BYTES: u64 = 16 << 20;
 
 impl MessageStore {
     /// Replaces the light queues of all lite topics by those of the records that are `kept`, which gets their place and log position.
-    /// `progress` hears of the bytes done and of all bytes. They are durable once the store is closed.
+    /// `progress` receives the processed and total bytes. The queues are durable once the store is closed.
     pub fn rewrite_lite_queues(
         &self,
         is_kept: impl Fn(LitePlace<'_>, i64) -> bool,
