@@ -107,10 +107,13 @@ export async function createTopic(
   })
   if (created.code !== 0)
     throw new Error(`${server.side} refuses to create ${topic}: ${created.code} ${created.remark}`)
-  await until(`route of ${topic}`, async () => {
-    const route = await rawCommand(server.nameServerPort, GET_ROUTEINFO_BY_TOPIC, { topic })
-    return route.code === 0
-  })
+  await untilRouted(server, topic)
+}
+
+/** A broker of Apache's that was paused can lose its registration, and repeats it only every 30 s. */
+export async function untilRouted(server: Pick<BenchServer, 'nameServerPort'>, topic: string): Promise<void> {
+  const isRouted = async () => (await rawCommand(server.nameServerPort, GET_ROUTEINFO_BY_TOPIC, { topic })).code === 0
+  await until(`route of ${topic}`, isRouted, { timeoutMs: 60_000 })
 }
 
 /** Sends one message to the topic `StartUp`. @param keys those of the message, none by default */

@@ -1,3 +1,4 @@
+import { EventEmitter, on } from 'node:events'
 import { createRequire } from 'node:module'
 import { startNats } from '../workloads/systems.js'
 import type { Contender } from './contender.js'
@@ -12,7 +13,7 @@ interface Nats {
         get(
           stream: string,
           options: { filterSubjects: string }
-        ): Promise<{ consume(): Promise<AsyncIterable<{ data: Uint8Array }> & { stop(): void }> }>
+        ): Promise<{ consume(options: { callback(message: { data: Uint8Array }): void }): Promise<{ stop(): void }> }>
       }
     }
     close(): Promise<void>
@@ -27,7 +28,7 @@ export async function startJetStream(): Promise<Contender> {
   let connection = await connect()
   let client = connection.jetstream({ timeout: 30_000 })
   const { streams } = await connection.jetstreamManager()
-  await streams.add({ name: 'Sessions', subjects: ['s.*'], storage: 'file' })
+  await streams.add({ name: 'Sessions', subjects: ['s.*'], storage: 'file', max_consumers: 1_000_000 })
   await streams.add({ name: 'Ordinary', subjects: ['ordinary'], storage: 'file' })
   return {
     get pid() {
@@ -35,9 +36,18 @@ export async function startJetStream(): Promise<Contender> {
     },
     send: (name, body) => client.publish(name === undefined ? 'ordinary' : `s.${name}`, body),
     async *read(name, signal) {
-      const messages = await (await client.consumers.get('Sessions', { filterSubjects: `s.${name}` })).consume()
-      signal.addEventListener('abort', () => messages.stop())
-      for await (const { data } of messages) yield data
+      // The client's own iterator does not always end when it is stopped.
+      const arrivals = new EventEmitter()
+      const bodies = on(arrivals, 'body', { signal })
+      const consumer = await client.consumers.get('Sessions', { filterSubjects: `s.${name}` })
+      const consuming = await consumer.consume({ callback: ({ data }) => arrivals.emit('body', data) })
+      try {
+        for await (const [body] of bodies) yield body as Uint8Array
+      } catch (error) {
+        if (!signal.aborted) throw error
+      } finally {
+        consuming.stop()
+      }
     },
     kill: () => server.kill(),
     async restart() {

@@ -3,7 +3,7 @@ import { PEER_VERSION, peerClassPath } from '../../../__test__/interop/helpers/j
 import { ProcessCluster } from '../../../__test__/interop/helpers/process-cluster.js'
 import { freeLog } from '../disk.js'
 import { Load } from '../load.js'
-import { type BenchServer, createTopic, startApache, startNative } from '../servers.js'
+import { type BenchServer, createTopic, startApache, startNative, untilRouted } from '../servers.js'
 import { installKafka, startKafka } from './kafka.js'
 import { REAL_TOPIC, type Row } from './rows.js'
 
@@ -65,7 +65,10 @@ async function withOurClient(server: BenchServer): Promise<Server> {
   return {
     pids: server.pids,
     pausedPids: server.pids,
-    withLoad: eachInNew(() => ourLoad(`127.0.0.1:${server.nameServerPort}`)),
+    withLoad: eachInNew(async () => {
+      await untilRouted(server, REAL_TOPIC)
+      return ourLoad(`127.0.0.1:${server.nameServerPort}`)
+    }),
     free: () => freeLog(server, { backlog: 0, bodyBytes: 0 }),
     [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]()
   }
@@ -79,7 +82,7 @@ async function startApachesPair(): Promise<Server> {
   return {
     ...common,
     pausedPids: [...server.pids, ...load.pids],
-    withLoad: work => work(load),
+    withLoad: work => untilRouted(server, REAL_TOPIC).then(() => work(load)),
     async [Symbol.asyncDispose]() {
       await load[Symbol.asyncDispose]()
       await server[Symbol.asyncDispose]()
