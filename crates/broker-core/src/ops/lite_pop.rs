@@ -9,7 +9,7 @@ use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::{GetResult, GetStatus};
 use smol_str::SmolStr;
 
-use super::backlog::{read_in_background, recent_from};
+use super::backlog::{recent_from, turn_in_background};
 use super::lite_members::{check_read, touch};
 use super::pop::{MAX_BYTES, PopRequest, Popped, PoppedMessage, check_amounts};
 use super::pop_hold::OnPopped;
@@ -269,15 +269,9 @@ impl HeldPop {
     }
 
     fn continue_in_background(self: Box<Self>, core: &Arc<Core>) {
-        let (channel, mut held) = (Arc::clone(&self.interest.channel), Some(self));
-        let queued = read_in_background(core, &channel, || {
-            let held = held.take();
-            move |core, records| {
-                held.into_iter().for_each(|held| held.turn(core, true, records));
-                core.waiters.wake_called(records);
-            }
-        });
-        if let Some((held, refusal)) = held.zip(queued.err()) {
+        let channel = Arc::clone(&self.interest.channel);
+        let refused = turn_in_background(core, &channel, self, |held, core, records| held.turn(core, true, records));
+        if let Some((held, refusal)) = refused {
             (held.respond)(Err(refusal), &[]);
         }
     }

@@ -11,7 +11,7 @@ use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::{GetResult, GetStatus, MessageFilter};
 use smol_str::SmolStr;
 
-use super::backlog::{overload, read_in_background, recent_from};
+use super::backlog::{overload, recent_from, turn_in_background};
 use super::pull::{OnPulled, PullRequest, Pulled, outcome};
 use super::pull_check::{Permitted, check_pull};
 use crate::context::Core;
@@ -209,15 +209,9 @@ impl HeldPull {
     }
 
     fn continue_in_background(self: Box<Self>, core: &Arc<Core>) {
-        let (channel, mut held) = (Arc::clone(&self.interest.channel), Some(self));
-        let queued = read_in_background(core, &channel, || {
-            let held = held.take();
-            move |core, records| {
-                held.into_iter().for_each(|held| held.turn(core, None, records));
-                core.waiters.wake_called(records);
-            }
-        });
-        if let Some((mut held, refusal)) = held.zip(queued.err()) {
+        let channel = Arc::clone(&self.interest.channel);
+        let refused = turn_in_background(core, &channel, self, |held, core, records| held.turn(core, None, records));
+        if let Some((mut held, refusal)) = refused {
             (held.respond)(Err(refusal), &[]);
         }
     }
