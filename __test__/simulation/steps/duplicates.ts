@@ -1,5 +1,4 @@
 /** Sends that are repeated: by the producer because a response was lost, and by the application with a deduplication id. */
-import { setTimeout as sleep } from 'node:timers/promises'
 import * as fc from 'fast-check'
 import { toInit } from '../clients/producers.js'
 import type { SentMessage } from '../model/message.js'
@@ -11,14 +10,15 @@ import { SEND_STEPS, track } from './sends.js'
 import { ensureTopic } from './topics.js'
 import { WAITING_STEPS } from './waiting.js'
 
-/** Drops the connections to the master once it has had time to store what `send` sends. */
+/** Drops the connections to the master once it has responded to what `send` sends. */
 async function losingResponses({ cluster }: World, send: () => Promise<void> | void): Promise<void> {
   const { link } = cluster.master
+  const held = link.holdSendResponses()
   const sent = send()
-  link.holdSendResponses(true)
-  await sleep(80)
+  // A send that is refused, or has no response, ends by itself.
+  await Promise.race([held, Promise.allSettled([sent])])
   link.dropConnections()
-  link.holdSendResponses(false)
+  link.passSendResponses()
   await sent
 }
 

@@ -48,7 +48,8 @@ export class Link {
   readonly #connections = new Set<Connection>()
   #target: number | undefined
   #hangs = false
-  #holdsSendResponses = false
+  /** Set while the responses to sends are held: the connections that have one, and who waits for the first. */
+  #heldSends: { readonly sockets: Set<Socket>; readonly onHeld: () => void } | undefined
   #stalledClient: string | undefined
 
   constructor(private readonly wiring?: Wiring) {}
@@ -104,9 +105,13 @@ export class Link {
     this.release()
   }
 
-  /** Holds back a connection's responses from the first one to a send on. */
-  holdSendResponses(holds: boolean): void {
-    this.#holdsSendResponses = holds
+  /** Holds back a connection's responses from the next one to a send on. Resolves when one is held. */
+  holdSendResponses(): Promise<void> {
+    return new Promise(onHeld => (this.#heldSends = { sockets: new Set(), onHeld }))
+  }
+
+  passSendResponses(): void {
+    this.#heldSends = undefined
     this.release()
   }
 
@@ -139,11 +144,14 @@ export class Link {
     const client = (): string | undefined => (name ??= firstBytes && wiring?.clientOf(firstBytes))
     const isBlocked = (from?: string, to?: string): boolean =>
       this.#hangs || isStalled() || (from !== undefined && to !== undefined && wiring!.isCut(from, to))
-    let hasSent = false
-    server.on('data', (bytes: Buffer) => (hasSent ||= bytes.includes('MSG_REGION') && bytes.includes('queueOffset')))
+    server.on('data', (bytes: Buffer) => {
+      if (!bytes.includes('MSG_REGION') || !bytes.includes('queueOffset')) return
+      this.#heldSends?.sockets.add(socket)
+      this.#heldSends?.onHeld()
+    })
     const flows = [
       new Flow(socket, server, () => isBlocked(client(), wiring?.server)),
-      new Flow(server, socket, () => (this.#holdsSendResponses && hasSent) || isBlocked(wiring?.server, client()))
+      new Flow(server, socket, () => this.#heldSends?.sockets.has(socket) || isBlocked(wiring?.server, client()))
     ]
     const connection = { flows, client }
     this.#connections.add(connection)
