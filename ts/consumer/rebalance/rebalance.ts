@@ -4,9 +4,10 @@ import { queueWithNamespace, queueWithoutNamespace, withoutNamespace } from '../
 import { DuplicateIdDetector } from '../../client/duplicate-id-detector.js'
 import { mapPaced } from '../../client/paced.js'
 import type { ErrorReporter } from '../../diagnostics.js'
-import { toError } from '../../errors.js'
+import { BrokerError, toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { compareMessageQueues, compareText } from '../../message/message-queue.js'
+import { ResponseCode } from '../../remoting/request-code.js'
 import type { TopicRouteData } from '../../route/topic-route-data.js'
 import { subscribeQueues } from '../../route/topic-route-data.js'
 import type { Assignment } from '../queues/assignment.js'
@@ -36,6 +37,8 @@ export class Rebalance {
   readonly #search: TopicSearch
   readonly #duplicateIds: DuplicateIdDetector
   readonly #subscriptionWatch: SubscriptionWatch
+  /** The brokers that have refused the latest request for the members. */
+  readonly #refusedBy = new Set<string>()
   #lastMembers = ''
 
   constructor(
@@ -152,7 +155,17 @@ export class Rebalance {
   async #membersAt(address: string): Promise<readonly string[]> {
     const { brokerApi } = this.#instance
     const { consumerGroup } = this.#config
-    const members = await brokerApi.getConsumerIdList(address, consumerGroup, this.#instance.waitOptions())
+    let members: string[]
+    try {
+      members = await brokerApi.getConsumerIdList(address, consumerGroup, this.#instance.waitOptions())
+    } catch (error) {
+      // After a reconnect this request can overtake the heartbeat, and the broker then refuses it because the group has no member.
+      const isEmpty = error instanceof BrokerError && error.responseCode === ResponseCode.SYSTEM_ERROR
+      if (!isEmpty || this.#refusedBy.has(address)) throw error
+      this.#refusedBy.add(address)
+      return []
+    }
+    this.#refusedBy.delete(address)
     this.#duplicateIds.check(consumerGroup, members)
     members.sort(compareText)
     if (members.join() !== this.#lastMembers) this.#assignment.membersChanged()

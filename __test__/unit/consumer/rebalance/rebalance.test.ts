@@ -402,3 +402,15 @@ describe('members of a group that subscribe to different things', () => {
     }
   })
 })
+
+describe('a broker that knows no member of the group', () => {
+  it('is reported only if it still knows none at the next rebalance', async t => {
+    const member = new Member(t)
+    member.remoting.answers.set(RequestCode.GET_CONSUMER_LIST_BY_GROUP, () => ({ code: 1, remark: 'no consumer' }))
+    await member.start()
+    assert.deepEqual(member.reports.slice(), [])
+    await member.pass(1_000)
+    assert.match(member.reports.join(), /rebalancing topic T: .*no consumer/)
+    await member.consumer.shutdown()
+  })
+})
