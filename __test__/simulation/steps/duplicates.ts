@@ -11,7 +11,7 @@ import { ensureTopic } from './topics.js'
 import { WAITING_STEPS } from './waiting.js'
 
 /** Drops the connections to the master once it has responded to what `send` sends. */
-async function losingResponses({ cluster }: World, send: () => Promise<void> | void): Promise<void> {
+async function losingResponses({ cluster, model }: World, send: () => Promise<void> | void): Promise<void> {
   const { link } = cluster.master
   const held = link.holdSendResponses()
   const sent = send()
@@ -19,6 +19,8 @@ async function losingResponses({ cluster }: World, send: () => Promise<void> | v
   await Promise.race([held, Promise.allSettled([sent])])
   link.dropConnections()
   link.passSendResponses()
+  // The responses to pops are lost with them, and a client does not report every failure of an outage.
+  for (const subscriber of model.subscribers) subscriber.popLostAt = model.next()
   await sent
 }
 
