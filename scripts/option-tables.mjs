@@ -55,4 +55,17 @@ function settings(which) {
   return { head: ['Setting', 'Default', 'Meaning'], rows }
 }
 
-checkTables('options', name => (name.includes('#') ? options(name) : settings(name)))
+const PUSH_CONSUMER = 'consumer/config/options.ts#OWN_OPTIONS'
+
+/** The other consumers' tables only name the options that they share with a `PushConsumer`. */
+function withoutRepeats(name) {
+  const { head, rows } = options(name)
+  if (!name.startsWith('consumer/') || name === PUSH_CONSUMER) return { head, rows }
+  const described = new Set(options(PUSH_CONSUMER).rows.map(String))
+  const shared = rows.filter(row => described.has(String(row)))
+  const named =
+    shared.length === 0 ? [] : [[shared.map(([option]) => option).join(', '), '', 'As for a `PushConsumer`.']]
+  return { head, rows: [...named, ...rows.filter(row => !shared.includes(row))] }
+}
+
+checkTables('options', name => (name.includes('#') ? withoutRepeats(name) : settings(name)))

@@ -1,7 +1,7 @@
 /**
  * The codec crate defines the codes; this checks the other places that list them:
  * - ts/remoting/request-code.ts must have the same numbers under the same names;
- * - the table in docs/compatibility.md must list what client, broker and name server handle, according to their
+ * - the table in docs/protocol.md must list what client, broker and name server handle, according to their
  *   sources.
  *
  * `node scripts/request-codes.mjs` checks, `--write` writes the table.
@@ -45,7 +45,7 @@ function dispatched(...files) {
   )
 }
 
-/** The components that send or handle each request. */
+/** The requests that each part sends or handles. */
 function table() {
   const codes = rustCodes('request_code')
   const sources = readdirSync(new URL('../ts/', import.meta.url), { recursive: true }).filter(name =>
@@ -55,15 +55,11 @@ function table() {
   const client = new Set(uses.map(([, name]) => name))
   const broker = new Set(read('crates/broker/src/front/table.rs').match(/\b[A-Z][A-Z\d_]+\b/g))
   const nameServer = dispatched('crates/namesrv/src/processor.rs', 'crates/controller/src/requests.rs')
-  const rows = [...codes]
-    .filter(([name]) => client.has(name) || broker.has(name) || nameServer.has(name))
-    .sort(([, a], [, b]) => a - b)
-    .map(([name, code]) => [
-      String(code),
-      name,
-      ...[client, broker, nameServer].map(set => (set.has(name) ? 'yes' : ''))
-    ])
-  return { head: ['Code', 'Request', 'Client', 'Broker', 'Name server'], rows }
+  const rows = Object.entries({ Client: client, Broker: broker, 'Name server': nameServer }).map(([part, names]) => {
+    const numbers = [...codes].filter(([name]) => names.has(name)).map(([, code]) => code)
+    return [part, numbers.sort((a, b) => a - b).join(', ')]
+  })
+  return { head: ['Part', 'Request codes'], rows }
 }
 
 compare('RequestCode', 'request_code')

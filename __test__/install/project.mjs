@@ -40,9 +40,6 @@ const TSCONFIG = {
   include: ['*.mts', '*.cts']
 }
 
-/** What the example of the README prints. The message can arrive before the producer has its answer. */
-const PRINTED = /^received paid order 1\nsent SEND_OK [0-9A-F]{32}$/
-
 export class Project {
   directory = mkdtempSync(join(tmpdir(), 'rocketmq-native-project-'))
 
@@ -85,8 +82,7 @@ export class Project {
   async runExample() {
     await this.node('node_modules/typescript/bin/tsc')
     for (const program of ['module.mjs', 'common.cjs']) {
-      const lines = (await this.node(program)).trimEnd().split('\n')
-      assert.match(lines.sort().join('\n'), PRINTED)
+      assert.equal(await this.node(program), 'received order 1\n')
     }
   }
 

@@ -138,9 +138,7 @@ describe('the packed package', () => {
 
   for (const name of READMES) {
     it(`runs the example of ${name}`, async () => {
-      // The message can arrive before the send resolves.
-      const lines = (await node(`${name}.mjs`)).trimEnd().split('\n').sort()
-      assert.match(lines.join('\n'), /^received paid order 1\nsent SEND_OK [0-9A-F]{32}$/)
+      assert.equal(await node(`${name}.mjs`), 'received order 1\n')
     })
   }
 })

@@ -87,8 +87,8 @@ describe('the tracing channel of sends', () => {
     await using at = await scene(stored)
     await at.producer.send(MESSAGE)
     const docs = readFileSync(join(repositoryRoot(), 'docs', 'observability.md'), 'utf8')
-    const table = /\| `SendEvent` [^\n]*\n[^\n]*\n((?:\|[^\n]*\n)+)/.exec(docs)?.[1] ?? ''
-    const promised = [...table.matchAll(/^\| `(\w+)`/gm)].map(([, name]) => name)
+    const fields = /A `SendEvent` has ([^.]*)\./.exec(docs)?.[1] ?? ''
+    const promised = [...fields.matchAll(/`(\w+)`/g)].map(([, name]) => name)
     assert.deepEqual(Object.keys(said[0]![1]), promised)
   })
 
