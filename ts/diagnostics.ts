@@ -90,9 +90,9 @@ function detailOf(error: Error): string {
 }
 
 /** Calls a user callback. Its exception is rethrown as uncaught, and interrupts nothing here. */
-export function guarded(tell: () => void): void {
+export function guarded(callback: () => void): void {
   try {
-    tell()
+    callback()
   } catch (thrown) {
     process.nextTick(() => {
       throw thrown

@@ -138,6 +138,9 @@ export class ProtocolError extends RocketMQError {
 /** The response codes of transient conditions. */
 const RETRYABLE_RESPONSE_CODES: ReadonlySet<number> = new Set([2, 14, 215, 1500])
 
+/** Apache's servers end many remarks with this link, whatever the cause (`common/help/FAQUrl.java#suggestTodo`). */
+const FAQ_LINK = /\s*See https?:\/\/rocketmq\.apache\.org\S* for further details\./
+
 /** A broker or name server returned an error. */
 export class BrokerError extends RocketMQError {
   readonly code = 'RMQ_BROKER'
@@ -152,7 +155,8 @@ export class BrokerError extends RocketMQError {
   readonly requestCode: number
 
   constructor(responseCode: number, remark: string | undefined, brokerAddr: string, requestCode: number) {
-    super(`request ${requestCode} to ${brokerAddr} was answered with CODE: ${responseCode} DESC: ${remark ?? ''}`)
+    const reason = remark?.replace(FAQ_LINK, '').trim() || 'no reason was given'
+    super(`${brokerAddr} rejected the request: ${reason} (response code ${responseCode}, request code ${requestCode})`)
     this.responseCode = responseCode
     this.remark = remark ?? ''
     this.brokerAddr = brokerAddr
@@ -281,7 +285,7 @@ export function asRocketMQError(thrown: unknown): RocketMQError {
 }
 
 /** A suffix that suggests `doctor`, for errors whose cause is visible only on the servers. */
-export function doctorLooks(topic?: string): string {
+export function doctorHint(topic?: string): string {
   const options = `-n <name server>${topic === undefined ? '' : ` -t ${topic}`}`
   return `; npx rocketmq-native doctor ${options} can diagnose it`
 }
@@ -311,6 +315,12 @@ export function quoted(given: unknown): string {
 function quotedText(given: string): string {
   const text = JSON.stringify(shortened(given))
   return given.length <= MAX_QUOTED_CHARACTERS ? text : `${text} (${given.length} characters)`
+}
+
+/** Like {@link quoted}, but a name is shown in full if it consists of short words, as keys and tokens do not. */
+export function quotedName(given: string): string {
+  const isReadable = given.length <= 64 && given.split(/[ ./:_-]/).every(word => /^[\p{L}\d*#]{0,16}$/u.test(word))
+  return isReadable ? JSON.stringify(given) : quoted(given)
 }
 
 /** A string as {@link quoted} shows it, without quotes and length. */

@@ -69,6 +69,6 @@ describe('the commands of administration with two clusters', () => {
     await using groups = cli('groups', '-n', nameServer.address)
     assert.equal(await groups.exited(), 0, groups.stderr)
     assert.match(groups.stdout, /\nWestern /)
-    assert.match(groups.stderr, /^broker busy is omitted: .*busy\n$/)
+    assert.match(groups.stderr, /^broker busy is omitted: .*busy \(response code 2, .*\)\n$/)
   })
 })

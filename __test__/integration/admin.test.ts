@@ -21,9 +21,9 @@ describe('an admin client', () => {
 
   it('has the life of the other clients', async () => {
     const admin = new Admin({ namesrvAddr: server.nameServerAddress })
-    await assert.rejects(admin.topics.list(), /the admin client is not running \(CREATE_JUST\)/)
+    await assert.rejects(admin.topics.list(), /the admin client is not running: call start/)
     await admin.start()
-    await assert.rejects(admin.start(), /once only/)
+    await assert.rejects(admin.start(), /only once: it is already running/)
     await admin.shutdown()
     await assert.rejects(admin.topics.list(), /it was shut down; create a new one/)
   })

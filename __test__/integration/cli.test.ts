@@ -22,7 +22,7 @@ describe('rocketmq-native broker', () => {
     await using send = cli('send', '-n', nameServer, '-t', 'Cli', '--count', '3', 'hello')
     assert.equal(await send.exited(), 0)
     assert.equal(await broker.interrupt(), 0)
-    assert.match(broker.stdout, /\n3 messages stored, 0 given out, .*\nstopped in \d+ ms, everything is on disk\n$/)
+    assert.match(broker.stdout, /\n3 messages stored, 0 delivered, .*\nstopped in \d+ ms, everything is on disk\n$/)
     assert.ok(!existsSync(join(directory.path, 'abort')))
   })
 
@@ -266,11 +266,13 @@ describe('rocketmq-native send and consume', () => {
     await send.failsWith(/cannot write the output: ENOSPC/)
   })
 
-  it('leave with one line when no name server answers', async () => {
+  it('leave with one line when no name server responds', async () => {
     await using send = cli('send', '-n', '127.0.0.1:1', '-t', 'Nobody', 'x')
-    await send.failsWith(/no name server answers \(127\.0\.0\.1:1: cannot connect.* from the option --name-server:/)
+    await send.failsWith(/no name server responds \(127\.0\.0\.1:1: cannot connect.* from the option --name-server:/)
     await using consume = cli('consume', '-n', '127.0.0.1:1', '-t', 'Nobody')
-    await consume.failsWith(/no name server answers \(127\.0\.0\.1:1: cannot connect/)
+    await consume.failsWith(/no name server responds \(127\.0\.0\.1:1: cannot connect/)
+    await using topics = new Cli(['topics', 'ls'], { NAMESRV_ADDR: '127.0.0.1:1' })
+    await topics.failsWith(/from the environment variable NAMESRV_ADDR:/)
   })
 })
 

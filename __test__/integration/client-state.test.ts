@@ -87,7 +87,7 @@ describe('a producer', () => {
     await sendTexts(producer, 'Abort', ['goes on working'])
   })
 
-  it('says that no name server answers', async () => {
+  it('says that no name server responds', async () => {
     await using producer = new Producer({
       namesrvAddr: '127.0.0.1:1',
       producerGroup: 'lonely',

@@ -5,7 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { MessageExt, PushConsumerOptions, Server } from '../../ts/index.js'
 import { Admin, ConsumeTimeoutError, Message, PushConsumer, startServer } from '../../ts/index.js'
 import { until } from '../interop/helpers/until.js'
-import { startProducer } from './helpers/clients.js'
+import { gateway, startProducer } from './helpers/clients.js'
 
 describe('a failed job', () => {
   let server: Server
@@ -41,6 +41,33 @@ describe('a failed job', () => {
     })
   }
 
+  for (const consumeMode of ['PULL', 'POP'] as const) {
+    it(`is reported and counted while it runs on after its timeout: ${consumeMode}`, async () => {
+      const topic = `Deaf${consumeMode}`
+      await using producer = await startProducer(server)
+      await producer.send({ topic, body: 'slow' })
+      const errors: string[] = []
+      const onError = (error: Error) => errors.push(error.message)
+      await using consumer = worker(topic, { consumeMode, consumeTimeoutMs: 50, retry: { attempts: 1 }, onError })
+      const end = gateway()
+      consumer.subscribe(topic, '*', () => end.passed)
+      await consumer.start()
+      await until('it is reported again', () => errors.length === 2)
+      assert.match(errors[1]!, /still processing .* beside its retry \(overdue calls: 1\).*timeoutSignal/)
+      assert.equal((await consumer.health()).overdueCalls, 1)
+      end.open()
+      await until('it has ended', async () => (await consumer.health()).overdueCalls === 0)
+    })
+  }
+
+  it('is refused with the name of the limit if its delay is too long', async () => {
+    await using producer = await startProducer(server)
+    await assert.rejects(
+      producer.send({ topic: 'Later', body: 'x', delayMs: 7 * 86_400_000 }),
+      /: the send to topic Later failed on broker \S+ after \d+ ms: .*response code 13.*timerMaxDelaySec$/
+    )
+  })
+
   it('has one time limit', () => {
     assert.throws(() => worker('Both', { consumeTimeout: 1, consumeTimeoutMs: 1 }), /mutually exclusive/)
   })
@@ -53,7 +80,7 @@ describe('a failed job', () => {
     const priorities: unknown[] = []
     await using consumer = worker('Hooks', { retry: { attempts: 1 } })
     consumer.subscribe('Hooks', '*', message => {
-      if (priorities.push(message.getProperty('_SYS_MSG_PRIORITY_')) > 1) return
+      if (priorities.push(message.priority) > 1) return
       const [first, second] = [new Error('refused by ::1'), new Error('refused by 127.0.0.1')]
       first.cause = first
       throw new TypeError('fetch failed', { cause: new AggregateError([first, second]) })
@@ -64,6 +91,6 @@ describe('a failed job', () => {
     assert.match(String(first?.reason), /^TypeError: fetch failed: refused by .*; refused by /)
     await admin.messages.replay('Hooks')
     await until('it is back', () => priorities.length === 2)
-    assert.deepEqual(priorities, ['2', '2'])
+    assert.deepEqual(priorities, [2, 2])
   })
 })

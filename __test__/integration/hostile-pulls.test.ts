@@ -94,7 +94,7 @@ describe('a consumer whose broker answers a pull', () => {
       assert.ok(reports[0]!.error instanceof ProtocolError)
       assert.match(
         reports[0]!.error.message,
-        new RegExp(`answered a pull with code ${code}, but not with .*nextBeginOffset`)
+        new RegExp(`responded to a pull with code ${code}, but without .*nextBeginOffset`)
       )
       assert.deepEqual(
         committed().filter(offset => offset !== '100'),

@@ -127,6 +127,28 @@ describe('the packed package', () => {
     for (const program of ['otel.mjs', 'otel.cjs']) assert.equal(await node(program), '')
   })
 
+  it('gives thread handlers to who has piscina, and needs it of nobody else', async () => {
+    await assert.rejects(node('-e', `require('rocketmq-native/threads')`), /Cannot find module 'piscina'/)
+    symlinkSync(join(repositoryRoot, 'node_modules', 'piscina'), join(project, 'node_modules', 'piscina'), 'junction')
+    writeFileSync(join(project, 'job.cjs'), 'module.exports = message => message.body.toString()')
+    const program = `
+      import { Producer, PushConsumer, startServer } from 'rocketmq-native'
+      import { threadHandler } from 'rocketmq-native/threads'
+      const server = await startServer()
+      const namesrvAddr = server.nameServerAddress
+      const producer = new Producer({ namesrvAddr, producerGroup: 'p' })
+      await producer.start()
+      await producer.send({ topic: 'T', body: 'done' })
+      const consumer = new PushConsumer({ namesrvAddr, consumerGroup: 'c' })
+      const job = threadHandler(new URL('job.cjs', import.meta.url))
+      const result = new Promise(resolve => consumer.subscribe('T', '*', async (...given) => resolve(await job(...given))))
+      await consumer.start()
+      console.log(await result)
+      for (const each of [consumer, producer, server]) await each.shutdown()`
+    writeFileSync(join(project, 'threads.mjs'), program)
+    assert.equal((await node('threads.mjs')).trim(), 'done')
+  })
+
   it('brings the command line', async () => {
     const { bin } = JSON.parse(readFileSync(join(project, 'node_modules/rocketmq-native/package.json'), 'utf8')) as {
       bin: Record<string, string>

@@ -230,7 +230,7 @@ describe('the options of servers', () => {
     [{ host: 'not-an-ip' }, /option host must be an IP address/],
     [{ dataDir: 5 }, /option dataDir must be a directory/],
     [{ dataDir: null }, /option dataDir must be a directory/],
-    [{ dataDir: ' x' }, /option dataDir must be a directory, with no blanks around it, not " x"/],
+    [{ dataDir: ' x' }, /option dataDir must be a directory, without surrounding whitespace, not " x"/],
     [{ advertise: 5 }, /option advertise must be a host name/],
     [{ advertise: 'a b' }, /option advertise must be a host name or an IP address, not "a b"/],
     [{ advertise: null }, /option advertise must be a host name/],

@@ -66,7 +66,7 @@ describe('a body that cannot be decompressed', () => {
       ['good']
     )
     await until('it is a dead letter', async () => (await deadLettersOf('Lite')) === 1)
-    assert.match(reports[0]!.message, /does not inflate/)
+    assert.match(reports[0]!.message, /cannot be decompressed/)
     await consumer.commit()
     consumer.subscribe('%DLQ%Lite')
     await until('the group has passed its dead letter', async () => {

@@ -169,7 +169,10 @@ describe("our client on Apache's broker with ACL 2.0", () => {
     assert.equal(await signed.exited(), 0, signed.stderr)
     await using unsigned = new Cli(send)
     assert.equal(await unsigned.exited(), 1)
-    assert.match(unsigned.stderr, /requires signed requests: set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY\)\n$/)
+    assert.match(
+      unsigned.stderr,
+      /requires signed requests: set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY\) \(response code \d+, .*\)\n$/
+    )
   })
 
   for (const serializeType of ['JSON', 'ROCKETMQ'] as const) {
@@ -317,7 +320,7 @@ describe("our client on Apache's broker with ACL 2.0", () => {
 
   it('a client without credentials is refused, and the error names the option', async () => {
     const error = await refusal(undefined)
-    assert.match(error.message, /give the option credentials/)
+    assert.match(error.message, /set the option credentials/)
   })
 
   it('a topic without permission is refused, and the error names user, topic and remedy', async () => {

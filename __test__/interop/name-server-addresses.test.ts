@@ -161,7 +161,7 @@ describe("a producer finds Apache's name servers", () => {
     assert.deepEqual([...paths], ['/rocketmq/shop-u1?nofix=1'])
   })
 
-  it('by a function, which is asked again as soon as no name server answers', async t => {
+  it('by a function, which is asked again as soon as no name server responds', async t => {
     const lost = await ApacheNameServer.start()
     t.after(() => lost[Symbol.asyncDispose]())
     let list: string[] = [lost.address]
@@ -187,7 +187,7 @@ describe("a producer finds Apache's name servers", () => {
     )
     assert.ok(error instanceof RouteError, String(error))
     for (const { address } of [first, second]) {
-      assert.match(error.message, new RegExp(`no name server answers .*${address}: .*from the option namesrvAddr`))
+      assert.match(error.message, new RegExp(`no name server responds .*${address}: .*from the option namesrvAddr`))
     }
     assert.equal((await producer.send(known)).sendStatus, 'SEND_OK')
   })

@@ -93,7 +93,7 @@ describe("a send that Apache's broker refuses", () => {
     const { error, codes } = await failure(producer.send(batch))
     const { SYSTEM_ERROR } = ResponseCode
     assert.deepEqual(codes, [SYSTEM_ERROR, SYSTEM_ERROR, SYSTEM_ERROR])
-    assert.match(error.message, /sent 3 times.*message body size exceeded/)
+    assert.match(error.message, /after 3 attempts.*message body size exceeded/)
     // Cut to the size that it takes.
     const results = await producer.sendBatch(batch, { maxBytes: MAX_MESSAGE_BYTES - 1_000 })
     assert.ok(results.every(({ sendStatus }) => sendStatus === 'SEND_OK'))

@@ -8,7 +8,7 @@ import { type Edge, findCycles } from './helpers/cycles.js'
 /** Modules of ts/ from the top down; modules in one line may not know each other, but for the pairs below. */
 const LAYERS = [
   ['index'],
-  ['cli', 'testing', 'telemetry'],
+  ['cli', 'testing', 'telemetry', 'threads'],
   ['console', 'cluster'],
   ['doctor'],
   ['producer', 'consumer', 'admin', 'server', 'store'],

@@ -38,7 +38,9 @@ describe('errors', () => {
   it('a broker error says who answered what to which request', () => {
     const { message, responseCode, remark, brokerAddr, requestCode } = new errors.BrokerError(13, 'bad', 'a:1', 310)
     assert.deepEqual([responseCode, remark, brokerAddr, requestCode], [13, 'bad', 'a:1', 310])
-    assert.match(message, /310.*a:1.*13.*bad/)
+    assert.equal(message, 'a:1 rejected the request: bad (response code 13, request code 310)')
+    const linked = 'bad\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.'
+    assert.equal(new errors.BrokerError(13, linked, 'a:1', 310).message, message)
   })
 
   it('a send error takes cause, response code and retryability from its last attempt', () => {

@@ -25,10 +25,10 @@ export async function readParentInfo(
 export async function readLiteGroupInfo(
   requests: AdminRequests,
   address: string,
-  asked: { readonly group: string; readonly liteTopic?: string; readonly topK?: number },
+  request: { readonly group: string; readonly liteTopic?: string; readonly topK?: number },
   options: AdminCallOptions
 ): Promise<ResponseBody> {
-  const fields = { topK: 1, ...asked }
+  const fields = { topK: 1, ...request }
   const { body } = await requests.invoke(address, RequestCode.GET_LITE_GROUP_INFO, { fields }, options)
   return ResponseBody.parse('the lite group', body)
 }

@@ -197,7 +197,7 @@ export class LiteTopicAdmin {
     const info = await readParentInfo(this.#requests, address, parent, options)
     if (group === undefined || byLag !== true || prefix !== '') {
       throw new NotSupportedError(
-        `broker ${brokerName} is Apache's and cannot list the lite topics of ${parent}: ask for one group's names by lag, without a prefix`
+        `broker ${brokerName} is Apache's and cannot list the lite topics of ${parent}: list one group's names by lag, without a prefix`
       )
     }
     if (!info.texts('groups').includes(group))

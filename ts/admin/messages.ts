@@ -8,7 +8,7 @@ import { InvalidArgumentError, quoted, toError } from '../errors.js'
 import { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import type { MessageInit } from '../message/message.js'
-import { Message } from '../message/message.js'
+import { Message, withoutPriorityField } from '../message/message.js'
 import type { LongLike } from '../message/record.js'
 import { toLong } from '../message/record.js'
 import { deadLetterTopicOf } from '../message/topics.js'
@@ -175,7 +175,7 @@ export class MessageAdmin {
     message: Pick<MessageInit, 'topic' | 'body' | 'tags' | 'keys' | 'orderingKey' | 'liteTopic' | 'properties'>,
     options: AdminCallOptions = {}
   ): Promise<string> {
-    const created = new Message(message)
+    const created = withoutPriorityField(new Message(message))
     checkSendTopic(created.topic)
     if (created.body.length === 0) throw new InvalidArgumentError('the message body is empty')
     if (created.delayed) throw new InvalidArgumentError('publish() does not support delays: use a Producer')

@@ -14,13 +14,13 @@ import type { MessageExt } from '../message/message-ext.js'
 import { createUniqueId } from '../message/message-id.js'
 import type { Message } from '../message/message.js'
 import { messageFromStored } from '../message/message.js'
-import { MessageConst, encodeProperty } from '../message/properties.js'
+import { MessageConst, encodeProperty, userProperties } from '../message/properties.js'
 import { COMPRESSION_FLAGS } from '../message/sys-flag.js'
 import { deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
 import type { ClientAdmin } from './clients.js'
 import { readMembers } from './group-members.js'
 import { readLiteGroupInfo } from './lite-groups.js'
-import { ORIGINAL_MSG_ID, originOf, userProperties } from './message-content.js'
+import { ORIGINAL_MSG_ID, originOf } from './message-content.js'
 import { queueOf } from './read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
 import { unlessRefused } from './requests.js'
@@ -66,11 +66,9 @@ export function sendCopy(
   systemProperties: string,
   options: AdminCallOptions
 ): Promise<SentIds> {
-  const { body, tags, keys, flag, orderingKey, liteTopic, msgId } = message
+  const { body, tags, keys, flag, orderingKey, liteTopic, priority, msgId } = message
   const properties = { [ORIGINAL_MSG_ID]: msgId, ...userProperties(message.properties) }
-  const copy = messageFromStored({ topic, body, tags, keys, flag, orderingKey, liteTopic, properties })
-  const priority = Number(message.getProperty(MessageConst.PRIORITY))
-  if (Number.isSafeInteger(priority) && priority >= 0) copy.priority = priority
+  const copy = messageFromStored({ topic, body, tags, keys, flag, orderingKey, liteTopic, priority, properties })
   // Keeps the compression type, and the flag of a body that could not be decompressed.
   const sysFlag = message.sysFlag & COMPRESSION_FLAGS
   return sendMessage(requests, copy, options, { sysFlag, properties: systemProperties })

@@ -62,7 +62,7 @@ export class ReplicaAdmin {
     }
     if (errors.length > 0 && !errors.some(error => error instanceof NotSupportedError)) throw errors[0]!
     throw new NotSupportedError(
-      `no controller runs at ${controllers.join(', ')}: start the nodes with --peers, or give the addresses of Apache's controllers`
+      `no controller runs at ${controllers.join(', ')}: start the nodes with --peers, or pass the addresses of Apache's controllers`
     )
   }
 

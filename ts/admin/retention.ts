@@ -189,10 +189,10 @@ async function invoke(
     return ResponseBody.parse('the stored messages', (await requests.invoke(address, code, { fields }, options)).body)
   } catch (cause) {
     if (!(cause instanceof NotSupportedError)) throw cause
-    const lacks =
+    const limitation =
       fields.before === undefined
         ? `does not report the retention and size of topic ${fields.topic}`
         : `cannot purge topic ${fields.topic}; reset the offsets of its groups instead`
-    throw new NotSupportedError(`broker ${brokerName} is Apache's or an earlier release, and ${lacks}`, { cause })
+    throw new NotSupportedError(`broker ${brokerName} is Apache's or an earlier release, and ${limitation}`, { cause })
   }
 }

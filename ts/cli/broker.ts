@@ -21,7 +21,7 @@ import {
 import { type LogFlags, ServerLog, addLogFlags } from './server-log.js'
 import { quotedAddress } from './shell.js'
 import { counted, grouped } from '../format.js'
-import { goOnWithoutReader, print, stopSignal, untilStopped } from './terminal.js'
+import { ignoreOutputErrors, print, stopSignal, untilStopped } from './terminal.js'
 import { VERSION } from './version.js'
 
 interface Options extends ConsoleCommandOptions, TlsFlags, LogFlags {
@@ -53,11 +53,11 @@ const SECURITY_FLAGS = {
 }
 
 const NOTES = `
-Messages, offsets and topics are kept in the data directory, in Apache's format;
-the same directory brings them back. Options win over the file given with -c.
-Ctrl-C finishes the requests in flight, flushes, and prints a summary; a second one
-exits at once. SIGTERM, Ctrl-Break and a terminal that is closed (SIGHUP) do the same.
-When its output cannot be written any more, the broker goes on.`
+Messages, offsets and topics are stored in the data directory, in Apache's
+format, and survive a restart. Options override the file given with -c.
+Ctrl-C finishes the requests in flight, flushes, and prints a summary; a second
+one exits immediately. SIGTERM, SIGHUP and Ctrl-Break do the same. The broker
+keeps running if its output cannot be written.`
 
 /** `rocketmq-native broker` */
 export function brokerCommand(): Command {
@@ -71,12 +71,12 @@ export function brokerCommand(): Command {
         .argParser(port)
         .conflicts('nameServer')
     )
-    .option('--grpc-port <port>', "serve Apache's 5.x SDKs there over gRPC, usually 8081 (default: off)", port)
-    .option('--metrics-port <port>', 'serve metrics to Prometheus there, under /metrics', port)
+    .option('--grpc-port <port>', "gRPC port for Apache's 5.x SDKs, usually 8081 (default: off)", port)
+    .option('--metrics-port <port>', 'port for Prometheus metrics, at /metrics', port)
     .option('--host <ip>', 'IP address to listen on, 0.0.0.0 for all (default: 127.0.0.1)')
-    .option('--advertise <host>', 'host that clients are told to connect to, if another')
-    .option('--data <dir>', 'directory of the data (default: ./rocketmq-data)')
-    .option('-n, --name-server <list>', 'join these name servers (host:port;...), start none', addresses)
+    .option('--advertise <host>', 'host name or address that clients connect to')
+    .option('--data <dir>', 'data directory (default: ./rocketmq-data)')
+    .option('-n, --name-server <list>', 'use these name servers (host:port;...) instead of starting one', addresses)
     .addOption(
       new Option('--peers <list>', 'form a cluster with failover: all nodes (host,...), in the same order on each')
         .argParser(hosts)
@@ -87,16 +87,16 @@ export function brokerCommand(): Command {
       'with --peers: spread the writes over this many masters, up to 8 (default: 1)',
       whole(1, Number.MAX_SAFE_INTEGER)
     )
-    .option('-c, --config <file>', "settings in the form of Apache's broker.conf")
+    .option('-c, --config <file>', "configuration file in the format of Apache's broker.conf")
   addSecurityFlags(addLogFlags(command), SECURITY_FLAGS)
-  return addConsoleOptions(command, 'port of a page that shows the cluster, 0 for any free one (default: no page)')
+  return addConsoleOptions(command, 'port of the web console, 0 for any free one (default: off)')
     .addHelpText('after', NOTES)
     .action(run)
 }
 
 async function run(options: Options): Promise<void> {
   const stop = stopSignal()
-  goOnWithoutReader()
+  ignoreOutputErrors()
   const { startServer } = await import('../server/server.js')
   const { readConf } = await import('./broker-conf.js')
   const { SecureSetup } = await import('./broker-secure.js')
@@ -132,12 +132,12 @@ async function run(options: Options): Promise<void> {
     throw error
   }
   log.warn([...server.warnings, ...ignoredNameServer(server, nameServer)])
-  greet(server, nameServer, page, secure)
+  printBanner(server, nameServer, page, secure)
   log.show()
   await untilStopped(stop)
   print(`stopping (${stop.reason}): finishing the requests in flight, flushing`)
   await page?.close()
-  for (const line of farewell(await server.shutdown())) print(line)
+  for (const line of shutdownLines(await server.shutdown())) print(line)
 }
 
 function securityOptions(options: Options): ServerOptions {
@@ -188,7 +188,12 @@ function ignoredNameServer({ hasNameServer, nameServerAddress }: Server, forOthe
   return ['NAMESRV_ADDR is ignored, and the broker has its own name server: pass -n "$NAMESRV_ADDR" to register there']
 }
 
-function greet(server: Server, nameServer: string, page: Console | undefined, secure: SecureSetup | undefined): void {
+function printBanner(
+  server: Server,
+  nameServer: string,
+  page: Console | undefined,
+  secure: SecureSetup | undefined
+): void {
   const { tlsMode, requiresCredentials } = server.security
 
   print(`rocketmq-native ${VERSION}`)
@@ -218,14 +223,14 @@ function forClients({ brokerAddress, nameServerAddress }: Server, advertise: str
   return `${advertise ?? localAddress()}:${nameServerAddress.slice(nameServerAddress.lastIndexOf(':') + 1)}`
 }
 
-function farewell({
+function shutdownLines({
   messagesPut,
   messagesGot,
   heldPullsAnswered,
   connectionsClosed,
   tookMs
 }: ShutdownSummary): string[] {
-  const stored = `${counted(messagesPut, 'message')} stored, ${grouped(messagesGot)} given out`
-  const ended = `${counted(heldPullsAnswered, 'held pull')} answered, ${counted(connectionsClosed, 'connection')} closed`
+  const stored = `${counted(messagesPut, 'message')} stored, ${grouped(messagesGot)} delivered`
+  const ended = `${counted(heldPullsAnswered, 'long poll')} completed, ${counted(connectionsClosed, 'connection')} closed`
   return [`${stored}, ${ended}`, `stopped in ${Math.ceil(tookMs)} ms, everything is on disk`]
 }

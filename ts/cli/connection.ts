@@ -2,6 +2,7 @@ import { Command, Option } from 'commander'
 import type { SessionCredentialsInit } from '../remoting/session-credentials.js'
 import type { TlsOptions } from '../remoting/tls-settings.js'
 import { addresses } from './arguments.js'
+import { setNameServerSource } from './terminal.js'
 
 /** The flags of every command that connects to a cluster. */
 export interface ConnectionFlags {
@@ -44,7 +45,7 @@ export function clientCommand(name: string): Command {
   for (const [flags, description] of Object.entries(SECURITY_FLAGS)) {
     command.addOption(new Option(flags, description).helpGroup('Credentials and TLS:'))
   }
-  return command
+  return command.hook('preAction', () => setNameServerSource(command.getOptionValueSource('nameServer')))
 }
 
 /**

@@ -6,7 +6,7 @@ import { port } from './arguments.js'
 import type { Connection, ConnectionFlags } from './connection.js'
 import { clientCommand, connectionOf } from './connection.js'
 import { isLoopback } from '../doctor/loopback.js'
-import { goOnWithoutReader, print, printError, stopSignal, untilStopped } from './terminal.js'
+import { ignoreOutputErrors, print, printError, stopSignal, untilStopped } from './terminal.js'
 import { VERSION } from './version.js'
 
 /** Options of the console; `broker` has them too. */
@@ -103,7 +103,7 @@ async function httpsOf({ consoleCert, consoleKey }: ConsoleCommandOptions): Prom
 
 async function run(options: ConsoleCommandOptions & ConnectionFlags): Promise<void> {
   const stop = stopSignal()
-  goOnWithoutReader()
+  ignoreOutputErrors()
   const page = await startConsole(options.nameServer, options, connectionOf(options))
   print(`rocketmq-native ${VERSION}`)
   print()

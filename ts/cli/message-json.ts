@@ -1,10 +1,10 @@
 /** Messages as JSON Lines: what `--json` and `messages export` print, and what `messages import` reads. */
 import { isUtf8 } from 'node:buffer'
-import { userProperties } from '../admin/message-content.js'
 import { quoted } from '../errors.js'
+import { parsePriority } from '../message/job-fields.js'
 import type { MessageExt } from '../message/message-ext.js'
 import type { MessageInit } from '../message/message.js'
-import { MessageConst } from '../message/properties.js'
+import { MessageConst, userProperties } from '../message/properties.js'
 import { suggestion } from '../options.js'
 
 /** A message with its metadata. The body is text if it is UTF-8, and base64 otherwise. */
@@ -16,6 +16,7 @@ export function jsonOf(message: MessageExt): object {
     queueId,
     queueOffset: queueOffset.toString(),
     ...(message.liteTopic !== undefined && { liteTopic: message.liteTopic, liteOffset: message.liteOffset }),
+    ...(message.priority !== undefined && { priority: message.priority }),
     msgId,
     reconsumeTimes,
     bornHost,
@@ -28,7 +29,17 @@ export function jsonOf(message: MessageExt): object {
   }
 }
 
-const CONTENT_FIELDS = ['body', 'bodyBase64', 'tags', 'keys', 'orderingKey', 'liteTopic', 'properties', 'flag']
+const CONTENT_FIELDS = [
+  'body',
+  'bodyBase64',
+  'tags',
+  'keys',
+  'orderingKey',
+  'liteTopic',
+  'priority',
+  'properties',
+  'flag'
+]
 /** Fields that describe the stored message. A new message gets its own. */
 const METADATA_FIELDS = new Set([
   'topic',
@@ -67,6 +78,7 @@ export function parseMessageLine(line: Buffer): ImportedMessage {
     keys = properties[MessageConst.KEYS],
     orderingKey = properties[MessageConst.SHARDING_KEY],
     liteTopic = properties[MessageConst.LITE_TOPIC],
+    priority = parsePriority(properties[MessageConst.PRIORITY]),
     flag
   } = fields as Partial<MessageInit>
   return {
@@ -76,6 +88,7 @@ export function parseMessageLine(line: Buffer): ImportedMessage {
       keys,
       orderingKey,
       ...(liteTopic !== undefined && { liteTopic }),
+      ...(priority !== undefined && { priority }),
       flag,
       properties: userProperties(Object.entries(properties))
     },

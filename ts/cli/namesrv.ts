@@ -3,7 +3,7 @@ import { hosts, port } from './arguments.js'
 import { type TlsFlags, addSecurityFlags, nodeCredentialsFromEnv, tlsOptions } from './server-flags.js'
 import { type LogFlags, ServerLog, addLogFlags } from './server-log.js'
 import { counted } from '../format.js'
-import { goOnWithoutReader, print, stopSignal, untilStopped } from './terminal.js'
+import { ignoreOutputErrors, print, stopSignal, untilStopped } from './terminal.js'
 import { VERSION } from './version.js'
 
 interface Options extends TlsFlags, LogFlags {
@@ -36,7 +36,7 @@ export function namesrvCommand(): Command {
     )
     .option('--advertise <host>', 'its host in --peers (default: that of this machine)')
   return addSecurityFlags(addLogFlags(command), {
-    '-c, --config <file>': 'security settings in the form of a broker.conf'
+    '-c, --config <file>': 'security settings in the format of a broker.conf'
   })
     .addHelpText('after', NOTES)
     .action(run)
@@ -44,7 +44,7 @@ export function namesrvCommand(): Command {
 
 async function run({ host, port: listenPort, data, config, ...flags }: Options): Promise<void> {
   const stop = stopSignal()
-  goOnWithoutReader()
+  ignoreOutputErrors()
   const { NameServer } = await import('../server/name-server.js')
   const { readConf } = await import('./broker-conf.js')
   const log = await ServerLog.start(flags)

@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander'
 import { isUtf8 } from 'node:buffer'
+import { MAX_PRIORITY } from '../message/job-fields.js'
 import type { Producer } from '../producer/producer.js'
 import { duration, encoding, pairs, whole } from './arguments.js'
 import type { ConnectionFlags } from './connection.js'
@@ -16,6 +17,7 @@ interface Options extends ConnectionFlags {
   readonly orderingKey?: string
   readonly liteTopic?: string
   readonly deduplicationId?: string
+  readonly priority?: number
   readonly property?: Readonly<Record<string, string>>
   /** In milliseconds. */
   readonly delay?: number
@@ -42,6 +44,11 @@ export function sendCommand(): Command {
     .option('--ordering-key <key>', 'messages with the same key go to one queue, in order')
     .option('--lite-topic <name>', 'send to this lite topic of the topic')
     .option('--deduplication-id <id>', 'the topic stores one message with this id in its window')
+    .addOption(
+      new Option('--priority <n>', 'priority from 0, on a topic of type PRIORITY; higher ones go first')
+        .argParser(whole(0, MAX_PRIORITY))
+        .conflicts(['orderingKey', 'liteTopic'])
+    )
     .option('-p, --property <name=value>', 'user property; can be repeated', pairs)
     .option('--delay <duration>', 'deliver after this time: 30s, 10m, 2h or 1d', duration)
     .addOption(
@@ -105,6 +112,7 @@ async function send(producer: Producer, body: string | Buffer, options: Options)
     orderingKey,
     liteTopic,
     deduplicationId,
+    priority,
     property: properties,
     delay: delayMs,
     delayLevel: delayTimeLevel,
@@ -118,6 +126,7 @@ async function send(producer: Producer, body: string | Buffer, options: Options)
     orderingKey,
     liteTopic,
     deduplicationId,
+    priority,
     properties,
     delayMs,
     delayTimeLevel

@@ -19,8 +19,9 @@ export function storeCommand(): Command {
   add('ls', 'List topics, queues and files.').action(async (directory: string, options: { json?: boolean }) =>
     (await import('./store/ls.js')).ls(directory, options)
   )
-  add('stats', 'Print sizes, offsets and depths.').action(async (directory: string, options: { json?: boolean }) =>
-    (await import('./store/stats.js')).stats(directory, options)
+  add('stats', 'Print sizes, offsets and queue depths.').action(
+    async (directory: string, options: { json?: boolean }) =>
+      (await import('./store/stats.js')).stats(directory, options)
   )
   add('verify', 'Check every record, and queues and index against the records; exit code 1 on faults.').action(
     async (directory: string, options: { json?: boolean }) =>

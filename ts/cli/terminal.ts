@@ -65,13 +65,24 @@ export function fail(error: unknown): never {
   process.exit(1)
 }
 
+const NAME_SERVER_SOURCES: Readonly<Record<string, string>> = {
+  env: 'the environment variable NAMESRV_ADDR',
+  default: 'the default of the option --name-server'
+}
+let nameServerSource: string | undefined
+
+/** Notes where the running command has its name servers from, as Commander names it. */
+export function setNameServerSource(source: string | undefined): void {
+  nameServerSource = NAME_SERVER_SOURCES[source ?? '']
+}
+
 /** Errors of the clients name their options; this names the flags instead. */
 export function inFlagTerms(text: string): string {
   return text
-    .replaceAll('the option namesrvAddr', 'the option --name-server')
+    .replaceAll('the option namesrvAddr', nameServerSource ?? 'the option --name-server')
     .replace(/(?<=^there are several clusters .*; )name one of them$/, 'name one with --cluster')
     .replace(/(?<= already has a (topic|group) \S+; use )update\(\)/, '$1s update')
-    .replaceAll('give the option credentials', 'set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY')
+    .replaceAll('set the option credentials', 'set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY')
     .replaceAll('credentials.secretKey', 'ROCKETMQ_SECRET_KEY')
     .replaceAll('tls.passphrase', 'ROCKETMQ_TLS_PASSPHRASE')
     .replaceAll('option tls.servername', 'option --tls-server-name')
@@ -109,7 +120,7 @@ export function outputSignal(): AbortSignal {
 }
 
 /** Keeps a server running when its stdout is closed or its disk is full. */
-export function goOnWithoutReader(): void {
+export function ignoreOutputErrors(): void {
   process.stdout.on('error', () => undefined)
 }
 

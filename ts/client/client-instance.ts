@@ -1,6 +1,6 @@
 import { checkedSignal } from '../abort-listeners.js'
 import type { ClientEvent, ErrorReporter } from '../diagnostics.js'
-import { ClientErrorCode, RouteError, doctorLooks, toError } from '../errors.js'
+import { ClientErrorCode, RouteError, doctorHint, toError } from '../errors.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
@@ -153,7 +153,7 @@ export class ClientInstance {
       this.emit({ type: 'nameServerChange', addresses, before })
       for (const address of before) if (!addresses.includes(address)) this.remoting.leave(address)
     })
-    this.nameServerApi = new NameServerApi(this.remoting, nameServers, address => this.#nameServerAnswered(address))
+    this.nameServerApi = new NameServerApi(this.remoting, nameServers, address => this.#nameServerResponded(address))
     this.innerProducer = new InnerProducer(this)
     this.#ownStatus = new ClientStatus(config)
     this.#heartbeats = this.#heartbeatService()
@@ -294,7 +294,7 @@ export class ClientInstance {
 
   /** The error for a broker that is in no route. */
   brokerNotExist(brokerName: string): RouteError {
-    const text = `the broker ${brokerName} has no master in any known route: it is down, or not registered with the name server${doctorLooks()}`
+    const text = `the broker ${brokerName} has no master in any known route: it is down, or not registered with the name server${doctorHint()}`
     return new RouteError(text, {
       clientErrorCode: ClientErrorCode.BROKER_NOT_EXIST_EXCEPTION,
       outage: true
@@ -356,12 +356,12 @@ export class ClientInstance {
 
   /** Emits an event to every member. */
   emit(event: ClientEvent): void {
-    const told = new Set(this.#admins)
+    const recipients = new Set(this.#admins)
     for (const member of [...this.#producers.values(), ...this.#consumers.values()]) {
-      if (member !== this.innerProducer) told.add(member.status ?? this.#ownStatus)
+      if (member !== this.innerProducer) recipients.add(member.status ?? this.#ownStatus)
     }
-    if (told.size === 0) told.add(this.#ownStatus)
-    for (const status of told) status.emit(event)
+    if (recipients.size === 0) recipients.add(this.#ownStatus)
+    for (const status of recipients) status.emit(event)
   }
 
   get #unused(): boolean {
@@ -482,7 +482,7 @@ export class ClientInstance {
     if (this.#state === ServiceState.RUNNING) this.report(toError(error), doing)
   }
 
-  #nameServerAnswered(address: string): void {
+  #nameServerResponded(address: string): void {
     if (this.#nameServersConnected.has(address)) return
     this.#nameServersConnected.add(address)
     this.emit({ type: 'connect', peer: 'nameServer', address })

@@ -175,7 +175,7 @@ function log(logger: Logger, event: Change, over: Outage | undefined): void {
       }
       const { failures } = over
       const outageMs = Date.now() - over.sinceMs
-      const text = `connected to ${address} again after ${outageMs} ms; ${failures} failures meanwhile`
+      const text = `reconnected to ${address} after ${outageMs} ms and ${failures} failures`
       logger.info({ peer, address, outageMs, failures }, text)
       break
     }

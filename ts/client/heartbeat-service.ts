@@ -144,16 +144,16 @@ export class HeartbeatService {
     const consumers = this.#context.consumers()
     const groups = this.#context.producerGroups()
     // Subscription versions are not part of the fingerprint, but brokers must receive them.
-    const said = v2 ? JSON.stringify([groups, consumers]) : ''
-    const known = v2 && this.#known.get(address) === said
+    const content = v2 ? JSON.stringify([groups, consumers]) : ''
+    const known = v2 && this.#known.get(address) === content
     const body = encodeHeartbeat(clientId, groups, known ? consumers.map(withoutSubscriptions) : consumers, {
       heartbeatFingerprint: v2 ? fingerprintOf(groups, consumers) : 0,
       withoutSub: known
     })
     try {
-      const answer = await brokerApi.heartbeat(address, body, this.#context.waitOptions())
-      if (v2 && answer.subChanged) this.#known.delete(address)
-      else if (v2 && answer.supportsV2) this.#known.set(address, said)
+      const response = await brokerApi.heartbeat(address, body, this.#context.waitOptions())
+      if (v2 && response.subChanged) this.#known.delete(address)
+      else if (v2 && response.supportsV2) this.#known.set(address, content)
       if (!this.#connected.has(address)) {
         this.#connected.add(address)
         emit({ type: 'connect', peer: 'broker', address })
@@ -218,9 +218,9 @@ function withoutSubscriptions(data: ConsumerData): ConsumerData {
  * everything except the client id and subscription versions). Never 0, which means heartbeat V1.
  */
 function fingerprintOf(groups: readonly string[], consumers: readonly ConsumerData[]): number {
-  const said = consumers.map(data => ({
+  const content = consumers.map(data => ({
     ...data,
     subscriptionDataSet: data.subscriptionDataSet.map(subscription => ({ ...subscription, subVersion: 0 }))
   }))
-  return javaStringHash(JSON.stringify([groups, said])) || 1
+  return javaStringHash(JSON.stringify([groups, content])) || 1
 }

@@ -7,7 +7,7 @@ import { queueOfOrderingKey } from '../route/ordering-key.js'
 import { TopicPublishInfo } from '../route/topic-publish-info.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
 import type { ClientInstance, ProducerInner } from './client-instance.js'
-import { LOOK_AGAIN_MS, RETRY_RESPONSE_CODES, isRetryable, mayHaveArrived } from './retry-rule.js'
+import { RETRY_INTERVAL_MS, RETRY_RESPONSE_CODES, isRetryable, mayHaveArrived } from './retry-rule.js'
 import { ServiceState } from './service-state.js'
 import { DEFAULT_TOPIC } from '../message/topics.js'
 import { timers } from '../timers.js'
@@ -109,10 +109,10 @@ export class InnerProducer implements ProducerInner {
         }
         if (
           error.outage &&
-          timers.now() + LOOK_AGAIN_MS < deadlineMs &&
+          timers.now() + RETRY_INTERVAL_MS < deadlineMs &&
           this.#instance.state === ServiceState.RUNNING
         ) {
-          await new Promise<void>(resolve => timers.setTimeout(resolve, LOOK_AGAIN_MS))
+          await new Promise<void>(resolve => timers.setTimeout(resolve, RETRY_INTERVAL_MS))
         } else if (++attempts === ATTEMPTS || !isRetryable(error, RETRY_RESPONSE_CODES, false)) {
           throw error
         }
@@ -151,9 +151,9 @@ export class InnerProducer implements ProducerInner {
     }
     const code = RequestCode.SEND_MESSAGE_V2
     const request = { code, extFields: sendMessageV2Fields(header, fields), body: fields.body }
-    const answer = await this.#instance.remoting.invoke(address, request, { timeoutMs: SEND_TIMEOUT_MS })
-    if (!STORED.has(answer.code)) throw new BrokerError(answer.code, answer.remark, address, code)
-    return answer.extFields['msgId'] ?? ''
+    const response = await this.#instance.remoting.invoke(address, request, { timeoutMs: SEND_TIMEOUT_MS })
+    if (!STORED.has(response.code)) throw new BrokerError(response.code, response.remark, address, code)
+    return response.extFields['msgId'] ?? ''
   }
 }
 

@@ -6,7 +6,7 @@ import {
   ProtocolError,
   RouteError,
   TimeoutError,
-  doctorLooks,
+  doctorHint,
   toError
 } from '../errors.js'
 import { DEFAULT_TOPIC } from '../message/topics.js'
@@ -25,7 +25,7 @@ export interface WaitOptions {
 }
 
 /** A response, and the server that sent it. */
-interface Answered {
+interface AddressedResponse {
   readonly address: string
   readonly response: RemotingCommand
 }
@@ -39,13 +39,13 @@ export class NameServerApi {
   /** The servers, and the one in use. */
   readonly nameServers: NameServers
   readonly #remoting: Remoting
-  readonly #onAnswer: (address: string) => void
+  readonly #onResponse: (address: string) => void
 
-  /** @param onAnswer called with the address of the server that responded */
-  constructor(remoting: Remoting, nameServers: NameServers, onAnswer: (address: string) => void = () => undefined) {
+  /** @param onResponse called with the address of the server that responded */
+  constructor(remoting: Remoting, nameServers: NameServers, onResponse: (address: string) => void = () => undefined) {
     this.#remoting = remoting
     this.nameServers = nameServers
-    this.#onAnswer = onAnswer
+    this.#onResponse = onResponse
   }
 
   /**
@@ -94,8 +94,8 @@ export class NameServerApi {
   get awaited(): string {
     if (this.#outage !== undefined) return this.#outage.message
     const { addresses, chosen } = this.nameServers
-    const asked = chosen === undefined ? '' : `; ${chosen} is being asked`
-    return `no name server has answered yet (${addresses.join(', ')}${asked}); ${this.#advice}`
+    const waiting = chosen === undefined ? '' : `; waiting for ${chosen}`
+    return `no name server has responded yet (${addresses.join(', ')}${waiting}); ${this.#advice}`
   }
 
   /**
@@ -116,23 +116,23 @@ export class NameServerApi {
   }
 
   /** Tries each server in turn. If none responds, refreshes the list and tries any new ones. */
-  async #invoke(code: number, extFields: Record<string, string>, options: WaitOptions): Promise<Answered> {
+  async #invoke(code: number, extFields: Record<string, string>, options: WaitOptions): Promise<AddressedResponse> {
     const failures = new Map<string, Error>()
-    const answered = await this.#ask(code, extFields, options, failures)
-    if (answered !== undefined) return answered
+    const first = await this.#tryEach(code, extFields, options, failures)
+    if (first !== undefined) return first
     if (await this.nameServers.refreshAfterFailure()) {
-      const second = await this.#ask(code, extFields, options, failures)
+      const second = await this.#tryEach(code, extFields, options, failures)
       if (second !== undefined) return second
     }
     throw this.#unreachable(failures)
   }
 
-  async #ask(
+  async #tryEach(
     code: number,
     extFields: Record<string, string>,
     options: WaitOptions,
     failures: Map<string, Error>
-  ): Promise<Answered | undefined> {
+  ): Promise<AddressedResponse | undefined> {
     const deadlineMs = Date.now() + options.timeoutMs
     for (let tries = this.nameServers.addresses.length; tries > 0; tries--) {
       const address = this.nameServers.choose()
@@ -149,7 +149,7 @@ export class NameServerApi {
           (code === RequestCode.GET_ROUTEINFO_BY_TOPIC ||
             !(await this.servesRoutes(address, { ...options, timeoutMs })))
         if (!isBroker) {
-          this.#onAnswer(address)
+          this.#onResponse(address)
           this.#outage = undefined
           return { address, response }
         }
@@ -157,7 +157,7 @@ export class NameServerApi {
         this.nameServers.failed(address)
       } catch (error) {
         if (!(error instanceof ConnectionError || error instanceof TimeoutError)) throw error
-        if (options.signal?.aborted === true) throw new AbortedError('asking a name server', options.signal)
+        if (options.signal?.aborted === true) throw new AbortedError('the request to a name server', options.signal)
         failures.set(address, error)
         this.nameServers.failed(address)
       }
@@ -168,7 +168,7 @@ export class NameServerApi {
   #unreachable(failures: ReadonlyMap<string, Error>): RouteError {
     const reasons = [...failures].map(([address, error]) => `${address}: ${reasonOf(error)}`).join('; ')
     const errors = [...failures.values()]
-    const text = `no name server answers (${reasons === '' ? 'none is known' : reasons}); ${this.#advice}`
+    const text = `no name server responds (${reasons === '' ? 'none is known' : reasons}); ${this.#advice}`
     const error = new RouteError(text, {
       cause: errors.at(-1),
       clientErrorCode: ClientErrorCode.NO_NAME_SERVER_EXCEPTION,
@@ -180,14 +180,14 @@ export class NameServerApi {
 
   get #advice(): string {
     const { description } = this.nameServers.source
-    return `their addresses are from ${description}: check that they are right and that the servers run${doctorLooks()}`
+    return `their addresses are from ${description}: check that they are correct and that the servers are running${doctorHint()}`
   }
 }
 
 /** A server that does not support route requests is not a name server. */
 function reasonOf(error: Error): string {
   return error instanceof BrokerError
-    ? 'this is a broker, not a name server; give the address of the name server that it registers with, which is ' +
+    ? 'this is a broker, not a name server; use the address of the name server that it registers with, which is ' +
         'namesrvAddr in its broker.conf and has port 9876 by default'
     : error.message
 }
@@ -197,8 +197,8 @@ function readRoute(topic: string, address: string, body: Buffer): TopicRouteData
     return parseTopicRouteData(body)
   } catch (error) {
     throw new ProtocolError(
-      `name server ${address} gave no usable route of topic ${topic}: ${toError(error).message}; check that it is a name ` +
-        `server, and what brokers have told it of the topic (mqadmin topicRoute -n ${address} -t ${topic})`,
+      `name server ${address} returned no usable route for topic ${topic}: ${toError(error).message}; check that it is a name ` +
+        `server, and what brokers have registered for the topic (mqadmin topicRoute -n ${address} -t ${topic})`,
       { cause: error }
     )
   }

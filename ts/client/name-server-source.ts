@@ -152,25 +152,25 @@ export class HttpNameServers implements NameServerSource {
   }
 
   async fetch(): Promise<readonly string[]> {
-    const text = `no name server is given (namesrvAddr, NAMESRV_ADDR): asking ${this.description} for them by HTTP`
+    const text = `no name server is given (namesrvAddr, NAMESRV_ADDR): requesting them from ${this.description} by HTTP`
     const logger = this.#logger
     this.#logger = undefined
     if (logger !== undefined) guarded(() => logger.info({ url: this.#url }, text))
-    const answer = await this.#ask().catch((thrown: unknown) => {
+    const body = await this.#fetch().catch((thrown: unknown) => {
       const { message, cause } = toError(thrown)
       const reason = isError(cause) ? `${message}, ${cause.message}` : message
       throw noNameServer(
         'no name server is known: namesrvAddr and the environment variable NAMESRV_ADDR are not set, and ' +
-          `${this.description} cannot be asked (${reason})`,
+          `the request to ${this.description} failed (${reason})`,
         thrown
       )
     })
-    const firstLine = answer.trim().split(/[\r\n]/, 1)[0] ?? ''
+    const firstLine = body.trim().split(/[\r\n]/, 1)[0] ?? ''
     if (firstLine === '') throw noNameServer(`${this.description} names no server`)
-    return resolveAll(parseNameServerList(`the answer of ${this.description}`, firstLine), this.#lookup)
+    return resolveAll(parseNameServerList(`the response of ${this.description}`, firstLine), this.#lookup)
   }
 
-  async #ask(): Promise<string> {
+  async #fetch(): Promise<string> {
     const response = await fetch(this.#url, {
       signal: AbortSignal.timeout(HTTP_TIMEOUT_MS),
       headers: { connection: 'close' }

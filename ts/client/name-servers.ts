@@ -11,7 +11,7 @@ export class NameServers {
   #chosen: string | undefined
   #index = Math.floor(Math.random() * 1_000)
   #refreshing: Promise<boolean> | undefined
-  #askedMs = -Infinity
+  #refreshedMs = -Infinity
 
   /** @param onChange called with each list after the first */
   constructor(
@@ -48,7 +48,7 @@ export class NameServers {
   /** Called when no server responds: refreshes the list if it may have changed. Never rejects. */
   async refreshAfterFailure(): Promise<boolean> {
     if (!this.source.mayChange) return false
-    if (this.#refreshing === undefined && Date.now() - this.#askedMs < RETRY_MS) return false
+    if (this.#refreshing === undefined && Date.now() - this.#refreshedMs < RETRY_MS) return false
     return this.refresh().catch(() => false)
   }
 
@@ -75,7 +75,7 @@ export class NameServers {
   }
 
   async #refresh(): Promise<boolean> {
-    this.#askedMs = Date.now()
+    this.#refreshedMs = Date.now()
     const addresses = await this.source.fetch()
     const before = this.#addresses
     if (addresses.length === before.length && addresses.every(address => before.includes(address))) return false

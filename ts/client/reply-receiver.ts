@@ -28,7 +28,7 @@ export function receiveReply(waiting: ReadonlyMap<string, ReplyWaiter>, request:
 /** `remoting/protocol/header/ReplyMessageRequestHeader.java` with its body, as the record that a pull would return. */
 function decodeReply({ extFields, body }: RemotingCommand, nowMs: number): MessageExt {
   const { topic, properties = '', bname = '' } = extFields
-  if (topic === undefined) throw new ProtocolError('a reply came without its topic')
+  if (topic === undefined) throw new ProtocolError('a reply has no topic')
   const number = (name: string): number => Number(extFields[name] ?? 0)
   const [bornHost, bornPort] = splitAddress(extFields['bornHost'])
   const [storeHost, storePort] = splitAddress(extFields['storeHost'])

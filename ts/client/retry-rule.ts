@@ -2,7 +2,7 @@ import type { RocketMQError } from '../errors.js'
 import { BrokerError, BusyError, ConnectionError, ProtocolError, RouteError, TimeoutError } from '../errors.js'
 
 /** How often waiting sends check whether a broker or a route is back, until their timeout. */
-export const LOOK_AGAIN_MS = 100
+export const RETRY_INTERVAL_MS = 100
 
 /** Response codes after which another broker is tried (`client/producer/DefaultMQProducer.java#retryResponseCodes`). */
 export const RETRY_RESPONSE_CODES: ReadonlySet<number> = new Set([1, 2, 14, 16, 17, 204, 205, 1500])

@@ -22,10 +22,16 @@ export function notRunning(what: string, state: ServiceState): ClientStateError 
     SHUTDOWN_ALREADY: 'it was shut down; create a new one',
     RUNNING: ''
   }[state]
-  return new ClientStateError(`the ${what} is not running (${state}): ${advice}`)
+  return new ClientStateError(`the ${what} is not running: ${advice}`)
 }
 
 /** The error for a second `start()`. */
 export function notStartable(what: string, state: ServiceState): ClientStateError {
-  return new ClientStateError(`the ${what} can be started once only, its state is ${state}`)
+  const reason = {
+    CREATE_JUST: '',
+    START_FAILED: 'its first start failed or is still in progress',
+    SHUTDOWN_ALREADY: 'it was shut down; create a new one',
+    RUNNING: 'it is already running'
+  }[state]
+  return new ClientStateError(`the ${what} can be started only once: ${reason}`)
 }

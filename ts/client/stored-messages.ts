@@ -45,9 +45,10 @@ export async function findMessage(
     const owner = brokers.find(({ addresses }) => addresses.includes(named))
     if (owner !== undefined) {
       const request = { code: RequestCode.VIEW_MESSAGE_BY_ID, extFields: { topic, offset: commitLogOffset } }
-      const answer = await instance.remoting.invoke(named, request, instance.waitOptions(signal))
-      if (answer.code !== ResponseCode.SUCCESS) throw new BrokerError(answer.code, answer.remark, named, request.code)
-      return messagesIn(answer.body, owner.brokerName)[0]
+      const response = await instance.remoting.invoke(named, request, instance.waitOptions(signal))
+      if (response.code !== ResponseCode.SUCCESS)
+        throw new BrokerError(response.code, response.remark, named, request.code)
+      return messagesIn(response.body, owner.brokerName)[0]
     }
   }
   const search = async (beginTimestamp: number, endTimestamp: number): Promise<MessageExt | undefined> => {
@@ -88,17 +89,17 @@ async function queryBrokers(
   const brokers = await brokersOf(instance, topic)
   const extFields = { topic, ...query, _UNIQUE_KEY_QUERY: String(unique), indexType: unique ? 'U' : 'K' }
   const request = { code: RequestCode.QUERY_MESSAGE, extFields }
-  const answers = await Promise.allSettled(
+  const responses = await Promise.allSettled(
     brokers.map(async ({ brokerName, addresses: [address] }) => {
-      const answer = await instance.remoting.invoke(address!, request, instance.waitOptions(signal))
-      if (answer.code === ResponseCode.QUERY_NOT_FOUND) return []
-      if (answer.code !== ResponseCode.SUCCESS)
-        throw new BrokerError(answer.code, answer.remark, address!, request.code)
-      return messagesIn(answer.body, brokerName)
+      const response = await instance.remoting.invoke(address!, request, instance.waitOptions(signal))
+      if (response.code === ResponseCode.QUERY_NOT_FOUND) return []
+      if (response.code !== ResponseCode.SUCCESS)
+        throw new BrokerError(response.code, response.remark, address!, request.code)
+      return messagesIn(response.body, brokerName)
     })
   )
-  const found = answers.flatMap(answer => (answer.status === 'fulfilled' ? [answer.value] : []))
-  const failed = answers.find(answer => answer.status === 'rejected')
+  const found = responses.flatMap(response => (response.status === 'fulfilled' ? [response.value] : []))
+  const failed = responses.find(response => response.status === 'rejected')
   if (found.length === 0 && failed !== undefined) throw failed.reason
   return found.flat()
 }
@@ -114,7 +115,7 @@ async function brokersOf(
     addresses: [...brokerAddrs].sort(([a], [b]) => a - b).map(([, address]) => address)
   }))
   if (brokers.length === 0)
-    throw new RouteError(`no broker has the topic ${topic}, or name servers do not know it (yet)`)
+    throw new RouteError(`no broker has the topic ${topic}, or it is not registered with the name servers yet`)
   return brokers
 }
 

@@ -50,7 +50,7 @@ export function receiveTransactionCheck(
 function decodeCheck(address: string, { extFields, body }: RemotingCommand): TransactionCheck {
   const { tranStateTableOffset, commitLogOffset, transactionId, bname } = extFields
   if (tranStateTableOffset === undefined || commitLogOffset === undefined) {
-    throw new ProtocolError(`${address} asked for a transaction without tranStateTableOffset or commitLogOffset`)
+    throw new ProtocolError(`${address} sent a transaction check without tranStateTableOffset or commitLogOffset`)
   }
   const message = viewRecord(body, { brokerName: bname ?? '', transactionCheck: true })
   return { address, message, tranStateTableOffset, commitLogOffset, transactionId, bname }

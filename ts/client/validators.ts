@@ -1,4 +1,4 @@
-import { ConfigError, InvalidArgumentError, quoted } from '../errors.js'
+import { ConfigError, InvalidArgumentError, quoted, quotedName } from '../errors.js'
 import { type Message, specialOf } from '../message/message.js'
 import { MessageConst } from '../message/properties.js'
 import { DEFAULT_TOPIC, SCHEDULE_TOPIC } from '../message/topics.js'
@@ -11,7 +11,7 @@ import { DEFAULT_TOPIC, SCHEDULE_TOPIC } from '../message/topics.js'
 
 const TOPIC_MAX_LENGTH = 127
 const GROUP_MAX_LENGTH = 120
-const LEGAL_NAME = /^[%|a-zA-Z0-9_-]+$/
+const ILLEGAL_CHARACTER = /[^%|a-zA-Z0-9_-]/u
 
 const NOT_ALLOWED_SEND_TOPICS: ReadonlySet<string> = new Set([
   SCHEDULE_TOPIC,
@@ -55,12 +55,8 @@ export function checkGroup(what: string, group: string, reserved: string): void 
   if (group.length > GROUP_MAX_LENGTH) {
     throw new ConfigError(`the ${what} ${quoted(group)} is longer than ${GROUP_MAX_LENGTH} characters`)
   }
-  if (!LEGAL_NAME.test(group)) {
-    throw new ConfigError(
-      `the ${what} ${quoted(group)} contains illegal characters, allowed are only ${LEGAL_NAME.source}`
-    )
-  }
-  if (group === reserved) throw new ConfigError(`the ${what} must not be ${reserved}, choose another name`)
+  if (ILLEGAL_CHARACTER.test(group)) throw new ConfigError(illegalName(what, group))
+  if (group === reserved) throw new ConfigError(`the ${what} must not be ${reserved}; choose another name`)
 }
 
 /**
@@ -73,11 +69,12 @@ export function checkTopic(topic: string): void {
   if (topic.length > TOPIC_MAX_LENGTH) {
     throw new InvalidArgumentError(`the topic ${quoted(topic)} is longer than ${TOPIC_MAX_LENGTH} characters`)
   }
-  if (!LEGAL_NAME.test(topic)) {
-    throw new InvalidArgumentError(
-      `the topic ${quoted(topic)} contains illegal characters, allowed are only ${LEGAL_NAME.source}`
-    )
-  }
+  if (ILLEGAL_CHARACTER.test(topic)) throw new InvalidArgumentError(illegalName('topic', topic))
+}
+
+function illegalName(what: string, name: string): string {
+  const first = JSON.stringify(ILLEGAL_CHARACTER.exec(name)![0])
+  return `the ${what} ${quotedName(name)} contains illegal characters, such as ${first}: use only ASCII letters, digits, _, -, % and |`
 }
 
 /** Whether the topic is one of RocketMQ's own. */
@@ -123,7 +120,7 @@ export function checkMessageContent(message: Message, maxMessageSize: number): v
   const length = message.body.length
   if (length === 0) throw new InvalidArgumentError('the message body is empty')
   if (length > maxMessageSize) {
-    throw new InvalidArgumentError(`the message body has ${length} bytes, maxMessageSize is ${maxMessageSize}`)
+    throw new InvalidArgumentError(`the message body has ${length} bytes, but maxMessageSize is ${maxMessageSize}`)
   }
   if (specialOf(message, MessageConst.INNER_MULTI_DISPATCH)?.includes('/') === true) {
     throw new InvalidArgumentError(`the property ${MessageConst.INNER_MULTI_DISPATCH} must not contain /`)

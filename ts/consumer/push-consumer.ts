@@ -2,16 +2,18 @@ import type { ClientRegistry } from '../client/client-registry.js'
 import { clientRegistry } from '../client/client-registry.js'
 import { queueWithoutNamespace, withoutNamespace } from '../client/namespace.js'
 import type { Promised } from '../client/promised.js'
-import { ConfigError } from '../errors.js'
+import { ConfigError, InvalidArgumentError } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { ConsumerQueries } from './consumer-queries.js'
-import type { InferredDeserializer, Received } from './config/deserializer.js'
+import type { InferredDeserializer, Received, TypedMessage } from './config/deserializer.js'
 import type { ConsumerKind, GroupMember, SendBackOptions } from './member/group-member.js'
 import { Membership } from './member/membership.js'
 import type { ConsumeMessageHook, FilterMessageHook } from './member/hooks.js'
 import { pullKind } from './listener/kinds.js'
-import type { AnyListener, OrderlyOptions } from './listener/listeners.js'
+import type { AnyListener, SchemaHandler, TagHandlers, TopicHandlers } from './listener/handlers.js'
+import { expressionOf, isByTag, parseHandler, parseTagHandlers } from './listener/handlers.js'
+import type { OrderlyOptions } from './listener/listeners.js'
 import { Listeners } from './listener/listeners.js'
 import { popKind } from './pop/push-kind.js'
 import type { MessageSelector } from './subscription/message-selector.js'
@@ -28,6 +30,11 @@ type Handler<Value, Context, Result, Status> = ((message: Received<Value>, conte
   CheckedResult<Result, Status>
 type Concurrent<Value, Result> = Handler<Value, ConsumeConcurrentlyContext, Result, ListenerResult>
 type Orderly<Value, Result> = Handler<Value, ConsumeOrderlyContext, Result, OrderlyListenerResult>
+/**
+ * The same as `Type`. TypeScript compares an override with the overloads after erasing their type parameters, and then every
+ * parameter matches this. So subclasses that override `subscribe()` without these forms still compile.
+ */
+type Overridable<Inferred, Type> = 0 extends 1 & Inferred ? never : Type
 
 /**
  * Receives messages as a member of a consumer group, and passes them to a listener
@@ -63,7 +70,7 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     super(membership)
     this.#config = config
     this.#membership = membership
-    this.#listeners = new Listeners(config.consumeMessageBatchMaxSize)
+    this.#listeners = new Listeners(config.consumeMessageBatchMaxSize, config.deserializer)
   }
 
   /** The queues currently assigned to this member, sorted. Empty in POP mode, which assigns none. */
@@ -115,7 +122,48 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     handler: Orderly<Value, Result>,
     options: OrderlyOptions<Received<Value>>
   ): void
-  // `Parameters<>`, `call()` and `apply()` see only the last overload, so it has every form.
+  /**
+   * Subscribes to a topic with a handler and the schema of its messages, which takes the place of the option `deserializer`.
+   *
+   * ```ts
+   * consumer.subscribe('Orders', '*', { schema: Order, handler: async message => ship(message.value.items) })
+   * ```
+   */
+  subscribe<Own>(
+    topic: string,
+    expression: Expression,
+    handler: Overridable<Own, SchemaHandler<Own, ConsumeConcurrentlyContext>>
+  ): void
+  subscribe<Own>(
+    topic: string,
+    expression: Expression,
+    handler: Overridable<Own, SchemaHandler<Own, ConsumeOrderlyContext>>,
+    options: Overridable<Own, OrderlyOptions<TypedMessage<Own>>>
+  ): void
+  /**
+   * Subscribes to these tags of a topic, each with its own handler and optionally a schema. A handler for `'*'` gets all other messages
+   * of the topic. A retry whose tag no longer has a handler goes to the consumer's listener, or fails.
+   *
+   * ```ts
+   * consumer.subscribe('Jobs', {
+   *   email: async message => deliver(message.json()),
+   *   resize: { schema: Resize, handler: async message => resize(message.value.width) }
+   * })
+   * ```
+   *
+   * @throws InvalidArgumentError if the topic, a tag, a handler or a schema is invalid
+   * @throws ConfigError if the consumer is running and the handlers are of another kind
+   */
+  subscribe<Values extends Record<string, unknown>>(
+    topic: string,
+    handlers: Overridable<Values, TagHandlers<Values, Value, ConsumeConcurrentlyContext>>
+  ): void
+  subscribe<Values extends Record<string, unknown>>(
+    topic: string,
+    handlers: Overridable<Values, TagHandlers<Values, Value, ConsumeOrderlyContext>>,
+    options: Overridable<Values, OrderlyOptions<Received<Values[keyof Values]>>>
+  ): void
+  // `Parameters<>`, `call()` and `apply()` see only the last overload, so it has every form with an expression and a function.
   subscribe<const Result>(
     ...given:
       | [topic: string, expression?: Expression]
@@ -127,22 +175,34 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
           options: OrderlyOptions<Received<Value>>
         ]
   ): void
-  subscribe(
+  subscribe(topic: string, selection: unknown = SUB_ALL, third?: unknown, options?: OrderlyOptions<never>): void {
+    if (!isByTag(selection)) {
+      const handlers = third === undefined ? undefined : parseHandler(topic, third)
+      return this.#subscribe(topic, selection as string | null | MessageSelector, handlers, options)
+    }
+    if (typeof third === 'function') {
+      throw new InvalidArgumentError(`subscribe() takes handlers by tag, or an expression and a handler, but not both`)
+    }
+    const handlers = parseTagHandlers(topic, selection)
+    this.#subscribe(topic, expressionOf(handlers), handlers, third as OrderlyOptions<never> | undefined)
+  }
+
+  #subscribe(
     topic: string,
-    expression: Expression = SUB_ALL,
-    handler?: AnyListener,
-    options?: OrderlyOptions<never>
+    expression: string | null | MessageSelector,
+    handlers: TopicHandlers | undefined,
+    options: OrderlyOptions<never> | undefined
   ): void {
     const subscription = subscriptionTo(this.#config, topic, expression)
     const name = withoutNamespace(this.#config.namespace, subscription.topic)
     // After `unsubscribe()` a handler only stays for late retries.
     const wasSubscribed = this.#membership.subscriptions.has(subscription.topic)
-    const isReplaced = this.#listeners.setHandler(name, handler, options)
+    const isReplaced = this.#listeners.setHandlers(name, handlers, options)
     this.#membership.subscribe(subscription)
     if (!wasSubscribed || !isReplaced) return
     const text =
       `topic ${name} already has a handler in group ${this.#config.consumerGroup}; this call replaces it and its expression: ` +
-      "subscribe once with 'A || B' and branch on message.tags, or call unsubscribe() first to replace it on purpose"
+      'subscribe once with a handler for each tag, as in { A: first, B: second }, or call unsubscribe() first to replace it on purpose'
     this.#membership.lifecycle.status.report(new ConfigError(text), `subscribing to ${name}`)
   }
 

@@ -46,7 +46,7 @@ export async function examineNameServers(
       findings.push(
         fault(
           `${address} is a broker, not a name server`,
-          'give the address of the name server; its port is 9876 by default'
+          'use the address of the name server; its port is 9876 by default'
         )
       )
     } else if (isError(view)) {

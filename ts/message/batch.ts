@@ -36,7 +36,7 @@ export function checkBatch(messages: readonly Message[]): Message {
     }
     if (message.topic !== first.topic) {
       throw new InvalidArgumentError(
-        `all messages of a batch must be for one topic, these are for ${first.topic} and ${message.topic}`
+        `all messages of a batch must be for one topic, but these are for ${first.topic} and ${message.topic}`
       )
     }
     if (message.waitStoreMsgOK !== first.waitStoreMsgOK) {
@@ -94,7 +94,7 @@ export function encodeBatch(messages: readonly Message[], nowMs: number, maxByte
 
 function tooLarge(count: number, bytes: number, maxBytes: number): InvalidArgumentError {
   return new InvalidArgumentError(
-    `the batch of ${count} messages takes ${bytes} bytes, maxMessageSize is ${maxBytes}; sendBatch() sends it in parts`
+    `the batch of ${count} messages takes ${bytes} bytes, but maxMessageSize is ${maxBytes}; sendBatch() sends it in parts`
   )
 }
 

@@ -26,7 +26,7 @@ const OTHER_WORDS: Readonly<Record<string, string>> = {
 
 /** From this length on, a name within two letters of a field is unlikely to be a different word. */
 const LONG_NAME = 8
-const MAX_INNOCENT = 1_024
+const MAX_HARMLESS = 1_024
 
 /**
  * Checks the field names of a caller's object. An obvious misspelling is rejected, because it would be dropped
@@ -36,7 +36,7 @@ export class Fields {
   readonly #what: string
   readonly #names: ReadonlySet<string>
   /** Names already found not to be misspellings. */
-  readonly #innocent = new Set<string>()
+  readonly #harmless = new Set<string>()
 
   /** @param what the kind of object, for the error */
   constructor(what: string, names: readonly string[]) {
@@ -56,15 +56,15 @@ export class Fields {
   /** Checks one name, and returns whether it is a field. */
   checkName(given: object, name: string): boolean {
     if (this.#names.has(name)) return true
-    if (!this.#innocent.has(name)) this.#judge(given as Record<string, unknown>, name)
+    if (!this.#harmless.has(name)) this.#checkSpelling(given as Record<string, unknown>, name)
     return false
   }
 
-  #judge(given: Readonly<Record<string, unknown>>, name: string): void {
+  #checkSpelling(given: Readonly<Record<string, unknown>>, name: string): void {
     const meant = this.#meantBy(name)
     if (meant === undefined) {
-      if (this.#innocent.size === MAX_INNOCENT) this.#innocent.clear()
-      this.#innocent.add(name)
+      if (this.#harmless.size === MAX_HARMLESS) this.#harmless.clear()
+      this.#harmless.add(name)
       return
     }
     if (!isPlainObject(given) || given[name] === undefined || given[meant] !== undefined) return

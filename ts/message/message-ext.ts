@@ -2,6 +2,8 @@ import { type InspectOptions, inspect } from 'node:util'
 import Long from 'long'
 import { ProtocolError } from '../errors.js'
 import { type MessageFailure, decodeFailure, encodeFailure } from './failure.js'
+import { parsePriority } from './job-fields.js'
+import { type PlainMessage, plainMessage } from './plain-message.js'
 import { MessageConst, type Place, decodeProperties, findProperty } from './properties.js'
 import { encodeOffsetMessageId } from './message-id.js'
 import { ipText } from './local-address.js'
@@ -224,6 +226,11 @@ export class MessageExt {
     return this.#property(MessageConst.SHARDING_KEY)
   }
 
+  /** The priority that it was sent with, if any. Retries, dead letters and replays keep it. */
+  get priority(): number | undefined {
+    return parsePriority(this.#property(MessageConst.PRIORITY))
+  }
+
   /** The lite topic that it was sent to, if any. Retries and dead letters keep it. */
   get liteTopic(): string | undefined {
     return this.#property(MessageConst.LITE_TOPIC)
@@ -297,6 +304,19 @@ export class MessageExt {
   /** Identifies the message, without its body. */
   toString(): string {
     return `MessageExt [topic=${this.topic}, brokerName=${this.brokerName}, queueId=${this.queueId}, queueOffset=${this.queueOffset}, msgId=${this.msgId}]`
+  }
+
+  /**
+   * Returns a plain object with a copy of the body. Use it with `...`, `postMessage()` and `structuredClone()`, which do not see the
+   * getters of a `MessageExt`.
+   *
+   * @throws ProtocolError if the body could not be deserialized, with `whenUnreadable: 'fail'`
+   */
+  toObject<This extends MessageExt>(
+    this: This
+  ): PlainMessage<This extends { readonly value: infer Value } ? Value : unknown>
+  toObject(): PlainMessage {
+    return plainMessage(this)
   }
 
   /** All fields except the body, for logs. 64-bit integers are strings, to keep their precision. */

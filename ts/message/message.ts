@@ -1,6 +1,7 @@
 import { InvalidArgumentError, quoted } from '../errors.js'
 import { isMap, isPlainObject } from '../realm.js'
 import { Fields } from './fields.js'
+import { UNSUPPORTED_FIELDS, isPriority } from './job-fields.js'
 import { checkLiteTopic } from './lite-topic.js'
 import type { MessageBody } from './serializer.js'
 import { bodyBytes } from './serializer.js'
@@ -16,6 +17,9 @@ import {
   isBlank,
   isPlainText
 } from './properties.js'
+
+/** Any value: an application's objects may have had a field of this name before messages did. */
+type OwnField = NonNullable<unknown> | null | undefined
 
 /** The fields of a message to send. `Body` is the input of the producer's serializer, if it has one. */
 export interface MessageInit<Body = MessageBody> {
@@ -45,6 +49,14 @@ export interface MessageInit<Body = MessageBody> {
    * `duplicate: true`. At most 256 bytes. Apache's broker refuses such a send.
    */
   deduplicationId?: string | undefined
+  /**
+   * An integer from 0. POP consumers get higher priorities first, from a topic with the attribute `message.type=PRIORITY`. Each write
+   * queue of the topic is one priority, and larger values count as the highest. A message without one goes to any queue.
+   *
+   * It never fails a send. The producer reports once and ignores any other value, a priority on a topic of another type, and one
+   * that comes with an `orderingKey`, a `liteTopic`, a queue or a selector.
+   */
+  priority?: number | OwnField
   /** User properties, which SQL92 filters can test. See {@link Message.putUserProperty}. */
   properties?: Readonly<Record<string, string>> | ReadonlyMap<string, string> | undefined
   /** An application-defined signed 32-bit integer. @default 0 */
@@ -72,7 +84,7 @@ export interface MessageInit<Body = MessageBody> {
   deliverAt?: Date | number | undefined
 }
 
-/** Without `liteTopic`: a caller's own `siteTopic` or `liveTopic` would count as its misspelling. */
+/** Without `liteTopic` and `priority`: a caller's own `siteTopic` or `priorityId` would count as a misspelling. */
 const FIELDS = new Fields('a message', [
   'topic',
   'body',
@@ -99,6 +111,13 @@ const DELAYS = [
   MessageConst.TIMER_DELIVER_MS
 ] as const
 
+const DELAY_FIELDS: Readonly<Record<(typeof DELAYS)[number], string>> = {
+  DELAY: 'delayTimeLevel',
+  TIMER_DELAY_SEC: 'delayTimeSec',
+  TIMER_DELAY_MS: 'delayMs',
+  TIMER_DELIVER_MS: 'deliverAt'
+}
+
 type SpecialName = (typeof MessageConst)[keyof typeof MessageConst]
 const SPECIAL_NAMES: ReadonlySet<string> = new Set(Object.values(MessageConst))
 const NO_ENTRIES: string[] = []
@@ -110,6 +129,10 @@ let copyWith: (message: Message, properties: Readonly<Record<string, string | un
 export let entriesOf: (message: Message) => readonly string[]
 /** A property that {@link MessageConst} names, other than tags, keys and `WAIT`; faster than `getProperty`. */
 export let specialOf: (message: Message, name: SpecialName) => string | undefined
+/** The fields of a message's init object that may be the application's own: `priority`, and {@link UNSUPPORTED_FIELDS}. */
+export let jobFieldsOf: (message: Message) => readonly string[] | undefined
+/** A copy without the priority of its init object. A priority that was assigned to the message is deliberate, and stays. */
+export let withoutPriorityField: (message: Message) => Message
 let putUnchecked: (message: Message, name: string, value: string) => void
 
 /** A message to be sent (`common/message/Message.java`). */
@@ -131,6 +154,8 @@ export class Message {
   #isShared: boolean
   /** Whether one of them may mean something to RocketMQ. Most lookups end here. */
   #hasSpecial: boolean
+  /** See {@link jobFieldsOf}. */
+  #jobFields: readonly string[] | undefined
 
   /**
    * @param body replaces `init.body`, for example with its serialized form
@@ -148,7 +173,8 @@ export class Message {
     this.#entries = NO_ENTRIES
     this.#isShared = true
     this.#hasSpecial = false
-    let flag, waitStoreMsgOK, tags, keys, orderingKey, properties, deduplicationId, liteTopic
+    this.#jobFields = undefined
+    let flag, waitStoreMsgOK, tags, keys, orderingKey, properties, deduplicationId, liteTopic, priority
     let mayBeDelayed = false
     let unseen = -1
     if (isPlainObject(init)) {
@@ -165,13 +191,15 @@ export class Message {
         else if (name === 'deduplicationId') deduplicationId = init[name]
         else if (name === 'waitStoreMsgOK') waitStoreMsgOK = init[name]
         else if (name === 'liteTopic') liteTopic = init[name]
+        else if (name === 'priority') priority = init[name]
         else if (FIELDS.checkName(init, name)) mayBeDelayed = true
+        else if (UNSUPPORTED_FIELDS.has(name)) this.#noteJobField(name, Reflect.get(init, name))
       }
     }
     // The loop misses fields that are not enumerable, such as the getters of a class.
     if (unseen !== 0) {
       FIELDS.check(init)
-      ;({ flag, waitStoreMsgOK, tags, keys, orderingKey, properties, deduplicationId, liteTopic } = init)
+      ;({ flag, waitStoreMsgOK, tags, keys, orderingKey, properties, deduplicationId, liteTopic, priority } = init)
       mayBeDelayed = true
     }
     if (flag !== undefined) this.flag = checkFlag(flag)
@@ -184,15 +212,26 @@ export class Message {
     if (properties !== undefined) this.#putUserProperties(properties)
     if (deduplicationId !== undefined) this.deduplicationId = deduplicationId
     if (liteTopic !== undefined) this.liteTopic = liteTopic
+    // A `Message` without a priority has −1.
+    if (priority !== undefined && priority !== -1) this.#putPriorityField(priority)
+  }
+
+  #putPriorityField(priority: unknown): void {
+    this.#noteJobField('priority', priority)
+    if (isPriority(priority)) this.#put(MessageConst.PRIORITY, String(priority))
+  }
+
+  #noteJobField(name: string, value: unknown): void {
+    if (value !== undefined && value !== null) this.#jobFields = [...(this.#jobFields ?? []), name]
   }
 
   #putDelays(init: MessageInit): void {
     if (init.delayTimeLevel !== undefined) this.delayTimeLevel = init.delayTimeLevel
     if (init.delayTimeSec !== undefined) this.delayTimeSec = init.delayTimeSec
     if (init.delayTimeMs !== undefined) this.delayTimeMs = init.delayTimeMs
-    if (init.delayMs !== undefined) this.delayTimeMs = init.delayMs
+    if (init.delayMs !== undefined) this.#putDelay(MessageConst.TIMER_DELAY_MS, 'delayMs', init.delayMs)
     if (init.deliverTimeMs !== undefined) this.deliverTimeMs = init.deliverTimeMs
-    if (init.deliverAt !== undefined) this.deliverTimeMs = Number(init.deliverAt)
+    if (init.deliverAt !== undefined) this.#putDelay(MessageConst.TIMER_DELIVER_MS, 'deliverAt', Number(init.deliverAt))
   }
 
   /** The body. An assigned string is encoded as UTF-8. */
@@ -288,12 +327,13 @@ export class Message {
     this.#putDelay(MessageConst.TIMER_DELIVER_MS, 'deliverTimeMs', ms)
   }
 
-  /** The priority from 0, for priority topics; −1 for none. */
+  /** See {@link MessageInit.priority}; −1 for none. A value that is assigned here is validated, and always sent. */
   get priority(): number {
     return Number(this.#special(MessageConst.PRIORITY) ?? -1)
   }
   set priority(priority: number) {
     this.#putNumber(MessageConst.PRIORITY, 'priority', priority)
+    this.#jobFields = this.#jobFields?.filter(name => name !== 'priority')
   }
 
   /** Apache's property `BUYER_ID`. */
@@ -361,6 +401,7 @@ export class Message {
     copy.#keys = this.#keys
     copy.#entries = this.#entries
     copy.#hasSpecial = this.#hasSpecial
+    copy.#jobFields = this.#jobFields
     this.#isShared = true
     return copy
   }
@@ -448,7 +489,8 @@ export class Message {
     const other = DELAYS.find(delay => delay !== name && this.#special(delay) !== undefined)
     if (value === 0) this.#delete(name)
     else if (other === undefined) this.#put(name, String(value))
-    else throw new InvalidArgumentError(`${what} cannot be combined with the delay ${other}; a message has one delay`)
+    else
+      throw new InvalidArgumentError(`${what} cannot be combined with ${DELAY_FIELDS[other]}; a message has one delay`)
   }
 
   #putNumber(name: string, what: string, value: number): void {
@@ -475,6 +517,14 @@ export class Message {
       return message.#entries
     }
     specialOf = (message, name) => message.#special(name)
+    jobFieldsOf = message => message.#jobFields
+    withoutPriorityField = message => {
+      if (message.#jobFields?.includes('priority') !== true) return message
+      const copy = Message.prototype.clone.call(message)
+      copy.#delete(MessageConst.PRIORITY)
+      copy.#jobFields = undefined
+      return copy
+    }
   }
 }
 
@@ -525,6 +575,12 @@ export function liteTopicOf(message: Message): string | undefined {
   return specialOf(message, MessageConst.LITE_TOPIC)
 }
 
+/** The priority that a message is sent with. A subclass may have a field `priority` of its own, which does not count. */
+export function priorityOf(message: Message): number | undefined {
+  const text = specialOf(message, MessageConst.PRIORITY)
+  return text === undefined ? undefined : Number(text)
+}
+
 /** The id that the broker has to check, which that of a deliberate copy is not. */
 export function idToCheck(message: Message): string | undefined {
   const id = message.deduplicationId
@@ -559,8 +615,17 @@ export function withProperties(message: Message, properties: Readonly<Record<str
  *
  * @throws InvalidArgumentError as the constructor, for what no stored message can have
  */
-export function messageFromStored({ tags, keys, orderingKey, properties = {}, ...init }: MessageInit): Message {
+export function messageFromStored({
+  tags,
+  keys,
+  orderingKey,
+  priority,
+  properties = {},
+  ...init
+}: MessageInit): Message {
   const message = new Message(init)
+  // The setter validates it.
+  if (priority !== undefined) message.priority = priority as number
   if (isStorable(tags)) putUnchecked(message, MessageConst.TAGS, tags)
   else message.tags = tags
   if (isStorable(keys)) putUnchecked(message, MessageConst.KEYS, keys)

@@ -66,6 +66,18 @@ export const RESERVED_PROPERTIES: ReadonlySet<string> = new Set(
   ].flatMap(line => line.split(' '))
 )
 
+const NOT_OWN: ReadonlySet<string> = new Set([
+  MessageConst.SHARDING_KEY,
+  MessageConst.FAILURE,
+  MessageConst.INNER_MULTI_DISPATCH
+])
+
+/** The properties that the application set, without those of clients and brokers. */
+export function userProperties(properties: Iterable<readonly [string, string]>): Record<string, string> {
+  const own = [...properties].filter(([name]) => !RESERVED_PROPERTIES.has(name) && !NOT_OWN.has(name))
+  return Object.fromEntries(own)
+}
+
 /** Ends a property's name in the encoded form. */
 export const NAME_VALUE_SEPARATOR = '\u0001'
 /** Ends a property's value in the encoded form. */
@@ -182,7 +194,7 @@ export function checkPropertiesLength(encoded: string): string {
     const bytes = Buffer.byteLength(encoded)
     if (bytes > MAX_PROPERTIES_BYTES) {
       throw new InvalidArgumentError(
-        `the properties of the message take ${bytes} bytes, at most ${MAX_PROPERTIES_BYTES} can be sent`
+        `the properties of the message take ${bytes} bytes; the limit is ${MAX_PROPERTIES_BYTES}`
       )
     }
   }

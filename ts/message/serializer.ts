@@ -30,7 +30,7 @@ export function jsonSerializer<T>(): Serializer<T> & Deserializer<T> {
 
 function toJson(value: unknown): string {
   const text = JSON.stringify(value) as string | undefined
-  if (text === undefined) throw new InvalidArgumentError(`JSON cannot express ${typeof value}`)
+  if (text === undefined) throw new InvalidArgumentError(`JSON cannot represent ${typeof value}`)
   return text
 }
 
@@ -46,7 +46,7 @@ export function bodyBytes(body: MessageBody): Buffer {
   if (ArrayBuffer.isView(body)) return Buffer.from(body.buffer, body.byteOffset, body.byteLength)
   if (isArrayBuffer(body)) return Buffer.from(body)
   throw new InvalidArgumentError(
-    `the message body must be a string, a Buffer or another view of an ArrayBuffer, not ${quoted(body)}; give the producer a serializer for bodies of other kinds`
+    `the message body must be a string, a Buffer or another view of an ArrayBuffer, not ${quoted(body)}; set the producer's option serializer for other types`
   )
 }
 

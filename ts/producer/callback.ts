@@ -3,7 +3,7 @@ import type { RocketMQError } from '../errors.js'
 
 /** Receives the outcome of an operation: an error or the result. */
 export interface ResultListener<T> {
-  tell(error: RocketMQError | undefined, result: T | undefined): void
+  notify(error: RocketMQError | undefined, result: T | undefined): void
 }
 
 /** A Node.js-style callback that receives an error or a result. */
@@ -21,7 +21,7 @@ export class Callback<T> extends AsyncResource implements ResultListener<T> {
     this.#callback = callback
   }
 
-  tell(error: RocketMQError | undefined, result: T | undefined): void {
+  notify(error: RocketMQError | undefined, result: T | undefined): void {
     try {
       this.runInAsyncScope(this.#callback, undefined, error, result)
     } catch (thrown) {

@@ -155,7 +155,7 @@ function listOfMs(key: string, given: readonly number[]): readonly number[] {
 function ascendingMs(key: string, given: readonly number[]): readonly number[] {
   const list = listOfMs(key, given)
   if (list.some((ms, i) => i > 0 && ms <= list[i - 1]!)) {
-    throw new ConfigError(`option ${key} must ascend, not ${list.join(', ')}`)
+    throw new ConfigError(`option ${key} must be in ascending order, not ${list.join(', ')}`)
   }
   return list
 }
@@ -170,7 +170,7 @@ export function checkProducerConfig(config: ProducerConfig): ProducerConfig {
   const { latencyMax, notAvailableDuration } = config
   if (latencyMax.length !== notAvailableDuration.length) {
     throw new ConfigError(
-      `options latencyMax and notAvailableDuration must have equally many entries, not ${latencyMax.length} and ${notAvailableDuration.length}`
+      `options latencyMax and notAvailableDuration must have the same number of entries, not ${latencyMax.length} and ${notAvailableDuration.length}`
     )
   }
   const { namespace = impliedNamespace(config), producerGroup } = config

@@ -158,7 +158,7 @@ export class Producer<Body = MessageBody> {
 
   /**
    * Sends a message, or an array of messages as one batch. The queue is the one you pass, the one a selector returns,
-   * the one for the message's `liteTopic` or `orderingKey`, or else the next in round-robin order.
+   * the one for the message's `liteTopic`, `orderingKey` or `priority`, or else the next in round-robin order.
    *
    * Without a callback it returns a promise, and retries a failed round-robin send on other brokers. With a callback as
    * the last argument it returns nothing, and retries only connection failures, like Java's asynchronous sends. While
@@ -223,14 +223,14 @@ export class Producer<Body = MessageBody> {
       const error = asRocketMQError(thrown)
       const { callback } = read
       if (callback === undefined) return Promise.reject(error)
-      void Promise.resolve().then(() => callback.tell(error, undefined))
+      void Promise.resolve().then(() => callback.notify(error, undefined))
       return undefined
     }
   }
 
   /**
    * Sends any number of messages to one topic, in sequential batches of at most `maxBytes`. A message that is too large
-   * for a batch is sent individually. Messages with an `orderingKey` go to the queue for their key. Those with a
+   * for a batch is sent individually. Messages with an `orderingKey` or a `priority` go to its queue. Those with a
    * `liteTopic` are sent individually, in order for each name.
    *
    * @returns one result per message, in input order
@@ -332,9 +332,9 @@ export class Producer<Body = MessageBody> {
       return undefined
     }
     return new Promise((resolve, reject) => {
-      const tell = (error: RocketMQError | undefined, reply: MessageExt | undefined): void =>
+      const notify = (error: RocketMQError | undefined, reply: MessageExt | undefined): void =>
         reply === undefined ? reject(error!) : resolve(reply)
-      this.#request(message, args, { tell })
+      this.#request(message, args, { notify })
     })
   }
 
@@ -472,7 +472,7 @@ export class Producer<Body = MessageBody> {
       if (signal?.aborted === true) throw new AbortedError(`the request to topic ${message.topic}`, signal)
       this.#requests.start(context, this.#sendTo, message, { ...read, timeoutMs }, callback)
     } catch (error) {
-      void Promise.resolve().then(() => callback.tell(asRocketMQError(error), undefined))
+      void Promise.resolve().then(() => callback.notify(asRocketMQError(error), undefined))
     }
   }
 

@@ -25,5 +25,5 @@ export async function retryAfterGoAway(
 
 /** The error after a second GO_AWAY. */
 export function goneAwayTwice(address: string): ConnectionError {
-  return new ConnectionError(`${address} answered twice that it is going away (GO_AWAY)`, address)
+  return new ConnectionError(`${address} responded with GO_AWAY twice: it is shutting down`, address)
 }

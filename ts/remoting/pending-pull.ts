@@ -54,7 +54,7 @@ export class PendingPull implements SendWaiter {
       this.#attempt({ ...this.#request, timeoutMs: leftMs })
     } else if (PULL_RESULTS.has(code)) {
       const offsets = 'suggestWhichBrokerId, nextBeginOffset, minOffset and maxOffset'
-      this.onFailed(new ProtocolError(`${address} answered a pull with code ${code}, but not with readable ${offsets}`))
+      this.onFailed(new ProtocolError(`${address} responded to a pull with code ${code}, but without valid ${offsets}`))
     } else this.onPulled(emptyBatch(code, remark))
   }
 

@@ -62,7 +62,7 @@ export function permissionAdvice(
   requestCode: number
 ): string | undefined {
   if (/username cannot be null|no accesskey is configured/i.test(remark)) {
-    return 'the broker requires signed requests: give the option credentials'
+    return 'the broker requires signed requests: set the option credentials'
   }
   if (accessKey === undefined) return undefined
   const signedAs = `signed with access key ${quoted(accessKey)}`

@@ -275,7 +275,7 @@ export class RemotingClient {
   #channel(address: string): Channel {
     const channel = this.#channels.get(address)
     if (channel) return channel
-    if (this.#closed) throw new ClientStateError(`the client is closed, nothing is sent to ${address}`)
+    if (this.#closed) throw new ClientStateError(`the client is closed, so nothing was sent to ${address}`)
     const opened = new Channel(address, this.#native.channel(address))
     this.#channels.set(address, opened)
     this.#byIndex[opened.index] = opened
@@ -391,7 +391,7 @@ export class RemotingClient {
         if (pending instanceof PendingPull) pending.onPart(batch)
       },
       failed: (token, kind, message) => this.#take(token)?.onFailed(failure(kind, message)),
-      requested: (index, opaque, oneway, request) => void this.#answer(index, opaque, oneway, request),
+      requested: (index, opaque, oneway, request) => void this.#respond(index, opaque, oneway, request),
       closed: (address, reason) => {
         if (connectionClosed.hasSubscribers)
           connectionClosed.publish({ address, reason } satisfies ConnectionClosedEvent)
@@ -400,7 +400,7 @@ export class RemotingClient {
     }
   }
 
-  async #answer(index: number, opaque: number, oneway: boolean, request: RemotingCommand): Promise<void> {
+  async #respond(index: number, opaque: number, oneway: boolean, request: RemotingCommand): Promise<void> {
     const channel = this.#byIndex[index]
     if (!channel) return
     let response: RemotingResponse

@@ -1,4 +1,4 @@
-import { ClientErrorCode, RouteError, doctorLooks } from '../errors.js'
+import { ClientErrorCode, RouteError, doctorHint } from '../errors.js'
 import { MASTER_ID, PermName } from './topic-route-data.js'
 import type { QueueData, TopicRouteData } from './topic-route-data.js'
 
@@ -18,7 +18,7 @@ export function noQueueToWriteTo(
   const why = noBroker
     ? 'no broker is registered with the name server; start one, and check its namesrvAddr'
     : whyNoQueue(topic, route, createTopicKey)
-  return new RouteError(`no route info of topic ${topic}: ${why}${doctorLooks(topic)}`, {
+  return new RouteError(`no route info of topic ${topic}: ${why}${doctorHint(topic)}`, {
     clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION,
     // Queues that could be written to, if their brokers had masters.
     outage: noBroker || (route?.queueDatas ?? []).some(isWritable)

@@ -4,6 +4,7 @@ import { brokerOfId } from './deduplication-id.js'
 import { queueOfLiteTopic } from './lite-topic.js'
 import type { LogicalQueues } from './logical-queues.js'
 import { NO_BROKER, realBroker } from './logical-queues.js'
+import { queueOfPriority } from './priority.js'
 import type { TopicRouteData } from './topic-route-data.js'
 import { liteQueues, publishQueues, writableBrokers } from './topic-route-data.js'
 
@@ -119,10 +120,23 @@ export class TopicPublishInfo {
 
   /** A random queue of one broker. If that has no master now, its first. */
   selectOn(brokerName: string): MessageQueue {
+    const own = this.#queuesOn(brokerName)
+    return own[Math.floor(Math.random() * own.length)] ?? new MessageQueue(this.topic, brokerName, 0)
+  }
+
+  /** The queue of a priority, on the broker of `queue`. That broker may have no master now, and then no queues in the route. */
+  queueOfPriority(queue: MessageQueue, priority: number): MessageQueue {
+    const brokerName = this.#brokerOf(queue)
+    const own = this.#queuesOn(brokerName)
+    const known = own.length > 0 ? own : this.#liteQueues.filter(each => each.brokerName === brokerName)
+    return queueOfPriority(known, priority) ?? queue
+  }
+
+  #queuesOn(brokerName: string): readonly MessageQueue[] {
     let own = this.#queuesByBroker.get(brokerName)
     own ??= this.messageQueues.filter(queue => this.#brokerOf(queue) === brokerName)
     this.#queuesByBroker.set(brokerName, own)
-    return own[Math.floor(Math.random() * own.length)] ?? new MessageQueue(this.topic, brokerName, 0)
+    return own
   }
 
   #brokerOf(queue: MessageQueue): string {

@@ -30,7 +30,7 @@ const clock = custom<VirtualClock | undefined, VirtualClock>(undefined, (key, gi
 function directory(key: string, given: string): string {
   // A broker's directory passes through a broker.conf, whose values are trimmed.
   if (typeof given !== 'string' || given === '' || given !== given.trim() || given.includes('\n')) {
-    throw new ConfigError(`option ${key} must be a directory, with no blanks around it, not ${quoted(given)}`)
+    throw new ConfigError(`option ${key} must be a directory, without surrounding whitespace, not ${quoted(given)}`)
   }
   return given
 }

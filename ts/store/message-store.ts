@@ -430,8 +430,8 @@ export class MessageStore {
     this.#waits = writer.waits
   }
 
-  #read(read: (into: Buffer, at: number) => number, isGiven = true): ReturnType<RecordReader['answer']> {
-    return attempt(() => this.#reader.answer(read, (into, at) => this.#native.take(into, at)), isGiven)
+  #read(read: (into: Buffer, at: number) => number, isGiven = true): ReturnType<RecordReader['result']> {
+    return attempt(() => this.#reader.result(read, (into, at) => this.#native.take(into, at)), isGiven)
   }
 
   /** The handle of a message's topic. The put creates its queue if necessary. */

@@ -15,7 +15,7 @@ export const FROM_STORE: ReceivedFrom = {
 }
 
 /** The result of one read. */
-export interface Answer {
+export interface ReadResult {
   readonly status: number
   readonly messages: MessageExt[]
   readonly next: Long
@@ -33,7 +33,7 @@ export class RecordReader {
    * @param read writes the header and records into the buffer at the position, and returns their length; if they do not
    * fit, `take` is called with enough space
    */
-  answer(read: (into: Buffer, at: number) => number, take: (into: Buffer, at: number) => number): Answer {
+  result(read: (into: Buffer, at: number) => number, take: (into: Buffer, at: number) => number): ReadResult {
     let bytes = read(this.#slab, this.#used)
     if (bytes > this.#slab.length - this.#used) {
       this.#slab = Buffer.allocUnsafeSlow(Math.max(bytes, SLAB_BYTES))

@@ -122,7 +122,7 @@ describe('the address server', () => {
     await source.fetch()
     await source.fetch()
     const url = `http://${domain}/rocketmq/nsaddr`
-    const text = `no name server is given (namesrvAddr, NAMESRV_ADDR): asking the address server ${url} for them by HTTP`
+    const text = `no name server is given (namesrvAddr, NAMESRV_ADDR): requesting them from the address server ${url} by HTTP`
     assert.deepEqual(lines, [[{ url }, text, 0]])
   })
 
@@ -162,9 +162,7 @@ describe('the address server', () => {
       assert.ok(error instanceof RouteError)
       assert.equal(error.clientErrorCode, 10004)
       assert.match(error.message, /namesrvAddr and .* NAMESRV_ADDR are not set/)
-      assert.ok(
-        error.message.includes(`http://${domain}/rocketmq/nsaddr cannot be asked (it responded with status 503)`)
-      )
+      assert.ok(error.message.includes(`http://${domain}/rocketmq/nsaddr failed (it responded with status 503)`))
       return true
     })
     assert.equal(producer.state, 'START_FAILED')

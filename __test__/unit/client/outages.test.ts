@@ -77,11 +77,8 @@ it('a consumer whose broker and name server are gone for ten seconds logs that o
   await pass(t, 2_000)
   const back = lines
     .slice(2)
-    .map(line => line.replace(/after \d+ ms; (\d+)/, (_, count) => (Number(count) > 1 ? 'N' : count)))
-  assert.deepEqual(back.toSorted(), [
-    `connected to ${NAME_SERVER} again N failures meanwhile`,
-    `connected to ${BROKER} again N failures meanwhile`
-  ])
+    .map(line => line.replace(/after \d+ ms and (\d+)/, (_, count) => (Number(count) > 1 ? 'N' : count)))
+  assert.deepEqual(back.toSorted(), [`reconnected to ${NAME_SERVER} N failures`, `reconnected to ${BROKER} N failures`])
   await consumer.shutdown()
 })
 
@@ -96,13 +93,13 @@ describe('a failure', () => {
     ],
     [
       'for want of a name server is told once',
-      new RouteError('no name server answers', { outage: true, cause: refused(NAME_SERVER) }),
+      new RouteError('no name server responds', { outage: true, cause: refused(NAME_SERVER) }),
       'refreshing topic routes',
       1
     ],
     [
       'of an answer that is late is told each time',
-      new TimeoutError(`no answer from ${BROKER} within 9 ms`, 9),
+      new TimeoutError(`no response from ${BROKER} within 9 ms`, 9),
       `heartbeat to ${BROKER}`,
       3
     ],
@@ -142,7 +139,7 @@ describe('a failure', () => {
     }
     assert.deepEqual(
       lines.map(line => line.split(' ')[0]),
-      ['heartbeat', 'connected', 'heartbeat', 'connected']
+      ['heartbeat', 'reconnected', 'heartbeat', 'reconnected']
     )
   })
 })

@@ -20,6 +20,10 @@ describe('names', () => {
     })
   }
 
+  it('an illegal one is shown in full, with the character', () => {
+    assert.throws(() => checkTopic('orders.created'), /"orders\.created" contains illegal characters, such as "\."/)
+  })
+
   it('a group has at most 120 characters and is not the default one of Java', () => {
     checkGroup('producerGroup', 'g'.repeat(120), 'DEFAULT_PRODUCER')
     for (const group of ['', ' ', 'g'.repeat(121), 'g g', 'DEFAULT_PRODUCER']) {
@@ -44,7 +48,7 @@ describe('a message', () => {
     assert.throws(() => checkMessage(new Message({ topic: 'T', body: '' }), 10), /body is empty/)
     assert.throws(
       () => checkMessage(new Message({ topic: 'T', body: 'x'.repeat(11) }), 10),
-      /11 bytes, maxMessageSize is 10/
+      /11 bytes, but maxMessageSize is 10/
     )
   })
 

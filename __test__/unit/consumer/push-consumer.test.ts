@@ -145,7 +145,7 @@ describe('the life of a push consumer', () => {
     await consumer.shutdown()
   })
 
-  it('leaves nothing behind when no name server answers', async t => {
+  it('leaves nothing behind when no name server responds', async t => {
     const { remoting, consumer } = setUp(t)
     remoting.answers.set(RequestCode.GET_ROUTEINFO_BY_TOPIC, ({ address }) => new ConnectionError('refused', address))
     await assert.rejects(consumer.start(), RouteError)

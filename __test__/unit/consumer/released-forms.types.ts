@@ -40,6 +40,17 @@ export class AnyExpression<Value> extends PushConsumer<Value> {
   }
 }
 
+export class WithHandler extends PushConsumer {
+  override subscribe(
+    topic: string,
+    expression?: Subscription[1],
+    handler?: (message: never, context: never) => unknown,
+    _options?: object
+  ): void {
+    super.subscribe(`app-${topic}`, expression, handler as () => void)
+  }
+}
+
 export class Forwarding extends PushConsumer {
   override subscribe(...given: Subscription): void {
     super.subscribe(...given)

@@ -87,12 +87,12 @@ describe('a batch', () => {
   })
 
   it('over the limit is refused and says by how much', () => {
-    assert.throws(() => encodeBatch(messages, Date.now(), 100), /3 messages takes \d+ bytes, maxMessageSize is 100/)
+    assert.throws(() => encodeBatch(messages, Date.now(), 100), /3 messages takes \d+ bytes, but maxMessageSize is 100/)
   })
 
   const refused: [string, Message[], RegExp][] = [
     ['nothing', [], /at least one/],
-    ['several topics', [message({}), message({ topic: 'U' })], /one topic, these are for T and U/],
+    ['several topics', [message({}), message({ topic: 'U' })], /one topic, but these are for T and U/],
     ['several waitStoreMsgOK', [message({}), message({ waitStoreMsgOK: false })], /same waitStoreMsgOK/],
     ['delayed messages', [message({ delayTimeLevel: 1 })], /delayed/],
     ['replies', [withProperties(message({}), { MSG_TYPE: 'reply' })], /replies/],

@@ -97,7 +97,8 @@ describe('Message', () => {
     assert.throws(() => new Message({ topic: 'T', body: 'b', delayMs: 5, delayTimeLevel: 1 }), /one delay/)
     assert.throws(() => new Message({ topic: 'T', body: 'b', deliverAt: new Date(Number.NaN) }), InvalidArgumentError)
     const message = new Message({ topic: 'T', body: 'b', delayMs: 5 })
-    assert.throws(() => (message.deliverTimeMs = 1), /deliverTimeMs cannot be combined with the delay TIMER_DELAY_MS/)
+    assert.throws(() => (message.deliverTimeMs = 1), /deliverTimeMs cannot be combined with delayMs/)
+    assert.throws(() => new Message({ topic: 'T', body: 'b', delayMs: -1 }), /: delayMs must be/)
     message.delayTimeMs = 0
     assert.equal(message.delayed, false)
     message.deliverTimeMs = 1

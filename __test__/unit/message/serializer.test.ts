@@ -38,7 +38,7 @@ describe('a message body', () => {
     }
     assert.throws(
       () => bodyBytes(new Map() as unknown as string),
-      /not an object of class Map; give the producer a serializer/
+      /not an object of class Map; set the producer's option serializer/
     )
     // What JavaScript may pass against the types.
     assert.throws(() => bodyBytes(Object.create(null) as unknown as string), InvalidArgumentError)

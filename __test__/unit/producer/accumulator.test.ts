@@ -156,7 +156,7 @@ describe('automatic batching', () => {
       producer.send({ topic: '%RETRY%g', body: 'r' }),
       producer.send({ topic: 'T', body: Buffer.alloc(4096) }),
       large.producer.send({ topic: 'T', body: Buffer.alloc(500) }),
-      producer.send(prioritized),
+      producer.send(prioritized, new MessageQueue('T', 'a', 0)),
       producer.send({ topic: 'T', body: 't' }, 1000)
     ])
     assert.equal(remoting.sends.length, 5)

@@ -1,5 +1,5 @@
 /** Compiled, never run: an error for a field of a message points at that field, in every form of a send. */
-import type { MessageQueue, Producer, TransactionProducer } from '../../../ts/index.js'
+import type { MessageInit, MessageQueue, Producer, TransactionProducer } from '../../../ts/index.js'
 
 interface Order {
   readonly id: number
@@ -75,4 +75,17 @@ export function sendForms(
     // @ts-expect-error it is keys
     key: 'k'
   })
+}
+
+interface Ticket extends MessageInit {
+  readonly priority: 'high' | 'low'
+}
+
+/** An application's own field `priority` may have any type. */
+export function priorities(
+  producer: Producer,
+  ticket: Ticket,
+  row: { topic: string; body: string; priority: unknown }
+) {
+  return [producer.send({ topic: 'T', body: 'b', priority: 3 }), producer.send(ticket), producer.sendBatch([row])]
 }

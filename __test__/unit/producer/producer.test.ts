@@ -76,11 +76,11 @@ describe('the life of a producer', () => {
   it('refuses sends before the start and after the end, and a second start', async () => {
     const producer = new Producer(OPTIONS, registryOf(routed()))
     const send = () => producer.send({ topic: 'T', body: 'b' })
-    await assert.rejects(send(), /not running \(CREATE_JUST\): call start/)
+    await assert.rejects(send(), /not running: call start/)
     await producer.start()
     await assert.rejects(producer.start(), ClientStateError)
     await producer.shutdown()
-    await assert.rejects(send(), /not running \(SHUTDOWN_ALREADY\)/)
+    await assert.rejects(send(), /not running: it was shut down/)
     await assert.rejects(producer.start(), ClientStateError)
     await assert.rejects(producer.sendOneway({ topic: 'T', body: 'b' }), ClientStateError)
     await assert.rejects(producer.fetchPublishMessageQueues('T'), ClientStateError)
@@ -441,7 +441,7 @@ describe('the route of a topic', () => {
       await assert.rejects(waiting[index]!, (error: Error) => {
         assert.ok(error instanceof TimeoutError)
         assert.ok(error.message.includes(what), error.message)
-        assert.match(error.message, /\(127\.0\.0\.1:9876, 127\.0\.0\.2:9876; 127\.0\.0\.[12]:9876 is being asked\)/)
+        assert.match(error.message, /\(127\.0\.0\.1:9876, 127\.0\.0\.2:9876; waiting for 127\.0\.0\.[12]:9876\)/)
         assert.match(error.message, /addresses are from the option namesrvAddr: check/)
         return true
       })

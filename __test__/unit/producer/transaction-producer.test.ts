@@ -298,7 +298,7 @@ describe('a check of a transaction by a broker', () => {
     await check('beyond those that may wait')
     assert.equal(running.length, 2)
     await check('one too many')
-    assert.match(String(errors), /2 checks run and 2 wait/)
+    assert.match(String(errors), /2 checks are running and 2 are queued/)
     while (running.length > 0) {
       running.shift()!()
       await settle()

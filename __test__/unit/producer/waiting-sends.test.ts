@@ -137,7 +137,7 @@ describe('a send that finds no broker', () => {
       assert.ok(error instanceof SendError)
       assert.match(
         error.message,
-        /tried 2 times, still failed, cost \d+ ms, topic T, brokers (a, b|b, a): cannot connect to [ab]:10911: refused/
+        /the send to topic T failed on brokers (a, b|b, a) after 2 attempts in \d+ ms: cannot connect to [ab]:10911: refused/
       )
       const durations = error.attempts.map(({ durationMs }) => durationMs)
       assert.ok(durations[0]! + durations[1]! > 100, `attempts took ${durations.join(' and ')} ms`)
@@ -157,7 +157,7 @@ describe('a send that finds no broker', () => {
     }
     await assert.rejects(
       producer.send({ topic: 'One', body: 'b' }, 250),
-      /brokers a: cannot connect to a:10911: refused/
+      /on broker a after \d+ ms: cannot connect to a:10911: refused/
     )
     assert.ok(outage.remoting.sends.length > 1)
     await producer.shutdown()
@@ -240,7 +240,7 @@ describe('a send that finds no route', () => {
       RequestCode.GET_ROUTEINFO_BY_TOPIC,
       ({ address }) => new ConnectionError('refused', address, { outage: true })
     )
-    await assert.rejects(producer.send(MESSAGE, 250), /no name server answers/)
+    await assert.rejects(producer.send(MESSAGE, 250), /no name server responds/)
     assert.deepEqual(told, [])
     await producer.shutdown()
   })

@@ -6,7 +6,7 @@ const SEND = 310
 const DENIED = 'User:alice has no permission to access Topic:Orders from 10.0.0.7, no matched policies.'
 
 it('advice on a refusal names who signed and what helps', () => {
-  assert.match(permissionAdvice('username cannot be null.', undefined, SEND)!, /give the option credentials/)
+  assert.match(permissionAdvice('username cannot be null.', undefined, SEND)!, /set the option credentials/)
   assert.match(
     permissionAdvice('check signature failed.', 'alice', SEND)!,
     /"alice": check that credentials\.secretKey/

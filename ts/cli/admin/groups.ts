@@ -87,7 +87,7 @@ function settings(command: Command): Command {
     .option('--enabled', 'allow the group to consume')
     .option('--no-enabled', 'stop deliveries to the group')
     .addOption(
-      new Option('--lite-mode <mode>', 'who gets a lite topic in a lite group').choices([
+      new Option('--lite-mode <mode>', 'how a lite group assigns lite topics to its members').choices([
         'shared',
         'exclusive',
         'wildcard'

@@ -3,6 +3,7 @@ import type { Message } from '../../message/message.js'
 import type { Producer } from '../../producer/producer.js'
 import type { SendResult } from '../../producer/types.js'
 import { queueOfOrderingKey } from '../../route/ordering-key.js'
+import { queueOfPriority } from '../../route/priority.js'
 import type { ImportedMessage } from '../message-json.js'
 
 /** A line of the input, ready to be sent. */
@@ -100,8 +101,15 @@ export class ImportSender {
     return (await Promise.all(sends)).flat()
   }
 
-  #queueOf({ message: { orderingKey }, source }: ImportLine, queues: readonly MessageQueue[]): MessageQueue {
+  #queueOf({ message: { orderingKey, priority }, source }: ImportLine, queues: readonly MessageQueue[]): MessageQueue {
     if (orderingKey !== undefined) return queueOfOrderingKey(queues, orderingKey)
+    const target = this.#targetOf(source, queues)
+    if (priority < 0) return target
+    const own = queues.filter(({ brokerName }) => brokerName === target.brokerName)
+    return queueOfPriority(own, priority) ?? target
+  }
+
+  #targetOf(source: ImportLine['source'], queues: readonly MessageQueue[]): MessageQueue {
     const next = (): MessageQueue => queues[this.#turn++ % queues.length]!
     if (source === undefined) return next()
     const { brokerName, queueId } = source

@@ -61,12 +61,12 @@ export function peersCommand(): Command {
       .action((nodes: string[], options: Options) =>
         change(options, (admin, call) => admin.peers.add(nodes.flatMap(hosts), call))
       ),
-    changeCommand('move', 'give a node a new address, with its data or empty')
-      .argument('<from>', 'its address until now')
+    changeCommand('move', 'move a node to a new address, with or without its data')
+      .argument('<from>', 'its current address')
       .argument('<to>', 'its new address')
       .action(move),
     changeCommand('remove', 'remove nodes and their replicas, one at a time')
-      .argument('<nodes...>', 'the nodes that leave')
+      .argument('<nodes...>', 'the nodes to remove')
       .addOption(yesOption())
       .action(remove),
     changeCommand('wait', 'wait until all nodes vote and are in sync').action((options: Options) =>
@@ -80,7 +80,7 @@ export function peersCommand(): Command {
       .action(recover)
   ]
   for (const each of changes)
-    command.addCommand(each.option('--timeout <duration>', 'give up after this long (default: never)', duration))
+    command.addCommand(each.option('--timeout <duration>', 'fail after this long (default: never)', duration))
   return command
 }
 

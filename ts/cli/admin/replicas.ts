@@ -40,7 +40,7 @@ export function replicasCommand(): Command {
   )
   command.addCommand(changeCommand('balance', 'spread the masters over the nodes again').action(balance))
   command.addCommand(
-    changeCommand('remove', 'forget a replica whose data is gone')
+    changeCommand('remove', 'remove a replica whose data is lost')
       .argument('<broker>', 'the broker name')
       .argument('<id>', 'the id of the replica', whole(1, Number.MAX_SAFE_INTEGER))
       .addOption(yesOption())

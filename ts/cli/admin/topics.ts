@@ -88,7 +88,10 @@ function settings(command: Command): Command {
     .option('-p, --perm <perm>', 'rw, r or w', permOf)
     .option('--static', 'a static topic: --queues is the total across brokers, and can only increase')
     .option('--order', 'pin the queue list on the name servers, for ordered messages')
-    .option('--type <type>', 'message type: NORMAL, FIFO, DELAY, TRANSACTION, or LITE for a parent of lite topics')
+    .option(
+      '--type <type>',
+      'message type: NORMAL, FIFO, DELAY, TRANSACTION, PRIORITY, MIXED, or LITE for a parent of lite topics'
+    )
     .option('--retention <duration>', 'how long messages are kept: 6h, 90d, or default', retentionOf)
     .option(
       '--lite-expiration <duration>',

@@ -71,7 +71,7 @@ async function list(options: Options): Promise<void> {
 
 async function create(username: string, options: Options): Promise<void> {
   const { password, ...settings } = await settingsOf(options)
-  if (password === undefined) throw new Error('a user needs a password: give --password-stdin or --generate-password')
+  if (password === undefined) throw new Error('a user needs a password: pass --password-stdin or --generate-password')
   await withAdmin(options, admin => admin.access.createUser(username, { ...settings, password }, whereOf(options)))
   done(`user ${username} was created`)
 }

@@ -58,7 +58,7 @@ function byRoom<T extends string | MessageQueue>(all: readonly T[], roomOf: (one
     const room = roomOf(one)
     if (typeof room !== 'string' || room === '') {
       throw new InvalidArgumentError(
-        `the machine room resolver finds no machine room for ${String(one)}, but ${quoted(room)}`
+        `the machine room resolver must return a machine room for ${String(one)}, not ${quoted(room)}`
       )
     }
     const others = rooms.get(room)

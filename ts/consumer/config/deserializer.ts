@@ -43,13 +43,25 @@ export function parseDeserializer(
   key: string,
   given: Deserializer<unknown> | StandardSchema<unknown>
 ): Deserializer<unknown> {
-  if (Object(given) === given) {
-    if ('deserialize' in given && typeof given.deserialize === 'function') return given
-    if (isStandardSchema(given)) return schemaSerializer(given)
-  }
+  const deserializer = asDeserializer(given)
+  if (deserializer !== undefined) return deserializer
   throw new ConfigError(
     `option ${key} must have a method deserialize, like jsonSerializer(), or be a Standard Schema such as a zod schema`
   )
+}
+
+/** Undefined if it is neither a deserializer nor a Standard Schema. */
+export function asDeserializer(given: unknown): Deserializer<unknown> | undefined {
+  const candidate = given as Partial<Deserializer<unknown>> | null | undefined
+  if (typeof candidate?.deserialize === 'function') return given as Deserializer<unknown>
+  return isStandardSchema(given) ? schemaSerializer(given) : undefined
+}
+
+/** The schemas of a consumer's subscriptions, which take precedence over its deserializer. */
+export interface Schemas {
+  /** Whether a subscription has had one. */
+  readonly hasSchemas: boolean
+  schemaOf(message: MessageExt): Deserializer<unknown> | undefined
 }
 
 /** Deserializes a message. @throws ProtocolError that identifies the message and the cause */

@@ -34,8 +34,8 @@ export class Connections {
   readonly #watches = new Map<string, RouteWatch>()
   #nameServers: { readonly found: Promise<unknown>; readonly untilMs: number } | undefined
   #last: { readonly config: ClientConfig; readonly status: ClientStatus } | undefined
-  /** Who was told of a failure, by address. */
-  readonly #told = new Map<string, Set<ClientStatus>>()
+  /** Who was notified of a failure, by address. */
+  readonly #notified = new Map<string, Set<ClientStatus>>()
 
   private constructor(config: ClientConfig, source: NameServerSource) {
     const { serializeType, rpcHook: rpcHooks, tls, credentials, namespaceV2 } = config
@@ -102,13 +102,13 @@ export class Connections {
 
   failed(address: string, status: ClientStatus): void {
     this.#masters.suspect(address)
-    this.#told.set(address, (this.#told.get(address) ?? new Set<ClientStatus>()).add(status))
+    this.#notified.set(address, (this.#notified.get(address) ?? new Set<ClientStatus>()).add(status))
   }
 
   /** Ends the outage of a broker. */
   responded(address: string): void {
-    for (const status of this.#told.get(address) ?? []) status.emit({ type: 'connect', peer: 'broker', address })
-    this.#told.delete(address)
+    for (const status of this.#notified.get(address) ?? []) status.emit({ type: 'connect', peer: 'broker', address })
+    this.#notified.delete(address)
   }
 
   #fits(config: ClientConfig, source: NameServerSource): boolean {

@@ -39,8 +39,8 @@ interface Turn {
   hasFailed: boolean
   isRouted: boolean
   /** The reader's count of responses when its last request began, and when that ended. */
-  askedAt: number
-  answeredAt: number
+  requestedAt: number
+  respondedAt: number
   timer: NodeJS.Timeout | undefined
 }
 
@@ -120,8 +120,8 @@ export class Reader implements RouteListener, AbortListener {
       state: 'idle',
       hasFailed: false,
       isRouted: true,
-      askedAt: 0,
-      answeredAt: 0,
+      requestedAt: 0,
+      respondedAt: 0,
       timer: undefined
     }
     this.#turns.set(mq.key, turn)
@@ -140,7 +140,7 @@ export class Reader implements RouteListener, AbortListener {
     for (const turn of this.#turns.values()) {
       if (turn.state === 'idle' && turn.isRouted && turn.lane.head === undefined) {
         // A lane that was at its end after that message arrived has no earlier one.
-        const mayHaveEarlier = isOrdered && turn.askedAt < (oldest?.answeredAt ?? 0)
+        const mayHaveEarlier = isOrdered && turn.requestedAt < (oldest?.respondedAt ?? 0)
         void this.#fetch(turn, turn.lane.isAtEnd && !mayHaveEarlier)
       }
       mustWait ||= isOrdered && turn.state === 'catchingUp'
@@ -154,7 +154,7 @@ export class Reader implements RouteListener, AbortListener {
     const { brokerName, address } = this.#watch.locate(lane.mq)
     // A broker that is down must not hold up the others.
     turn.state = holds || turn.hasFailed ? 'waiting' : 'catchingUp'
-    turn.askedAt = this.#responses
+    turn.requestedAt = this.#responses
     let pauses = true
     try {
       if (address === undefined) {
@@ -162,7 +162,7 @@ export class Reader implements RouteListener, AbortListener {
       }
       const startMs = timers.now()
       await lane.fetch({ address, brokerName, mq: lane.mq, liteTopic }, holds)
-      turn.answeredAt = ++this.#responses
+      turn.respondedAt = ++this.#responses
       turn.hasFailed = false
       this.#connections.responded(address)
       const isPolled = liteTopic !== undefined && reads.isPullOnly(address)
@@ -199,7 +199,7 @@ export class Reader implements RouteListener, AbortListener {
       this.#error = error
       return
     }
-    this.#watch.doubt()
+    this.#watch.markStale()
     if (address !== undefined) this.#connections.failed(address, this.#status)
     if (!isMissing) this.#status.report(error, `following topic ${this.#stream.topic}`)
   }

@@ -43,7 +43,7 @@ export class RouteWatch {
   }
 
   /** A request has failed, so the route may be out of date. */
-  doubt(): void {
+  markStale(): void {
     if (this.#pause.ms <= MISSING_PAUSE_MS) return
     this.#pause.reset()
     void this.refresh()

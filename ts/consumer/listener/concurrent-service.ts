@@ -1,10 +1,11 @@
 import type { ConsumeMessageDirectlyResult } from '../../client/consumer-info.js'
+import { failedMessage } from '../../diagnostics.js'
 import { NotSupportedError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { Arrivals, HeldMessages } from '../queues/arrivals.js'
 import { consumeDirectly, queueOf } from './consume-directly.js'
-import { ConsumeTimeoutError } from './timeout-error.js'
+import { ConsumeTimeoutError, stillRunningError } from './timeout-error.js'
 import type { ListenerServiceOptions } from './listener-service.js'
 import { ListenerService } from './listener-service.js'
 import { ListenerWorker } from './worker.js'
@@ -17,6 +18,9 @@ const SUBMIT_LATER_MS = 5_000
 
 /** The delay level for messages whose listener call timed out (`impl/consumer/ProcessQueue.java#cleanExpiredMsg`). */
 const TIMED_OUT = 3
+
+/** The time that a call gets to end after its `timeoutSignal` has fired. */
+const ABORT_GRACE_MS = 1_000
 
 /** The waiting list is compacted after this many consumed entries. */
 const COMPACT_AFTER = 256
@@ -51,10 +55,16 @@ export class ConsumeConcurrentlyService
   /** A FIFO queue; entries before `#first` are consumed. */
   #waiting: Pulled[] = []
   #first = 0
+  /** Replaced workers whose calls have not ended. */
+  readonly #overdue = new Set<Worker>()
 
   constructor(options: ConsumeServiceOptions) {
     super(options)
     this.#options = options
+  }
+
+  override get overdueCalls(): number {
+    return this.#overdue.size
   }
 
   /** How many more messages could start right now. */
@@ -161,7 +171,8 @@ export class ConsumeConcurrentlyService
         this.#fail(messages.slice(acknowledged), processQueue, delayLevel, error ?? statusError('RECONSUME_LATER'))
       }
     }
-    if (!replaced) this.inFlight.ended(processQueue)
+    if (replaced) this.#overdue.delete(worker)
+    else this.inFlight.ended(processQueue)
   }
 
   /**
@@ -175,10 +186,18 @@ export class ConsumeConcurrentlyService
     this.reportCall(worker, error)
     this.#settle(worker, 0, timeoutDelayLevel, error)
     worker.replaced = true
+    this.#overdue.add(worker)
+    this.after(ABORT_GRACE_MS, () => this.#reportIfRunning(worker))
     const replacement = new ListenerWorker(this, listener)
     this.workers[this.workers.indexOf(worker)] = replacement
     void replacement.run()
     return error
+  }
+
+  #reportIfRunning(worker: Worker): void {
+    if (!this.#overdue.has(worker)) return
+    const error = stillRunningError(worker.messages, this.#options.timeoutMs, this.#overdue.size)
+    this.#options.report(error, 'aborting a listener call', failedMessage(worker.messages))
   }
 
   #fail(messages: readonly MessageExt[], processQueue: HeldMessages, delayLevel: number, cause: Error): void {

@@ -7,6 +7,7 @@ import { backoffOf } from '../config/retry.js'
 import type { ConsumerKind, GroupMember } from '../member/group-member.js'
 import type { ConsumerHooks } from '../member/hooks.js'
 import { sendToDeadLetters } from '../member/send-back.js'
+import type { ReadingOptions } from '../member/typed-arrivals.js'
 import { TypedArrivals } from '../member/typed-arrivals.js'
 import type { Arrivals } from '../queues/arrivals.js'
 import type { ConsumeServiceOptions } from './concurrent-service.js'
@@ -37,8 +38,12 @@ export function pullKind(setup: ListenerSetup): ConsumerKind {
   return {
     consumeType: 'CONSUME_PASSIVELY',
     orderly,
-    createArrivals: member => new TypedArrivals(createService(member), member, setup.config)
+    createArrivals: member => new TypedArrivals(createService(member), member, readingOptions(setup))
   }
+}
+
+export function readingOptions({ config: { deserializer, whenUnreadable }, listeners }: ListenerSetup): ReadingOptions {
+  return { deserializer, whenUnreadable, schemas: listeners }
 }
 
 export function concurrentOptions(member: GroupMember, setup: ListenerSetup): ConsumeServiceOptions {

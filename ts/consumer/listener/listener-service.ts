@@ -66,6 +66,11 @@ export abstract class ListenerService<From extends Source, Context extends CallC
     this.limiter = options.rateLimit && new RateLimiter(options.rateLimit, onPermit)
   }
 
+  /** The calls that have timed out and are still running. */
+  get overdueCalls(): number {
+    return this.workers.filter(worker => worker.timedOut).length
+  }
+
   /** Sets a worker's next messages and their source. If there are none, marks it idle and returns false. */
   abstract next(worker: ListenerWorker<From, Context>): boolean
   abstract newContext(mq: MessageQueue): Context

@@ -1,8 +1,10 @@
 import { ConfigError, InvalidArgumentError, quoted } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
-
-/** A listener or handler. The overloads of `PushConsumer` check its parameters and its result. */
-export type AnyListener = (messages: never, context: never) => unknown
+import type { Deserializer } from '../../message/serializer.js'
+import type { Schemas } from '../config/deserializer.js'
+import { valueOf } from '../config/deserializer.js'
+import { SUB_ALL } from '../subscription/subscription.js'
+import type { AnyListener, TopicHandlers } from './handlers.js'
 
 type BatchListener = (messages: readonly MessageExt[], context: unknown) => unknown
 
@@ -32,16 +34,24 @@ interface Registered {
   readonly ordering: Ordering
   readonly keyOf?: KeyOf
   readonly takesBatches: boolean
+  readonly schema?: Deserializer<unknown> | undefined
 }
 
 /** The listener of a push consumer, and the handlers of its subscriptions, which take precedence for their topics. */
-export class Listeners {
+export class Listeners implements Schemas {
+  hasSchemas = false
   readonly #batchMaxSize: number
-  readonly #handlers = new Map<string, Registered>()
+  readonly #deserializer: Deserializer<unknown> | undefined
+  /** By topic, and by tag or {@link SUB_ALL}. */
+  readonly #handlers = new Map<string, ReadonlyMap<string, Registered>>()
+  /** The schema that a buffered message was parsed with. */
+  readonly #parsedWith = new WeakMap<MessageExt, Deserializer<unknown>>()
   #fallback: Registered | undefined
   #started: { readonly ordering: Ordering; readonly batchMaxSize: number } | undefined
 
-  constructor(batchMaxSize: number) {
+  /** @param deserializer that of the consumer */
+  constructor(batchMaxSize: number, deserializer?: Deserializer<unknown>) {
+    this.#deserializer = deserializer
     this.#batchMaxSize = batchMaxSize
   }
 
@@ -53,24 +63,27 @@ export class Listeners {
   }
 
   /**
-   * @param handler undefined leaves the topic to the listener
-   * @returns whether it replaced another handler
+   * @param handlers undefined leaves the topic to the listener
+   * @returns whether it displaced another handler
    */
-  setHandler(topic: string, handler: AnyListener | undefined, options: OrderlyOptions<never> | undefined): boolean {
-    const previous = this.#handlers.get(topic)?.given
-    if (handler === undefined) {
+  setHandlers(topic: string, handlers: TopicHandlers | undefined, options: OrderlyOptions<never> | undefined): boolean {
+    const previous = this.#handlers.get(topic) ?? []
+    if (handlers === undefined) {
       if (this.#started !== undefined && this.#fallback === undefined) throw noHandler(topic)
       return this.#handlers.delete(topic)
     }
-    const registered = register(handler, options, false)
+    const byTag = new Map<string, Registered>()
+    for (const [tag, { handler, schema }] of handlers) byTag.set(tag, { ...register(handler, options, false), schema })
+    const registered = [...byTag.values()]
     if (this.#started !== undefined) {
-      if (registered.ordering !== this.#started.ordering) throw mixedOrdering()
+      if (registered[0]!.ordering !== this.#started.ordering) throw mixedOrdering()
       if (this.#started.batchMaxSize > 1) {
         throw new ConfigError(`the running consumer delivers batches; add the handler of topic ${topic} before start()`)
       }
     }
-    this.#handlers.set(topic, registered)
-    return previous !== undefined && previous !== handler
+    this.#handlers.set(topic, byTag)
+    this.hasSchemas ||= registered.some(({ schema }) => schema !== undefined)
+    return [...previous].some(([tag, { given }]) => byTag.get(tag)?.given !== given)
   }
 
   /**
@@ -79,9 +92,10 @@ export class Listeners {
    * @throws ConfigError if a topic has no listener, or the listeners need different ordering
    */
   start(topics: readonly string[]): { readonly ordering: Ordering; readonly batchMaxSize: number } {
-    const all = [...this.#handlers.values(), ...(this.#fallback === undefined ? [] : [this.#fallback])]
+    const handlers = [...this.#handlers.values()].flatMap(byTag => [...byTag.values()])
+    const all = [...handlers, ...(this.#fallback === undefined ? [] : [this.#fallback])]
     if (all.length === 0) throw new ConfigError('the consumer has no message listener')
-    const unhandled = topics.find(topic => this.#of(topic) === undefined)
+    const unhandled = topics.find(topic => !this.#handlers.has(topic) && this.#fallback === undefined)
     if (unhandled !== undefined) throw noHandler(unhandled)
     const { ordering } = all[0]!
     if (all.some(other => other.ordering !== ordering)) throw mixedOrdering()
@@ -90,17 +104,36 @@ export class Listeners {
   }
 
   readonly dispatch: BatchListener = (messages, context) => {
-    const target = this.#handlers.size === 0 ? this.#fallback : this.#of(messages[0]!.topic)
-    // A retry may be from a topic that the group subscribed to earlier.
-    if (target === undefined) throw noHandler(messages[0]!.topic)
+    const first = messages[0]!
+    const target = this.#of(first)
+    // A retry may have a topic or a tag that the group subscribed to earlier.
+    if (target === undefined) throw this.#handlers.has(first.topic) ? noTagHandler(first) : noHandler(first.topic)
+    if (this.hasSchemas && this.#parsedWith.get(first) !== target.schema) this.#parseAgain(first, target.schema)
     return target.listener(messages, context)
   }
 
-  readonly keyOf: KeyOf = message =>
-    (this.#handlers.size === 0 ? this.#fallback : this.#of(message.topic))?.keyOf?.(message)
+  readonly keyOf: KeyOf = message => this.#of(message)?.keyOf?.(message)
 
-  #of(topic: string): Registered | undefined {
-    return this.#handlers.get(topic) ?? this.#fallback
+  schemaOf(message: MessageExt): Deserializer<unknown> | undefined {
+    const schema = this.#of(message)?.schema
+    if (schema !== undefined) this.#parsedWith.set(message, schema)
+    return schema
+  }
+
+  #of(message: MessageExt): Registered | undefined {
+    const byTag = this.#handlers.size === 0 ? undefined : this.#handlers.get(message.topic)
+    if (byTag === undefined) return this.#fallback
+    const others = byTag.get(SUB_ALL)
+    // Reading the tag scans the message's properties.
+    if (others !== undefined && byTag.size === 1) return others
+    return byTag.get(message.tags ?? SUB_ALL) ?? others ?? this.#fallback
+  }
+
+  /** The subscription was replaced while the message was buffered. @throws ProtocolError, which fails this attempt */
+  #parseAgain(message: MessageExt, schema: Deserializer<unknown> | undefined): void {
+    const deserializer = schema ?? this.#deserializer
+    Reflect.deleteProperty(message, 'value')
+    if (deserializer !== undefined) Object.assign(message, { value: valueOf(deserializer, message) })
   }
 }
 
@@ -122,6 +155,11 @@ function register(given: AnyListener, options: OrderlyOptions<never> | undefined
 
 function noHandler(topic: string): ConfigError {
   return new ConfigError(`topic ${topic} has no handler: pass one to subscribe(), or set a listener for all topics`)
+}
+
+function noTagHandler({ topic, tags }: MessageExt): ConfigError {
+  const what = tags === undefined ? 'messages without a tag' : `the tag ${tags}`
+  return new ConfigError(`topic ${topic} has no handler for ${what}: pass one to subscribe(), or one for '*'`)
 }
 
 function mixedOrdering(): ConfigError {

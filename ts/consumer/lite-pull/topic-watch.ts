@@ -55,7 +55,7 @@ export class TopicWatch {
     try {
       queues = await this.#fetch(topic)
     } catch (error) {
-      this.#report(toError(error), `looking for the queues of topic ${topic}`)
+      this.#report(toError(error), `looking up the queues of topic ${topic}`)
       return
     }
     const text = queues.map(mq => mq.key).join()

@@ -71,7 +71,7 @@ export class Links implements Popping, LinkOwner {
   lost(name: string): void {
     if (!this.names.delete(name)) return
     this.#turns.drop(name)
-    void this.#tellLost(name)
+    void this.#notifyLost(name)
   }
 
   wantsMore(): boolean {
@@ -114,7 +114,7 @@ export class Links implements Popping, LinkOwner {
     this.#turns.leases.release()
     await this.flush()
     const failed = (error: unknown): void =>
-      this.member.report(toError(error), `giving up the lite topics of ${this.topic}`)
+      this.member.report(toError(error), `unsubscribing from the lite topics of ${this.topic}`)
     await Promise.all(this.all.map(link => link.leave().catch(failed)))
     // A held pop may have returned meanwhile.
     await this.flush()
@@ -146,9 +146,9 @@ export class Links implements Popping, LinkOwner {
     }
   }
 
-  async #tellLost(name: string): Promise<void> {
+  async #notifyLost(name: string): Promise<void> {
     const { onLost, consumerGroup } = this.#config
-    const doing = `giving up lite topic ${name} of ${this.topic}`
+    const doing = `unsubscribing from lite topic ${name} of ${this.topic}`
     if (onLost === undefined) {
       const text = `another member of the exclusive group ${consumerGroup} has subscribed to it; set the option onLost to handle this`
       return this.member.report(new ClientStateError(text), doing)

@@ -110,7 +110,7 @@ export class Turns implements Arrivals {
     for (const [{ name }, call] of this.#calls) {
       if (timers.now() < call.dueMs) continue
       call.dueMs = Infinity
-      const text = `the listener has held up lite topic ${name} for ${this.#timeoutMs} ms; make it finish, or raise consumeTimeout`
+      const text = `the listener has blocked lite topic ${name} for ${this.#timeoutMs} ms; make it finish, or raise consumeTimeout`
       this.#member.report(new TimeoutError(text, this.#timeoutMs), 'consuming', failedMessage([call.message]))
     }
     this.onRoom?.()
@@ -143,7 +143,9 @@ export class Turns implements Arrivals {
   }
 
   consumeDirectly(): Promise<ConsumeMessageDirectlyResult> {
-    return Promise.reject(new NotSupportedError('a LiteTopicConsumer takes no message out of its order'))
+    return Promise.reject(
+      new NotSupportedError('a LiteTopicConsumer cannot consume a message directly, which would break its order')
+    )
   }
 
   async #callsDownTo(count: () => number): Promise<void> {

@@ -332,7 +332,7 @@ export class GroupMember {
       committedOffset: mq =>
         this.clustering && this.consumeType === 'CONSUME_PASSIVELY' ? offsets.takeForPull(mq) : -1,
       skipTo: (mq, offset) => this.assignment.skipTo(mq, offset),
-      subscriptionRefused: (mq, error) => void rebalance.subscriptionRefused(mq, error),
+      subscriptionRefused: (mq, error, isRepeated) => void rebalance.subscriptionRefused(mq, error, isRepeated),
       generation: mq => offsets.generations.get(mq.key),
       followBroker: (mq, generation, response) => this.followBroker(mq, generation, response),
       rewind: (mq, offset) => this.assignment.rewind(mq, offset)
@@ -373,7 +373,7 @@ export class GroupMember {
   #reset(mq: MessageQueue, offset: number): void {
     if (this.assignment.reset(mq, offset)) return
     // Apache's broker delivers a reset to one pull only, which may be a long poll from before the last rebalance.
-    const text = `a reset to offset ${offset} arrived after this member gave the queue up; repeat it if the new owner did not follow`
+    const text = `a reset to offset ${offset} arrived after this member released the queue; repeat it if the new owner did not apply it`
     this.report(new ClientStateError(text), `resetting ${mq.toString()}`)
   }
 

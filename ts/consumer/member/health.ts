@@ -35,6 +35,11 @@ export interface ConsumerHealth {
   readonly lag: number
   /** How many messages expired before this member could pull them, since its start. Absent unless it runs. */
   readonly expiredMessages?: number
+  /**
+   * How many listener calls have exceeded `consumeTimeout` and are still running. Unless they are orderly, they run beside their retries
+   * and do not count toward `consumeThreadMax`. Present for a running `PushConsumer`.
+   */
+  readonly overdueCalls?: number
 }
 
 /** Whether a broker is reachable. */
@@ -104,7 +109,8 @@ export async function healthOf(
     missingTopics: missing.map(topic => withoutNamespace(config.namespace, topic)),
     queues: queues.sort((a, b) => compareMessageQueues(a.messageQueue, b.messageQueue)),
     lag: isReadable && isAssigned ? queues.reduce((sum, { lag = NaN }) => sum + lag, 0) : NaN,
-    expiredMessages: member.expiredMessages
+    expiredMessages: member.expiredMessages,
+    ...(member.arrivals.overdueCalls !== undefined && { overdueCalls: member.arrivals.overdueCalls })
   }
 }
 

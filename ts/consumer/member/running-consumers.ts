@@ -15,7 +15,7 @@ const consumers = channel('rocketmq-native:consumers')
 
 /** Registers a consumer; the returned function unregisters it. */
 export function registerRunning(consumer: RunningConsumer): () => void {
-  const answer = (list: unknown): void => void (list as RunningConsumer[]).push(consumer)
-  consumers.subscribe(answer)
-  return () => void consumers.unsubscribe(answer)
+  const respond = (list: unknown): void => void (list as RunningConsumer[]).push(consumer)
+  consumers.subscribe(respond)
+  return () => void consumers.unsubscribe(respond)
 }

@@ -122,7 +122,7 @@ export async function sendCopyOrReference(context: SendBackContext, message: Mes
   } catch (error) {
     if (isLogical(message.brokerName)) throw error
     const target = retry.delayLevel < 0 ? 'the dead letters' : 'the retry topic'
-    context.report(toError(error), `copying ${message.toString()} to ${target}; its broker is asked to move it`)
+    context.report(toError(error), `copying ${message.toString()} to ${target}; falling back to a send-back request`)
     await sendReference(context, message, retry)
   }
 }

@@ -6,6 +6,7 @@ import type { MessageExt } from '../../message/message-ext.js'
 import { isReadable } from '../../message/sys-flag.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
 import type { Arrivals } from '../queues/arrivals.js'
+import type { Schemas } from '../config/deserializer.js'
 import { valueOf } from '../config/deserializer.js'
 import type { GroupMember } from './group-member.js'
 import type { PushConsumerConfig } from '../config/options.js'
@@ -19,22 +20,27 @@ import type { Frame } from '../queues/call-stack.js'
 const RETRY_MS = 5_000
 
 /** The deserialization options. */
-export type ReadingOptions = Pick<PushConsumerConfig, 'deserializer' | 'whenUnreadable'>
+export type ReadingOptions = Pick<PushConsumerConfig, 'deserializer' | 'whenUnreadable'> & {
+  readonly schemas?: Schemas
+}
 
 /** Sets the `value` of a message. Returns the error if the message must be kept from the application. */
 export function readValue(
   message: MessageExt,
-  { deserializer, whenUnreadable }: ReadingOptions,
+  { deserializer: common, schemas, whenUnreadable }: ReadingOptions,
   report: ErrorReporter
 ): Error | undefined {
+  const schema = schemas?.hasSchemas === true ? schemas.schemaOf(message) : undefined
+  const deserializer = schema ?? common
   if (deserializer === undefined) return undefined
   try {
     Object.assign(message, { value: valueOf(deserializer, message) })
     return undefined
   } catch (thrown) {
     const error = toError(thrown)
-    report(error, 'reading messages by the option deserializer', failedMessage([message]))
+    report(error, 'deserializing a message', failedMessage([message]))
     Object.defineProperty(message, 'value', {
+      configurable: true,
       get() {
         throw error
       }
@@ -72,7 +78,8 @@ export class TypedArrivals implements Arrivals {
   }
 
   take(messages: readonly MessageExt[], queue: ProcessQueue): void {
-    if (this.#options.deserializer === undefined && messages.every(isReadable)) return this.#next.take(messages, queue)
+    const isUntyped = this.#options.deserializer === undefined && this.#options.schemas?.hasSchemas !== true
+    if (isUntyped && messages.every(isReadable)) return this.#next.take(messages, queue)
     const unreadable = new Map<MessageExt, Error>()
     for (const message of messages) {
       // The reader has reported the bodies that it could not decompress.
@@ -98,6 +105,10 @@ export class TypedArrivals implements Arrivals {
 
   drainOthers(callers: readonly Frame[]): Promise<void> | undefined {
     return this.#next.drainOthers(callers)
+  }
+
+  get overdueCalls(): number | undefined {
+    return this.#next.overdueCalls
   }
 
   isPaused(queue: ProcessQueue): boolean {

@@ -33,7 +33,7 @@ export class CustomOffsetStore extends OffsetStore {
   }
 
   protected describe({ size }: ReadonlySet<string>): string {
-    return `storing ${size} offsets by the option offsetStore`
+    return `storing ${size} offsets with the option offsetStore`
   }
 
   async #write(snapshot: readonly { entry: OffsetEntry; offset: number }[]): Promise<void> {

@@ -1,4 +1,4 @@
-import { LOOK_AGAIN_MS } from '../../client/retry-rule.js'
+import { RETRY_INTERVAL_MS } from '../../client/retry-rule.js'
 import { asRocketMQError } from '../../errors.js'
 import { timers } from '../../timers.js'
 import type { Checkpoint, PopRequests } from './requests.js'
@@ -45,8 +45,8 @@ export class AckBatcher {
       try {
         return await this.#requests.ack(brokerName, offsets)
       } catch (error) {
-        if (!asRocketMQError(error).retryable || timers.now() + LOOK_AGAIN_MS >= deadlineMs) throw error
-        await new Promise(resolve => timers.setTimeout(resolve, LOOK_AGAIN_MS))
+        if (!asRocketMQError(error).retryable || timers.now() + RETRY_INTERVAL_MS >= deadlineMs) throw error
+        await new Promise(resolve => timers.setTimeout(resolve, RETRY_INTERVAL_MS))
       }
     }
   }

@@ -1,7 +1,7 @@
 import { ConfigError } from '../../errors.js'
 import { ConsumeConcurrentlyService } from '../listener/concurrent-service.js'
 import type { ListenerSetup } from '../listener/kinds.js'
-import { concurrentOptions } from '../listener/kinds.js'
+import { concurrentOptions, readingOptions } from '../listener/kinds.js'
 import type { ConsumerKind } from '../member/group-member.js'
 import { TypedArrivals } from '../member/typed-arrivals.js'
 import type { PopSink } from './receiver.js'
@@ -15,6 +15,7 @@ export function popKind(setup: ListenerSetup): ConsumerKind {
   }
   // Failed messages stay here while brokers refuse their retries.
   const maxHeld = config.consumeThreadMax * batchMaxSize + config.pullThresholdForQueue
+  const reading = { ...readingOptions(setup), retry: config.retry }
   let service: ConsumeConcurrentlyService
   let receiver: PopReceiver
   const sink: PopSink = {
@@ -37,8 +38,8 @@ export function popKind(setup: ListenerSetup): ConsumerKind {
         onCapacity: () => receiver.wake()
       })
       // For messages that an administrator sends directly. The receiver deserializes all others.
-      return new TypedArrivals(service, member, config)
+      return new TypedArrivals(service, member, reading)
     },
-    createPopping: member => (receiver = new PopReceiver(member, sink, config))
+    createPopping: member => (receiver = new PopReceiver(member, sink, reading))
   }
 }

@@ -25,6 +25,8 @@ export interface Arrivals {
   readonly concurrency: number
   /** Pulling from a queue pauses while the offsets of its unfinished messages span more than this. */
   readonly maxSpan: number
+  /** See `ConsumerHealth.overdueCalls`. */
+  readonly overdueCalls?: number | undefined
   /** Whether more may be pulled from a queue; always, if absent. */
   wants?(queue: ProcessQueue): boolean
   /** Accepts messages of one queue, in offset order. The queue holds them until they are finished ({@link ProcessQueue.remove}). */

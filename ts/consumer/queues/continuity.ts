@@ -59,14 +59,14 @@ export class Continuity {
   }
 
   /** A request has failed, or its response does not fit. */
-  doubt(): void {
+  requireCheck(): void {
     this.#needsCheck = true
   }
 
-  /** @param endsDoubt the master has responded to the read loop */
-  responded(endsDoubt: boolean): void {
+  /** @param endsCheck the master has responded to the read loop */
+  responded(endsCheck: boolean): void {
     this.#lastResponseMs = timers.now()
-    if (endsDoubt) this.#needsCheck = false
+    if (endsCheck) this.#needsCheck = false
   }
 
   get #idleMs(): number {

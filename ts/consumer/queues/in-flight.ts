@@ -6,6 +6,13 @@ import type { Frame } from './call-stack.js'
 
 let instances = 0
 
+const drainedSignals = new WeakMap<AbortSignal, AbortSignal>()
+
+/** Given the `signal` of a listener's context, the signal that fires when its consumer has stopped waiting for calls. */
+export function drainedSignalOf(signal: AbortSignal): AbortSignal | undefined {
+  return drainedSignals.get(signal)
+}
+
 /** Counts listener calls and send-backs in flight, so that they can be drained. */
 export class InFlight {
   #count = 0
@@ -13,6 +20,7 @@ export class InFlight {
   #awaitingShutdown: (() => void)[] = []
   #onDrained: (() => void) | undefined
   readonly #ending = new AbortController()
+  readonly #drained = new AbortController()
   /** Fires when the drain starts. */
   readonly signal: AbortSignal = this.#ending.signal
 
@@ -21,7 +29,8 @@ export class InFlight {
 
   constructor() {
     // All calls of the listener share the signal, and Node.js warns of a leak when more than ten wait on it.
-    setMaxListeners(0, this.signal)
+    setMaxListeners(0, this.signal, this.#drained.signal)
+    drainedSignals.set(this.signal, this.#drained.signal)
   }
 
   began(queue: HeldMessages): void {
@@ -57,16 +66,17 @@ export class InFlight {
    */
   async drain(deadlineMs: number, signal: AbortSignal | undefined): Promise<boolean> {
     this.#ending.abort()
-    if (this.#count === 0) return true
     let timer: NodeJS.Timeout | undefined
-    const ended = new Promise<boolean>(resolve => {
-      timer = timers.setTimeout(() => resolve(false), deadlineMs)
-      this.#onDrained = () => resolve(true)
-    })
     try {
+      if (this.#count === 0) return true
+      const ended = new Promise<boolean>(resolve => {
+        timer = timers.setTimeout(() => resolve(false), deadlineMs)
+        this.#onDrained = () => resolve(true)
+      })
       return await abortable('waiting for the listener', ended, signal)
     } finally {
       timers.clearTimeout(timer)
+      this.#drained.abort()
     }
   }
 }

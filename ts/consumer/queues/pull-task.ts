@@ -57,7 +57,7 @@ export interface PullContext {
   /** The pull was empty, and no message below `offset` will be delivered. */
   skipTo(mq: MessageQueue, offset: number): void
   /** The broker does not know the subscription. */
-  subscriptionRefused(mq: MessageQueue, error: Error): void
+  subscriptionRefused(mq: MessageQueue, error: Error, isRepeated: boolean): void
   /** The generation under which a queue is read, if its broker has them. */
   generation(mq: MessageQueue): number | undefined
   /** See `GroupMember#followBroker`. */
@@ -91,7 +91,7 @@ export class PullTask implements QueueReader {
     this.#nextOffset = start.offset
     this.#isNewGroup = start.isNewGroup === true
     this.continuity = start.continuity ?? new Continuity(() => context.generation(mq) !== undefined)
-    start.continuity?.doubt()
+    start.continuity?.requireCheck()
     const userQueue = queueWithoutNamespace(context.config.namespace, mq)
     this.processQueue = new ProcessQueue(mq, context.stats(mq.topic), userQueue)
   }
@@ -318,7 +318,7 @@ export class PullTask implements QueueReader {
   /** The queue is not the one that was read. Java continues at its end, and misses the messages that arrived meanwhile. */
   async #rewind(batch: PulledBatch, found?: MessageExt): Promise<void> {
     const round = this.#round
-    this.continuity.doubt()
+    this.continuity.requireCheck()
     try {
       const unread = await this.continuity.firstUnread(this.#context.instance, this.#mq, batch, found)
       if (!this.#isCurrent(round)) return
@@ -354,14 +354,14 @@ export class PullTask implements QueueReader {
     stats.pulledMessages += messages.length
     if (batch.unreadable !== undefined) {
       const error = new ProtocolError(
-        `${this.#mq.toString()} has messages whose body does not inflate; no listener gets them (queue offset: cause): ${batch.unreadable}`
+        `${this.#mq.toString()} has messages whose bodies cannot be decompressed; no listener gets them (queue offset: cause): ${batch.unreadable}`
       )
       this.#context.report(error, 'pulling')
     }
     const taken = this.processQueue.put(messages)
     if (taken < messages.length) {
       const error = new ProtocolError(
-        `${this.#mq.toString()} gave ${messages.length - taken} messages from before the offset that was asked for`
+        `${this.#mq.toString()} returned ${messages.length - taken} messages from before the requested offset`
       )
       this.#context.report(error, 'pulling')
     }
@@ -389,12 +389,12 @@ export class PullTask implements QueueReader {
       this.#pullLater(BROKER_FLOW_CONTROL_MS)
       return
     }
+    const wasRefused = isSubscriptionRefusal(this.error)
     this.error = error
-    this.continuity.doubt()
+    this.continuity.requireCheck()
     this.#brokerId = MASTER_ID
     if (this.#mq.topic !== retryTopic || code === ResponseCode.NO_PERMISSION) {
-      const isUnknown = code === ResponseCode.SUBSCRIPTION_NOT_EXIST || code === ResponseCode.SUBSCRIPTION_NOT_LATEST
-      if (isUnknown) this.#context.subscriptionRefused(this.#mq, error)
+      if (isSubscriptionRefusal(error)) this.#context.subscriptionRefused(this.#mq, error, wasRefused)
       else report(error, `pulling ${this.#mq.toString()}`)
     }
     this.#pullLater(config.pullTimeDelayMillsWhenException)
@@ -404,6 +404,11 @@ export class PullTask implements QueueReader {
 /** `impl/consumer/DefaultMQPushConsumerImpl.java#resetRetryAndNamespace` */
 export function messageWithoutNamespace(message: MessageExt, namespace: string | undefined): MessageExt {
   return message.withTopic(withoutNamespace(namespace, message.topic))
+}
+
+function isSubscriptionRefusal(error: Error | undefined): boolean {
+  const code = error instanceof BrokerError ? error.responseCode : undefined
+  return code === ResponseCode.SUBSCRIPTION_NOT_EXIST || code === ResponseCode.SUBSCRIPTION_NOT_LATEST
 }
 
 /** A slave lags behind its master, so a topic or an offset that it does not have proves nothing. */

@@ -162,10 +162,10 @@ export class QueueLocks {
 
   async #request(mqs: readonly MessageQueue[]): Promise<Grants> {
     const grants = new Map<string, string | false>()
-    await this.#eachBroker(mqs, 'locking', async (address, asked) => {
+    await this.#eachBroker(mqs, 'locking', async (address, requested) => {
       const { brokerApi } = this.#instance
-      const locked = await brokerApi.lockBatchMQ(address, this.#lockSet(asked), { timeoutMs: TIMEOUT_MS })
-      for (const { key } of asked) grants.set(key, locked.has(key) && address)
+      const locked = await brokerApi.lockBatchMQ(address, this.#lockSet(requested), { timeoutMs: TIMEOUT_MS })
+      for (const { key } of requested) grants.set(key, locked.has(key) && address)
     })
     return grants
   }

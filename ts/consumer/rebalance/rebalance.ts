@@ -63,7 +63,7 @@ export class Rebalance {
     this.#subscriptionWatch = new SubscriptionWatch(
       instance,
       config.consumerGroup,
-      () => subscriptions.believed,
+      () => subscriptions.possible,
       report
     )
     this.thresholds = {
@@ -73,10 +73,11 @@ export class Rebalance {
   }
 
   /** A broker refused a pull because it does not know our subscription; reports the reason. */
-  async subscriptionRefused(mq: MessageQueue, error: Error): Promise<void> {
+  async subscriptionRefused(mq: MessageQueue, error: Error, isRepeated: boolean): Promise<void> {
     const address = this.#instance.routes.masterAddress(mq.brokerName)
     if (address !== undefined && (await this.#subscriptionWatch.explains(address))) return
-    this.#report(error, `pulling ${mq.toString()}`)
+    // A restarted broker refuses pulls until the heartbeat that follows the reconnect.
+    if (isRepeated) this.#report(error, `pulling ${mq.toString()}`)
   }
 
   /** Records the queues of a topic; returns whether they changed. */

@@ -11,12 +11,12 @@ import { timers } from '../../timers.js'
  * The delay before rechecking after a membership change. By then all members have sent another heartbeat, and a
  * different one may be the latest.
  */
-const LOOK_AGAIN_MS = 500
+const RECHECK_DELAY_MS = 500
 /**
  * For this long afterwards, each rebalance checks too: a broker notifies all members when a heartbeat has different
  * topics from the previous one.
  */
-const LOOK_MS = 60_000
+const RECHECK_PERIOD_MS = 60_000
 /** The maximum number of members named in a report. */
 const MAX_NAMES = 5
 
@@ -37,7 +37,7 @@ export class SubscriptionWatch {
   #changedMs = 0
   /** The last report; empty while there is nothing to report. */
   #reported = ''
-  #asking: Promise<void> | undefined
+  #fetching: Promise<void> | undefined
   #timer: NodeJS.Timeout | undefined
 
   /** @param own this member's current subscriptions, and those that brokers may still have */
@@ -52,27 +52,27 @@ export class SubscriptionWatch {
   check(address: string, members: readonly string[]): void {
     const others = members.filter(member => member !== this.#instance.clientId)
     if (others.join() === this.#others.join()) {
-      const mayDiffer = others.length > 0 && this.#reported === '' && timers.now() - this.#changedMs < LOOK_MS
-      if (mayDiffer) void this.#ask(address)
+      const mayDiffer = others.length > 0 && this.#reported === '' && timers.now() - this.#changedMs < RECHECK_PERIOD_MS
+      if (mayDiffer) void this.#fetch(address)
       return
     }
     this.#others = others
     this.#changedMs = timers.now()
     if (others.length === 0) this.#reported = ''
     // While members keep joining and leaving, one check after the last change is enough.
-    else if (this.#timer === undefined) void this.#ask(address)
+    else if (this.#timer === undefined) void this.#fetch(address)
     timers.clearTimeout(this.#timer)
     this.#timer = timers
       .setTimeout(() => {
         this.#timer = undefined
-        if (this.#others.length > 0) void this.#ask(address)
-      }, LOOK_AGAIN_MS)
+        if (this.#others.length > 0) void this.#fetch(address)
+      }, RECHECK_DELAY_MS)
       .unref()
   }
 
   /** Called when a broker does not know our subscription. Returns whether another member caused that, and reports it if so. */
   async explains(address: string): Promise<boolean> {
-    if (this.#others.length > 0) await this.#ask(address)
+    if (this.#others.length > 0) await this.#fetch(address)
     return this.#reported !== ''
   }
 
@@ -81,23 +81,23 @@ export class SubscriptionWatch {
     timers.clearTimeout(this.#timer)
   }
 
-  #ask(address: string): Promise<void> {
-    this.#asking ??= this.#instance.brokerApi
+  #fetch(address: string): Promise<void> {
+    this.#fetching ??= this.#instance.brokerApi
       .getGroupSubscriptions(address, this.#group, this.#instance.waitOptions())
       .then(theirs => this.#compare(theirs))
       // A failed or refused request is ignored: nothing depends on it.
       .catch(() => undefined)
-      .finally(() => (this.#asking = undefined))
-    return this.#asking
+      .finally(() => (this.#fetching = undefined))
+    return this.#fetching
   }
 
   #compare({ messageModel, subscriptions }: GroupSubscriptions): void {
     const owns = this.#own().map(own => textOf(own.values(), MessageModel.CLUSTERING))
     const theirs = textOf(subscriptions, messageModel)
     const others = firstOf(this.#others, MAX_NAMES)
-    const told = `${others} ${theirs} ${owns[0]}`
-    if (owns.includes(theirs) || told === this.#reported) return
-    this.#reported = told
+    const summary = `${others} ${theirs} ${owns[0]}`
+    if (owns.includes(theirs) || summary === this.#reported) return
+    this.#reported = summary
     const who = this.#others.length === 1 ? others : `one of ${others}`
     const error = new ConfigError(
       `the members of the consumer group ${this.#group} must have the same subscriptions, but this one (${this.#instance.clientId}) ` +

@@ -49,7 +49,7 @@ export class TopicSearch {
       this.#missing().map(topic =>
         this.#look(topic).catch((error: unknown) => {
           this.#pause.saturate()
-          this.#report(toError(error), `looking for topic ${topic}`)
+          this.#report(toError(error), `looking up topic ${topic}`)
         })
       )
     )

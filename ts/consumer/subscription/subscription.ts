@@ -61,9 +61,9 @@ export function subscriptionTo(
   const wireTopic = wrapNamespace(namespace, topic)
   checkTopic(wireTopic)
   const subscription = buildSubscriptionData(wireTopic, expression, Date.now())
-  const doubt = warningAbout(subscription)
-  if (doubt !== undefined && logger === undefined) process.emitWarning(doubt)
-  else if (doubt !== undefined) logger?.warn({ topic, expression, tags: subscription.tagsSet }, doubt)
+  const warning = warningAbout(subscription)
+  if (warning !== undefined && logger === undefined) process.emitWarning(warning)
+  else if (warning !== undefined) logger?.warn({ topic, expression, tags: subscription.tagsSet }, warning)
   return subscription
 }
 

@@ -13,7 +13,7 @@ export class Subscriptions {
   }
 
   /** The subscriptions that brokers may have: the current ones, and those last announced. */
-  get believed(): readonly ReadonlyMap<string, SubscriptionData>[] {
+  get possible(): readonly ReadonlyMap<string, SubscriptionData>[] {
     return [this.current, this.#announced]
   }
 
@@ -26,10 +26,10 @@ export class Subscriptions {
 
   /** Sends the subscriptions to the brokers; false if there is no broker. */
   async announce(): Promise<boolean> {
-    const said = new Map(this.current)
-    const told = await this.#instance.sendHeartbeatToAllBrokers()
-    this.#announced = said
-    return told
+    const sent = new Map(this.current)
+    const reached = await this.#instance.sendHeartbeatToAllBrokers()
+    this.#announced = sent
+    return reached
   }
 
   /** Announces a newer version, because the topic's assigned queues changed (`RebalancePushImpl.java#messageQueueChanged`). */

@@ -127,7 +127,7 @@ export class AccumulatedBatch {
   /** Fails one message. */
   failAlone(index: number, reason: RocketMQError): void {
     if (this.#resolves.length > 0) this.#resolves[index]!(Promise.reject(reason))
-    else this.#callbacks[index]!.tell(reason, undefined)
+    else this.#callbacks[index]!.notify(reason, undefined)
   }
 
   #msgId(index: number): string {
@@ -138,6 +138,6 @@ export class AccumulatedBatch {
     const traced = tracer === undefined ? undefined : this.#traced[index]
     if (traced !== undefined) tracer!.stored(traced, result, traced.bodyBytes)
     if (this.#resolves.length > 0) this.#resolves[index]!(result)
-    else this.#callbacks[index]!.tell(undefined, result)
+    else this.#callbacks[index]!.notify(undefined, result)
   }
 }

@@ -5,7 +5,7 @@ import { AbortedError, ProtocolError, SendError, asRocketMQError } from '../../e
 import { BatchEncoder, batchBytesAtMost, messagesOf } from '../../message/batch.js'
 import { nextUniqueCount, uniqueIdHead } from '../../message/message-id.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { Message, idToCheck, specialOf } from '../../message/message.js'
+import { Message, idToCheck, priorityOf, specialOf } from '../../message/message.js'
 import { MAX_PROPERTIES_BYTES, MessageConst } from '../../message/properties.js'
 import { SentProperties } from '../../message/sent-properties.js'
 import { ResponseCode } from '../../remoting/request-code.js'
@@ -48,6 +48,8 @@ interface Kind {
   readonly mq: MessageQueue | undefined
   /** The broker of their deduplication ids; empty if any will do, and undefined if they have none. */
   readonly home: string | undefined
+  /** It decides the queue of the whole batch. */
+  readonly priority: number | undefined
   /** False if the tags may differ, which a topic with queues of type BatchCQ does not allow. */
   readonly isLabelled: boolean
   readonly tags: string | undefined
@@ -108,17 +110,17 @@ export class Accumulator {
 
   /**
    * Whether a message can be batched (`DefaultMQProducer.java#canBatch`). Also sent individually are: messages large
-   * enough to be compressed (batches are not) or to fill half a batch; those with a priority, which brokers read only
-   * from single messages; replies, which use another request code; those of lite topics, which Apache's broker would lose; and those with their own timeout
+   * enough to be compressed (batches are not) or to fill half a batch; those with a priority and a chosen queue, which
+   * brokers move only if they are single; replies, which use another request code; those of lite topics, which Apache's broker would lose; and those with their own timeout
    * (`DefaultMQProducer.java#send(Message, long)`).
    */
-  accepts(message: Message, { timeoutMs }: SendArguments): boolean {
+  accepts(message: Message, { timeoutMs, mq, selector }: SendArguments): boolean {
     return (
       timeoutMs === undefined &&
       message.body.length < this.#maxBodyBytes &&
       this.#batchedBytes < this.#config.totalBatchMaxBytes &&
       !message.delayed &&
-      message.priority < 0 &&
+      (priorityOf(message) === undefined || (mq === undefined && selector === undefined)) &&
       (message.tags === undefined || message.tags.length < MAX_LABEL_LENGTH) &&
       (message.orderingKey?.length ?? 0) < MAX_LABEL_LENGTH &&
       !message.topic.startsWith(RETRY_PREFIX) &&
@@ -148,13 +150,13 @@ export class Accumulator {
     if (signal.aborted) throw new AbortedError(what, signal)
     if (listener === undefined) return abortable(what, this.#add(message, nowMs, info, mq, undefined)!, signal)
     const result = new Promise<SendResult>((resolve, reject) => {
-      const tell = (error: RocketMQError | undefined, sent: SendResult | undefined): void =>
+      const notify = (error: RocketMQError | undefined, sent: SendResult | undefined): void =>
         sent === undefined ? reject(error!) : resolve(sent)
-      this.#add(message, nowMs, info, mq, { tell })
+      this.#add(message, nowMs, info, mq, { notify })
     })
     abortable(what, result, signal).then(
-      sent => listener.tell(undefined, sent),
-      (error: unknown) => listener.tell(asRocketMQError(error), undefined)
+      sent => listener.notify(undefined, sent),
+      (error: unknown) => listener.notify(asRocketMQError(error), undefined)
     )
     return undefined
   }
@@ -208,17 +210,19 @@ export class Accumulator {
     const { topic, waitStoreMsgOK } = message
     const tags = isLabelled ? message.tags : undefined
     const isOrdered = message.orderingKey !== undefined
+    const priority = priorityOf(message)
     let lanes = this.#lanes.get(mq?.key ?? topic)
     if (lanes === undefined) this.#lanes.set(mq?.key ?? topic, (lanes = []))
     for (const lane of lanes) {
       const isAlike = lane.tags === tags && lane.isLabelled === isLabelled && lane.waitStoreMsgOK === waitStoreMsgOK
-      if (isAlike && lane.home === home && lane.isOrdered === isOrdered && lane.forCallbacks === forCallbacks)
-        return lane
+      const isSamePlace = lane.home === home && lane.priority === priority
+      if (isAlike && isSamePlace && lane.isOrdered === isOrdered && lane.forCallbacks === forCallbacks) return lane
     }
     const lane: Lane = {
       topic,
       mq,
       home,
+      priority,
       isLabelled,
       tags,
       waitStoreMsgOK,
@@ -293,9 +297,9 @@ export class Accumulator {
     content: SendContent,
     startMs: number,
     { mq, forCallbacks }: Lane,
-    ended: ResultListener<SendResult>['tell']
+    ended: ResultListener<SendResult>['notify']
   ): void {
-    this.#sendBatch(content, startMs, mq, forCallbacks ? { tell: ended } : undefined)?.then(
+    this.#sendBatch(content, startMs, mq, forCallbacks ? { notify: ended } : undefined)?.then(
       result => ended(undefined, result),
       (error: unknown) => ended(asRocketMQError(error), undefined)
     )
@@ -325,13 +329,13 @@ export class Accumulator {
 
   /** `ProduceAccumulator.java#MessageAccumulation.batch`. */
   #contentOf(
-    { topic, tags, waitStoreMsgOK }: Lane,
+    { topic, tags, waitStoreMsgOK, priority }: Lane,
     { encoder, startMs, keys, orderingKey, deduplicationIds }: AccumulatedBatch
   ): SendContent {
     const body = encoder.copy()
     encoder.reset()
     if (this.#encoders.length < SPARE_ENCODERS) this.#encoders.push(encoder)
-    const outer = new Message({ topic, body, tags, waitStoreMsgOK, orderingKey })
+    const outer = new Message({ topic, body, tags, waitStoreMsgOK, orderingKey, priority })
     if (keys !== undefined) outer.setKeys([...keys])
     return encodedBatchContent(outer, '', deduplicationIds, this.#config, startMs)
   }

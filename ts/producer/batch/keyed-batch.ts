@@ -1,6 +1,6 @@
 import { RocketMQError } from '../../errors.js'
 import type { Message } from '../../message/message.js'
-import { idToCheck } from '../../message/message.js'
+import { idToCheck, priorityOf } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { queueOfOrderingKey } from '../../route/ordering-key.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
@@ -8,7 +8,8 @@ import { PartialBatchError } from './send-batch.js'
 import type { SendResult } from '../types.js'
 
 /**
- * Sends each message to the queue of its ordering key, or else to the broker of its deduplication id. The others go together to any queue.
+ * Sends each message to the queue of its ordering key, or else to the broker of its deduplication id and the queue of its priority. The
+ * others go together to any queue.
  *
  * @param send sends a subset in order, as {@link sendInParts} does
  * @returns the results, in input order
@@ -63,12 +64,14 @@ export async function sendByKey(
 
 /** Whether the message decides where it goes. */
 export function hasDestination(message: Message): boolean {
-  return message.orderingKey !== undefined || idToCheck(message) !== undefined
+  return message.orderingKey !== undefined || idToCheck(message) !== undefined || priorityOf(message) !== undefined
 }
 
-/** A queue, or the name of a broker. */
+/** A queue, or a key for the messages that can share a request whose queue the send chooses. */
 function destinationOf(message: Message, info: TopicPublishInfo): MessageQueue | string | undefined {
   if (message.orderingKey !== undefined) return queueOfOrderingKey(info.messageQueues, message.orderingKey)
   const id = idToCheck(message)
-  return id === undefined ? undefined : info.brokerOfId(id)
+  const brokerName = id === undefined ? undefined : info.brokerOfId(id)
+  const priority = priorityOf(message)
+  return priority === undefined ? brokerName : `${brokerName ?? ''} ${priority}`
 }

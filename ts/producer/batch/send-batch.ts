@@ -3,7 +3,7 @@ import { RocketMQError, SendError } from '../../errors.js'
 import type { Message } from '../../message/message.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { splitBatch } from '../../message/batch.js'
-import { positionsOf } from '../send/answer.js'
+import { positionsOf } from '../send/response.js'
 import type { SendOptions, SendResult } from '../types.js'
 
 /** Options of `sendBatch()`. `timeoutMs` applies to each request. */

@@ -2,6 +2,7 @@ import type { Message } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { SendArguments } from '../send/arguments.js'
 import { hasLiteTopic } from '../send/content.js'
+import { hasJobFields } from '../send/job-fields.js'
 import type { Sending } from '../send/sending.js'
 import type { SendResult } from '../types.js'
 import { hasDestination, sendByKey } from './keyed-batch.js'
@@ -11,10 +12,11 @@ import { sendInParts } from './send-batch.js'
 /** The requests of `sendBatch()`, for messages that were checked. */
 export async function sendList<Body>(
   sending: Sending<Body>,
-  list: readonly Message[],
+  given: readonly Message[],
   args: SendArguments,
   maxBytes: number
 ): Promise<SendResult[]> {
+  const list = given.some(hasJobFields) ? await sending.jobFields.forBatches(given, args) : given
   if (list.some(hasLiteTopic)) return sendByLiteTopic(list, async each => (await sending.send(each, args))!)
   const send = (part: readonly Message[], mq: MessageQueue | undefined): Promise<SendResult[]> =>
     sendInParts(part, maxBytes, async each => (await sending.send(each, mq === undefined ? args : { ...args, mq }))!)

@@ -9,7 +9,7 @@ import { withProperties } from '../../message/message.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageConst } from '../../message/properties.js'
 import type { ResultCallback, ResultListener } from '../callback.js'
-import { greetBrokersOf } from '../send/greet-brokers.js'
+import { registerWithBrokers } from '../send/register-with-brokers.js'
 import type { Sender } from '../send/pending-send.js'
 import type { SendArguments } from '../send/arguments.js'
 import type { SendCallback } from '../types.js'
@@ -30,7 +30,7 @@ export type SendTo = (
 export class PendingRequests {
   readonly #all = new Set<PendingRequest>()
   /** Topics whose brokers know this client, so that they can push replies to it. */
-  readonly #greeted = new Set<string>()
+  readonly #registered = new Set<string>()
 
   /**
    * Sends a request and waits for the reply (`impl/producer/DefaultMQProducerImpl.java#request`).
@@ -71,9 +71,9 @@ export class PendingRequests {
     request: PendingRequest
   ): Promise<void> {
     try {
-      if (!this.#greeted.has(message.topic)) {
-        await greetBrokersOf(context, message.topic)
-        this.#greeted.add(message.topic)
+      if (!this.#registered.has(message.topic)) {
+        await registerWithBrokers(context, message.topic)
+        this.#registered.add(message.topic)
       }
       const timeoutMs = request.leftMs()
       if (timeoutMs <= 0 || request.ended) return
@@ -154,7 +154,7 @@ class PendingRequest implements ReplyWaiter, AbortListener {
     timers.clearTimeout(this.#timer)
     if (this.#signal !== undefined) stopListening(this.#signal, this)
     this.#onEnd(this)
-    this.#callback!.tell(error, reply)
+    this.#callback!.notify(error, reply)
   }
 
   /** Distinguishes a missing reply from a request that was not sent (`DefaultMQProducerImpl.java#waitResponse`). */

@@ -3,7 +3,7 @@ import { checkMessage, checkMessageContent, checkSendTopic } from '../../client/
 import { InvalidArgumentError, toError } from '../../errors.js'
 import { checkBatch, encodeBatch } from '../../message/batch.js'
 import type { MessageInit } from '../../message/message.js'
-import { Message, idToCheck, liteTopicOf, specialOf } from '../../message/message.js'
+import { Message, idToCheck, liteTopicOf, priorityOf, specialOf } from '../../message/message.js'
 import { MessageExt } from '../../message/message-ext.js'
 import { createUniqueId, nextUniqueCount, uniqueIdHead, uniqueIdTail } from '../../message/message-id.js'
 import {
@@ -22,7 +22,7 @@ import type { ProducerConfig } from '../options.js'
 /**
  * Anything that can be sent. `Body` is the input of the producer's serializer; the body of a `Message` is already bytes
  * and is not serialized. A received message (`MessageExt`) is sent as a new message with the same topic, body, tags,
- * keys, lite topic, flag and user properties.
+ * keys, lite topic, priority, flag and user properties.
  */
 export type Sendable<Body = MessageBody> = Message | MessageExt | MessageInit<Body>
 
@@ -56,6 +56,8 @@ export interface SendContent {
   /** Those that the broker has to check; undefined for none. */
   readonly deduplicationIds: readonly string[] | undefined
   readonly liteTopic?: string | undefined
+  /** The priority that decides the queue, unless the caller or a key does. */
+  readonly priority: number | undefined
 }
 
 export function hasLiteTopic(message: Message): boolean {
@@ -80,10 +82,10 @@ export function toMessage<Body>(given: Sendable<Body>, serializer: Serializer<un
 
 /** Copies a received message for sending, without its ids, delays and broker-added properties. */
 function sendAgain(received: MessageExt): Message {
-  const { topic, body, tags, keys, flag, liteTopic } = received
+  const { topic, body, tags, keys, flag, liteTopic, priority } = received
   // On a retry, `false` comes from the broker and not from the sender.
   const waitStoreMsgOK = received.waitStoreMsgOK || received.reconsumeTimes > 0
-  const message = new Message({ topic, body, tags, keys, flag, waitStoreMsgOK, liteTopic })
+  const message = new Message({ topic, body, tags, keys, flag, waitStoreMsgOK, liteTopic, priority })
   for (const [name, value] of received.properties) {
     const isOldPlace = liteTopic !== undefined && name === MessageConst.INNER_MULTI_DISPATCH
     if (!RESERVED_PROPERTIES.has(name) && !isOldPlace) message.putUserProperty(name, value)
@@ -141,7 +143,8 @@ export function messageContent(
     reply,
     compress,
     deduplicationIds: id === undefined ? undefined : [id],
-    liteTopic: liteTopicOf(message)
+    liteTopic: liteTopicOf(message),
+    priority: priorityOf(message)
   }
   return inNamespace(content, config)
 }
@@ -170,16 +173,11 @@ export function checkedMessages<Body>(given: readonly Sendable<Body>[], config: 
 }
 
 /**
- * The content of a batch; never compressed, as in Java.
+ * The content of a batch of {@link checkedMessages}; never compressed, as in Java. It has the highest of their priorities.
  *
- * @throws InvalidArgumentError if one is invalid, they cannot be batched together, or the batch is too large
+ * @throws InvalidArgumentError if they cannot be batched together, or the batch is too large
  */
-export function batchContent<Body>(
-  given: readonly Sendable<Body>[],
-  config: ProducerConfig,
-  nowMs: number
-): SendContent {
-  const messages = checkedMessages(given, config)
+export function batchContent(messages: readonly Message[], config: ProducerConfig, nowMs: number): SendContent {
   const { topic, waitStoreMsgOK, orderingKey } = messages[0]!
   if (messages.some(hasLiteTopic)) {
     throw new InvalidArgumentError(
@@ -188,19 +186,22 @@ export function batchContent<Body>(
   }
   const { body, uniqueIds } = encodeBatch(messages, nowMs, config.maxMessageSize)
   let ids: string[] | undefined
+  let priority = -1
   for (const message of messages) {
+    priority = Math.max(priority, priorityOf(message) ?? -1)
     const id = idToCheck(message)
     if (id !== undefined) (ids ??= []).push(id)
   }
   if (ids !== undefined) checkMayHaveId(messages[0]!)
-  return encodedBatchContent(new Message({ topic, body, waitStoreMsgOK, orderingKey }), uniqueIds, ids, config, nowMs)
+  const outer = new Message({ topic, body, waitStoreMsgOK, orderingKey, priority })
+  return encodedBatchContent(outer, uniqueIds, ids, config, nowMs)
 }
 
 /**
  * The content of an already encoded batch.
  *
- * @param outer the batch as one message: its body is the encoded messages. It has the ordering key of the first one,
- *   because Apache's proxy checks a FIFO topic against the header alone
+ * @param outer the batch as one message: its body is the encoded messages. It has their priority and the ordering key of the
+ *   first one, because Apache's proxy checks the type of a topic against the header alone
  * @param msgId the value of `SendResult.msgId`
  */
 export function encodedBatchContent(
@@ -213,14 +214,22 @@ export function encodedBatchContent(
   const { topic, body } = outer
   const uniqueId = createUniqueId(nowMs)
   const properties = outer.encodeProperties(uniqueId)
-  const flags = { batch: true, timer: false, reply: false, compress: false, deduplicationIds }
+  const flags = {
+    batch: true,
+    timer: false,
+    reply: false,
+    compress: false,
+    deduplicationIds,
+    priority: priorityOf(outer)
+  }
   return inNamespace({ topic, sysFlag: 0, flag: 0, properties, body, msgId, uniqueId, ...flags }, config)
 }
 
 const PER_MESSAGE_PROPERTIES: ReadonlySet<string> = new Set([
   MessageConst.UNIQ_KEY,
   MessageConst.KEYS,
-  MessageConst.SHARDING_KEY
+  MessageConst.SHARDING_KEY,
+  MessageConst.PRIORITY
 ])
 
 /**

@@ -116,11 +116,11 @@ export async function traceOneway(event: SendEvent, send: (given: Message) => Pr
 
 function tracedCallback(event: SendEvent, callback: ResultListener<SendResult>): ResultListener<SendResult> {
   return {
-    tell(error, result) {
+    notify(error, result) {
       event.error = error
       event.result = result
       sendTracing.ended(event)
-      callback.tell(error, result)
+      callback.notify(error, result)
     }
   }
 }

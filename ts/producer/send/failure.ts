@@ -1,6 +1,6 @@
 import type { ClientInstance } from '../../client/client-instance.js'
 import type { SendAttempt } from '../../errors.js'
-import { NotSupportedError, SendError, TimeoutError, doctorLooks } from '../../errors.js'
+import { BrokerError, NotSupportedError, SendError, TimeoutError, doctorHint } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { waitsForBroker } from './failover.js'
@@ -38,18 +38,26 @@ export function sendError(
   attempts: readonly SendAttempt[],
   costMs: number
 ): SendError | NotSupportedError {
-  const brokers = attempts.map(attempt => attempt.brokerName).join(', ')
-  const isOutage = attempts.every(({ error }) => error.outage)
-  const done = isOutage ? 'tried' : 'sent'
+  const brokers = [...new Set(attempts.map(attempt => attempt.brokerName))]
+  const where = `${brokers.length > 1 ? 'brokers' : 'broker'} ${brokers.join(', ')}`
+  const effort = `${attempts.length > 1 ? `${attempts.length} attempts in ` : ''}${Math.round(costMs)} ms`
   const last = attempts.at(-1)!.error
   if (last instanceof NotSupportedError) return last
   const error = new SendError(
-    `${done} ${attempts.length} times, still failed, cost ${costMs} ms, topic ${topic}, brokers ${brokers}: ${last.message}${isOutage ? doctorLooks(topic) : ''}`,
+    `the send to topic ${topic} failed on ${where} after ${effort}: ${last.message}${adviceFor(topic, attempts)}`,
     topic,
     attempts
   )
   if (error.responseCode !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED) return error
   return new NotSupportedError(error.message, { cause: error })
+}
+
+function adviceFor(topic: string, attempts: readonly SendAttempt[]): string {
+  if (attempts.every(({ error }) => error.outage)) return doctorHint(topic)
+  const last = attempts.at(-1)!.error
+  // Apache's remark gives the limit, but not its setting.
+  const isTooLate = last instanceof BrokerError && last.remark.startsWith('timer message illegal')
+  return isTooLate ? "; use a shorter delay, or raise the broker's setting timerMaxDelaySec" : ''
 }
 
 /**

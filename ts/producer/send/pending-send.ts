@@ -28,7 +28,7 @@ import { noteFailure } from './fault-tolerance.js'
 import type { ProducerConfig } from '../options.js'
 import type { HookOwner, ProducerHooks } from '../hooks.js'
 import type { PublishTable } from '../publish-table.js'
-import { DEFAULT_REGION, readSendResult } from './answer.js'
+import { DEFAULT_REGION, readSendResult } from './response.js'
 import type { SendContent } from './content.js'
 import { batchPropertiesFor4x } from './content.js'
 import {
@@ -117,6 +117,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   readonly #timer: boolean
   readonly #reply: boolean
   readonly #ids: SendContent['deduplicationIds']
+  readonly #priority: number | undefined
   /** Topic and lite topic, if it has one. */
   readonly #turn: string | undefined
   readonly #oneway: boolean
@@ -131,7 +132,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   /** The version of this attempt's broker; for batches and timers only. */
   #version: VersionLookup | undefined
   #late = false
-  #askedToGo = false
+  #gotGoAway = false
   /** Queues to choose from again; undefined when the caller chose the queue. */
   #info: TopicPublishInfo | undefined
   /** Whether it stays with its broker, because only that one would recognize a duplicate. */
@@ -169,6 +170,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     this.#timer = content.timer
     this.#reply = content.reply
     this.#ids = content.deduplicationIds
+    this.#priority = content.priority
     this.#turn = content.liteTopic === undefined ? undefined : `${content.topic} ${content.liteTopic}`
     this.#oneway = oneway
     this.#timeoutMs = timeoutMs
@@ -302,12 +304,12 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   #onGoAway(): void {
     const mq = this.#mq!
     const address = this.#context.instance.routes.masterAddress(this.#brokerName)
-    if (this.#askedToGo || address === undefined) {
+    if (this.#gotGoAway || address === undefined) {
       this.onFailed(new ConnectionError(`broker ${this.#brokerName} is going away (GO_AWAY)`, address ?? ''))
       return
     }
     if (this.#settled) return
-    this.#askedToGo = true
+    this.#gotGoAway = true
     const leftMs = this.#leftMs(timers.now())
     if (leftMs <= 0) this.#noTimeLeft(timers.now())
     else this.#hand(mq, address, this.#limitToRequest(leftMs))
@@ -321,7 +323,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
       noteFailure(faults, this.#brokerName, nowMs - this.#attemptStartMs, error, this.#callback !== undefined)
     }
     if (mayHaveArrived(error)) this.#noteArrival()
-    if (suggestsFailover(error)) this.#lookForMaster(error)
+    if (suggestsFailover(error)) this.#findMaster(error)
     this.#attemptFailed(error, nowMs)
   }
 
@@ -331,7 +333,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     this.#stays ||= this.#context.instance.masters.failsOver(this.#brokerName)
   }
 
-  #lookForMaster(error: RocketMQError): void {
+  #findMaster(error: RocketMQError): void {
     const { instance, table, config } = this.#context
     const address = instance.routes.masterAddress(this.#brokerName)
     if (address !== undefined) instance.masters.suspect(address)
@@ -373,7 +375,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     if (this.#settled) return
     this.#end(error, undefined)
     if (this.#callback === undefined) this.#reject!(error)
-    else this.#callback.tell(error, undefined)
+    else this.#callback.notify(error, undefined)
   }
 
   /** The signal fired. */
@@ -397,7 +399,12 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     this.#info = info
     const home = this.#ids === undefined ? undefined : brokerOfIds(info, this.#ids)
     this.#stays = home !== undefined
-    return home === undefined ? nextQueue(this.#context, info) : info.selectOn(home)
+    return this.#byPriority(info, home === undefined ? nextQueue(this.#context, info) : info.selectOn(home))
+  }
+
+  /** A priority decides the queue, but leaves the choice of the broker free. */
+  #byPriority(info: TopicPublishInfo, mq: MessageQueue): MessageQueue {
+    return this.#priority === undefined ? mq : info.queueOfPriority(mq, this.#priority)
   }
 
   #attempt(mq: MessageQueue): void {
@@ -531,13 +538,13 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
 
   /** @param outage whether the last attempt reached no broker, so that a retry helps only elsewhere or later */
   #retry(nowMs: number, outage: boolean): void {
-    this.#askedToGo = false
+    this.#gotGoAway = false
     const last = this.#mq!
     const info = this.#context.table.get(this.#topic) ?? this.#info
     const mq =
       this.#info === undefined || info === undefined || this.#stays
         ? last
-        : nextQueue(this.#context, info, this.#brokerName, this.#callback === undefined)
+        : this.#byPriority(info, nextQueue(this.#context, info, this.#brokerName, this.#callback === undefined))
     const brokerName = this.#context.table.brokerNameOf(mq)
     if (!outage || !this.#attempts!.some(attempt => attempt.brokerName === brokerName)) {
       this.#attemptStartMs = nowMs
@@ -668,7 +675,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   #succeed(result: SendResult | undefined): void {
     this.#end(undefined, result)
     if (this.#callback === undefined) this.#resolve!(result)
-    else this.#callback.tell(undefined, result)
+    else this.#callback.notify(undefined, result)
   }
 
   #end(error: RocketMQError | undefined, result: SendResult | undefined): void {

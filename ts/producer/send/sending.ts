@@ -10,9 +10,10 @@ import type { ChooseQueue, Sender } from './pending-send.js'
 import { PendingSend } from './pending-send.js'
 import type { SendArguments } from './arguments.js'
 import type { SendContent, Sendable } from './content.js'
-import { batchAsOne, batchContent, isList, messageContent, toMessage } from './content.js'
+import { batchAsOne, batchContent, checkedMessages, isList, messageContent, toMessage } from './content.js'
 import type { SendEvent } from './event.js'
 import { newSendEvent, sendTracing, traceOneway, traceSend } from './event.js'
+import { JobFields, hasJobFields } from './job-fields.js'
 import { SendObserver } from './observer.js'
 import type { SendResult } from '../types.js'
 
@@ -21,9 +22,10 @@ import type { SendResult } from '../types.js'
  * the {@link Accumulator}.
  */
 export class Sending<Body> {
+  readonly jobFields: JobFields
   readonly #backPressure: BackPressure
   readonly #accumulator: Accumulator | undefined
-  #underWay = 0
+  #inFlight = 0
   #onIdle: (() => void) | undefined
 
   /** @param context its `sendEnded` must call {@link ended} */
@@ -31,6 +33,7 @@ export class Sending<Body> {
     readonly context: Sender,
     backPressure: BackPressure
   ) {
+    this.jobFields = new JobFields(context, work => void this.during(work))
     this.#backPressure = backPressure
     if (context.config.autoBatch) this.#accumulator = this.#newAccumulator()
   }
@@ -54,19 +57,19 @@ export class Sending<Body> {
 
   /** Makes {@link drained} wait for work that sends one request after another. */
   during<T>(work: Promise<T>): Promise<T> {
-    this.#underWay++
+    this.#inFlight++
     return work.finally(() => this.#leave())
   }
 
   #leave(): void {
-    if (--this.#underWay === 0) this.#onIdle?.()
+    if (--this.#inFlight === 0) this.#onIdle?.()
   }
 
   /** Flushes open batches, stops waiting for unavailable brokers, and resolves once no send is in flight. */
   async drained(): Promise<void> {
     this.#accumulator?.flush()
     this.context.waiting.end()
-    if (this.#underWay > 0) await new Promise<void>(resolve => (this.#onIdle = resolve))
+    if (this.#inFlight > 0) await new Promise<void>(resolve => (this.#onIdle = resolve))
   }
 
   /** The promise resolves to the result, or to undefined for a one-way send. */
@@ -81,7 +84,8 @@ export class Sending<Body> {
     const { signal, callback } = args
     const mq = args.mq === undefined ? undefined : context.table.userQueue(args.mq)
     const nowMs = Date.now()
-    const message = isList(given) ? undefined : toMessage(given, config.serializer)
+    let message = isList(given) ? undefined : toMessage(given, config.serializer)
+    if (message !== undefined && hasJobFields(message)) message = this.jobFields.forMessage(message, args)
     const topic = message === undefined ? '' : context.table.userTopic(message.topic)
     const choose =
       message === undefined ? batchChooser(args, given as readonly Sendable<Body>[]) : chooser(args, message, topic)
@@ -100,12 +104,12 @@ export class Sending<Body> {
     }
     const content =
       message === undefined
-        ? batchContent(given as readonly Sendable<Body>[], config, nowMs)
+        ? this.#batchContent(given as readonly Sendable<Body>[], args, nowMs)
         : this.#messageContent(message, nowMs)
     if (mq !== undefined && mq.topic !== content.topic) throw wrongTopic(mq, content.topic)
     if (oneway && content.deduplicationIds !== undefined) {
       throw new InvalidArgumentError(
-        'a one-way send cannot have a deduplicationId, because a broker that does not support it could not say so: use send()'
+        'a one-way send cannot have a deduplicationId, because a broker without deduplication could not reject it: use send()'
       )
     }
     if (signal?.aborted === true) throw new AbortedError(`the send to topic ${content.topic}`, signal)
@@ -130,6 +134,12 @@ export class Sending<Body> {
     return content
   }
 
+  #batchContent(given: readonly Sendable<Body>[], args: SendArguments, nowMs: number): SendContent {
+    const { config } = this.context
+    const messages = checkedMessages(given, config)
+    return batchContent(messages.some(hasJobFields) ? this.jobFields.forList(messages, args) : messages, config, nowMs)
+  }
+
   #begin(
     pending: PendingSend,
     timeoutMs: number,
@@ -137,7 +147,7 @@ export class Sending<Body> {
     mq: MessageQueue | undefined,
     choose: ChooseQueue | undefined
   ): Promise<SendResult | undefined> | undefined {
-    this.#underWay++
+    this.#inFlight++
     const promise = callback === undefined ? pending.promise() : undefined
     this.#backPressure.begin(pending, timeoutMs, mq, choose)
     return promise
@@ -148,7 +158,7 @@ export class Sending<Body> {
     return new Accumulator(context, (content, startMs, mq, callback) => {
       const { sendMsgTimeout } = context.config
       const pending = new PendingSend(context, content, startMs, sendMsgTimeout, undefined, callback, false, undefined)
-      this.#underWay++
+      this.#inFlight++
       const promise = callback === undefined ? pending.promise() : undefined
       // Its messages were admitted when they joined it.
       this.#backPressure.start(pending, mq, undefined)

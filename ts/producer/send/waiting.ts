@@ -1,4 +1,4 @@
-import { LOOK_AGAIN_MS } from '../../client/retry-rule.js'
+import { RETRY_INTERVAL_MS } from '../../client/retry-rule.js'
 import type { RocketMQError } from '../../errors.js'
 import { timers } from '../../timers.js'
 import { waitsForBroker } from './failover.js'
@@ -50,7 +50,7 @@ export class WaitingSends {
     let waiters = this.#waiters.get(what)
     if (waiters === undefined) this.#waiters.set(what, (waiters = new Map()))
     waiters.set(send, { send, tryAgain, giveUp, looking: false })
-    this.#timer ??= timers.setInterval(() => this.#look(), LOOK_AGAIN_MS)
+    this.#timer ??= timers.setInterval(() => this.#retry(), RETRY_INTERVAL_MS)
   }
 
   /**
@@ -93,7 +93,7 @@ export class WaitingSends {
     for (const waiter of all) if (!waiter.looking) waiter.giveUp()
   }
 
-  #look(): void {
+  #retry(): void {
     for (const waiters of this.#waiters.values()) {
       const [first] = resting(waiters)
       if (first === undefined) continue

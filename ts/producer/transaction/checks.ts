@@ -37,7 +37,7 @@ export class TransactionChecks {
     else if (this.#running < checkThreadPoolMaxSize) this.#start(check)
     else {
       const error = new BusyError(
-        `${this.#running} checks run and ${checkRequestHoldMax} wait: the broker will repeat this check`
+        `${this.#running} checks are running and ${checkRequestHoldMax} are queued: the broker will repeat this check`
       )
       this.#report(error, `the check of a transaction by ${check.address}`)
     }

@@ -13,7 +13,7 @@ import { commitLogOffsetOf } from '../../message/message-id.js'
 import type { MessageBody } from '../../message/serializer.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageConst } from '../../message/properties.js'
-import { greetBrokersOf } from '../send/greet-brokers.js'
+import { registerWithBrokers } from '../send/register-with-brokers.js'
 import type { ProducerOptions } from '../options.js'
 import type { EndTransactionHook } from '../hooks.js'
 import type { Sender } from '../send/pending-send.js'
@@ -269,7 +269,9 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
   #announce(context: Sender, topic: string): void {
     if (this.#announced.has(topic)) return
     this.#announced.add(topic)
-    greetBrokersOf(context, topic).catch((error: unknown) => context.instance.report(toError(error), 'a heartbeat'))
+    registerWithBrokers(context, topic).catch((error: unknown) =>
+      context.instance.report(toError(error), 'a heartbeat')
+    )
   }
 }
 

@@ -50,6 +50,9 @@ describe('strategies of allocation', () => {
     assert.throws(() => allocateMessageQueueConsistentHash(-1), refused)
     assert.throws(() => allocateMessageQueueByConfig([{ ...queue.toJSON() } as MessageQueue]), refused)
     const nowhere = allocateMachineRoomNearby(allocateMessageQueueAveragely, { ...rooms, brokerDeployIn: () => '' })
-    assert.throws(() => nowhere.allocate('g', 'x', [queue], ['x']), /no machine room for MessageQueue \[topic=T/)
+    assert.throws(
+      () => nowhere.allocate('g', 'x', [queue], ['x']),
+      /must return a machine room for MessageQueue \[topic=T/
+    )
   })
 })

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { parseHandler, parseTagHandlers } from '../../../../ts/consumer/listener/handlers.js'
 import { Listeners } from '../../../../ts/consumer/listener/listeners.js'
 import type { MessageExt, PushConsumerOptions } from '../../../../ts/index.js'
 import { ConfigError, PushConsumer } from '../../../../ts/index.js'
@@ -15,7 +16,11 @@ describe('handlers of subscriptions', () => {
   it('get the messages of their topic one at a time, and the listener gets the rest', () => {
     const listeners = new Listeners(32)
     listeners.setListener(() => 'listener', { orderly: () => 'any' }, true)
-    listeners.setHandler('A', (message: MessageExt) => `handler of ${message.topic}`, { orderly: () => 7 })
+    listeners.setHandlers(
+      'A',
+      parseHandler('A', (message: MessageExt) => `handler of ${message.topic}`),
+      { orderly: () => 7 }
+    )
     assert.deepEqual(listeners.start(['A', 'B']), { ordering: 'key', batchMaxSize: 1 })
     const results = ['A', 'B'].map(topic => [listeners.dispatch([of(topic)], {}), listeners.keyOf(of(topic))])
     assert.deepEqual(results.flat(), ['handler of A', 7, 'listener', 'any'])
@@ -23,12 +28,69 @@ describe('handlers of subscriptions', () => {
 
   it('must cover every topic, and agree on ordering', () => {
     const listeners = new Listeners(1)
-    listeners.setHandler('A', nothing, undefined)
+    listeners.setHandlers('A', parseHandler('A', nothing), undefined)
     assert.throws(() => listeners.start(['A', 'B']), /topic B has no handler/)
     listeners.start(['A'])
     assert.throws(() => listeners.dispatch([of('B')], {}), /topic B has no handler/)
-    assert.throws(() => listeners.setHandler('B', undefined, undefined), /topic B has no handler/)
-    assert.throws(() => listeners.setHandler('B', nothing, { orderly: true }), /must all be concurrent/)
+    assert.throws(() => listeners.setHandlers('B', undefined, undefined), /topic B has no handler/)
+    assert.throws(
+      () => listeners.setHandlers('B', parseHandler('B', nothing), { orderly: true }),
+      /must all be concurrent/
+    )
+  })
+})
+
+const handler = ({ value }: { value: unknown }) => value
+const tagged = (tags: string | undefined): MessageExt => ({ topic: 'Jobs', tags, body: Buffer.from('7') }) as MessageExt
+const set = (listeners: Listeners, given: Record<string, unknown>) =>
+  listeners.setHandlers('Jobs', parseTagHandlers('Jobs', given), undefined)
+
+describe('handlers by tag', () => {
+  it('leave other tags to that of *, then to the listener, and otherwise fail them', () => {
+    const listeners = new Listeners(1)
+    const results = () => ['email', 'other', undefined].map(tags => listeners.dispatch([tagged(tags)], {}))
+    set(listeners, { email: () => 'email' })
+    assert.throws(results, /topic Jobs has no handler for the tag other/)
+    listeners.setListener(() => 'listener', undefined, false)
+    assert.deepEqual(results(), ['email', 'listener', 'listener'])
+    set(listeners, { email: () => 'email', '*': () => 'rest' })
+    assert.deepEqual(results(), ['email', 'rest', 'rest'])
+  })
+
+  it('get a buffered message by their own schema after a second subscribe()', () => {
+    const listeners = new Listeners(1, { deserialize: () => 'common' })
+    const message = tagged('email')
+    set(listeners, { email: { schema: { deserialize: String }, handler } })
+    listeners.schemaOf(message)
+    set(listeners, { email: { schema: { deserialize: Number }, handler } })
+    assert.equal(listeners.dispatch([message], {}), 7)
+    set(listeners, { email: handler })
+    assert.equal(listeners.dispatch([message], {}), 'common')
+  })
+
+  const schema = { deserialize: String }
+  const refused: [unknown, RegExp][] = [
+    [{}, /a handler for each tag/],
+    [{ 'a || b': nothing }, /needs one tag or '\*' as its key/],
+    [{ a: undefined }, /the handler of tag a of topic Jobs must be a function or/],
+    [{ a: { schema, handler: nothing, orderly: true } }, /must be a function or/],
+    [{ a: { schema: {}, handler: nothing } }, /the schema of tag a of topic Jobs must be/],
+    [{ schema, handler: nothing }, /needs an expression/]
+  ]
+  it('are refused if one could not be called', () => {
+    for (const [given, message] of refused) {
+      assert.throws(() => create({}).subscribe('Jobs', given as never), { code: 'RMQ_ARGUMENT', message })
+    }
+  })
+
+  it('may be added to without a report', () => {
+    const reports: Error[] = []
+    const consumer = create({ onError: error => reports.push(error) })
+    consumer.subscribe('Jobs', { email: nothing })
+    consumer.subscribe('Jobs', { email: nothing, image: nothing })
+    assert.equal(reports.length, 0)
+    consumer.subscribe('Jobs', { image: nothing })
+    assert.equal(reports.length, 1)
   })
 })
 
@@ -46,7 +108,7 @@ describe('a second subscribe() to a topic', () => {
     consumer.subscribe('Jobs', 'video')
     assert.equal(reports.length, 2)
     assert.ok(reports[0] instanceof ConfigError)
-    assert.match(reports[0].message, /^topic Jobs already has a handler .*branch on message\.tags/)
+    assert.match(reports[0].message, /^topic Jobs already has a handler .*a handler for each tag/)
   })
 
   it('reports nothing for the same handler, or after unsubscribe()', () => {
@@ -59,7 +121,12 @@ describe('a second subscribe() to a topic', () => {
 
   it('gives the messages to the new handler', () => {
     const listeners = new Listeners(1)
-    for (const name of ['first', 'second']) listeners.setHandler('Jobs', () => name, undefined)
+    for (const name of ['first', 'second'])
+      listeners.setHandlers(
+        'Jobs',
+        parseHandler('Jobs', () => name),
+        undefined
+      )
     assert.equal(listeners.dispatch([of('Jobs')], {}), 'second')
   })
 })

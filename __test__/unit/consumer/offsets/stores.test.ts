@@ -293,7 +293,7 @@ describe('offsets that the program keeps', () => {
     assert.deepEqual(calls, [], 'it is where it was')
     store.update(mq, 7, true)
     await store.flush(keys)
-    assert.deepEqual(reports, ['storing 1 offsets by the option offsetStore: no database'])
+    assert.deepEqual(reports, ['storing 1 offsets with the option offsetStore: no database'])
     let stored: (() => void) | undefined
     answer = new Promise(resolve => (stored = resolve))
     store.persistAll(keys)

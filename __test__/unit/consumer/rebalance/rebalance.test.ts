@@ -381,7 +381,7 @@ describe('members of a group that subscribe to different things', () => {
     await member.consumer.shutdown()
   })
 
-  it('are the reason why a broker refuses a pull; without them its own is told', async t => {
+  it('are the reason why a broker refuses a pull; without them a refusal is reported when it repeats', async t => {
     for (const others of [[], ['zzz']]) {
       const member = new Member(t)
       await member.start()
@@ -393,8 +393,7 @@ describe('members of a group that subscribe to different things', () => {
         await settle()
         await member.pass(1000)
       }
-      const expected =
-        others.length === 0 ? [/^pulling .*not exist/, /^pulling/, /^pulling/] : [/another \(zzz\) to U: \*/]
+      const expected = others.length === 0 ? [/^pulling .*not exist/, /^pulling/] : [/another \(zzz\) to U: \*/]
       assert.equal(member.reports.length, expected.length)
       for (const [index, text] of expected.entries()) assert.match(member.reports[index]!, text)
       await member.consumer.shutdown()

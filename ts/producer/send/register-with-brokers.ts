@@ -8,7 +8,7 @@ import type { Sender } from './pending-send.js'
  *
  * @throws RouteError when the topic cannot be found
  */
-export async function greetBrokersOf({ instance, table }: Sender, topic: string): Promise<void> {
+export async function registerWithBrokers({ instance, table }: Sender, topic: string): Promise<void> {
   if (table.get(topic) === undefined) {
     await table.find(topic).catch((error: unknown) => {
       // The send waits for a route that may come back, and brokers get a heartbeat as soon as a route lists them.

@@ -1,0 +1,93 @@
+import { InvalidArgumentError, quoted } from '../../errors.js'
+import type { StandardSchema } from '../../message/schema.js'
+import type { Deserializer } from '../../message/serializer.js'
+import type { Received, TypedMessage } from '../config/deserializer.js'
+import { asDeserializer } from '../config/deserializer.js'
+import { MessageSelector } from '../subscription/message-selector.js'
+import { SUB_ALL } from '../subscription/subscription.js'
+
+/** A listener or handler. The overloads of `PushConsumer` check its parameters and its result. */
+export type AnyListener = (messages: never, context: never) => unknown
+
+/** A handler with the schema of its messages. */
+export interface SchemaHandler<Value, Context> {
+  /**
+   * Parses each body into `message.value`, in place of the consumer's `deserializer`: a Standard Schema (zod, valibot, arktype), or
+   * `jsonSerializer<Order>()`. The option `whenUnreadable` applies to the messages that it rejects.
+   */
+  readonly schema: StandardSchema<Value> | Deserializer<Value>
+  readonly handler: (message: TypedMessage<Value>, context: Context) => unknown
+}
+
+/**
+ * A handler for each tag. That of `'*'` gets the messages with any other tag or none.
+ *
+ * @typeParam Values the output of each tag's schema
+ * @typeParam Value the result of the consumer's `deserializer`, for handlers without a schema
+ */
+export type TagHandlers<Values, Value, Context> = {
+  readonly [Tag in keyof Values]:
+    SchemaHandler<Values[Tag], Context> | ((message: Received<Value>, context: Context) => unknown)
+}
+
+/** A validated handler. */
+export interface Handler {
+  readonly handler: AnyListener
+  readonly schema: Deserializer<unknown> | undefined
+}
+
+/** The handlers of a topic by tag. That of {@link SUB_ALL} serves all others. */
+export type TopicHandlers = ReadonlyMap<string, Handler>
+
+/** Whether the second argument of `subscribe()` is handlers by tag, and not an expression. */
+export function isByTag(given: unknown): given is Readonly<Record<string, unknown>> {
+  return typeof given === 'object' && given !== null && !Array.isArray(given) && !(given instanceof MessageSelector)
+}
+
+/** @throws InvalidArgumentError if it is neither a function nor `{ schema, handler }` */
+export function parseHandler(topic: string, given: unknown): TopicHandlers {
+  return new Map([[SUB_ALL, parseOne(`topic ${topic}`, given)]])
+}
+
+/** @throws InvalidArgumentError if there is no handler, or a tag or a handler is invalid */
+export function parseTagHandlers(topic: string, given: Readonly<Record<string, unknown>>): TopicHandlers {
+  const entries = Object.entries(given)
+  if (entries.length === 0) {
+    throw new InvalidArgumentError(`the handlers of topic ${topic} must be an object with a handler for each tag`)
+  }
+  // These would be tags named "schema" and "handler", and no message would arrive.
+  if (asDeserializer(given['schema']) !== undefined && 'handler' in given) {
+    throw new InvalidArgumentError(
+      `{ schema, handler } needs an expression: subscribe('${topic}', '*', { schema, handler })`
+    )
+  }
+  return new Map(
+    entries.map(([tag, each]) => {
+      if (tag !== '' && tag === tag.trim() && !tag.includes('||'))
+        return [tag, parseOne(`tag ${tag} of topic ${topic}`, each)]
+      throw new InvalidArgumentError(
+        `each handler of topic ${topic} needs one tag or '*' as its key, not ${quoted(tag)}`
+      )
+    })
+  )
+}
+
+/** The expression that selects the handlers' messages. It is sorted, because the members of a group must have the same. */
+export function expressionOf(handlers: TopicHandlers): string {
+  return handlers.has(SUB_ALL) ? SUB_ALL : [...handlers.keys()].sort().join(' || ')
+}
+
+function parseOne(what: string, given: unknown): Handler {
+  if (typeof given === 'function') return { handler: given as AnyListener, schema: undefined }
+  const { handler, schema: givenSchema, ...others } = Object(given) as Record<string, unknown>
+  if (typeof handler !== 'function' || Object.keys(others).length > 0) {
+    throw new InvalidArgumentError(
+      `the handler of ${what} must be a function or { schema, handler }, not ${quoted(given)}`
+    )
+  }
+  const schema = asDeserializer(givenSchema)
+  if (schema !== undefined) return { handler: handler as AnyListener, schema }
+  throw new InvalidArgumentError(
+    `the schema of ${what} must be a Standard Schema such as a zod schema, or have a method deserialize, not ${quoted(givenSchema)}`
+  )
+}

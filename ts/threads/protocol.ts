@@ -1,0 +1,49 @@
+/** What a thread handler and its threads post to each other. */
+import { NonRetryableError } from '../consumer/listener/non-retryable-error.js'
+import { toError } from '../errors.js'
+import type { PlainMessage } from '../message/plain-message.js'
+
+/** They bound the work for a cycle of causes, and for a long list of errors. */
+const MAX_DEPTH = 4
+const MAX_PARTS = 8
+
+/** One call of the function that a module exports under a name. */
+export interface Task {
+  readonly url: string
+  readonly name: string
+  readonly message: PlainMessage
+}
+
+export type Outcome = { readonly result: unknown } | { readonly error: EncodedError }
+
+/** A structured clone of an error would lose its class, name, code and `errors`, and fail on a cause that cannot be cloned. */
+interface EncodedError {
+  readonly name: string
+  readonly message: string
+  readonly stack: string | undefined
+  readonly code: string | number | undefined
+  readonly isNonRetryable: boolean
+  readonly cause: EncodedError | undefined
+  readonly errors: readonly EncodedError[] | undefined
+}
+
+export function encodeError(thrown: unknown, depth = 0): EncodedError {
+  const error: Error & { code?: unknown; errors?: unknown } = toError(thrown)
+  const { code, cause, errors } = error
+  const inner = (each: unknown): EncodedError => encodeError(each, depth + 1)
+  return {
+    name: String(error.name),
+    message: String(error.message),
+    stack: typeof error.stack === 'string' ? error.stack : undefined,
+    code: typeof code === 'string' || typeof code === 'number' ? code : undefined,
+    isNonRetryable: error instanceof NonRetryableError,
+    cause: depth < MAX_DEPTH && cause !== undefined ? inner(cause) : undefined,
+    errors: depth < MAX_DEPTH && Array.isArray(errors) ? errors.slice(0, MAX_PARTS).map(inner) : undefined
+  }
+}
+
+export function decodeError({ name, message, stack, code, isNonRetryable, cause, errors }: EncodedError): Error {
+  const error = new (isNonRetryable ? NonRetryableError : Error)(message, cause && { cause: decodeError(cause) })
+  const parts = errors && { errors: errors.map(decodeError) }
+  return Object.assign(error, { name, stack: stack ?? `${name}: ${message}` }, code !== undefined && { code }, parts)
+}

@@ -1,0 +1,32 @@
+/** The entry point of a thread handler's threads. */
+import { ConfigError } from '../errors.js'
+import type { PlainMessage } from '../message/plain-message.js'
+import { isError } from '../realm.js'
+import type { Outcome, Task } from './protocol.js'
+import { encodeError } from './protocol.js'
+
+type Exports = Readonly<Record<string, unknown>>
+
+export default async function run({ url, name, message }: Task): Promise<Outcome> {
+  try {
+    const handler = await load(url, name)
+    // A Buffer arrives as a Uint8Array.
+    const { buffer, byteOffset, byteLength } = message.body
+    const result = await handler({ ...message, body: Buffer.from(buffer, byteOffset, byteLength) })
+    if (isError(result)) throw result
+    // The consumer only needs to know that it is no status, and it may be large or impossible to clone.
+    return { result: Object(result) === result || typeof result === 'symbol' ? {} : result }
+  } catch (error) {
+    return { error: encodeError(error) }
+  }
+}
+
+async function load(url: string, name: string): Promise<(message: PlainMessage) => unknown> {
+  const exports = (await import(url)) as Exports
+  // The `default` of a CommonJS module is its `module.exports`.
+  const found = [exports[name], (exports['default'] as Exports | undefined)?.[name]].find(
+    each => typeof each === 'function'
+  )
+  if (found === undefined) throw new ConfigError(`the module ${url} has no function as its export ${name}`)
+  return found as (message: PlainMessage) => unknown
+}

@@ -1,0 +1,101 @@
+/**
+ * Handlers that run in worker threads: `rocketmq-native/threads`. It needs the package `piscina`.
+ *
+ * @packageDocumentation
+ */
+import { existsSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
+import { join, resolve } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { Piscina } from 'piscina'
+import type { CallContext } from '../consumer/listener/call-signals.js'
+import { drainedSignalOf } from '../consumer/queues/in-flight.js'
+import { InvalidArgumentError, quoted } from '../errors.js'
+import type { MessageExt } from '../message/message-ext.js'
+import type { OptionsInput } from '../options.js'
+import { int, optionalStr, readOptions } from '../options.js'
+import type { Outcome, Task } from './protocol.js'
+import { decodeError } from './protocol.js'
+
+export { NonRetryableError } from '../consumer/listener/non-retryable-error.js'
+
+const THREAD_OPTIONS = {
+  /**
+   * The maximum number of threads. Set `consumeThreadMax` to the same number, because the time that a call waits for a thread counts
+   * toward its timeout.
+   * @default `os.availableParallelism()`
+   */
+  threads: int(availableParallelism(), 1, 1_024),
+  /** The name of the exported function. @default the default export */
+  export: optionalStr()
+}
+
+/** The options of {@link threadHandler}. @interface */
+export type ThreadHandlerOptions = OptionsInput<typeof THREAD_OPTIONS>
+
+/** An idle thread keeps its module loaded for this long. It does not keep the process alive. */
+const IDLE_MS = 60_000
+
+/**
+ * Returns a handler that calls a module's function in a worker thread, so that CPU-heavy work does not block the consumer.
+ *
+ * ```ts
+ * consumer.subscribe('Images', '*', threadHandler(new URL('./resize.js', import.meta.url), { threads: 4 }))
+ * ```
+ *
+ * The function gets `message.toObject()`, and returns or throws like any handler. Its error keeps its name, stack, code and causes. A call
+ * that exceeds `consumeTimeout` has its thread terminated. Each consumer has its own threads, which end with its shutdown.
+ *
+ * @param module a file URL, or a path, which is relative to the working directory
+ * @throws InvalidArgumentError if the file does not exist
+ * @throws ConfigError if an option is unknown or invalid
+ */
+export function threadHandler(
+  module: string | URL,
+  options: ThreadHandlerOptions = {}
+): (message: MessageExt, context: CallContext) => Promise<unknown> {
+  const { threads, export: name = 'default' } = readOptions('threadHandler', THREAD_OPTIONS, options)
+  const url = moduleUrl(module)
+  /** By the signal that the calls of one consumer share. */
+  const pools = new WeakMap<AbortSignal, Piscina<Task, Outcome>>()
+  return async (message, { signal, timeoutSignal }) => {
+    const drained = drainedSignalOf(signal)
+    drained?.throwIfAborted()
+    let pool = pools.get(signal)
+    if (pool === undefined) pools.set(signal, (pool = startPool(threads, drained)))
+    const outcome = await pool
+      .run({ url, name, message: message.toObject() }, { signal: timeoutSignal })
+      .catch((error: unknown) => {
+        // The shutdown has ended the thread, and has reported the calls that it gave up.
+        throw drained?.aborted === true ? signal.reason : error
+      })
+    if ('error' in outcome) throw decodeError(outcome.error)
+    return outcome.result
+  }
+}
+
+/** A thread's uncaught exception fails its call. Between calls it is uncaught here too, as that of any other handler. */
+function startPool(maxThreads: number, drained: AbortSignal | undefined): Piscina<Task, Outcome> {
+  const filename = join(__dirname, 'thread.js')
+  // With atomics an idle thread blocks, and runs no timers and no I/O of the module.
+  const pool = new Piscina<Task, Outcome>({
+    filename,
+    minThreads: 0,
+    maxThreads,
+    idleTimeout: IDLE_MS,
+    atomics: 'disabled'
+  })
+  drained?.addEventListener('abort', () => void pool.destroy())
+  return pool
+}
+
+/** A missing file would otherwise use up the attempts of every message. */
+function moduleUrl(module: string | URL): string {
+  const isUrl = String(module).startsWith('file:')
+  if (!isUrl && typeof module !== 'string') {
+    throw new InvalidArgumentError(`the module of a thread handler must be a path or a file URL, not ${quoted(module)}`)
+  }
+  const path = isUrl ? fileURLToPath(String(module)) : resolve(String(module))
+  if (existsSync(path)) return pathToFileURL(path).href
+  throw new InvalidArgumentError(`the module of a thread handler does not exist: ${path}`)
+}
