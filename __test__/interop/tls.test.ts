@@ -179,6 +179,6 @@ describe("our client on Apache's servers that demand TLS and a certificate of th
 
   it('without TLS the connection is refused, and the error names the option', async () => {
     const error = await cluster.refusal(false)
-    assert.match(error.message, /if it demands TLS, give the option tls/)
+    assert.match(error.message, /if it requires TLS, set the option tls/)
   })
 })

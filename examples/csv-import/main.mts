@@ -1,4 +1,4 @@
-/** Sends each line of a CSV file as a message, and shows how far it is. */
+/** Sends each line of a CSV file as a message, and shows its progress. */
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { pipeline } from 'node:stream/promises'
@@ -13,7 +13,7 @@ const path = process.argv[2] ?? fileURLToPath(new URL('products.csv', import.met
 const skippedRows = Number(process.argv[3] ?? 0)
 const { size } = await stat(path)
 
-// Clients use the cluster that NAMESRV_ADDR names. Without it the example starts a server of its own.
+// Clients use the cluster in NAMESRV_ADDR. Without it the example starts its own server.
 await using server = process.env['NAMESRV_ADDR'] ? undefined : await startServer()
 await using producer = new Producer({
   namesrvAddr: server?.nameServerAddress,
@@ -42,7 +42,7 @@ try {
   process.exitCode = 1
   console.error((error as Error).message)
   if (error instanceof WriteError) console.error(error.failedMessage)
-  // Messages that are on their way may still be acknowledged.
+  // Messages in flight may still be acknowledged.
   await producer.shutdown()
   console.error(`to go on, run it again with: ${path} ${skippedRows + products.acknowledgedUpTo}`)
 } finally {

@@ -1,10 +1,10 @@
-/** An outbox: an order and its message are stored in one transaction of the database; a relay sends what is stored. */
+/** An outbox: an order and its message are stored in one database transaction, and a relay sends the stored messages. */
 import { randomUUID } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
 import Database from 'libsql'
 import { Producer, PushConsumer, startServer } from 'rocketmq-native'
 
-// The functions of libsql are those of better-sqlite3. Your database is a file.
+// libsql has the API of better-sqlite3. Use a file for a real database.
 const db = new Database(':memory:')
 db.exec(`
   create table orders (id text primary key, item text not null);
@@ -19,16 +19,16 @@ const placeOrder = db.transaction((id: string, item: string) => {
   insertMessage.run(randomUUID(), id, JSON.stringify({ id, item }))
 })
 
-// No broker is there yet, and orders are taken all the same.
+// Orders are accepted although no broker is running yet.
 placeOrder('1', 'tea')
 placeOrder('2', 'coffee')
 console.log('2 orders are stored, and their messages wait in the outbox')
 
-// Clients use the cluster that NAMESRV_ADDR names. Without it the example starts a server of its own.
+// Clients use the cluster in NAMESRV_ADDR. Without it the example starts its own server.
 await using server = process.env['NAMESRV_ADDR'] ? undefined : await startServer()
 const namesrvAddr = server?.nameServerAddress
 
-// A message comes again when its consumer dies before it has committed. Whoever receives it has to notice.
+// A message is redelivered if its consumer crashes before the commit, so the handler must be idempotent.
 const packParcel = db.prepare('insert or ignore into parcels (order_id, item) values (?, ?)')
 await using warehouse = new PushConsumer({
   namesrvAddr,
@@ -46,11 +46,11 @@ await warehouse.start()
 await using producer = new Producer({ namesrvAddr, producerGroup: 'shop' })
 await producer.start()
 
-/** Sends the oldest messages first and forgets each when a broker has it. A message that cannot be sent stays. */
+/** Sends the oldest messages first, and deletes each row once it is acknowledged. A row that cannot be sent stays. */
 async function relay(): Promise<void> {
   const waiting = db.prepare('select * from outbox order by seq').all() as OutboxRow[]
   for (const { seq, id, topic, key, body } of waiting) {
-    // If the relay dies between these two steps, it sends the row again, and the id keeps the broker from storing that.
+    // If the relay crashes between these two steps, it sends the row again, and the broker drops the duplicate by its id.
     await producer.send({ topic, keys: key, orderingKey: key, deduplicationId: id, body })
     db.prepare('delete from outbox where seq = ?').run(seq)
   }
@@ -64,7 +64,7 @@ interface OutboxRow {
   readonly body: string
 }
 
-// A service repeats this as long as it runs; one process does, as two would mix up the order.
+// A service repeats this while it runs. Use one relay, because two would reorder the messages.
 await relay()
 const countParcels = db.prepare('select count(*) as count from parcels')
 while ((countParcels.get() as { count: number }).count < 2) await setTimeout(10)

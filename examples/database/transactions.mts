@@ -3,14 +3,14 @@ import { setTimeout } from 'node:timers/promises'
 import Database from 'libsql'
 import { PushConsumer, TransactionProducer, startServer } from 'rocketmq-native'
 
-// The functions of libsql are those of better-sqlite3. Your database is a file.
+// libsql has the API of better-sqlite3. Use a file for a real database.
 const db = new Database(':memory:')
 db.exec('create table orders (id text primary key, item text not null, transaction_id text not null unique)')
 const insertOrder = db.prepare('insert into orders (id, item, transaction_id) values (?, ?, ?)')
 const findTransaction = db.prepare('select id from orders where transaction_id = ?')
 
-// Clients use the cluster that NAMESRV_ADDR names. Without it the example starts a server of its own, one that asks soon:
-// by default a broker asks for a transaction after 6 s at the earliest, every 30 s.
+// Clients use the cluster in NAMESRV_ADDR. Without it the example starts its own server, with early checks:
+// by default a broker checks a transaction after 6 s at the earliest, every 30 s.
 const config = { transactionTimeOut: 2_000, transactionCheckInterval: 200 }
 await using server = process.env['NAMESRV_ADDR'] ? undefined : await startServer({ config })
 const namesrvAddr = server?.nameServerAddress
@@ -19,10 +19,10 @@ await using producer = new TransactionProducer({
   namesrvAddr,
   producerGroup: 'order-desk',
   transactionListener: {
-    // A broker that did not hear how a transaction ended asks one of the group's producers.
+    // If a broker gets no outcome of a transaction, it sends a check to one of the group's producers.
     checkLocalTransaction(message) {
       console.log(`order ${message.keys}: the broker asks whether it is stored`)
-      // The transaction may still run: of one that is not there nobody knows yet. The broker forgets it after 15 questions.
+      // A missing order's transaction may still be running. The broker discards the message after 15 checks.
       return findTransaction.get(message.transactionId) === undefined ? 'UNKNOW' : 'COMMIT_MESSAGE'
     }
   }

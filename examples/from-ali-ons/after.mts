@@ -2,7 +2,7 @@
 import { setTimeout } from 'node:timers/promises'
 import { Producer, PushConsumer, startServer } from 'rocketmq-native'
 
-// Clients use the cluster that NAMESRV_ADDR names. Without it the example starts a server of its own.
+// Clients use the cluster in NAMESRV_ADDR. Without it the example starts its own server.
 const server = process.env['NAMESRV_ADDR'] ? undefined : await startServer()
 const { ACCESS_KEY: accessKey, SECRET_KEY: secretKey } = process.env
 const options = {

@@ -6,7 +6,7 @@ import { RocketMQClient } from './rocketmq-client.mts'
 import { RocketMQServer } from './rocketmq-server.mts'
 import { ShopController, ShopModule } from './shop.mts'
 
-// Clients use the cluster that NAMESRV_ADDR names. Without it the example starts a server of its own.
+// Clients use the cluster in NAMESRV_ADDR. Without it the example starts its own server.
 await using server = process.env['NAMESRV_ADDR'] ? undefined : await startServer()
 const namesrvAddr = server?.nameServerAddress
 
@@ -16,7 +16,7 @@ const app = await NestFactory.createMicroservice(ShopModule, {
 })
 await app.listen()
 
-// In an application a provider has it: { provide: 'SHOP', useFactory: () => new RocketMQClient(...) }
+// In an application, register it as a provider: { provide: 'SHOP', useFactory: () => new RocketMQClient(...) }
 const client = new RocketMQClient({ namesrvAddr, producerGroup: 'customers' })
 console.log(`tea: ${await lastValueFrom(client.send<number>('Prices', 'tea'))}`)
 await lastValueFrom(client.send('Prices', 'gold')).catch((error: Error) => console.log(error.message))

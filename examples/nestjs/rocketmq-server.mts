@@ -3,7 +3,7 @@ import { type MessageExt, Producer, PushConsumer, createReplyMessage, getReplyTo
 import { lastValueFrom } from 'rxjs'
 
 /**
- * Gives messages to the handlers of an application. Their patterns are topics: `@EventPattern('Parcels')` handles the messages
+ * Passes messages to the handlers of an application. Their patterns are topics: `@EventPattern('Parcels')` handles the messages
  * of one, `@MessagePattern('Prices')` replies to the requests in another. `@Ctx()` is the message.
  */
 export class RocketMQServer extends Server implements CustomTransportStrategy {
@@ -29,7 +29,7 @@ export class RocketMQServer extends Server implements CustomTransportStrategy {
     }
   }
 
-  /** Waits for the handlers that are at work. */
+  /** Waits for the running handlers. */
   async close(): Promise<void> {
     await this.#consumer.shutdown()
     await this.#producer.shutdown()
@@ -51,7 +51,7 @@ export class RocketMQServer extends Server implements CustomTransportStrategy {
       const result = this.transformToObservable(handler(message.json(), message))
       reply = { response: await lastValueFrom(result, { defaultValue: null }) }
     } catch (err) {
-      // NestJS has logged it. The asker hears of a request that failed; an event comes again.
+      // NestJS has logged it. A failed request gets an error reply; a failed event is redelivered.
       if (!isRequest) return 'RECONSUME_LATER'
       reply = { err }
     }

@@ -23,7 +23,7 @@ class FlakyController {
 @Module({ controllers: [FlakyController] })
 class FlakyModule {}
 
-it('an event whose handler failed comes again', { timeout: 30_000 }, async () => {
+it('an event whose handler failed is redelivered', { timeout: 30_000 }, async () => {
   await using server = await startServer({ clock: 'virtual' })
   const namesrvAddr = server.nameServerAddress
   const strategy = new RocketMQServer({ namesrvAddr, consumerGroup: 'shop' })

@@ -7,7 +7,7 @@ const prices: Readonly<Record<string, number>> = { tea: 3.2, coffee: 4.1 }
 export class ShopController {
   readonly parcels: string[] = []
 
-  /** Handles the messages of the topic Parcels. One that fails comes again later. */
+  /** Handles the messages of the topic Parcels. One that fails is retried later. */
   @EventPattern('Parcels')
   pack(@Payload() item: string): void {
     this.parcels.push(item)

@@ -1,7 +1,7 @@
-/** Asks a service for prices and waits for its replies. */
+/** Requests prices from a service and waits for its replies. */
 import { Producer, PushConsumer, TimeoutError, createReplyMessage, startServer } from 'rocketmq-native'
 
-// Clients use the cluster that NAMESRV_ADDR names. Without it the example starts a server of its own.
+// Clients use the cluster in NAMESRV_ADDR. Without it the example starts its own server.
 await using server = process.env['NAMESRV_ADDR'] ? undefined : await startServer()
 const namesrvAddr = server?.nameServerAddress
 
@@ -13,12 +13,12 @@ await using service = new PushConsumer({ namesrvAddr, consumerGroup: 'prices' })
 service.subscribe('PriceRequests')
 service.eachMessage(async request => {
   const price = prices[request.body.toString()] ?? 'not for sale'
-  // The asker may have given up: then the reply is refused, and the request need not come again.
+  // The requester may have timed out. The reply is then rejected, and a retry would not help.
   await replier.send(createReplyMessage(request, price)).catch((error: Error) => console.error(error.message))
 })
 await service.start()
 
-// The asker.
+// The requester.
 await using shop = new Producer({ namesrvAddr, producerGroup: 'shop' })
 await shop.start()
 for (const item of ['tea', 'coffee', 'gold']) {

@@ -1,7 +1,7 @@
-/** A service that charges orders: what the tests beside this file are about. */
+/** A service that charges orders: the subject of the tests beside this file. */
 import { PushConsumer } from 'rocketmq-native'
 
-/** Makes it; the order whose charge fails comes again later. */
+/** Creates the consumer. An order whose charge fails is retried later. */
 export function createBilling(namesrvAddr: string, charge: (order: string) => Promise<void>): PushConsumer {
   const billing = new PushConsumer({
     namesrvAddr,

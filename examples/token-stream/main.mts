@@ -8,7 +8,7 @@ import { Producer, startServer } from 'rocketmq-native'
 const ANSWER = 'Each chat has its own ordered stream, and the browser remembers its place in it.'
 const inBrowser = process.argv.includes('--browser')
 
-// Clients use the cluster that NAMESRV_ADDR names. Without it the example starts a server of its own.
+// Clients use the cluster in NAMESRV_ADDR. Without it the example starts its own server.
 await using server = process.env['NAMESRV_ADDR'] ? undefined : await startServer()
 const namesrvAddr = server?.nameServerAddress ?? process.env['NAMESRV_ADDR']
 

@@ -345,7 +345,7 @@ impl<H: ChannelHandler> Channel<H> {
         left.retain(|(connection, generation)| {
             let waits = pending.has_generation(*generation);
             if !waits {
-                connection.close("it was left and has nothing more to answer");
+                connection.close("the connection was closed because it is no longer used");
             }
             waits
         });
@@ -387,7 +387,7 @@ impl<H: ChannelHandler> Channel<H> {
         let any = !due.is_empty();
         for entry in due {
             let waited = entry.deadline_ms - entry.started_ms;
-            let what = if is_open { "answer from" } else { "connection to" };
+            let what = if is_open { "response from" } else { "connection to" };
             let message = format!("no {what} {} within {waited} ms", self.address);
             self.shared.handler.failed(entry.pending, Failure { kind: FailureKind::TimedOut, message });
         }
@@ -447,7 +447,7 @@ impl<H: ChannelHandler> Service for ChannelService<H> {
         if ours {
             let advice = match reason {
                 PEER_CLOSED_UNHEARD if self.channel.shared.options.tls.is_none() => {
-                    " (if it demands TLS, give the option tls)"
+                    " (if it requires TLS, set the option tls)"
                 }
                 _ => "",
             };

@@ -142,8 +142,7 @@ pub(super) fn store_time(core: &Core, topic: &str, queue_id: i32, offset: i64) -
 /// Clients control a topic's queue count, so reject an oversized response before building it.
 pub(super) fn check_stats_queues(count: i64) -> Result<(), Refusal> {
     if count > MAX_RESPONSE_QUEUES {
-        let remark =
-            format!("the statistics of {count} queues do not fit into an answer, those of {MAX_RESPONSE_QUEUES} do");
+        let remark = format!("too many queues for one response: {count}, the limit is {MAX_RESPONSE_QUEUES}");
         return Err(Refusal::system_error(remark));
     }
     Ok(())

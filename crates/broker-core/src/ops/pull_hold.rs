@@ -121,7 +121,7 @@ impl Waiter for HeldPull {
         let result = if self.interest.channel.is_congested() {
             // Tried again by the next scan for expired waiters, not by each arrival.
             (self.interest.offset, self.interest.deadline) = (i64::MAX, now);
-            Err(overload("the connection takes no more"))
+            Err(overload("the connection's send buffer is full"))
         } else {
             match read_again(&core, &self.request, usize::MAX, records) {
                 // None of the new messages matches the subscription.

@@ -31,7 +31,7 @@ pub(crate) struct ClientResponse {
 /// Why there is no response.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CallError {
-    #[error("the client did not answer within {} ms", .0.as_millis())]
+    #[error("the client did not respond within {} ms", .0.as_millis())]
     TimedOut(Duration),
     #[error("the connection of the client ended")]
     Disconnected,

@@ -101,7 +101,7 @@ fn however_many_queues_a_topic_is_said_to_have_only_those_in_use_cost_memory() {
     assert_eq!(peer.send("T", i32::MAX, b"x", "").code, response_code::INVALID_PARAMETER);
     let stats = peer.call(request_code::GET_TOPIC_STATS_INFO, &[("topic", "T")], &[]);
     assert_eq!(stats.code, response_code::SYSTEM_ERROR);
-    assert!(stats.remark.contains("do not fit into an answer"), "{}", stats.remark);
+    assert!(stats.remark.contains("too many queues"), "{}", stats.remark);
     let stats = peer.call(request_code::GET_CONSUME_STATS, &[("consumerGroup", "CG"), ("topic", "T")], &[]);
     assert_eq!(stats.code, response_code::SYSTEM_ERROR);
 }

@@ -95,7 +95,7 @@ fn a_replier_hears_why_its_reply_did_not_arrive() {
     replier.write(&frame);
     let late = receive_push(&mut requester);
     clock.advance(Duration::from_secs(10));
-    refused(&mut replier, "did not answer within 10000 ms");
+    refused(&mut replier, "did not respond within 10000 ms");
     requester.answer(&late, response_code::SUCCESS, &[], &[]);
 
     replier.write(&frame);

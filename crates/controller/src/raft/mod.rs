@@ -308,7 +308,7 @@ impl Consensus {
             let leader = metrics.borrow_watched().current_leader;
             if let Some(id) = leader.filter(|_| leader != known) {
                 known = leader;
-                (self.on_event)(format!("the controller at {} is the leader", self.address_book().address(id)));
+                (self.on_event)(format!("the controllers have a new leader: {}", self.address_book().address(id)));
             }
         }
         if let Err(cause) = &raft.metrics().borrow_watched().running_state {

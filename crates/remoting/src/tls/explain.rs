@@ -91,7 +91,7 @@ fn explain_defect(error: &CertificateError) -> String {
 fn explain_alert(alert: AlertDescription) -> String {
     let advice = match alert {
         AlertDescription::CertificateRequired => {
-            "it wants a certificate of this client: give the options tls.cert and tls.key"
+            "it requires a client certificate: set the options tls.cert and tls.key"
         }
         AlertDescription::UnknownCA
         | AlertDescription::CertificateUnknown

@@ -363,7 +363,7 @@ fn a_plain_client_that_a_server_turns_away_hears_of_tls() {
     let caller = Caller::of(ChannelOptions::default(), Arc::new(SystemClock::new()));
     let failure = caller.invoke(&plain_server(b""), b"").unwrap_err();
     assert_eq!(failure.kind, FailureKind::ConnectionLost);
-    assert!(failure.message.contains("if it demands TLS, give the option tls"), "{failure}");
+    assert!(failure.message.contains("if it requires TLS, set the option tls"), "{failure}");
 }
 
 #[test]
