@@ -1,9 +1,10 @@
 import { type MessageInit, Producer, TransactionProducer } from '../../../ts/index.js'
-import type { SentMessage } from '../model/message.js'
+import { type SentMessage, priorityOf } from '../model/message.js'
 import type { World } from '../world.js'
 import { clientOptions } from './options.js'
 
-export function toInit({ spec, body, key, deduplicationId }: SentMessage): MessageInit {
+export function toInit(message: SentMessage): MessageInit {
+  const { spec, body, key, deduplicationId } = message
   const tags = spec.filtered ? 'other' : 'wanted'
   return {
     topic: spec.topic,
@@ -11,6 +12,7 @@ export function toInit({ spec, body, key, deduplicationId }: SentMessage): Messa
     tags,
     properties: { kind: tags },
     deduplicationId,
+    priority: priorityOf(message),
     ...(key && { orderingKey: key })
   }
 }

@@ -21,8 +21,11 @@ export function pushClient({ subscriber, options, listener }: Member): ConsumerC
     if ((await listener.process([message], signal)) === 0) throw new Error('planned failure')
   }
   if (subscriber.isOrderly) consumer.eachMessage(each, { orderly: kind === 'keyed' ? 'orderingKey' : true })
-  else if (kind !== 'batch') consumer.eachMessage(each)
-  else {
+  else if (kind !== 'batch') {
+    consumer.eachMessage(each)
+    // These select the same messages as the expressions.
+    if (filter !== 'sql') consumer.subscribe(TOPICS[0], { wanted: each, ...(filter === 'none' && { '*': each }) })
+  } else {
     consumer.registerMessageListener(async (messages, context) => {
       context.ackIndex = (await listener.process(messages, context.signal)) - 1
     })

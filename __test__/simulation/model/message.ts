@@ -17,6 +17,11 @@ export interface MessageSpec {
   readonly large?: boolean
 }
 
+/** Every second message is sent with one, which may exceed the number of queues. */
+export function priorityOf({ id }: SentMessage): number | undefined {
+  return id % 2 === 0 ? id % 5 : undefined
+}
+
 /**
  * - `optional`: may arrive, for example because its send was not acknowledged
  * - `required`: must arrive

@@ -6,6 +6,8 @@ import { Topic } from './topic.js'
 
 /** Every group subscribes to both. */
 export const TOPICS = ['A', 'B'] as const
+/** On the other topic, producers find out that priorities have no effect. */
+export const PRIORITY_TOPIC = TOPICS[1]
 
 /** What was sent, stored and consumed. The oracle judges the system by it. */
 export class Model {

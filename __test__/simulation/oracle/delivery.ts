@@ -1,5 +1,6 @@
 import type { MessageExt } from '../../../ts/index.js'
 import type { Member } from '../clients/member.js'
+import { priorityOf } from '../model/message.js'
 import { MINUTE } from '../model/time.js'
 import type { Entry } from '../model/topic.js'
 import { checkArrival } from './arrival.js'
@@ -18,6 +19,9 @@ export function checkDelivery(member: Member, received: MessageExt): Delivery {
   const { message } = delivery
   if (received.topic !== message.spec.topic || !member.subscriber.accepts(message)) {
     throw new Violation('intact', `${member.name} got ${message} from topic ${received.topic}`)
+  }
+  if (received.priority !== undefined && received.priority !== priorityOf(message)) {
+    throw new Violation('intact', `${member.name} got ${message} with priority ${received.priority}`)
   }
   const origin = received.properties.get('ORIGIN_GROUP') ?? member.subscriber.group
   if (origin !== member.subscriber.group) {

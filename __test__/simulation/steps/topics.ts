@@ -1,6 +1,6 @@
 import { rmSync } from 'node:fs'
 import * as fc from 'fast-check'
-import { TOPICS } from '../model/model.js'
+import { PRIORITY_TOPIC, TOPICS } from '../model/model.js'
 import { Topic } from '../model/topic.js'
 import { dueMessagesAreStored } from '../oracle/convergence.js'
 import { DEDUPLICATION_WINDOW_MS } from '../system/settings.js'
@@ -21,7 +21,10 @@ export async function createTopic(world: World, name: string, queues: number): P
   await repairDisk(world)
   await confirm(world, `creating topic ${name}`, async () => {
     const { topics } = world.admin
-    const attributes = { 'deduplication.window.ms': String(DEDUPLICATION_WINDOW_MS) }
+    const attributes = {
+      'deduplication.window.ms': String(DEDUPLICATION_WINDOW_MS),
+      ...(name === PRIORITY_TOPIC && { 'message.type': 'PRIORITY' })
+    }
     const settings = { readQueueNums: queues, writeQueueNums: queues, attributes }
     if (!(await brokerHas(world, name))) await topics.create(name, settings)
     await topics.route(name)
