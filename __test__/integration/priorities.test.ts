@@ -166,6 +166,13 @@ describe('a priority', () => {
     assert.deepEqual(found.sort(), ['1 1', '2 2', '2 2', '2 2'])
   })
 
+  it('is published by Admin', async () => {
+    await using scene = await setUp('PRIORITY')
+    await admin.messages.publish(scene.job(2))
+    const [message] = await received(scene.topic, 1)
+    assert.deepEqual([message!.priority, message!.queueId], [2, 2])
+  })
+
   it('has the command line warn of a topic without priorities', async () => {
     await using send = new Cli(['send', '-t', 'Created', '--priority', '2', 'x'], {
       NAMESRV_ADDR: server.nameServerAddress

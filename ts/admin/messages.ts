@@ -166,16 +166,19 @@ export class MessageAdmin {
   }
 
   /**
-   * Publishes one message, for tools that have no producer. It is sent without delay, hooks or tracing.
+   * Publishes one message, for tools that have no producer. It is sent without delay, hooks or tracing. An `orderingKey` or a `liteTopic`
+   * decides the queue, and then a `priority` has no effect.
    *
    * @returns its `msgId`
    * @throws InvalidArgumentError if the message is invalid
    */
   async publish(
-    message: Pick<MessageInit, 'topic' | 'body' | 'tags' | 'keys' | 'orderingKey' | 'liteTopic' | 'properties'>,
+    message: Pick<MessageInit, 'topic' | 'body' | 'tags' | 'keys' | 'orderingKey' | 'liteTopic' | 'priority' | 'properties'>,
     options: AdminCallOptions = {}
   ): Promise<string> {
-    const created = withoutPriorityField(new Message(message))
+    const given = new Message(message)
+    const isKeyed = given.orderingKey !== undefined || message.liteTopic !== undefined
+    const created = isKeyed ? withoutPriorityField(given) : given
     checkSendTopic(created.topic)
     if (created.body.length === 0) throw new InvalidArgumentError('the message body is empty')
     if (created.delayed) throw new InvalidArgumentError('publish() does not support delays: use a Producer')
