@@ -191,6 +191,12 @@ pub mod request_code {
     pub const READ_MESSAGES: i32 = 21_040;
     /// Not Apache's.
     pub const LIST_LITE_TOPICS: i32 = 21_041;
+    /// Not Apache's.
+    pub const GET_DELIVERY_STATE: i32 = 21_047;
+    /// Not Apache's.
+    pub const GET_GROUP_LIMITS: i32 = 21_048;
+    /// Not Apache's.
+    pub const QUERY_MESSAGE_COPIES: i32 = 21_049;
     pub const UPDATE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_001;
     pub const REMOVE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_002;
     pub const GET_COLD_DATA_FLOW_CTR_INFO: i32 = 2_003;

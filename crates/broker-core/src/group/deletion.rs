@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rocketmq_codec::{Refusal, response_code};
 
-use super::{Groups, retries};
+use super::{Groups, limits, retries};
 use crate::meta::topic::Topic;
 use crate::names;
 
@@ -15,6 +15,7 @@ impl Groups {
     pub(crate) fn forget_group(&self, group: &str, clean_offsets: bool) -> Vec<String> {
         let meta = &self.writer.meta;
         meta.groups.delete(group);
+        self.limit_locks.forget(group);
         self.writer.lite.delete_group(group);
         if self.writer.lite.is_active() {
             // Its service repeats and reports a failure.
@@ -71,6 +72,7 @@ impl Groups {
     pub(crate) fn forget_topic(&self, topic: &str) {
         let (store, meta) = (&self.writer.store, &self.writer.meta);
         let reading = self.clients.consumers.groups_subscribing(topic);
+        let consuming = meta.offsets.groups_of(topic);
         meta.offsets.clean_topic(topic, &reading);
         // A member that misses the deletion would take its offsets into a new topic of this name.
         for (group, queue) in store.queues_of(topic).iter().flat_map(|queue| reading.iter().map(move |of| (of, queue)))
@@ -83,6 +85,7 @@ impl Groups {
         meta.order_infos.lock().forget(is_of_topic);
         // Waiting consumers learn that their queues are gone, so that they start over in a new topic of the same name.
         self.writer.waiters.wake_if(|interest| interest.subscription.data.topic == topic);
+        consuming.iter().for_each(|group| limits::wake_limited(&self.writer, group));
     }
 
     /// Drops the redirections of deleted topics that no member subscribes to any more.

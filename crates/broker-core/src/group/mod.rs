@@ -1,5 +1,5 @@
 //! The one owner of a consumer group, for both front ends: whether it may read, its members and their filters, its offsets and
-//! their generations, its messages in flight, its retries and attempts, and what goes when it or a topic is deleted.
+//! their generations, its messages in flight, its limits, its retries and attempts, and what goes when it or a topic is deleted.
 //!
 //! The tables in `meta` and `clients` only store this state. The rules that span them are here.
 
@@ -9,9 +9,11 @@ pub(crate) mod checkpoints;
 pub(crate) mod contested;
 mod deletion;
 mod filter;
+pub(crate) mod limits;
 mod members;
 mod pop_locks;
 mod progress;
+mod rate_window;
 pub(crate) mod retries;
 mod returns;
 pub(crate) mod stranded;
@@ -25,6 +27,7 @@ pub(crate) use access::{Reader, forbidden_type, no_permission};
 use checkpoints::Checkpoints;
 use contested::ContestedFilters;
 pub(crate) use filter::ReadFilter;
+use limits::LimitLocks;
 use pop_locks::PopLocks;
 pub(crate) use progress::{Moved, QueueOf};
 pub(crate) use returns::Returned;
@@ -36,6 +39,7 @@ pub(crate) struct Groups {
     clients: Arc<Clients>,
     pub(crate) checkpoints: Arc<Checkpoints>,
     contested: ContestedFilters,
+    limit_locks: LimitLocks,
     pub(crate) pop_locks: PopLocks,
     pub(crate) returns: Returns,
 }
@@ -48,6 +52,7 @@ impl Groups {
             clients: Arc::clone(clients),
             checkpoints: Arc::new(Checkpoints::new(Arc::clone(writer))),
             contested: ContestedFilters::load(filters, clients, writer.clock.now_ms().saturating_add(expiry_ms)),
+            limit_locks: LimitLocks::default(),
             pop_locks: PopLocks::default(),
             returns: Returns::default(),
         }

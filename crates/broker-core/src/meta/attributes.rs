@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use super::group_limits::{self, GroupLimits};
 use super::retention::{self, RESERVE_TIME, RETENTION_MS};
 use super::{deduplication, lite};
 
@@ -47,11 +48,18 @@ pub fn alter_topic_attributes(current: Option<Attributes>, changes: &Attributes)
 
 /// The attributes of a subscription group after `changes`.
 pub fn alter_group_attributes(current: Option<Attributes>, changes: &Attributes) -> Result<Attributes, String> {
-    alter(current, changes, |key, value, _| match key {
+    let attributes = alter(current, changes, |key, value, _| match key {
         PRIORITY_FACTOR if value.is_none_or(|value| value.parse::<u8>().is_ok_and(|percent| percent <= 100)) => Ok(()),
         PRIORITY_FACTOR => Err("value is not in range(0, 100)".to_owned()),
+        group_limits::MAX_IN_FLIGHT => value.map_or(Ok(()), |value| group_limits::parse_in_flight(value).map(drop)),
+        group_limits::RATE => value.map_or(Ok(()), |value| group_limits::parse_rate(value).map(drop)),
         _ => lite::verify_group_attribute(key, value),
-    })
+    })?;
+    if GroupLimits::of(&attributes).is_some() && attributes.contains_key(lite::BIND_TOPIC) {
+        let (in_flight, rate) = (group_limits::MAX_IN_FLIGHT, group_limits::RATE);
+        return Err(format!("a lite group cannot have {in_flight} or {rate}; limit each of its consumers instead"));
+    }
+    Ok(attributes)
 }
 
 /// Drops the changes that `current` has already, and that would be refused as a repetition.

@@ -10,7 +10,7 @@ use crate::names;
 /// The `message.type` of a parent.
 pub(crate) const TYPE: &str = "LITE";
 pub(super) const EXPIRATION: &str = "lite.topic.expiration";
-const BIND_TOPIC: &str = "lite.bind.topic";
+pub(super) const BIND_TOPIC: &str = "lite.bind.topic";
 const MODEL: &str = "lite.sub.model";
 const WILDCARD: &str = "lite.sub.wildcard";
 const RESET_EXCLUSIVE: &str = "lite.sub.reset.offset.exclusive";

@@ -7,6 +7,7 @@ pub(crate) mod consumer_filters;
 pub(crate) mod deduplication;
 pub mod delay_offsets;
 pub(crate) mod generation;
+pub(crate) mod group_limits;
 pub(crate) mod groups;
 pub(crate) mod journal;
 pub mod lite;

@@ -63,6 +63,20 @@ impl OrderInfos {
         self.batches(group, topic).map(|batches| batches.remove(&queue_id));
     }
 
+    /// How many messages of a group are invisible, and in how many milliseconds the first is not. The batches of one attempt are left out.
+    pub(crate) fn invisible(&mut self, group: &str, attempt_id: Option<&str>, now_ms: i64) -> (usize, Option<i64>) {
+        let is_of_group = |key: &str| key.strip_suffix(group).is_some_and(|topic| topic.ends_with('@'));
+        let batches = self.table.iter_mut().filter(|(key, _)| is_of_group(key)).flat_map(|(_, of)| of.values_mut());
+        let (mut count, mut first_ms) = (0, i64::MAX);
+        for batch in batches.filter(|batch| !batch.is_attempt(attempt_id)) {
+            batch.follow_clock(now_ms);
+            for visible_at in batch.pending().map(|offset| batch.visible_at(offset)).filter(|at| *at > now_ms) {
+                (count, first_ms) = (count + 1, first_ms.min(visible_at));
+            }
+        }
+        (count, (count > 0).then(|| first_ms - now_ms))
+    }
+
     /// Forgets the batches for which `is_deleted(group, topic)` holds.
     pub(crate) fn forget(&mut self, is_deleted: impl Fn(&str, &str) -> bool) {
         self.table.retain(|key, _| key.split_once('@').is_some_and(|(topic, group)| !is_deleted(group, topic)));
@@ -92,8 +106,8 @@ impl OrderInfo {
     /// A message that was in the previous batch counts as redelivered, unless the attempt is the same.
     pub(crate) fn after(self, previous: &Self) -> Self {
         let is_new_attempt = !previous.is_attempt(self.attempt_id.as_deref());
-        let increment = |offset| i32::from(is_new_attempt && !previous.handed_back.contains(&offset));
-        let repeated = self.all_offsets().filter(|offset| previous.all_offsets().any(|other| other == *offset));
+        let increment = |offset| i32::from(is_new_attempt && !previous.is_handed_back(offset));
+        let repeated = self.all_offsets().filter(|offset| previous.contains(*offset));
         let counted = repeated.map(|offset| (offset, previous.redeliveries(offset).saturating_add(increment(offset))));
         Self { redeliveries: counted.collect(), ..self }
     }
@@ -101,6 +115,14 @@ impl OrderInfo {
     fn all_offsets(&self) -> impl Iterator<Item = i64> {
         let listed = self.offsets.iter().take(64).enumerate();
         listed.map(|(index, offset)| if index == 0 { *offset } else { self.offsets[0].saturating_add(*offset) })
+    }
+
+    pub(crate) fn contains(&self, offset: i64) -> bool {
+        self.all_offsets().any(|other| other == offset)
+    }
+
+    pub(crate) fn is_handed_back(&self, offset: i64) -> bool {
+        self.handed_back.contains(&offset)
     }
 
     /// The offsets that are not acknowledged.
@@ -116,7 +138,7 @@ impl OrderInfo {
         attempt_id.is_some_and(|id| !id.is_empty()) && self.attempt_id.as_deref() == attempt_id
     }
 
-    fn visible_at(&self, offset: i64) -> i64 {
+    pub(crate) fn visible_at(&self, offset: i64) -> i64 {
         self.visible_at.get(&offset).copied().unwrap_or(self.pop_time.saturating_add(self.invisible_time))
     }
 

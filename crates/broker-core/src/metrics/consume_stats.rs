@@ -10,6 +10,7 @@ use super::lag::popped_in_flight;
 use super::lite::{Progress, bound_groups, progress};
 use super::queues::{check_stats_queues, store_time};
 use crate::context::Core;
+use crate::group::limits::LimitReport;
 use crate::meta::topic::Topic;
 
 /// `ConsumeStats.java`.
@@ -18,6 +19,9 @@ use crate::meta::topic::Topic;
 pub struct ConsumeStats {
     consume_tps: f64,
     offset_table: BTreeMap<MessageQueueKey, OffsetWrapper>,
+    /// Not Apache's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    limits: Option<LimitReport>,
 }
 
 /// `OffsetWrapper.java`.
@@ -45,7 +49,7 @@ pub struct ConsumeStatsList {
 
 /// A group's progress on those of `topics` that exist.
 pub fn of_group(core: &Core, group: &str, topics: &[String]) -> Result<ConsumeStats, Refusal> {
-    let mut all = ConsumeStats::default();
+    let mut all = ConsumeStats { limits: limits_of(core, group), ..ConsumeStats::default() };
     let mut queues = 0;
     for name in topics {
         let Some(topic) = core.meta.topics.select(name) else { continue };
@@ -54,6 +58,11 @@ pub fn of_group(core: &Core, group: &str, topics: &[String]) -> Result<ConsumeSt
         all.offset_table.extend(of_topic.offset_table);
     }
     Ok(all)
+}
+
+/// The limits of a group, and the one that it has reached; `None` if it has none.
+pub fn limits_of(core: &Core, group: &str) -> Option<LimitReport> {
+    core.groups.limit_report(group)
 }
 
 /// The progress of all groups; with `is_order` only on ordered topics.

@@ -3,6 +3,7 @@
 pub mod clients;
 pub mod cluster;
 pub mod consume_stats;
+pub mod delivery_state;
 mod lag;
 pub mod lite;
 pub mod lookup;

@@ -163,6 +163,8 @@ impl<'a> Catalog<'a> {
             Item::Group(name) => {
                 let Some(config) = theirs.groups.get(name) else { return Ok(false) };
                 meta.groups.adopt(name, Some((*config).clone()), meta.groups.forbidden_of(name));
+                // A limit may have been raised or removed.
+                self.core.waiters.serve_group(name);
             }
             Item::Mode(group, topic) => {
                 let has_parents = meta.topics.contains(topic) && meta.groups.get(group).is_some();

@@ -30,10 +30,13 @@ pub fn update(core: &Arc<Core>, mut configs: Vec<SubscriptionGroupConfig>, then:
         core.meta.groups.check_attributes(config).map_err(Refusal::system_error)?;
     }
     core.writer.check_confirmable()?;
+    let changed: Vec<_> = configs.iter().map(|config| config.group_name.clone()).collect();
     for config in configs {
         core.meta.groups.update(config).map_err(Refusal::system_error)?;
     }
     edit.changed();
+    // A limit may have been raised or removed.
+    changed.iter().for_each(|group| core.waiters.serve_group(group));
     core.meta.groups.when_written(core.writer.confirming(creation.until(then)));
     Ok(())
 }

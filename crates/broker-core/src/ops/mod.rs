@@ -7,6 +7,7 @@ mod background;
 pub mod backlog;
 mod catalog;
 pub(crate) mod catalog_copier;
+pub mod copies;
 pub mod delete;
 mod forbidden_retries;
 pub mod groups;

@@ -121,7 +121,11 @@ pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>)
     let checked = check_pop(core, request)?;
     core.writer.acks.check_capacity()?;
     let _exclusive = core.groups.pop_locks.lock(&request.group, request.topic());
+    let allowance = checked.allowance(core, request);
     let mut reading = Reading::new(core, request, &checked, true, records);
+    if let Some(allowance) = &allowance {
+        reading.max_messages = reading.max_messages.min(allowance.count());
+    }
     checked.topics.iter().try_for_each(|topic| reading.read_topic(topic))?;
     let Reading { mut popped, batches, .. } = reading;
     if batches.is_empty() {
@@ -150,6 +154,9 @@ pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>)
             request.is_renewed.then_some(&request.channel),
         )?;
         (popped.pop_time, popped.revive_queue_id, ticket) = (receipt.pop_time, receipt.revive_queue_id, receipt.ticket);
+    }
+    if let Some(allowance) = allowance {
+        allowance.spend(popped.messages.len(), core.clock.uptime());
     }
     for message in &mut popped.messages {
         message.has_attempt = attempts::allows(message.reconsume_times, checked.max_retries);
@@ -221,6 +228,7 @@ struct Reading<'a> {
     checked: &'a CheckedPop,
     /// False for a peek.
     moves_offsets: bool,
+    max_messages: usize,
     records: &'a mut Vec<u8>,
     popped: Popped,
     batches: Vec<Batch<'a>>,
@@ -242,7 +250,8 @@ impl<'a> Reading<'a> {
             revive_queue_id: if request.orderly { ORDERLY_REVIVE_QUEUE } else { 0 },
             ..Popped::default()
         };
-        Self { core, request, checked, moves_offsets, records, popped, batches: Vec::new(), empty_reads: 0 }
+        let max_messages = request.max_messages.min(MAX_MESSAGES);
+        Self { core, request, checked, moves_offsets, max_messages, records, popped, batches: Vec::new(), empty_reads: 0 }
     }
 
     fn read_topic(&mut self, topic: &'a PopTopic) -> Result<(), Refusal> {
@@ -252,7 +261,7 @@ impl<'a> Reading<'a> {
             let (min, max) = store.offsets(&*topic.topic.queue(store, queue_id).map_err(store_error)?);
             let committed = committed.get(&queue_id).copied().filter(|offset| *offset >= 0);
             let mut offset = self.start_offset(topic, queue_id, committed, min..max)?;
-            let has_room = self.popped.messages.len() < self.request.max_messages.min(MAX_MESSAGES);
+            let has_room = self.popped.messages.len() < self.max_messages;
             if offset < max && has_room && blocked_for(self.core, self.request, topic.topic.name(), queue_id).is_none()
             {
                 offset = self.read_queue(topic, queue_id, offset)?;
@@ -303,7 +312,7 @@ impl<'a> Reading<'a> {
         let (name, PopRequest { channel, group, subscription, .. }) = (topic.topic.name(), self.request);
         let read_filter = ReadFilter::of(group, name, subscription, self.checked.current_filter.as_ref());
         let (first, mut at) = (self.popped.messages.len(), self.records.len());
-        let (count, bytes) = (self.request.max_messages.min(MAX_MESSAGES) - first, MAX_BYTES.saturating_sub(at));
+        let (count, bytes) = (self.max_messages - first, MAX_BYTES.saturating_sub(at));
         let filter = read_filter.as_ref().map(|filter| filter as _);
         let mut result = loop {
             let result = store

@@ -16,6 +16,7 @@ use super::send_check::no_such_group;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 use crate::group::checkpoints::{Redelivery, SourceName};
+use crate::group::limits::wake_limited;
 use crate::group::{Returned, retries};
 use crate::names;
 use crate::pipeline::delivery::read_record;
@@ -64,8 +65,9 @@ pub fn ack_existing(
             }
         }
     }
-    let ticket = if acks.is_empty() { Ticket::default() } else { core.groups.checkpoints.ack(&acks)? };
-    Ok((ticket, outcome.err()))
+    let ticket = if acks.is_empty() { Ok(Ticket::default()) } else { core.groups.checkpoints.ack(&acks) };
+    wake_limited(&core.writer, group);
+    Ok((ticket?, outcome.err()))
 }
 
 /// Makes a message visible `invisible_time` milliseconds from now, and returns its new handle. With `suspend` the redelivery does not count
@@ -134,17 +136,18 @@ fn is_in_flight(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle<'_
     infos.batch(group, &source.topic, source.queue_id).is_some_and(|batch| batch.pop_time == handle.pop_time)
 }
 
-/// As [`change_invisible_time`], for a message that has failed. Its redelivery carries the reason, except in an orderly queue.
+/// As [`change_invisible_time`], for a message that has failed. Its redelivery carries the reason, and meanwhile it does not count
+/// toward the group's limit of messages in flight. Neither holds in an orderly queue.
 pub fn retry_after<'a>(
     core: &Core,
     group: &str,
     topic: &str,
     handle: &ReceiptHandle<'a>,
     invisible_time: i64,
-    reason: &str,
+    reason: Option<&str>,
 ) -> Result<(ReceiptHandle<'a>, Ticket), Refusal> {
-    let failure = failure::is_valid(reason).then_some(reason);
-    change(core, group, topic, handle, invisible_time, Redelivery { failure, ..Redelivery::default() })
+    let failure = reason.filter(|reason| failure::is_valid(reason));
+    change(core, group, topic, handle, invisible_time, Redelivery { has_failed: true, failure, ..Redelivery::default() })
 }
 
 fn change<'a>(
@@ -176,10 +179,14 @@ fn change<'a>(
         }
         drop(infos);
         core.waiters.serve_queue(group, &source.topic, source.queue_id);
+        wake_limited(&core.writer, group);
         let invisible_time = now_ms.saturating_add(invisible_time).saturating_sub(handle.pop_time).max(0);
         return Ok((ReceiptHandle { invisible_time, ..*handle }, Ticket::default()));
     }
     let receipt = core.groups.checkpoints.renew(source, handle, invisible_time, redelivery)?;
+    if redelivery.has_failed || redelivery.is_suspended {
+        wake_limited(&core.writer, group);
+    }
     let (pop_time, revive_queue_id) = (receipt.pop_time, receipt.revive_queue_id);
     let renewed =
         ReceiptHandle { start_offset: handle.queue_offset, pop_time, invisible_time, revive_queue_id, ..*handle };
@@ -191,6 +198,7 @@ pub fn dead_letter(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle
     if is_lite(core, group, handle) {
         let place = [group, topic, &lite_ack::name_of(core, group, topic, handle)?];
         let copied = to_dead_letters(core, group, lite_ack::position_of(core, place, handle)?)?;
+        core.waiters.wake_arrived(&mut Vec::new());
         return lite_ack::ack(core, place, handle).map(|()| copied);
     }
     let (source, (min, max)) = locate(core, group, topic, handle)?;
@@ -209,6 +217,7 @@ pub fn dead_letter(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle
         return Err(Refusal::new(response_code::NO_MESSAGE, remark));
     }
     let copied = to_dead_letters(core, group, position)?;
+    core.waiters.wake_arrived(&mut Vec::new());
     Ok(copied.and(ack(core, group, topic, &[*handle])?))
 }
 

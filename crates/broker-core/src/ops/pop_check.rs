@@ -10,9 +10,11 @@ use smol_str::SmolStr;
 
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
+use crate::group::limits::Allowance;
 use crate::group::{Reader, retries};
 use crate::limits;
 use crate::meta::attributes;
+use crate::meta::group_limits::GroupLimits;
 use crate::meta::lite::LiteGroup;
 use crate::meta::topic::Topic;
 use crate::subscription::Subscription;
@@ -69,6 +71,15 @@ pub(super) struct CheckedPop {
     /// The group's current filter, if the pop has another.
     pub(super) current_filter: Option<Arc<Subscription>>,
     pub(super) max_retries: i32,
+    limits: Option<GroupLimits>,
+}
+
+impl CheckedPop {
+    /// What the group's limits allow now; `None` if it has none.
+    pub(super) fn allowance<'a>(&self, core: &'a Core, request: &'a PopRequest) -> Option<Allowance<'a>> {
+        let attempt_id = request.attempt_id.as_deref().filter(|_| request.orderly);
+        self.limits.map(|limits| core.groups.allowance(&request.group, limits, attempt_id))
+    }
 }
 
 pub(super) fn check_pop(core: &Core, request: &PopRequest) -> Result<CheckedPop, Refusal> {
@@ -105,7 +116,8 @@ pub(super) fn check_pop(core: &Core, request: &PopRequest) -> Result<CheckedPop,
     // An orderly group has retries only from before it became one, and they are older than its next messages.
     topics.rotate_left(usize::from(request.orderly || percent < retries_first));
     let current_filter = core.clients.consumers.popping(group, &request.subscription);
-    Ok(CheckedPop { topics, current_filter, max_retries: group_config.retry_max_times })
+    let limits = GroupLimits::of(&group_config.attributes);
+    Ok(CheckedPop { topics, current_filter, max_retries: group_config.retry_max_times, limits })
 }
 
 /// The finalizer of SplitMix64.

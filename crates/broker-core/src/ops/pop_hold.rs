@@ -92,9 +92,12 @@ pub fn held_pops(core: &Core, request: &PopRequest) -> Result<usize, Refusal> {
 }
 
 fn has_messages(core: &Core, request: &PopRequest, records: &mut Vec<u8>) -> Result<bool, Refusal> {
+    if check_pop(core, request)?.allowance(core, request).is_some_and(|allowance| allowance.count() == 0) {
+        return Ok(false);
+    }
     // The pop that follows reads the archive on another thread. An orderly one may find its queue closed, and be notified again.
     if !request.orderly && pops_archive(core, request) {
-        return check_pop(core, request).map(|_| true);
+        return Ok(true);
     }
     let peeked = peek(core, request, records)?;
     // Only a pop can move past a long run of messages that the filter skips.
@@ -168,10 +171,13 @@ fn deliver(
 }
 
 /// What a waiter must recheck without an arrival: messages that arrived while it was being queued, unconfirmed
-/// messages, and blocked queues.
+/// messages, blocked queues, and a limit that time lifts.
 fn recheck(core: &Core, request: &PopRequest, takes_messages: bool) -> Result<Recheck, Refusal> {
     let (now, mut recheck, mut is_ready) = (core.clock.uptime(), Recheck::default(), false);
     let checked = check_pop(core, request)?;
+    if let Some(allowance) = checked.allowance(core, request).filter(|allowance| allowance.count() == 0) {
+        return Ok(Recheck { at: allowance.grows_at, unconfirmed: None });
+    }
     for source in checked.topics {
         let (name, confirmed) = (source.topic.name(), core.waiters.confirmed());
         let committed = core.meta.offsets.on_topic(&request.group, name);

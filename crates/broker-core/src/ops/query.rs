@@ -12,7 +12,7 @@ use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 
 /// A response gets no more messages once it has this many bytes: Apache's clients accept frames of 16 MiB.
-const MAX_RESPONSE_BYTES: usize = 15 * 1024 * 1024;
+pub(super) const MAX_RESPONSE_BYTES: usize = 15 * 1024 * 1024;
 
 /// The messages that have a key.
 #[derive(Debug)]

@@ -14,6 +14,7 @@ use rocketmq_store::Boundary;
 use super::background::{in_background, save_offsets};
 use crate::clients::channel::{Notification, refuse_older_than};
 use crate::context::Core;
+use crate::group::limits::wake_limited;
 use crate::limits;
 use crate::persist::Written;
 
@@ -48,6 +49,7 @@ pub fn reset(
         }
         drop(no_pops);
         core.waiters.wake_if(|interest| interest.group == group && interest.subscription.data.topic == topic);
+        wake_limited(&core.writer, group);
         return Ok(by_queue);
     }
     let members = core.clients.consumers.members(group);

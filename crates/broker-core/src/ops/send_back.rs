@@ -24,6 +24,10 @@ const FIRST_RETRY_LEVEL: i32 = 3;
 
 /// Stores a copy of a failed message for the group's retry topic, or as a dead letter if it has no attempts left.
 pub fn send_back(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Result<Ticket, Refusal> {
+    store_copy(core, back).inspect(|_| core.waiters.wake_arrived(&mut Vec::new()))
+}
+
+fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Result<Ticket, Refusal> {
     let meta = &core.meta;
     let group = meta.groups.find(&back.group).ok_or_else(|| no_such_group(&back.group))?;
     if meta.config().broker_permission & perm::WRITE == 0 {
@@ -102,12 +106,12 @@ pub fn send_back(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Re
         delivery.add(InnerMessage { properties: message.properties.to_string(), ..copy(&dlq, 0, 0) })?;
     }
     delivery.batch.has_new_topic = !meta.topics.is_on_disk(&topic);
-    let ticket = delivery.commit()?;
+    let ticket = delivery.store()?;
     count_send_back(core, &back.group, origin, if is_retried { level } else { 0 }, delivery.batch.records.byte_len());
     Ok(ticket)
 }
 
-/// Makes the message at a commit log offset a dead letter of a group.
+/// Makes the message at a commit log offset a dead letter of a group. It wakes no waiter, because a pop calls it under its locks.
 pub(super) fn to_dead_letters(core: &Core, group: &str, offset: i64) -> Result<Ticket, Refusal> {
     let back = ConsumerSendMsgBackRequestHeader {
         offset,
@@ -119,7 +123,7 @@ pub(super) fn to_dead_letters(core: &Core, group: &str, offset: i64) -> Result<T
         max_reconsume_times: None,
         failure: None,
     };
-    send_back(core, &back)
+    store_copy(core, &back)
 }
 
 /// Counts a message that a group sent back to a delay level or as a dead letter. The delay queue's counter is updated

@@ -143,10 +143,18 @@ impl<'w> Delivery<'w> {
 
     /// Stores what was added, wakes the consumers that wait for it, and reports what was dropped.
     pub(crate) fn commit(&mut self) -> Result<Ticket, Refusal> {
+        let ticket = self.store()?;
+        if !self.batch.records.is_empty() {
+            self.writer.waiters.wake_arrived(&mut Vec::new());
+        }
+        Ok(ticket)
+    }
+
+    /// As [`commit`](Self::commit), but it wakes no waiter, so the caller may hold locks.
+    pub(crate) fn store(&mut self) -> Result<Ticket, Refusal> {
         let mut ticket = Ticket::default();
         if !self.batch.records.is_empty() {
             ticket = self.writer.append(&mut self.batch)?;
-            self.writer.waiters.wake_arrived(&mut Vec::new());
         }
         for ((topic, cause), count) in mem::take(&mut self.dropped) {
             self.writer.stats.health.report_dropped(&topic, count, &cause);

@@ -41,6 +41,21 @@ pub(crate) fn waits_before(writer: &Writer, position: i64) -> Result<bool, Store
     Ok(false)
 }
 
+/// When a message of the schedule topic is due, in milliseconds since the epoch; `None` if it has left its level.
+pub(crate) fn pending_until(writer: &Writer, message: &MessageRecord<'_>) -> Result<Option<i64>, StoreError> {
+    if message.queue_offset < writer.meta.delay_offsets.lock().get(message.queue_id + 1) {
+        return Ok(None);
+    }
+    let entries = writer.store.entries(TOPIC, message.queue_id, message.queue_offset, 1)?;
+    Ok(entries.first().map(|entry| due_ms(writer, message, entry.tags_code)))
+}
+
+/// `tags_code` is that of its queue entry, which holds the due time by the current levels.
+fn due_ms(writer: &Writer, message: &MessageRecord<'_>, tags_code: i64) -> i64 {
+    let delay_ms = writer.meta.delay_offsets.lock().delay_ms(message.queue_id + 1, message.physical_offset);
+    writer.store_times.of(message).saturating_add(delay_ms.unwrap_or(tags_code.saturating_sub(message.store_timestamp)))
+}
+
 /// The service. A level that fails does not hold up the others.
 pub(crate) fn service(writer: Arc<Writer>) -> impl FnMut(bool) -> Attempt<Duration> {
     // Each level with the uptime of its next turn, so that a busy one does not make the others read their first message all the time.
@@ -72,9 +87,7 @@ fn deliver(writer: &Writer, level: i32) -> Attempt<Duration> {
         if let Some(message) = delivery.read(TOPIC, entry.physical_offset, &mut buffer)?
             && let Some((topic, queue_id)) = delivery.destination(&message)
         {
-            let delay_ms = meta.delay_offsets.lock().delay_ms(level, entry.physical_offset);
-            let delay_ms = delay_ms.unwrap_or(entry.tags_code.saturating_sub(message.store_timestamp));
-            let due_ms = writer.store_times.of(&message).saturating_add(delay_ms);
+            let due_ms = due_ms(writer, &message, entry.tags_code);
             if due_ms <= now_ms {
                 // Consumers see the level: Java removes DELAY only after it has encoded the properties.
                 delivery.deliver(InnerMessage::of(&message, topic, queue_id, message.properties.to_string()))?;

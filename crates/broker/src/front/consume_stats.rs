@@ -1,7 +1,7 @@
-//! Consumption progress of groups: 208, 317 (`AdminBrokerProcessor#getConsumeStats`, `#fetchAllConsumeStatsInBroker`).
+//! Consumption progress of groups: 208, 317, 21048 (`AdminBrokerProcessor#getConsumeStats`, `#fetchAllConsumeStatsInBroker`).
 
 use rocketmq_broker_core::context::Core;
-use rocketmq_broker_core::metrics::consume_stats::{of_all_groups, of_group, topics_with_lag};
+use rocketmq_broker_core::metrics::consume_stats::{limits_of, of_all_groups, of_group, topics_with_lag};
 use rocketmq_codec::Command;
 use rocketmq_remoting::reply::{Handled, field, succeed_with_json};
 
@@ -16,6 +16,11 @@ pub(super) fn get_consume_stats(Call { core, request, out, .. }: Call<'_>) -> Ha
 pub(super) fn get_broker_consume_stats(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let is_order = field(request, "isOrder")?.eq_ignore_ascii_case("true");
     succeed_with_json(request, out, &of_all_groups(core, is_order)?)
+}
+
+/// The body is `null` for a group without limits, and for one that does not exist.
+pub(super) fn get_group_limits(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    succeed_with_json(request, out, &limits_of(core, field(request, "consumerGroup")?))
 }
 
 /// The topics of `topicList` (separated by `;`), regardless of subscriptions; else `topic`, or all that the group

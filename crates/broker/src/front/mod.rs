@@ -18,6 +18,7 @@ mod forward;
 mod gate;
 mod link;
 mod lite;
+mod message_state;
 mod offsets;
 pub(crate) mod oneways;
 mod permission;

@@ -80,10 +80,12 @@ pub(super) fn change_invisible_time(mut call: Call<'_>) -> Handled {
     let asked: AckMessageRequestHeader<'_> = header(call.request)?;
     let ((topic, handle), invisible_time) = (handle_of(&asked)?, needed(asked.invisible_time, "invisibleTime")?);
     let (core, group) = (call.core, &*asked.consumer_group);
-    let (renewed, ticket) = match (lite_place(core, &asked), &asked.failure) {
-        (Some(place), _) => lite_ack::change_invisible_time(core, place, &handle, invisible_time, asked.suspend)
+    let (renewed, ticket) = match lite_place(core, &asked) {
+        Some(place) => lite_ack::change_invisible_time(core, place, &handle, invisible_time, asked.suspend)
             .map(|changed| (changed, Ticket::default())),
-        (None, Some(failure)) => pop_ack::retry_after(core, group, topic, &handle, invisible_time, failure),
+        _ if asked.failure.is_some() || asked.failed == Some(true) => {
+            pop_ack::retry_after(core, group, topic, &handle, invisible_time, asked.failure.as_deref())
+        }
         _ if asked.renews == Some(true) => pop_ack::renew(core, group, topic, &handle, invisible_time, &channel),
         _ => pop_ack::change_invisible_time(core, group, topic, &handle, invisible_time, asked.suspend),
     }?;

@@ -24,6 +24,7 @@ pub(super) fn is_slow(core: &Core, request: &Command<'_>, frame: &[u8]) -> bool 
     use rocketmq_codec::request_code::*;
     let is_slow = match request.code {
         GET_TOPIC_STORAGE | LIST_LITE_TOPICS | GET_BROKER_LITE_INFO | GET_LITE_TOPIC_INFO | GET_LITE_GROUP_INFO => true,
+        GET_DELIVERY_STATE | QUERY_MESSAGE_COPIES => true,
         GET_CONSUME_STATS | GET_BROKER_CONSUME_STATS => has_archive(core) || has_lite_topics(core),
         INVOKE_BROKER_TO_RESET_OFFSET if request.ext.get("group").is_some_and(|group| is_lite_group(core, group)) => {
             true

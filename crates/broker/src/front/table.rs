@@ -13,7 +13,7 @@ use super::permission::{
 };
 use super::{
     admin_groups, admin_offsets, admin_retention, admin_settings, admin_stats, admin_topics, admin_users,
-    call_consumer, clients, consume_stats, forward, lite, offsets, pop, pop_ack, pull, query, query_assignment,
+    call_consumer, clients, consume_stats, forward, lite, message_state, offsets, pop, pop_ack, pull, query, query_assignment,
     query_queue, replication, reply_message, send,
 };
 
@@ -132,6 +132,11 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         GET_EARLIEST_MSG_STORETIME => row(Control, SUB.or(GET), &[TOPIC], offsets::get_earliest_msg_storetime),
         QUERY_MESSAGE => row(Control, SUB.or(GET), &[Messages("topic")], query::query_message),
         VIEW_MESSAGE_BY_ID => row(Control, GET, &[RecordAt("offset")], query::view_message_by_id),
+        QUERY_MESSAGE_COPIES => {
+            row(Control, GET, &[Messages("topic"), OptionalGroup("consumerGroup")], message_state::query_message_copies)
+        }
+        GET_DELIVERY_STATE => row(Control, GET, &[Each(acked_topic)], message_state::get_delivery_state),
+        GET_GROUP_LIMITS => row(Control, SUB.or(GET), &[CONSUMERS], consume_stats::get_group_limits),
         HEART_BEAT => row(Control, SUB, &[Each(subscriptions)], clients::heart_beat),
         UNREGISTER_CLIENT => row(Control, SUB, &[OptionalGroup("consumerGroup")], clients::unregister_client),
         GET_CONSUMER_LIST_BY_GROUP => row(Control, SUB.or(GET), &[CONSUMERS], clients::get_consumer_list_by_group),

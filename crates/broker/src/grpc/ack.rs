@@ -59,6 +59,10 @@ impl InFlight<'_> {
         Ok((first, current))
     }
 
+    fn is_leased(&self, text: &str) -> bool {
+        ReceiptHandle::parse(text).is_ok_and(|first| self.leases.current(&self.group, &first).is_some())
+    }
+
     /// Runs an operation on one message, and stops renewing it if that succeeds.
     fn settle<'h, T>(
         &mut self,
@@ -161,10 +165,14 @@ pub(super) async fn change_invisible_duration(
             let status = status.unwrap_or_default();
             return if status.code() == Code::Ok { Ok(receipt_handle) } else { Err(status) };
         }
-        let change =
-            |handle: &_| pop_ack::change_invisible_time(&call.grpc.core, group, topic, handle, ms, request.suspend());
-        let (handle, ticket) =
-            with_in_flight(call, group, |mut in_flight| in_flight.settle(&request.receipt_handle, change))?;
+        let (handle, ticket) = with_in_flight(call, group, |mut in_flight| {
+            // A push consumer leaves renewals to the broker, so it changes the time only to delay a retry.
+            let (core, has_failed) = (in_flight.core, in_flight.is_leased(&request.receipt_handle) && !request.suspend());
+            in_flight.settle(&request.receipt_handle, |handle| match has_failed {
+                true => pop_ack::retry_after(core, group, topic, handle, ms, None),
+                false => pop_ack::change_invisible_time(core, group, topic, handle, ms, request.suspend()),
+            })
+        })?;
         call.grpc.acknowledged(ticket).await?;
         Ok(handle.to_string())
     };

@@ -89,7 +89,7 @@ headers! {
     }
 
     /// Request header of ACK_MESSAGE (200051), `AckMessageRequestHeader.java`. CHANGE_MESSAGE_INVISIBLETIME (200053) adds the last
-    /// four fields.
+    /// five fields.
     pub struct AckMessageRequestHeader<'a> {
         /// Consumer group.
         consumer_group: Cow<'a, str> = "consumerGroup",
@@ -109,6 +109,8 @@ headers! {
         suspend: bool = "suspend" or false,
         /// Why the consumer failed, to be stored with the redelivered message. An extension that Apache's broker ignores.
         failure: Option<Cow<'a, str>> = "failure",
+        /// The consumer has failed, whether or not it says why. An extension too.
+        failed: Option<bool> = "failed",
         /// The client will change the invisible time again before it ends. An extension too.
         renews: Option<bool> = "renews",
     }

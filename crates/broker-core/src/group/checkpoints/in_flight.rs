@@ -39,6 +39,8 @@ pub(super) struct Source {
     pub(super) name: SourceName,
     /// Messages in flight.
     count: AtomicI64,
+    /// Messages that the consumers of its group hold, from all sources.
+    held_by_group: Arc<AtomicI64>,
 }
 
 /// Up to 32 messages that were popped together. Source, start offset and pop time are its key.
@@ -61,6 +63,7 @@ struct Details {
     /// Each message's distance from the start offset; empty if they are consecutive.
     distances: Box<[i32]>,
     is_suspended: bool,
+    has_failed: bool,
     timer_copy: Option<NonZeroI64>,
     failure: Option<Box<str>>,
     renewer: Option<Box<Renewer>>,
@@ -123,12 +126,30 @@ impl Checkpoint {
         }
     }
 
-    /// The revived message carries this reason.
-    pub(super) fn failed(mut self, failure: Option<&str>) -> Self {
-        if let Some(failure) = failure {
-            self.details.get_or_insert_default().failure = Some(failure.into());
+    /// The revived message carries the reason.
+    pub(super) fn failed(mut self, has_failed: bool, reason: Option<&str>) -> Self {
+        if has_failed {
+            let details = self.details.get_or_insert_default();
+            (details.has_failed, details.failure) = (true, reason.map(Into::into));
         }
         self
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.details.as_ref().is_some_and(|details| details.has_failed)
+    }
+
+    /// Whether a consumer works on its messages. Otherwise they only wait for their revival.
+    pub(super) fn is_held(&self) -> bool {
+        !self.has_failed() && !self.is_suspended()
+    }
+
+    /// Changes the counts of its source.
+    fn count(&self, messages: i64) {
+        self.source.count.fetch_add(messages, Ordering::Relaxed);
+        if self.is_held() {
+            self.source.held_by_group.fetch_add(messages, Ordering::Relaxed);
+        }
     }
 
     pub(super) fn renewed_by(mut self, renewer: Option<Renewer>) -> Self {
@@ -195,6 +216,7 @@ struct Block {
 #[derive(Debug, Default)]
 pub(super) struct InFlight {
     sources: HashMap<SourceName, Arc<Source>>,
+    held_by_group: HashMap<SmolStr, Arc<AtomicI64>>,
     blocks: Vec<Block>,
     /// The blocks that are empty.
     free: Vec<u32>,
@@ -222,8 +244,24 @@ impl InFlight {
         self.sources.get(name).map_or(0, |source| source.count.load(Ordering::Relaxed))
     }
 
+    /// Messages that the consumers of a group hold.
+    pub(super) fn held_by(&self, group: &str) -> i64 {
+        self.held_by_group.get(group).map_or(0, |held| held.load(Ordering::Relaxed))
+    }
+
+    /// The latest checkpoint in which the message at an offset is pending. It looks at all of them.
+    pub(super) fn with_message(&self, name: &SourceName, offset: i64) -> Option<&Checkpoint> {
+        let source = self.sources.get(name).filter(|source| source.count.load(Ordering::Relaxed) > 0)?;
+        self.iter()
+            .filter(|open| Arc::ptr_eq(&open.source, source) && open.offsets(open.pending).any(|other| other == offset))
+            .max_by_key(|open| open.pop_time)
+    }
+
     pub(super) fn source(&mut self, name: &SourceName) -> Arc<Source> {
-        let create = || Arc::new(Source { name: name.clone(), count: AtomicI64::new(0) });
+        let create = || {
+            let held_by_group = Arc::clone(self.held_by_group.entry(name.group.clone()).or_default());
+            Arc::new(Source { name: name.clone(), count: AtomicI64::new(0), held_by_group })
+        };
         Arc::clone(self.sources.entry(name.clone()).or_insert_with(create))
     }
 
@@ -270,7 +308,7 @@ impl InFlight {
             }
         };
         checkpoint.key_hash = self.key_hash(&checkpoint.source, checkpoint.start_offset, checkpoint.pop_time);
-        checkpoint.source.count.fetch_add(checkpoint.pending.count_ones().into(), Ordering::Relaxed);
+        checkpoint.count(checkpoint.pending.count_ones().into());
         self.index.insert((checkpoint.key_hash, id));
         self.failures_bytes += checkpoint.failure().map_or(0, str::len);
         let block = &mut self.blocks[id as usize];
@@ -285,7 +323,7 @@ impl InFlight {
         let Some((id, at)) = self.locate(name, start_offset, pop_time) else { return };
         let Block { checkpoints, place, .. } = &mut self.blocks[id as usize];
         let checkpoint = &mut checkpoints[at];
-        checkpoint.source.count.fetch_sub((checkpoint.pending & bits).count_ones().into(), Ordering::Relaxed);
+        checkpoint.count(-i64::from((checkpoint.pending & bits).count_ones()));
         checkpoint.pending &= !bits;
         if checkpoint.pending != 0 {
             return;
@@ -378,6 +416,7 @@ impl InFlight {
             *self = Self { awaited_copies: std::mem::take(&mut self.awaited_copies), ..Self::default() };
         }
         self.sources.retain(|_, source| Arc::strong_count(source) > 1);
+        self.held_by_group.retain(|_, held| Arc::strong_count(held) > 1);
     }
 }
 

@@ -39,10 +39,22 @@ use revive_log::{Records, ReviveLog};
 pub(crate) struct Redelivery<'a> {
     /// It does not count as an attempt.
     pub(crate) is_suspended: bool,
+    /// Its consumer has failed, so the invisible time is the delay of a retry.
+    pub(crate) has_failed: bool,
     /// Why its consumer failed.
     pub(crate) failure: Option<&'a str>,
     /// The client that will renew it again.
     pub(crate) renewed_by: Option<&'a Arc<dyn ClientChannel>>,
+}
+
+/// A popped message that is not acknowledged.
+pub(crate) struct OpenMessage {
+    /// A consumer works on it.
+    pub(crate) is_held: bool,
+    pub(crate) is_suspended: bool,
+    /// Until its revival.
+    pub(crate) left_ms: i64,
+    pub(crate) failure: Option<String>,
 }
 
 /// Messages that a pop took from one queue.
@@ -232,7 +244,7 @@ impl Checkpoints {
         let checkpoint = Checkpoint::new(state.in_flight.source(&source), &[handle.queue_offset], pop_time, due_ms)
             .suspended(redelivery.is_suspended)
             .renewed_by(self.renewer(redelivery.renewed_by, invisible_time))
-            .failed(redelivery.failure.filter(|_| state.in_flight.has_room_for_failures()));
+            .failed(redelivery.has_failed, redelivery.failure.filter(|_| state.in_flight.has_room_for_failures()));
         let mut records = Records::new(writer);
         // First, so that a crash between the two records duplicates the message instead of losing it.
         records.checkpoint(&state.log, lane, &checkpoint, invisible_time, None)?;
@@ -307,6 +319,21 @@ impl Checkpoints {
     /// How many messages a group has popped from a queue and not acknowledged. Orderly pops are not counted.
     pub(crate) fn in_flight(&self, group: &str, topic: &str, queue_id: i32) -> i64 {
         self.lock().map_or(0, |state| state.in_flight.count(&SourceName::new(group, topic, queue_id)))
+    }
+
+    /// How many messages the consumers of a group hold: those in flight that have neither failed nor been handed back.
+    pub(crate) fn held_by(&self, group: &str) -> usize {
+        self.lock().map_or(0, |state| state.in_flight.held_by(group).try_into().unwrap_or_default())
+    }
+
+    /// The message at an offset, if it is in flight. Orderly pops are not known here.
+    pub(crate) fn open_message(&self, source: &SourceName, offset: i64) -> Result<Option<OpenMessage>, Refusal> {
+        Ok(self.lock()?.in_flight.with_message(source, offset).map(|open| OpenMessage {
+            is_held: open.is_held(),
+            is_suspended: open.is_suspended(),
+            left_ms: open.due_ms.saturating_sub(uptime_ms(&self.writer)),
+            failure: open.failure().map(Into::into),
+        }))
     }
 
     /// Whether an open checkpoint, or one of its messages, lies before this position of the commit log.

@@ -39,6 +39,9 @@ pub(super) struct CheckpointRecord<'a> {
     pub(super) pop_time: i64,
     #[serde(rename = "q")]
     pub(super) queue_id: i32,
+    /// It waits for its retry. Apache's broker ignores it.
+    #[serde(rename = "rt", skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_failed: bool,
     #[serde(rename = "so")]
     pub(super) start_offset: i64,
     #[serde(rename = "sp")]

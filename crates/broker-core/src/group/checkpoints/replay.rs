@@ -128,7 +128,8 @@ fn apply(
                 due_ms,
             )
             .suspended(record.is_suspended)
-            .failed(record.failure.as_deref());
+            // Earlier releases recorded only the reason.
+            .failed(record.has_failed || record.failure.is_some(), record.failure.as_deref());
             checkpoint.set_timer_copy(record.timer_copy);
             checkpoint.pending &= !record.acked.cast_unsigned();
             // One that was carried forward replaces its older record.

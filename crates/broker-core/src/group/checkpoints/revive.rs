@@ -1,7 +1,7 @@
 //! The revive service: copies messages whose invisible time has passed to their group's retry topic (`PopReviveService#reviveRetry`), and
 //! keeps the revive topic short.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use super::in_flight::{Checkpoint, InFlight, SourceName};
 use super::replay::{Scope, has_timers, read_log};
 use super::{Checkpoints, State, uptime_ms};
 use crate::event::BrokerEvent;
-use crate::group::{attempts, retries};
+use crate::group::{attempts, limits, retries};
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded, first_offset_from};
@@ -140,7 +140,10 @@ fn revive(checkpoints: &Checkpoints, due: &[Checkpoint]) -> Attempt {
                 });
             }
         }
-        checkpoints.close(&mut *checkpoints.lock()?, &copied)?;
+        let closed = checkpoints.close(&mut *checkpoints.lock()?, &copied);
+        let freed: BTreeSet<_> = copied.iter().filter(|each| each.is_held()).map(|each| &each.source.name.group).collect();
+        freed.into_iter().for_each(|group| limits::wake_limited(writer, group));
+        closed?;
     }
     outcome
 }

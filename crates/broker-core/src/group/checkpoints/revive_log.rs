@@ -203,6 +203,7 @@ impl<'w> Records<'w> {
             group: source.group.as_str().into(),
             distances: (0..u32::BITS - unused).map(|index| checkpoint.distance(index)).collect(),
             failure: checkpoint.failure().map(Into::into),
+            has_failed: checkpoint.has_failed(),
             invisible_time,
             count: (u32::BITS - unused) as u8,
             next_offset,

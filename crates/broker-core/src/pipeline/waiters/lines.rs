@@ -72,6 +72,13 @@ impl Lines {
         self.by_topic.values().flatten().filter(move |line| is_selected(line)).map(|line| line.key.clone())
     }
 
+    /// The lines of a group with limits compete for the same room, so a fixed order would let one topic starve the others.
+    fn keys_in_turn(&self, is_selected: impl Fn(&Line) -> bool) -> Vec<LineKey> {
+        let mut lines: Vec<_> = self.by_topic.values().flatten().filter(|line| is_selected(line)).collect();
+        lines.sort_by_key(|line| line.waiters.front().map(|first| first.interest().deadline));
+        lines.into_iter().map(|line| line.key.clone()).collect()
+    }
+
     /// Adds the lines that wait for a queue to `keys`.
     pub(super) fn waiting_for(&self, topic: &str, queue_id: i32, keys: &mut Vec<LineKey>) {
         let mut add = |line: &Line| {
@@ -194,7 +201,7 @@ impl QueueWaiters {
 
     /// Serves the lines of a group.
     pub(crate) fn serve_group(&self, group: &str) {
-        let keys = self.lines.lock().keys(|line| line.key.group == group).collect();
+        let keys = self.lines.lock().keys_in_turn(|line| line.key.group == group);
         self.serve(keys, &mut Vec::new());
     }
 
@@ -218,7 +225,7 @@ impl QueueWaiters {
 
     /// Serves the lines whose time has come. Returns when to call again, and to wake expired waiters: after at most `longest`.
     pub(crate) fn recheck_lines(&self, now: Duration, longest: Duration) -> Duration {
-        let keys = self.lines.lock().keys(|line| line.recheck.at.is_some_and(|at| at <= now)).collect();
+        let keys = self.lines.lock().keys_in_turn(|line| line.recheck.at.is_some_and(|at| at <= now));
         self.serve(keys, &mut Vec::new());
         let mut lines = self.lines.lock();
         let times = lines.by_topic.values().flatten().flat_map(|line| {

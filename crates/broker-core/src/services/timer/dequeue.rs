@@ -16,6 +16,7 @@ use crate::names;
 use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::{CHUNK, Delivery, read_record};
 use crate::pipeline::routing::asked_ms;
+use crate::pipeline::writer::Writer;
 use crate::services::runner::Attempt;
 use crate::stats::timers::Counts;
 
@@ -158,6 +159,12 @@ pub(super) fn slot_end_ms(message: &MessageRecord<'_>) -> i64 {
 /// When a message may be delivered. The end of its slot bounds a delay that would be counted from the store time of a rolled copy.
 fn due_ms(message: &MessageRecord<'_>) -> i64 {
     asked_ms(&message.properties, message.store_timestamp).unwrap_or(i64::MAX).min(slot_end_ms(message))
+}
+
+/// When a message of the timer topic is due, in milliseconds since the epoch; `None` if the service has passed that time.
+pub(crate) fn pending_until(writer: &Writer, message: &MessageRecord<'_>) -> Option<i64> {
+    let progress = writer.stats.timers.progress.lock();
+    Some(due_ms(message)).filter(|due_ms| *due_ms > progress.delivered_ms || message.queue_offset >= progress.queue_offset)
 }
 
 pub(super) fn roll_times(message: &MessageRecord<'_>) -> i64 {

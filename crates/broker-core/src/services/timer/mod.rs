@@ -25,6 +25,7 @@ use crate::names;
 use crate::pipeline::writer::Writer;
 use checkpoint::{Checkpoint, CheckpointFile};
 use dequeue::OpenSlot;
+pub(crate) use dequeue::pending_until;
 use log::{TimerLog, unit_at};
 use wheel::Wheel;
 

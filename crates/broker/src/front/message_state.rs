@@ -1,0 +1,32 @@
+//! What became of a message: 21047 and 21049. Apache's broker has neither.
+
+use rocketmq_broker_core::metrics::delivery_state;
+use rocketmq_broker_core::ops::copies;
+use rocketmq_codec::Refusal;
+use rocketmq_remoting::reply::{Handled, field, succeed, succeed_with_json};
+use rocketmq_store::IndexKey;
+
+use super::context::Call;
+
+pub(super) fn get_delivery_state(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    let (group, topic) = (field(request, "consumerGroup")?, field(request, "topic")?);
+    let queue_id = field(request, "queueId")?.parse().map_err(Refusal::system_error)?;
+    let offset = field(request, "offset")?.parse().map_err(Refusal::system_error)?;
+    succeed_with_json(request, out, &delivery_state::of(core, group, topic, queue_id, offset)?)
+}
+
+/// `dueTimes` has an entry for each record of the body, which is empty unless that one is still delayed.
+pub(super) fn query_message_copies(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    let key = match request.ext.get("msgId") {
+        Some(id) => IndexKey::Unique(id),
+        None => IndexKey::Key(field(request, "key")?),
+    };
+    let group = request.ext.get("consumerGroup").filter(|group| !group.is_empty());
+    let found = copies::find(core, field(request, "topic")?, group, key)?;
+    let due_times: Vec<_> = found.iter().map(|copy| copy.due_ms.map(|ms| ms.to_string()).unwrap_or_default()).collect();
+    succeed(request, out, |frame| {
+        frame.ext_str("dueTimes", &due_times.join(","));
+        let body = frame.begin_body();
+        found.iter().for_each(|copy| body.extend_from_slice(&copy.record));
+    })
+}
