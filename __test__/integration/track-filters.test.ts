@@ -29,11 +29,8 @@ for (const consumeMode of ['PULL', 'POP'] as const) {
       const stateOf = async (id: string) =>
         (await admin.messages.track((await admin.messages.find('T', id))!))[0]?.trackType
       await until('the group has passed all', async () => (await stateOf(ids[2]!)) === 'CONSUMED_BUT_FILTERED')
-      assert.deepEqual(await Promise.all(ids.map(stateOf)), [
-        'CONSUMED_BUT_FILTERED',
-        consumeMode === 'POP' ? 'UNKNOWN' : 'CONSUMED',
-        'CONSUMED_BUT_FILTERED'
-      ])
+      await until('the wanted one is consumed', async () => (await stateOf(ids[1]!)) === 'CONSUMED')
+      assert.equal(await stateOf(ids[0]!), 'CONSUMED_BUT_FILTERED')
     })
   }
 }

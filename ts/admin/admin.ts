@@ -95,7 +95,7 @@ export class Admin {
     this.peers = new PeerAdmin(requests, this.replicas)
     this.offsets = new OffsetAdmin(requests, this.topics, this.groups, this.brokers)
     this.clients = new ClientAdmin(requests)
-    this.messages = new MessageAdmin(requests, this.topics, this.groups, this.offsets, this.clients)
+    this.messages = new MessageAdmin(requests, this.topics, this.offsets, this.clients)
     this.access = new AccessAdmin(requests, this.brokers)
   }
 

@@ -1,5 +1,7 @@
 import { checkGroup } from '../client/validators.js'
 import { InvalidArgumentError, toError } from '../errors.js'
+import type { GroupLimits } from './group-limit-settings.js'
+import { limitsOf } from './group-limit-settings.js'
 import type { LiteGroupSettings } from './lite-group-settings.js'
 import { liteSettingsOf } from './lite-group-settings.js'
 import type { ResponseBody } from './response-body.js'
@@ -29,7 +31,7 @@ export interface GroupSettings {
 }
 
 /** The settings of a group on one broker. */
-export type GroupConfig = Required<GroupSettings> & LiteGroupSettings & { readonly group: string }
+export type GroupConfig = Required<GroupSettings> & LiteGroupSettings & GroupLimits & { readonly group: string }
 
 /** Built-in groups (`common/MixAll.java#PREDEFINE_GROUP_SET`). */
 const PREDEFINED: ReadonlySet<string> = new Set([
@@ -69,10 +71,12 @@ export function groupConfig(response: ResponseBody): GroupConfig {
     const isThere = response.members[name] !== undefined
     return [name, !isThere ? value : typeof value === 'boolean' ? response.flag(name) : response.number(name)]
   })
+  const attributes = response.textEntries('attributes')
   return {
     group: response.text('groupName'),
     ...(Object.fromEntries(settings) as Required<GroupSettings>),
-    ...liteSettingsOf(response.textEntries('attributes'))
+    ...liteSettingsOf(attributes),
+    ...limitsOf(attributes)
   }
 }
 
@@ -83,7 +87,7 @@ export function givenGroupSettings(settings: GroupSettings): GroupSettings {
     const usual = (GROUP_DEFAULTS as Readonly<Record<string, unknown>>)[name]
     if (usual === undefined) {
       throw new InvalidArgumentError(
-        `unknown group setting ${name}; valid settings are ${Object.keys(GROUP_DEFAULTS).join(', ')}, liteParent, liteMode`
+        `unknown group setting ${name}; valid settings are ${Object.keys(GROUP_DEFAULTS).join(', ')}, maxInFlight, rateLimit, liteParent, liteMode`
       )
     }
     const fits = typeof usual === 'boolean' ? typeof value === 'boolean' : Number.isInteger(value)

@@ -1,7 +1,9 @@
-import { InvalidArgumentError, RouteError } from '../errors.js'
+import { InvalidArgumentError, NotSupportedError, RouteError } from '../errors.js'
 import { compareMessageQueues, compareText } from '../message/message-queue.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { ResponseBody } from './response-body.js'
+import type { GroupLimitSettings } from './group-limit-settings.js'
+import { limitAttributeChanges, setsLimit } from './group-limit-settings.js'
 import type { GroupMembers, GroupSubscription } from './group-members.js'
 import { readMembers, subscriptionOf } from './group-members.js'
 import type { GroupConfig, GroupSettings } from './group-settings.js'
@@ -65,17 +67,18 @@ export class GroupAdmin {
    *
    * @throws InvalidArgumentError if the name or a setting is invalid, or the group exists on one of them; nothing is changed
    * @throws RouteError if `liteParent` does not exist, BrokerError (29) if it is not a parent, NotSupportedError before Apache's 5.5
+   * @throws NotSupportedError for a limit on Apache's broker, BrokerError for one on a lite group
    */
   async create(
     group: string,
-    settings: GroupSettings & LiteGroupSettings = {},
+    settings: GroupSettings & GroupLimitSettings & LiteGroupSettings = {},
     where: BrokerChoice = {}
   ): Promise<void> {
-    const { liteParent, liteMode: _, ...others } = settings
-    const attributes = liteAttributeChanges(checkedGroup(group), settings)
+    const { liteParent, liteMode: _mode, maxInFlight: _max, rateLimit: _rate, ...others } = settings
+    const attributes = { ...liteAttributeChanges(checkedGroup(group), settings), ...limitAttributeChanges(settings) }
     // Apache's SDKs keep the order of a lite topic only in an orderly group.
-    const lite = liteParent !== undefined && { consumeMessageOrderly: true, attributes }
-    const wanted = { ...GROUP_DEFAULTS, ...lite, ...givenGroupSettings(others), groupName: group }
+    const lite = liteParent !== undefined && { consumeMessageOrderly: true }
+    const wanted = { ...GROUP_DEFAULTS, ...lite, ...givenGroupSettings(others), attributes, groupName: group }
     const brokers = await this.#requests.chosen(where, 'shared')
     const present = await Promise.all(brokers.map(({ address }) => this.#find(group, address, where)))
     const taken = brokers.find((_broker, at) => present[at] !== undefined)
@@ -85,6 +88,7 @@ export class GroupAdmin {
       )
     }
     this.#checkSupported(brokers, settings)
+    if (setsLimit(settings)) await this.#checkHasLimits(group, brokers, where)
     if (liteParent !== undefined) await this.#checkParent(liteParent, where)
     await Promise.all(brokers.map(({ address }) => this.#put(address, wanted, where)))
   }
@@ -94,9 +98,10 @@ export class GroupAdmin {
    *
    * @param where @default all brokers that have the group
    * @throws RouteError if a selected broker, or every broker, lacks the group; nothing is changed
+   * @throws NotSupportedError for a limit on Apache's broker, BrokerError for one on a lite group
    */
-  async update(group: string, settings: GroupSettings & LiteGroupSettings, where: BrokerChoice = {}): Promise<void> {
-    const { liteParent: _parent, liteMode: _mode, ...others } = settings
+  async update(group: string, settings: GroupSettings & GroupLimitSettings & LiteGroupSettings, where: BrokerChoice = {}): Promise<void> {
+    const { liteParent: _parent, liteMode: _mode, maxInFlight: _max, rateLimit: _rate, ...others } = settings
     const changes = givenGroupSettings(others)
     const brokers = await this.#requests.chosenOrAll(where, 'shared')
     const present = await Promise.all(brokers.map(({ address }) => this.#find(checkedGroup(group), address, where)))
@@ -105,9 +110,10 @@ export class GroupAdmin {
       throw new RouteError(`broker ${missing.map(({ brokerName }) => brokerName).join(', ')} has no group ${group}`)
     }
     this.#checkSupported(brokers, changes)
-    const attributes = present.map(
-      config => config && liteAttributeChanges(group, settings, config.textEntries('attributes'))
-    )
+    const attributes = present
+      .map(config => config?.textEntries('attributes'))
+      .map(own => own && { ...liteAttributeChanges(group, settings, own), ...limitAttributeChanges(settings, own) })
+    if (setsLimit(settings)) await this.#checkHasLimits(group, brokers.filter(broker => !missing.includes(broker)), where)
     await Promise.all(
       brokers.map(async ({ address }, at) => {
         const config = present[at]
@@ -271,6 +277,25 @@ export class GroupAdmin {
     for (const name of ['consumeMessageOrderly', 'consumeTimeoutMinute'] as const) {
       if ((settings[name] ?? GROUP_DEFAULTS[name]) !== GROUP_DEFAULTS[name])
         this.#requests.require5x(brokers, `group setting ${name}`)
+    }
+  }
+
+  /** Before any change, because Apache's 4.x would accept the attributes and ignore them. */
+  async #checkHasLimits(group: string, brokers: readonly BrokerAt[], options: AdminCallOptions): Promise<void> {
+    const fields = { consumerGroup: group }
+    for (const { brokerName, address } of brokers) {
+      try {
+        await this.#requests.invoke(address, RequestCode.GET_GROUP_LIMITS, { fields }, options)
+      } catch (error) {
+        // The change itself needs only Create.
+        if (hasResponseCode(error, ResponseCode.NO_PERMISSION)) continue
+        if (!(error instanceof NotSupportedError)) throw error
+        throw new NotSupportedError(
+          `broker ${brokerName} cannot limit group ${group}: Apache's broker and earlier releases have no group limits; ` +
+            'set rateLimit and consumeThreadMax on each consumer instead',
+          { cause: error }
+        )
+      }
     }
   }
 

@@ -1,5 +1,6 @@
 /** Reads results of `groups.lag()`. The command line imports this at its start, so it must not load the addon. */
 import type Long from 'long'
+import { limitsText } from '../client/group-limits.js'
 import { RouteError } from '../errors.js'
 import type { GroupLag, QueueLag } from './lag.js'
 
@@ -25,6 +26,11 @@ export function oldestWaitingOffset(
 ): Long | undefined {
   const waiting = pop ? lag.sub(inflight) : lag
   return waiting.gt(0) && !lite ? brokerOffset.sub(waiting) : undefined
+}
+
+/** The limit that keeps messages of a group from being delivered, as text; undefined if none does. */
+export function blockingLimit({ limits, lag, inflight }: GroupLag): string | undefined {
+  return limits?.reached !== undefined && lag.gt(inflight) ? limitsText(limits, limits.reached) : undefined
 }
 
 /** Messages of these queues that expired before they were consumed. */

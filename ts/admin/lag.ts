@@ -1,4 +1,6 @@
 import Long from 'long'
+import type { GroupLimitState } from '../client/group-limits.js'
+import { limitStateOf } from '../client/group-limits.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { compareMessageQueues } from '../message/message-queue.js'
 import { RequestCode } from '../remoting/request-code.js'
@@ -52,6 +54,8 @@ export interface GroupLag {
    * message that was not delivered yet, and 0 if the whole lag is in flight.
    */
   readonly pop?: true
+  /** The group's limits, if it has any. With several brokers, those of one that has reached a limit. */
+  readonly limits?: GroupLimitState
 }
 
 /** The store times of a queue's messages (`remoting/protocol/body/QueueTimeSpan.java`), in milliseconds since the epoch. */
@@ -139,10 +143,14 @@ export async function readTimeSpans(
 /** Reads `ConsumeStats.java`. */
 export function parseLag(responses: readonly ResponseBody[]): GroupLag {
   return sumOf(
-    responses.map(response => ({
-      queues: response.queues('offsetTable').map(([queue, value]) => parseQueueLag(queue, value)),
-      consumeTps: response.number('consumeTps')
-    }))
+    responses.map(response => {
+      const limits = limitStateOf(response.members['limits'])
+      return {
+        queues: response.queues('offsetTable').map(([queue, value]) => parseQueueLag(queue, value)),
+        consumeTps: response.number('consumeTps'),
+        ...(limits && { limits })
+      }
+    })
   )
 }
 
@@ -233,13 +241,16 @@ async function readStats(
 
 function sumOf(parts: readonly Omit<GroupLag, 'lag' | 'inflight'>[]): GroupLag {
   const queues = parts.flatMap(part => part.queues).sort((a, b) => compareMessageQueues(a.queue, b.queue))
+  const limited = parts.flatMap(part => part.limits ?? [])
+  const limits = limited.find(({ reached }) => reached !== undefined) ?? limited[0]
   return {
     queues,
     lag: queues.reduce((sum, { lag }) => sum.add(lag), Long.ZERO),
     inflight: queues.reduce((sum, { inflight }) => sum.add(inflight), Long.ZERO),
     consumeTps: parts.reduce((sum, { consumeTps }) => sum + consumeTps, 0),
     ...(parts.some(({ broadcasting }) => broadcasting) && { broadcasting: true }),
-    ...(parts.some(({ pop }) => pop) && { pop: true })
+    ...(parts.some(({ pop }) => pop) && { pop: true }),
+    ...(limits && { limits })
   }
 }
 

@@ -19,7 +19,7 @@ import type { ClientAdmin } from './clients.js'
 import { DeadLetterQueue, deadLetterQueuesOf } from './dead-letter-queue.js'
 import type { FailureReason } from './failure-reasons.js'
 import { countReasons } from './failure-reasons.js'
-import type { GroupAdmin } from './groups.js'
+import { checkedGroup } from './group-settings.js'
 import type { OffsetAdmin } from './offsets.js'
 import { queueOf, readQueue } from './read-queue.js'
 import { GroupRedelivery, republish, sendCopy, sendMessage } from './redelivery.js'
@@ -28,9 +28,13 @@ import { replayDeadLetters } from './replay.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
 import type { DroppedMessages, PurgeOptions } from './retention.js'
 import { purgeTime, sumOf } from './retention.js'
+import { liteGroupsOf } from './status/lite.js'
+import type { MessageLookup, StatusOptions, StatusSources } from './status/status.js'
+import { StatusQuery } from './status/status.js'
+import type { MessageStatus } from './status/types.js'
 import type { TopicAdmin } from './topics.js'
 import type { MessageTrack } from './track.js'
-import { liteGroupsOf, trackMessage } from './track.js'
+import { trackMessage } from './track.js'
 
 /** The time range to read. */
 export interface ReadOptions extends AdminCallOptions {
@@ -55,20 +59,17 @@ const CONSUME_DIRECTLY_MS = 15_000
 export class MessageAdmin {
   readonly #requests: AdminRequests
   readonly #topics: TopicAdmin
-  readonly #groups: GroupAdmin
   readonly #offsets: OffsetAdmin
   readonly #clients: ClientAdmin
 
   constructor(
     requests: AdminRequests,
     topics: TopicAdmin,
-    groups: GroupAdmin,
     offsets: OffsetAdmin,
     clients: ClientAdmin
   ) {
     this.#requests = requests
     this.#topics = topics
-    this.#groups = groups
     this.#offsets = offsets
     this.#clients = clients
   }
@@ -121,14 +122,40 @@ export class MessageAdmin {
     return readQueue(this.#requests, checkQueue(queue), toLong('the offset', from), toLong('the offset', to), options)
   }
 
-  /** The delivery state of a message in each group of its topic (`tools/admin/DefaultMQAdminExtImpl.java#messageTrackDetail`). */
+  /**
+   * What has become of a message, or of those with a key: one entry for each message and group, the oldest message first. It follows
+   * delays, retries, dead letters and replays. The result is empty if no such message is stored.
+   *
+   * ```ts
+   * const [job] = await admin.messages.status('Jobs', { key: 'invoice-7' }, { group: 'workers' })
+   * console.log(job?.state, job?.attempts, job?.failure?.message)
+   * ```
+   *
+   * Apache's broker does not report acknowledgements, so there a message that was popped is `unknown`.
+   *
+   * @throws InvalidArgumentError if the lookup is invalid, RouteError if the topic does not exist or a master is down
+   * @throws BrokerError without Get on the topic, or on the given `group`. Among all groups, one that fails is `unknown`
+   */
+  async status(topic: string, lookup: MessageLookup, options: StatusOptions = {}): Promise<MessageStatus[]> {
+    checkTopic(topic)
+    if (options.group !== undefined) checkedGroup(options.group)
+    const sources: StatusSources = {
+      groups: this.#topics.groups.bind(this.#topics),
+      find: this.find.bind(this),
+      findByKey: this.findByKey.bind(this),
+      read: this.read.bind(this)
+    }
+    return new StatusQuery(this.#requests, sources, topic, options).run(lookup)
+  }
+
+  /** As {@link status}, in the terms of Apache's tools (`tools/admin/DefaultMQAdminExtImpl.java#messageTrackDetail`). */
   async track(message: MessageExt, options: AdminCallOptions = {}): Promise<MessageTrack[]> {
     const consuming = await this.#topics.groups(message.topic, options)
     const groups = [...new Set([...consuming, ...(await liteGroupsOf(this.#requests, message, options))])]
     return Promise.all(
       groups.map(async group => {
         try {
-          return { group, ...(await trackMessage(this.#requests, this.#groups, group, message, options)) }
+          return { group, ...(await trackMessage(this.#requests, group, message, options)) }
         } catch (error) {
           return { group, trackType: 'UNKNOWN', exceptionDesc: toError(error).message }
         }

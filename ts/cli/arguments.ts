@@ -26,6 +26,12 @@ export function encoding(name: string): string {
   }
 }
 
+/** A positive number such as `0.5`. */
+export function positive(text: string): number {
+  if (/^\d*\.?\d+$/.test(text) && Number(text) > 0) return Number(text)
+  throw new InvalidArgumentError('It must be a positive number, such as 50 or 0.1.')
+}
+
 /** Addresses separated by `;` or `,`, as clients take them. */
 export function addresses(text: string): readonly string[] {
   try {

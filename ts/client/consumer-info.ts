@@ -40,6 +40,10 @@ export interface ConsumeStatus {
   readonly consumeFailedMsgs: number
 }
 
+/** Properties of a POP member whose listener calls have outlasted their invisible time: their number, and the milliseconds of the longest. */
+export const SLOW_CALLS_PROPERTY = 'PROP_SLOW_CALLS'
+export const LONGEST_CALL_PROPERTY = 'PROP_LONGEST_CALL_MS'
+
 /** The runtime state that a consumer reports (`remoting/protocol/body/ConsumerRunningInfo.java`). */
 export interface ConsumerRunningInfo {
   /** Its options as strings; the instance adds more. */

@@ -5,7 +5,7 @@ import { listDeadLetters, replay, showDeadLetters } from './dead-letters.js'
 import { listDelayed } from './delayed.js'
 import { listGroups, showGroup } from './groups.js'
 import { listLiteTopics, tailLiteTopic } from './lite-topics.js'
-import { listMessages, showMessage, trackMessage } from './messages.js'
+import { listMessages, showMessage, messageStatus } from './messages.js'
 import type { Monitor } from './monitor.js'
 import { previewReset, reset } from './offsets.js'
 import { showOverview } from './overview.js'
@@ -48,7 +48,7 @@ export function apiOf(admin: Admin, monitor: Monitor): Api {
       ['/api/messages/tail', (query, options) => tail(admin, query, options)],
       ['/api/messages/search', (query, options) => search(admin, query, options)],
       ['/api/message', (query, options) => showMessage(admin, query, options)],
-      ['/api/message/groups', (query, options) => trackMessage(admin, query, options)],
+      ['/api/message/groups', (query, options) => messageStatus(admin, query, options)],
       ['/api/dead-letters', (query, options) => listDeadLetters(admin, query, options)],
       ['/api/dead-letters/group', (query, options) => showDeadLetters(admin, query, options)],
       ['/api/offsets/preview', (query, options) => previewReset(admin, query, options)],

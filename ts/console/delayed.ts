@@ -7,10 +7,8 @@ import { rowOf } from './messages.js'
 import { PAGE_ROWS } from './page-rows.js'
 import type { Query } from './query.js'
 import type { DelayedPage, DelayedRow } from './types.js'
-import { SCHEDULE_TOPIC } from '../message/topics.js'
+import { SCHEDULE_TOPIC, TIMER_TOPIC } from '../message/topics.js'
 
-/** The topic that holds timer messages (`store/timer/TimerMessageStore.java#TIMER_TOPIC`). */
-const TIMER_TOPIC = 'rmq_sys_wheel_timer'
 /** Timer messages are stored in send order, delivered ones among them, so only this many of the newest are read. */
 const TIMER_MESSAGES = 500
 /** The default delay levels (`store/config/MessageStoreConfig.java#messageDelayLevel`). */

@@ -68,6 +68,7 @@ export async function showGroup(
   const topics = [...queues.map(({ queue }) => queue), ...(members?.subscriptions ?? [])].map(({ topic }) => topic)
   return {
     state: stateOf(reported),
+    ...(reported.limits && { limits: reported.limits }),
     problems: monitor.groups.get(group)?.problems ?? [],
     curve: monitor.history.curve(group),
     topics: [...new Set(topics)].filter(topic => !topic.startsWith(RETRY_PREFIX)).sort(),

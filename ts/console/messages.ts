@@ -1,6 +1,8 @@
 import type { Admin } from '../admin/admin.js'
 import { ORIGINAL_MSG_ID, originOf } from '../admin/message-content.js'
 import type { AdminCallOptions } from '../admin/requests.js'
+import { topicOf } from '../admin/status/copies.js'
+import type { MessageStatus } from '../admin/status/types.js'
 import { RouteError } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { MessageQueue } from '../message/message-queue.js'
@@ -10,7 +12,7 @@ import { endOf, positionsAt } from './cursor.js'
 import { PAGE_ROWS } from './page-rows.js'
 import type { Query } from './query.js'
 import { previewOf, readableBody } from './readable-body.js'
-import type { MessageDetails, MessagePage, MessageRow, TrackRow } from './types.js'
+import type { MessageDetails, MessagePage, MessageRow } from './types.js'
 
 /** Lists a topic's messages, newest first, optionally by key or before a time; or finds one by id. */
 export async function listMessages(admin: Admin, query: Query, options: AdminCallOptions): Promise<MessagePage> {
@@ -101,9 +103,10 @@ export async function showMessage(admin: Admin, query: Query, options: AdminCall
   }
 }
 
-/** The delivery state of a message in each group of its topic. */
-export async function trackMessage(admin: Admin, query: Query, options: AdminCallOptions): Promise<TrackRow[]> {
-  return admin.messages.track(await messageAt(admin, query, options), options)
+/** The state of a message in each group of the topic that it was sent to. */
+export async function messageStatus(admin: Admin, query: Query, options: AdminCallOptions): Promise<MessageStatus[]> {
+  const message = await messageAt(admin, query, options)
+  return admin.messages.status(topicOf(message), { message }, options)
 }
 
 /** The message at a position. @throws RouteError if it is no longer stored */

@@ -5,6 +5,7 @@
  */
 import type { ControllerStatus, ReplicaGroup } from '../admin/failover-state.js'
 import type { FailureReason } from '../admin/failure-reasons.js'
+import type { GroupLimitState } from '../client/group-limits.js'
 import type { Finding } from '../doctor/finding.js'
 import type { MessageFailure } from '../message/failure.js'
 
@@ -193,6 +194,8 @@ export interface LagCurve {
 /** A group with its queues and members. */
 export interface GroupDetails {
   readonly state: GroupState
+  /** Absent if it has none. */
+  readonly limits?: GroupLimitState
   readonly problems: readonly Problem[]
   readonly curve: LagCurve
   /** The topics that it consumes, without retry topics. */
@@ -325,15 +328,6 @@ export interface MessageDetails extends MessageRow {
   /** For a replayed or resent message, the id of the first one. */
   readonly originalMsgId: string | undefined
   readonly properties: readonly (readonly [name: string, value: string])[]
-}
-
-/** The delivery state of a message in a group. */
-export interface TrackRow {
-  readonly group: string
-  readonly trackType: string
-  readonly exceptionDesc?: string
-  readonly detail?: string
-  readonly failure?: MessageFailure
 }
 
 /** A group with dead letters. */

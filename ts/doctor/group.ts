@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Admin } from '../admin/admin.js'
 import type { ConsumerInfo } from '../admin/clients.js'
-import { isUnknownGroup } from '../admin/lag-figures.js'
+import { blockingLimit, isUnknownGroup } from '../admin/lag-figures.js'
 import type { GroupMembers, GroupSubscription } from '../admin/group-members.js'
 import type { AdminCallOptions } from '../admin/requests.js'
 import type { ConsumeStatus } from '../client/consumer-info.js'
@@ -14,6 +14,7 @@ import { fault, ok, warning } from './finding.js'
 import type { Deliveries, Progress } from './progress.js'
 import { backlogFindings, failureFindings, isLite, lossFindings, readProgress } from './progress.js'
 import { retentionFindings, routeOf } from './topic.js'
+import { hangingWorkers, unlimitedMembers } from './workers.js'
 import { RETRY_PREFIX, deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
 import { isError } from '../realm.js'
 
@@ -93,9 +94,10 @@ export async function readGroup(
 export async function judgeGroup(
   admin: Admin,
   group: string,
-  { progress, members, infos }: GroupSnapshot,
+  snapshot: GroupSnapshot,
   { topic, before, disabledAt }: GroupContext
 ): Promise<Finding[]> {
+  const { progress, members, infos } = snapshot
   const settings = disabledFindings(group, disabledAt)
   const waiting = `${counted(progress.lag, 'message')} waiting`
   // A LiteTopicConsumer sends no heartbeat, so only the lag shows whether it runs.
@@ -119,11 +121,14 @@ export async function judgeGroup(
     ...subscriptionsOf(group, infos),
     ...(await unreadQueues(admin, group, members, infos, topic)),
     ...infos.flatMap(member => refusedPulls(group, member)),
+    ...unlimitedMembers(group, snapshot),
+    ...hangingWorkers(group, infos),
     ...failureFindings(group, deliveriesOf(group, infos, topic), progress),
     ...(broadcasts ? [] : [...lossFindings(group, before, progress), ...backlogFindings(group, before, progress)])
   ]
   if (findings.length > 0) return findings
-  const state = broadcasts ? 'each keeps its own offsets' : waiting
+  const limit = blockingLimit(progress.reported)
+  const state = broadcasts ? 'each keeps its own offsets' : limit === undefined ? waiting : `${waiting} at its limit of ${limit}`
   return [ok(`group ${group} has ${counted(members.connections.length, 'member')}, and ${state}`)]
 }
 

@@ -1,6 +1,6 @@
 import type { Admin } from '../admin/admin.js'
 import { failureText } from '../admin/failure-reasons.js'
-import { expiredOf, oldestWaitingOffset } from '../admin/lag-figures.js'
+import { blockingLimit, expiredOf, oldestWaitingOffset } from '../admin/lag-figures.js'
 import type { GroupLag, QueueLag } from '../admin/lag.js'
 import type { AdminCallOptions } from '../admin/requests.js'
 import { counted, grouped, span } from '../format.js'
@@ -164,6 +164,10 @@ export function backlogFindings(group: string, before: Progress | undefined, aft
       )
     ]
   }
+  // More members would not help then.
+  const limit = blockingLimit(after.reported)
+  const cause = limit === undefined ? '' : `; it is at its limit of ${limit}`
+  const raise = `rocketmq-native groups update ${group} --${after.reported.limits?.reached === 'rateLimit' ? 'rate-limit' : 'max-in-flight'} raises the limit`
   const offsets = new Map(before.queues.map(each => [each.queue.key, oldestWaitingOffset(each, after.reported)]))
   const standing = after.queues.filter(each =>
     oldestWaitingOffset(each, after.reported)?.eq(offsets.get(each.queue.key) ?? -1)
@@ -173,8 +177,8 @@ export function backlogFindings(group: string, before: Progress | undefined, aft
     const age = stuck.some(each => each.oldestAgeMs === undefined) ? 'of unknown age' : `older than ${span(STUCK_MS)}`
     return [
       warning(
-        `${waiting}, and is stuck at a message ${age} in ${namesOf(stuck)}`,
-        `check whether the listener hangs or keeps failing: ${after.reported.pop ? 'the members are not receiving from these queues' : 'an offset stays at the oldest unfinished message'}`
+        `${waiting}, and is stuck at a message ${age} in ${namesOf(stuck)}${cause}`,
+        limit !== undefined ? `check whether the listener hangs; if not, ${raise}` : `check whether the listener hangs or keeps failing: ${after.reported.pop ? 'the members are not receiving from these queues' : 'an offset stays at the oldest unfinished message'}`
       )
     ]
   }
@@ -183,8 +187,8 @@ export function backlogFindings(group: string, before: Progress | undefined, aft
   if (grown <= (storedIn(after) - storedIn(before)) * STEADY_SHARE) return []
   return [
     warning(
-      `${waiting}, ${grouped(grown)} more than ${span(after.atMs - before.atMs)} ago`,
-      `add members${isLite(after) ? '' : ' while there are more queues than members'}, raise the concurrency, or make the listener faster`
+      `${waiting}, ${grouped(grown)} more than ${span(after.atMs - before.atMs)} ago${cause}`,
+      limit !== undefined ? raise : `add members${isLite(after) ? '' : ' while there are more queues than members'}, raise the concurrency, or make the listener faster`
     )
   ]
 }

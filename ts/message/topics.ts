@@ -10,6 +10,9 @@ export const DEFAULT_TOPIC = 'TBW102'
 /** Holds messages with a delay level: level n in queue n − 1. The name is Apache's, not a placeholder. */
 export const SCHEDULE_TOPIC = 'SCHEDULE_TOPIC_XXXX'
 
+/** Holds timer messages until they are due (`store/timer/TimerMessageStore.java#TIMER_TOPIC`). */
+export const TIMER_TOPIC = 'rmq_sys_wheel_timer'
+
 /** The prefix of retry topics. */
 export const RETRY_PREFIX = '%RETRY%'
 

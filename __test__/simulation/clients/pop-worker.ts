@@ -1,4 +1,4 @@
-import { type MessageExt, SimpleConsumer } from '../../../ts/index.js'
+import { type GroupLimitSettings, type MessageExt, SimpleConsumer } from '../../../ts/index.js'
 import type { SentMessage } from '../model/message.js'
 import { TOPICS } from '../model/model.js'
 import type { Instant } from '../model/time.js'
@@ -25,8 +25,10 @@ export class PopWorker {
   readonly jobs: Job[] = []
   /** An ack was sent for these, whether or not it arrived. */
   readonly acked = new Set<SentMessage>()
+  /** As they were last confirmed. */
+  limits: GroupLimitSettings = {}
   /** How long each message must stay away. Only first deliveries count: a crash during a revival may duplicate it. */
-  readonly #hidden = new Map<SentMessage, { since: Instant; ms: number }>()
+  readonly #hidden = new Map<SentMessage, { since: Instant; ms: number; received: MessageExt }>()
   #consumer: SimpleConsumer | undefined
   /** The responses to the requests of the current receive. */
   #responses: Buffer[] = []
@@ -54,17 +56,20 @@ export class PopWorker {
       message: checkArrival(model, received).message,
       topic: model.topics.get(received.topic)
     }))
+    let hasPopped = false
     for (const { received, message, topic } of jobs) {
       trace.count('popped', `${message.id} after ${received.reconsumeTimes} attempts`)
       await this.#checkNotHidden(message)
       // The client keeps a surplus for a moment of real time, in which the server's clock may jump past its invisible time.
       const isFresh = responses.some(body => body.includes(received.msgId))
+      hasPopped ||= isFresh
       if (isFresh && !received.properties.has('ORIGIN_GROUP')) checkNotPurged(topic, checkArrival(model, received))
       // On a failing disk the broker delivers although the checkpoint may be lost.
       const isCertain = isFresh && !received.properties.has('ORIGIN_GROUP') && cluster.diskFaults.length === 0
-      if (isCertain) this.#hidden.set(message, { since, ms: invisibleTimeMs })
+      if (isCertain) this.#hidden.set(message, { since, ms: invisibleTimeMs, received })
     }
     this.jobs.push(...jobs)
+    if (hasPopped) this.#checkLimit()
     return jobs
   }
 
@@ -93,13 +98,28 @@ export class PopWorker {
     )
     trace.count(ms === Infinity ? 'acked' : 'changed', `${message.id} to ${ms} ms`)
     const isCertain = succeeded && this.#isHidden(message) && !received.properties.has('ORIGIN_GROUP')
-    if (isCertain) this.#hidden.set(message, { since, ms })
+    if (isCertain) this.#hidden.set(message, { since, ms, received })
     else this.#hidden.delete(message)
   }
 
   #isHidden(message: SentMessage): boolean {
     const promise = this.#hidden.get(message)
     return promise !== undefined && this.world.model.time.mostSince(promise.since) < promise.ms
+  }
+
+  /** Only after a pop: a limit that was lowered takes nothing back. A full disk ends invisible times early. */
+  #checkLimit(): void {
+    const { model, cluster, trace, hadFullDisk } = this.world
+    const { maxInFlight } = this.limits
+    if (typeof maxInFlight !== 'number' || cluster.diskFaults.length > 0 || hadFullDisk) return
+    const isHeld = ({ message, received, topic }: Job): boolean =>
+      topic === model.topics.get(received.topic) &&
+      this.#isHidden(message) &&
+      this.#hidden.get(message)!.received === received
+    const held = this.jobs.filter(isHeld)
+    trace.count('popped under a limit', `${held.length} of ${maxInFlight}`)
+    if (held.length <= maxInFlight) return
+    throw new Violation('limit', `the worker holds ${held.map(({ message }) => message.id)}, and may hold ${maxInFlight}`)
   }
 
   async #checkNotHidden(message: SentMessage): Promise<void> {

@@ -1,14 +1,35 @@
 import * as fc from 'fast-check'
+import type { GroupLimitSettings } from '../../../ts/index.js'
 import { WORKERS } from '../clients/pop-worker.js'
 import { MINUTE, SECOND } from '../model/time.js'
 import { audit } from '../oracle/audit.js'
 import type { World } from '../world.js'
 import { INDEX, pick, step } from './define.js'
+import { confirm, repairDisk } from './recovery.js'
 
 const LONGEST_INVISIBLE_MS = 10 * MINUTE
 const INVISIBLE_MS = fc.constantFrom(30 * SECOND, LONGEST_INVISIBLE_MS)
 
+async function setLimits(world: World, limits: GroupLimitSettings): Promise<void> {
+  const { groups } = world.admin
+  await repairDisk(world)
+  await confirm(world, `limiting group ${WORKERS}`, async () => {
+    await groups[(await groups.config(WORKERS, 'broker')) === undefined ? 'create' : 'update'](WORKERS, limits)
+  })
+  world.worker.limits = limits
+}
+
 export const POP_STEPS = {
+  /** The worker then asks for more than it may hold. */
+  limitWorker: step(
+    4,
+    fc.record({ maxInFlight: fc.constantFrom(1, 2, 5, null), rateLimit: fc.constantFrom(null, null, 3, 0.1) }),
+    async (world, limits) => {
+      await setLimits(world, { ...limits })
+      await world.worker.receive(32, LONGEST_INVISIBLE_MS)
+    }
+  ),
+
   /** Acknowledges the first `acks` messages at once, and keeps the others. */
   pop: step(
     8,
@@ -33,6 +54,7 @@ export const POP_STEPS = {
 export async function drainWorker(world: World): Promise<void> {
   const { worker, model, cluster, wait } = world
   if (!worker.hasStarted) return
+  if (Object.values(worker.limits).some(Boolean)) await setLimits(world, { maxInFlight: null, rateLimit: null })
   await cluster.advance(LONGEST_INVISIBLE_MS)
   await wait.until('delivered', SECOND, async () => {
     for (const job of await worker.receive(32, 30 * SECOND)) await worker.ack(job)

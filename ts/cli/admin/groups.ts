@@ -1,10 +1,12 @@
 import { Command, Option } from 'commander'
+import type { GroupLimitSettings } from '../../admin/group-limit-settings.js'
 import type { GroupMembers } from '../../admin/group-members.js'
 import type { GroupConfig, GroupSettings } from '../../admin/group-settings.js'
 import type { LiteGroupSettings } from '../../admin/lite-group-settings.js'
+import { limitsText } from '../../client/group-limits.js'
 import { compareText } from '../../message/message-queue.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
-import { whole } from '../arguments.js'
+import { positive, whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
 import { table, tableOr } from '../table.js'
 import { grouped } from '../../format.js'
@@ -33,6 +35,9 @@ interface Options extends AdminCommandOptions {
   readonly retries?: number
   readonly orderly?: boolean
   readonly enabled?: boolean
+  /** False removes the limit. */
+  readonly maxInFlight?: number | false
+  readonly rateLimit?: number | false
   readonly liteParent?: string
   readonly liteMode?: string
   readonly keepOffsets?: true
@@ -86,6 +91,10 @@ function settings(command: Command): Command {
     .option('--no-orderly', 'mark the group as unordered')
     .option('--enabled', 'allow the group to consume')
     .option('--no-enabled', 'stop deliveries to the group')
+    .option('--max-in-flight <n>', 'messages that its POP and gRPC consumers may hold at a time, per broker', whole(1, 1_000_000))
+    .option('--no-max-in-flight', 'remove that limit')
+    .option('--rate-limit <n>', 'deliveries per second to its POP and gRPC consumers, per broker: 50, 0.1', positive)
+    .option('--no-rate-limit', 'remove that limit')
     .addOption(
       new Option('--lite-mode <mode>', 'who gets a lite topic in a lite group').choices([
         'shared',
@@ -112,16 +121,18 @@ function settingLines<Config extends GroupConfig>(
   width: number
 ): string[] {
   const hasLite = configs.some(({ liteParent }) => liteParent !== undefined)
+  const hasLimits = configs.some(config => limitsText(config) !== '')
   const rows = configs.map(config => [
     nameOf(config),
     config.consumeEnable ? 'yes' : 'no',
     config.consumeMessageOrderly ? 'yes' : 'no',
     grouped(config.retryMaxTimes),
+    ...(hasLimits ? [limitsText(config) || '-'] : []),
     ...(hasLite ? [config.liteParent ?? '-', config.liteMode ?? '-'] : [])
   ])
   return tableOr(
     empty,
-    [title, 'ENABLED', 'ORDERLY', 'RETRIES', ...(hasLite ? ['LITE PARENT', 'MODE'] : [])],
+    [title, 'ENABLED', 'ORDERLY', 'RETRIES', ...(hasLimits ? ['LIMITS'] : []), ...(hasLite ? ['LITE PARENT', 'MODE'] : [])],
     rows,
     width
   )
@@ -184,20 +195,27 @@ function memberLines({ connections, subscriptions, consumeType, messageModel }: 
   ]
 }
 
-function settingsOf({ retries, orderly, enabled, liteParent, liteMode }: Options): GroupSettings & LiteGroupSettings {
+function settingsOf(options: Options): GroupSettings & GroupLimitSettings & LiteGroupSettings {
+  const { retries, orderly, enabled, maxInFlight, rateLimit, liteParent, liteMode } = options
   const given: Record<string, unknown> = {
     retryMaxTimes: retries,
     consumeMessageOrderly: orderly,
     consumeEnable: enabled,
+    maxInFlight: maxInFlight === false ? null : maxInFlight,
+    rateLimit: rateLimit === false ? null : rateLimit,
     liteParent,
     liteMode
   }
   return given
 }
 
+function limitNote({ maxInFlight, rateLimit }: Options): string {
+  return maxInFlight || rateLimit ? '; each broker applies its limits to POP and gRPC consumers, not to those in pull mode' : ''
+}
+
 async function create(group: string, options: Options): Promise<void> {
   await withAdmin(options, admin => admin.groups.create(group, settingsOf(options), whereOf(options)))
-  done(`group ${group} was created`)
+  done(`group ${group} was created${limitNote(options)}`)
 }
 
 async function update(group: string, options: Options): Promise<void> {
@@ -205,7 +223,7 @@ async function update(group: string, options: Options): Promise<void> {
   if (Object.values(changes).every(value => value === undefined))
     throw new Error('no settings were given; --help lists them')
   await withAdmin(options, admin => admin.groups.update(group, changes, whereOf(options)))
-  done(`group ${group} was changed`)
+  done(`group ${group} was changed${limitNote(options)}`)
 }
 
 async function remove(group: string, options: Options): Promise<void> {

@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
 import type { GroupLag, QueueLag } from '../../admin/lag.js'
-import { expiredOf, isUnknownGroup, oldestAgeOf } from '../../admin/lag-figures.js'
+import { blockingLimit, expiredOf, isUnknownGroup, oldestAgeOf } from '../../admin/lag-figures.js'
 import { counted, grouped, span } from '../../format.js'
 import { toError } from '../../errors.js'
 import { compareText } from '../../message/message-queue.js'
@@ -85,17 +85,22 @@ interface TopicLag {
   readonly expired: number
   /** Of the whole group; null when unknown. */
   readonly deadLetters: number | null
+  /** The limit of the group that keeps its messages waiting. */
+  readonly atLimit?: string
 }
 
 /** One row for each group and topic, the largest lag first. @throws Error when no lag can be read, with the cause */
 async function readOverview(admin: Admin, topic: string | undefined, report: ReportGap): Promise<TopicLag[]> {
   const found = new Map<string, QueueLag[]>()
   const broadcasting = new Set<string>()
+  const limited = new Map<string, string>()
   const failures = new Map<string, number>()
   const add = (groups: string[], where: { topic: string } | { brokers: string[] }): Promise<void> =>
     forEachGroup(groups, async group => {
       try {
         const lag = await admin.groups.lag(group, where)
+        const limit = blockingLimit(lag)
+        if (limit !== undefined) limited.set(group, limit)
         if (lag.broadcasting) broadcasting.add(group)
         else found.set(group, [...(found.get(group) ?? []), ...lag.queues])
       } catch (error) {
@@ -120,7 +125,8 @@ async function readOverview(admin: Admin, topic: string | undefined, report: Rep
   const rows: TopicLag[] = []
   await forEachGroup([...found.keys()], async group => {
     const deadLetters = missing.length > 0 ? null : await countDeadLetters(admin, group)
-    rows.push(...byTopic(group, found.get(group)!, deadLetters))
+    const atLimit = limited.get(group)
+    for (const row of byTopic(group, found.get(group)!, deadLetters)) rows.push({ ...row, ...(atLimit && { atLimit }) })
   })
   return rows.sort((a, b) => b.lag - a.lag || compareText(a.group, b.group))
 }
@@ -164,7 +170,8 @@ function overviewLines(lags: readonly TopicLag[], none: string, width: number): 
       behind(each.lag, each.oldestAgeMs ?? undefined)
     ])
   const notes = new Set(
-    lags.flatMap(({ group, topic, expired, deadLetters }) => [
+    lags.flatMap(({ group, topic, expired, deadLetters, atLimit }) => [
+      ...(atLimit === undefined ? [] : [`group ${group}: ${limitNote(atLimit)}`]),
       ...(expired > 0 ? [`group ${group}, topic ${topic}: ${expiredNote(expired)}`] : []),
       ...(deadLetters === 0
         ? []
@@ -193,16 +200,22 @@ export function lagLines(report: GroupReport, width: number): string[] {
     behind(each.lag.toNumber(), each.oldestAgeMs)
   ])
   const expired = expiredOf(queues)
+  const limit = blockingLimit(report)
   const parent = queues.find(({ lite }) => lite)?.queue.topic
   return [
     ...table(['TOPIC', 'BROKER', 'ID', 'OFFSET', 'END', 'LAG', 'FETCHED', 'BEHIND'], rows, width),
     '',
     `lag ${grouped(lag.toNumber())}, fetched ${fetched(queues)}, ${consumeTps.toFixed(1)} messages/s`,
     ...(parent === undefined ? [] : [`summed over its lite topics, which "lite ls -t ${parent}" lists`]),
+    ...(limit === undefined ? [] : [limitNote(limit)]),
     ...(retries > 0 ? [`${counted(retries, 'message')} in the retry topic of the group`] : []),
     ...(expired > 0 ? [expiredNote(expired)] : []),
     ...(deadLetters === 0 ? [] : [deadLetters === null ? UNCOUNTED : counted(deadLetters, 'dead letter')])
   ]
+}
+
+function limitNote(limit: string): string {
+  return `messages wait at the group's limit of ${limit}`
 }
 
 function expiredNote(count: number): string {

@@ -1,18 +1,20 @@
 import { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
 import { failureText } from '../../admin/failure-reasons.js'
+import type { MessageStatus } from '../../admin/status/types.js'
+import { statusText } from '../../admin/status/types.js'
 import type { MessageTrack } from '../../admin/track.js'
 import { previewOf, readableBody } from '../../console/readable-body.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageConst } from '../../message/properties.js'
-import { whole } from '../arguments.js'
+import { nonBlank, whole } from '../arguments.js'
 import { jsonOf } from '../message-json.js'
 import { addHelpCommand } from '../help.js'
 import { size } from '../../format.js'
 import { table } from '../table.js'
 import { print, printError, terminalWidth } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
-import { adminCommand, clock, show, toJson, withAdmin } from './command.js'
+import { adminCommand, clock, show, toJson, watchOption, withAdmin } from './command.js'
 import { exportCommand } from './export.js'
 import { importCommand } from './import.js'
 import type { TimeRange } from './time-range.js'
@@ -21,6 +23,7 @@ import { offsetRanges, withTimeRange } from './time-range.js'
 interface Options extends AdminCommandOptions, TimeRange {
   readonly topic: string
   readonly key?: string
+  readonly group?: string
   readonly max: number
   readonly to?: string
 }
@@ -43,6 +46,14 @@ export function messagesCommand(): Command {
     withTopic(adminCommand('show', 'print a message and its delivery state in each group'))
       .argument('<id>', 'its msgId or offsetMsgId')
       .action(describe)
+  )
+  messages.addCommand(
+    withTopic(adminCommand('status', 'print whether a message is scheduled, waiting, running, retrying, done or dead'))
+      .argument('[id]', 'its msgId or offsetMsgId')
+      .option('-k, --key <key>', 'the messages with this key, instead of an id', nonBlank)
+      .option('-g, --group <group>', 'only this group')
+      .addOption(watchOption())
+      .action(status)
   )
   messages.addCommand(
     withTopic(adminCommand('resend', 'send a copy of a message'))
@@ -153,6 +164,29 @@ function trackLines(track: readonly MessageTrack[]): string[] {
       [trackType, detail && `(${detail})`, failure && failureText(failure)].filter(Boolean).join(' ')
     ])
   )
+}
+
+async function status(id: string | undefined, options: Options): Promise<void> {
+  const { topic, key, group } = options
+  if ((id === undefined) === (key === undefined)) throw new Error('give either an id or --key')
+  await withAdmin(options, async admin => {
+    const load = async (): Promise<MessageStatus[]> => {
+      const found = await admin.messages.status(topic, id === undefined ? { key: key! } : { id }, { group })
+      if (found.length > 0) return found
+      throw new Error(`topic ${topic} has no message ${id ?? `with key ${key}`}; it may have expired`)
+    }
+    await show(options, load, statusLines)
+  })
+}
+
+function statusLines(statuses: readonly MessageStatus[]): string[] {
+  const rows = statuses.map(each => [
+    each.msgId,
+    each.group ?? '-',
+    statusText(each),
+    each.failure === undefined ? '-' : failureText(each.failure)
+  ])
+  return table(['ID', 'GROUP', 'STATE', 'LAST ERROR'], rows)
 }
 
 async function resend(id: string, options: Options): Promise<void> {

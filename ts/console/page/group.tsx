@@ -1,4 +1,5 @@
 import type { JSX } from 'preact'
+import { limitsText } from '../../client/group-limits.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
 import type { Failed, GroupDetails, GroupMember, GroupQueue, MessageRow } from '../types.js'
 import { age, count, rate } from './format.js'
@@ -73,6 +74,7 @@ export function Group({ group }: { readonly group: string }): JSX.Element {
               ['Fetched', count(data.state.inflight)],
               ['Oldest waiting', age(data.state.behindMs)],
               ...(data.state.expired > 0 ? [['Expired unconsumed', count(data.state.expired)] as const] : []),
+              ...(data.limits === undefined ? [] : [['Limits per broker', limitsFact(data.limits)] as const]),
               ['Out/s', rate(data.state.consumeTps)],
               ['Failed/s', rate(data.failedTps)],
               [
@@ -137,6 +139,10 @@ export function Group({ group }: { readonly group: string }): JSX.Element {
       )}
     </>
   )
+}
+
+function limitsFact(limits: NonNullable<GroupDetails['limits']>): string {
+  return limitsText(limits) + (limits.reached === undefined ? '' : ` (reached: ${limitsText(limits, limits.reached)})`)
 }
 
 function Messages(properties: {

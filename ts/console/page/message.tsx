@@ -1,6 +1,8 @@
 import type { JSX } from 'preact'
 import { failureText } from '../../admin/failure-reasons.js'
-import type { MessageDetails, TrackRow } from '../types.js'
+import type { MessageStatus } from '../../admin/status/types.js'
+import { statusText } from '../../admin/status/types.js'
+import type { MessageDetails } from '../types.js'
 import { bytes, count, time } from './format.js'
 import type { Column } from './parts.js'
 import { Facts, Alert, Table } from './parts.js'
@@ -10,27 +12,17 @@ import { address } from './server.js'
 import { useApi } from './use-api.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
 
-/** Descriptions of the delivery states (`tools/admin/api/TrackType.java`). */
-const STATES: Readonly<Record<string, string>> = {
-  CONSUMED: "consumed, or older than the group's starting offset",
-  CONSUMED_BUT_FILTERED: "skipped by the group's filter",
-  NOT_CONSUME_YET: 'not consumed yet',
-  RETRYING: 'failed, and will be retried',
-  DEAD_LETTER: 'failed, and became a dead letter',
-  NOT_ONLINE: 'no members are connected',
-  CONSUME_BROADCASTING: 'unknown: the group broadcasts',
-  PULL: 'unknown: pull consumers manage their own offsets',
-  UNKNOWN: 'unknown'
-}
-
-const TRACK_COLUMNS: readonly Column<TrackRow>[] = [
-  { title: 'Group', cell: ({ group }) => <a href={href('group', { group })}>{group}</a> },
+const STATUS_COLUMNS: readonly Column<MessageStatus>[] = [
+  {
+    title: 'Group',
+    cell: ({ group }) => (group === undefined ? 'none yet' : <a href={href('group', { group })}>{group}</a>)
+  },
   {
     title: 'State',
-    cell: ({ trackType, exceptionDesc, detail = exceptionDesc, failure }) => (
+    cell: status => (
       <>
-        {`${STATES[trackType] ?? trackType}${detail === undefined ? '' : ` (${detail})`}`}
-        {failure !== undefined && <div class="failure">{failureText(failure)}</div>}
+        {statusText(status)}
+        {status.failure !== undefined && <div class="failure">{failureText(status.failure)}</div>}
       </>
     )
   }
@@ -96,7 +88,7 @@ export function Message({ query }: { readonly query: URLSearchParams }): JSX.Ele
             Body <small>{`${data.body.kind}, ${bytes(data.bodyLength)}${data.body.isCut ? ', truncated' : ''}`}</small>
           </h2>
           <pre tabIndex={0}>{data.body.text}</pre>
-          {!isDead && <Groups position={position} />}
+          <Groups position={position} />
           <h2>Properties</h2>
           <Table columns={PROPERTY_COLUMNS} rows={data.properties} keyOf={([name]) => name} empty="No properties." />
         </>
@@ -106,12 +98,12 @@ export function Message({ query }: { readonly query: URLSearchParams }): JSX.Ele
 }
 
 function Groups({ position }: { readonly position: Readonly<Record<string, string>> }): JSX.Element {
-  const { data, error } = useApi<readonly TrackRow[]>(address('/api/message/groups', position))
+  const { data, error } = useApi<readonly MessageStatus[]>(address('/api/message/groups', position), 5_000)
   return (
     <>
       <h2>Groups</h2>
       <Alert error={error} />
-      <Table columns={TRACK_COLUMNS} rows={data} keyOf={({ group }) => group} empty="No group consumes this topic." />
+      <Table columns={STATUS_COLUMNS} rows={data} keyOf={({ group = '' }) => group} empty="No group consumes this topic." />
     </>
   )
 }

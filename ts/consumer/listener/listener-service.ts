@@ -5,7 +5,7 @@ import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { timers } from '../../timers.js'
 import type { RateLimit } from '../config/rate-limit.js'
-import type { HeldMessages } from '../queues/arrivals.js'
+import type { HeldMessages, ListenerState } from '../queues/arrivals.js'
 import type { Frame } from '../queues/call-stack.js'
 import { InFlight } from '../queues/in-flight.js'
 import type { CallContext } from './call-signals.js'
@@ -94,6 +94,14 @@ export abstract class ListenerService<From extends Source, Context extends CallC
 
   drainOthers(callers: readonly Frame[]): Promise<void> | undefined {
     return this.inFlight.drainOthers(callers)
+  }
+
+  listenerState(): ListenerState {
+    const nowMs = timers.now()
+    const calls = this.workers
+      .filter(({ waitsSinceMs }) => waitsSinceMs > 0)
+      .map(({ source, waitsSinceMs }) => ({ messageQueue: source!.processQueue.messageQueue, runningMs: nowMs - waitsSinceMs }))
+    return { concurrency: this.concurrency, calls, isRateLimited: this.limiter?.isNearlyUsed() === true }
   }
 
   /** Starts idle workers while messages wait. */

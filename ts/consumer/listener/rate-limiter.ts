@@ -33,6 +33,11 @@ export class RateLimiter {
     return max - this.#used
   }
 
+  /** A busy limiter returns a few permits in every millisecond, which are taken a moment later. */
+  isNearlyUsed(): boolean {
+    return this.available() <= this.#expiries.length / 10
+  }
+
   /** @param count at most what {@link available} returned */
   take(count: number): void {
     const expiry = timers.now() + this.#intervalMs

@@ -1,11 +1,13 @@
 import type { ConsumerInner } from '../../client/client-instance.js'
 import type { ProcessQueueInfo } from '../../client/consumer-info.js'
+import { LONGEST_CALL_PROPERTY, SLOW_CALLS_PROPERTY } from '../../client/consumer-info.js'
 import { decompressBody } from '../../message/compression.js'
 import { MessageExt } from '../../message/message-ext.js'
 import { decodeRecord, encodeRecord } from '../../message/record.js'
 import { MessageSysFlag, compressionTypeOf } from '../../message/sys-flag.js'
 import type { QueueReader } from '../queues/reader.js'
 import type { GroupMember } from './group-member.js'
+import { IDLE_MS } from './held-up.js'
 import type { OffsetStore } from '../offsets/store.js'
 import { messageWithoutNamespace } from '../queues/pull-task.js'
 
@@ -23,7 +25,7 @@ export function brokerRequests(
     },
     offsetsOf: topic => offsets.offsetsOf(topic),
     runningInfo: async () => ({
-      properties: propertiesOf(member),
+      properties: { ...propertiesOf(member), ...slowCallsOf(member) },
       consumeType: member.consumeType,
       consumeOrderly: member.orderly,
       threadPoolCoreSize: arrivals.concurrency,
@@ -74,6 +76,15 @@ function inflated(bytes: Buffer): Buffer {
   if ((record.sysFlag & MessageSysFlag.COMPRESSED) === 0) return bytes
   const body = decompressBody(compressionTypeOf(record.sysFlag), record.body)
   return encodeRecord({ ...record, sysFlag: record.sysFlag & ~MessageSysFlag.COMPRESSED, body })
+}
+
+/** In pull mode such a call holds back the offset, which tools see. */
+function slowCallsOf({ arrivals, popping }: GroupMember): Record<string, string> {
+  if (popping === undefined) return {}
+  const limitMs = Math.max(IDLE_MS, popping.invisibleTimeMs)
+  const slow = (arrivals.listenerState?.()?.calls ?? []).map(({ runningMs }) => runningMs).filter(ms => ms >= limitMs)
+  if (slow.length === 0) return {}
+  return { [SLOW_CALLS_PROPERTY]: String(slow.length), [LONGEST_CALL_PROPERTY]: String(Math.max(...slow)) }
 }
 
 /** Primitive options as strings, plus values derived from others, under the Java names that consoles expect. */

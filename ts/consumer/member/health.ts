@@ -12,10 +12,8 @@ import { subscribeQueues } from '../../route/topic-route-data.js'
 import { timers } from '../../timers.js'
 import { abortable } from '../../client/abortable.js'
 import { pause } from '../queues/hand-over.js'
+import { IDLE_MS, failingTopicsOf, hangsOnShared, hasSlowCall, reachedLimit } from './held-up.js'
 import type { SharedQueue } from './popping.js'
-
-/** A queue with buffered messages counts as blocked once the listener has finished none of them for this long. */
-const IDLE_MS = 10_000
 
 /** The result of a consumer's `health()`. */
 export interface ConsumerHealth {
@@ -26,6 +24,8 @@ export interface ConsumerHealth {
   readonly brokers: readonly BrokerHealth[]
   /** Subscribed topics that no known broker has. */
   readonly missingTopics: readonly string[]
+  /** Subscribed topics of which every delivery in the last minute has failed. It does not affect `healthy`. Absent if there is none. */
+  readonly failingTopics?: readonly string[]
   /** The queues assigned to this member, including retry queues, sorted. With POP, all queues of its topics. */
   readonly queues: readonly QueueHealth[]
   /**
@@ -61,12 +61,21 @@ export interface QueueHealth {
   /**
    * Why the queue makes no progress: the consumer is `suspended` or the queue is paused, the `broker` does not serve
    * it, or the `listener` has finished none of its buffered messages for 10 s. For a `LitePullConsumer`, `listener`
-   * means the application. POP consumers never report `listener`.
+   * means the application. With POP it means that all running calls have taken 10 s, and that they occupy every worker
+   * or have a message of this queue.
    */
   readonly heldUpBy: 'suspended' | 'broker' | 'listener' | undefined
+  /**
+   * The limit that keeps messages of the queue waiting: this consumer's `rateLimit`, or with POP the `rateLimit` or `maxInFlight`
+   * of its group. Absent if none does.
+   */
+  readonly limitedBy?: 'rateLimit' | 'groupRateLimit' | 'groupMaxInFlight'
   /** Why the queue cannot be read; set if `heldUpBy` is `'broker'`. */
   readonly error?: Error
 }
+
+/** Asks each broker once for the limit that the group has reached. */
+type LimitAt = (brokerName: string) => ReturnType<typeof reachedLimit>
 
 /**
  * Checks that a member's brokers are reachable, and fetches the progress of each queue.
@@ -88,12 +97,18 @@ export async function healthOf(
   const existing = topics.filter(topic => !missing.includes(topic))
   const isReadable = existing.every(topic => subscribeQueues(topic, instance.routes.get(topic)!).length > 0)
   const isAssigned = member.popping !== undefined || existing.every(topic => assignment.knowsShareOf(topic))
+  const failing = failingTopicsOf(member, topics).map(topic => withoutNamespace(config.namespace, topic))
+  const limits = new Map<string, ReturnType<typeof reachedLimit>>()
+  const limitAt: LimitAt = brokerName => {
+    if (!limits.has(brokerName)) limits.set(brokerName, reachedLimit(member, brokerName, signal))
+    return limits.get(brokerName)!
+  }
   const [brokers, queues] = await Promise.all([
     Promise.all(instance.routes.addresses(true).map(address => healthOfBroker(member, address, signal))),
     Promise.all([
       ...assignment.readers.map(reader => healthOfReader(member, reader, signal)),
       ...assignment.pending.map(pending => healthOfPending(member, pending, signal)),
-      ...(member.popping?.queues ?? []).map(shared => healthOfShared(member, shared, signal))
+      ...(member.popping?.queues ?? []).map(shared => healthOfShared(member, shared, limitAt, signal))
     ])
   ])
   if (signal?.aborted === true) throw new AbortedError('checking the health of the consumer', signal)
@@ -102,6 +117,7 @@ export async function healthOf(
     state,
     brokers,
     missingTopics: missing.map(topic => withoutNamespace(config.namespace, topic)),
+    ...(failing.length > 0 && { failingTopics: failing }),
     queues: queues.sort((a, b) => compareMessageQueues(a.messageQueue, b.messageQueue)),
     lag: isReadable && isAssigned ? queues.reduce((sum, { lag = NaN }) => sum + lag, 0) : NaN,
     expiredMessages: member.expiredMessages
@@ -132,13 +148,16 @@ async function healthOfReader(
   const error = reader.error ?? end.error
   const committed = member.offsets.readFromMemory(messageQueue)
   const { messageCount, heldSinceMs, lastConsumeTimestamp } = processQueue
-  const isStuck = messageCount > 0 && timers.now() - Math.max(heldSinceMs, lastConsumeTimestamp) >= IDLE_MS
+  const listener = member.arrivals.listenerState?.()
+  const isLimited = messageCount > 0 && listener?.isRateLimited === true && !hasSlowCall(listener, messageQueue)
+  const isStuck = messageCount > 0 && !isLimited && timers.now() - Math.max(heldSinceMs, lastConsumeTimestamp) >= IDLE_MS
   const isPaused = member.suspended || member.arrivals.isPaused?.(processQueue) === true
   const max = end.offset ?? (error === undefined ? reader.maxOffset : undefined)
   return {
     ...progressOf(member, messageQueue, committed < 0 ? reader.consumedOffset : committed, max),
     heldMessages: messageCount,
     heldUpBy: isPaused ? 'suspended' : isStuck ? 'listener' : undefined,
+    ...(isLimited && { limitedBy: 'rateLimit' }),
     ...(error && { heldUpBy: 'broker', error })
   }
 }
@@ -162,11 +181,18 @@ async function healthOfPending(
 async function healthOfShared(
   member: GroupMember,
   shared: SharedQueue,
+  limitAt: LimitAt,
   signal: AbortSignal | undefined
 ): Promise<QueueHealth> {
   const health = await healthOfPending(member, shared, signal)
-  const heldUpBy = health.heldUpBy ?? (member.suspended ? 'suspended' : undefined)
-  return { ...health, heldMessages: shared.heldMessages, heldUpBy }
+  const listener = member.arrivals.listenerState?.()
+  const hangs = listener !== undefined && hangsOnShared(listener, shared.mq)
+  const heldUpBy = health.heldUpBy ?? (member.suspended ? 'suspended' : hangs ? 'listener' : undefined)
+  const result = { ...health, heldMessages: shared.heldMessages, heldUpBy }
+  if (!health.lag || health.error !== undefined) return result
+  if (listener?.isRateLimited === true) return { ...result, limitedBy: 'rateLimit' }
+  const reached = await limitAt(shared.mq.brokerName)
+  return reached === undefined ? result : { ...result, limitedBy: reached === 'rateLimit' ? 'groupRateLimit' : 'groupMaxInFlight' }
 }
 
 /** −1 if it is unknown. An `offsetStore` has no timeout of its own, and a health check must not hang. */

@@ -5,7 +5,7 @@ import { ConfigError, ProtocolError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { isReadable } from '../../message/sys-flag.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
-import type { Arrivals } from '../queues/arrivals.js'
+import type { Arrivals, ListenerState } from '../queues/arrivals.js'
 import { valueOf } from '../config/deserializer.js'
 import type { GroupMember } from './group-member.js'
 import type { PushConsumerConfig } from '../config/options.js'
@@ -102,6 +102,10 @@ export class TypedArrivals implements Arrivals {
 
   isPaused(queue: ProcessQueue): boolean {
     return this.#next.isPaused?.(queue) ?? false
+  }
+
+  listenerState(): ListenerState | undefined {
+    return this.#next.listenerState?.()
   }
 
   consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult> {

@@ -99,6 +99,10 @@ export class PopReceiver implements Popping {
     })
   }
 
+  get invisibleTimeMs(): number {
+    return this.#sink.demand().invisibleTimeMs
+  }
+
   /** The error of a subscribed topic, if all of them fail on all brokers. */
   get error(): Error | undefined {
     const sources = this.#topicSources()
@@ -190,6 +194,7 @@ export class PopReceiver implements Popping {
     if (this.#member.suspended) this.cancel()
     this.leases.release(this.#sink.withdraw(timers.now() - MAX_WAIT_MS))
     this.leases.renew()
+    for (const { subscription } of this.#sources.all) this.#member.stats(subscription.topic).sample(timers.now())
   }
 
   #poll(): void {
@@ -287,7 +292,6 @@ export class PopReceiver implements Popping {
     }
     stats.pulls++
     stats.pullMs += nowMs - startMs
-    stats.sample(nowMs)
     // When Apache's broker revives a dead letter, it keeps the count of the group that failed.
     const isLimited = hasRetries && !subscription.topic.startsWith(DEAD_LETTER_PREFIX)
     const retryLimit = isLimited && this.#state === 'running' ? await member.retryLimit(brokerName) : Infinity

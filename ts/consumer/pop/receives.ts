@@ -119,6 +119,11 @@ export class Receives implements Arrivals, PopSink {
     for (const waiter of this.#waiters) this.#remove(waiter).reject(error)
   }
 
+  /** Counts a message that the application has settled, so that `health()` and `doctor` notice a consumer that only fails. */
+  count(message: MessageExt, outcome: 'consumed' | 'failed'): void {
+    this.#member.stats(this.receiver.leases.checkpointOf(message)!.topic)[outcome]++
+  }
+
   /** A loop passes a message to its body. The shutdown waits until {@link leaveLoop}. */
   enterLoop(message: MessageExt, location: string | undefined): void {
     this.#inLoops.set(message, location)

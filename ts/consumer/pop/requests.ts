@@ -38,7 +38,9 @@ export interface Change {
   readonly suspend?: boolean
   /** See {@link PopRequest.renews}. */
   readonly renews?: boolean
-  /** Stored with the redelivered message. An extension that Apache's broker ignores. */
+  /** The time is the delay of a retry, so the message no longer counts toward the group's `maxInFlight`. */
+  readonly failed?: boolean
+  /** Stored with the redelivered message. Apache's broker ignores this and `failed`. */
   readonly failure?: MessageFailure | undefined
 }
 
@@ -169,11 +171,11 @@ export class PopRequests {
 
   /** CHANGE_MESSAGE_INVISIBLETIME (200053). Returns the checkpoint that replaces the given one for this message. */
   async changeInvisibleTime(old: Checkpoint, offset: number, change: Change): Promise<Checkpoint> {
-    const { invisibleTimeMs: invisibleTime, suspend = false, renews } = change
+    const { invisibleTimeMs: invisibleTime, suspend = false, renews, failed } = change
     const { brokerName } = old
     const code = RequestCode.CHANGE_MESSAGE_INVISIBLETIME
     const failure = change.failure && encodeFailure(change.failure)
-    const fields = { ...this.#handle(old, offset), invisibleTime, suspend, failure, ...(renews && { renews }) }
+    const fields = { ...this.#handle(old, offset), invisibleTime, suspend, failure, ...(renews && { renews }), ...(failed && { failed }) }
     const limits = this.#instance.waitOptions()
     const response = await this.#instance.brokerApi.invoke(
       this.#instance.requireMaster(brokerName),

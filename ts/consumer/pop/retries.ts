@@ -45,7 +45,7 @@ export class PopRetries {
     if (isReadInOrder(leases.checkpointOf(message)?.topic ?? '')) {
       return leases.replace(message, sendCopyOrReference(member, message, { delayLevel, delayMs, failure }))
     }
-    return leases.postpone(message, { invisibleTimeMs: delayMs, failure })
+    return leases.postpone(message, { invisibleTimeMs: delayMs, failed: true, failure })
   }
 }
 

@@ -175,6 +175,7 @@ export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsume
    */
   async ack(message: MessageExt): Promise<boolean> {
     const inTime = await this.#settle(message, this.#notClosed().receiver.leases.acknowledge(message))
+    this.#receives!.count(message, 'consumed')
     this.#deliveries.acknowledged(message)
     return inTime
   }
@@ -196,6 +197,7 @@ export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsume
       delayLevel: error instanceof NonRetryableError ? DEAD_LETTER : 0
     })
     await this.#settle(message, sent)
+    this.#receives!.count(message, 'failed')
     this.#deliveries.failed(message)
   }
 

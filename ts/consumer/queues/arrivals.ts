@@ -19,6 +19,15 @@ export interface HeldMessages {
   ended(): void
 }
 
+/** What the workers of a listener are doing. */
+export interface ListenerState {
+  readonly concurrency: number
+  /** The calls that are awaited, without those whose worker was replaced after a timeout. */
+  readonly calls: readonly { readonly messageQueue: MessageQueue; readonly runningMs: number }[]
+  /** Whether the consumer's own `rateLimit` is used up. */
+  readonly isRateLimited: boolean
+}
+
 /** The destination of a member's fetched messages: a listener, or `poll()` and loops. */
 export interface Arrivals {
   /** The maximum number of concurrent calls; consoles display it. */
@@ -44,6 +53,8 @@ export interface Arrivals {
   drainOthers(callers: readonly Frame[]): Promise<void> | undefined
   /** Whether the application has paused a queue. */
   isPaused?(queue: ProcessQueue): boolean
+  /** Undefined without a listener. */
+  listenerState?(): ListenerState | undefined
   /** Consumes a message sent by an administrator (request 309), and returns the result. */
   consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult>
 }

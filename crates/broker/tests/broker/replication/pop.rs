@@ -58,3 +58,19 @@ fn a_replaced_master_delivers_no_pop() {
     controller.elect(2, &b);
     assert_eq!(a.call(POP_MESSAGE, &pop_fields(&[])).code, SERVICE_NOT_AVAILABLE);
 }
+
+#[test]
+fn the_new_master_keeps_the_limit_of_messages_in_flight() {
+    let (controller, a, b) = pair("");
+    ["running", "failed", "next", "last"].into_iter().for_each(|body| assert_eq!(a.send(body), SUCCESS));
+    assert_eq!(a.peer().change_attributes(&[("+limit.inflight", "2")]).code, SUCCESS);
+    let popped = a.peer().pop(&FOR_AN_HOUR);
+    a.peer().change(&popped[1], "3600000", &[("failure", "too large")]);
+    controller.0.lock().cut_off.insert(1);
+    a.power_cut();
+    controller.elect(2, &b);
+    assert_eq!(bodies(&b.peer().pop(&FOR_AN_HOUR)), ["next"]);
+    let place = [("consumerGroup", "CG"), ("topic", "T"), ("queueId", "0"), ("offset", "1")];
+    let state: serde_json::Value = crate::support::parse(&b.call(GET_DELIVERY_STATE, &place).body);
+    assert_eq!([&state["stage"], &state["failure"]], ["failed", "too large"]);
+}

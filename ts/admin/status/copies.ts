@@ -1,0 +1,135 @@
+/** Finds the records that a message leaves in other topics: while it is delayed, and as retries and dead letters. */
+import { messagesIn } from '../../client/stored-messages.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import { KEY_SEPARATOR } from '../../message/properties.js'
+import { SCHEDULE_TOPIC, TIMER_TOPIC, deadLetterTopicOf, retryTopicOf } from '../../message/topics.js'
+import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
+import { originOf } from '../message-content.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests.js'
+import { hasResponseCode, orIfUnsupported } from '../requests.js'
+
+/** The most that brokers return for one key by default (`maxMsgsNumBatch`). */
+const MAX_COPIES = 64
+const DELAY_TOPICS = [SCHEDULE_TOPIC, TIMER_TOPIC]
+
+/** A record, with the master that has it. */
+export interface StoredCopy {
+  readonly message: MessageExt
+  readonly address: string
+  /** Set while it is delayed. Apache's broker does not say when that has ended, or when a delay level is due. */
+  readonly pending?: { readonly dueAt?: number }
+}
+
+/** Which records to find. */
+export interface CopyQuery {
+  readonly topic: string
+  /** With a group its retries and dead letters; without one, delayed messages. */
+  readonly group?: string
+  readonly by: { readonly msgId: string } | { readonly key: string }
+}
+
+/** Whether a record is in a topic in which messages wait for their time. */
+export function isDelayed({ topic }: MessageExt): boolean {
+  return DELAY_TOPICS.includes(topic)
+}
+
+/** The topic that a message was sent to, whichever of its records this is. */
+export function topicOf(record: MessageExt): string {
+  const place = (isDelayed(record) ? record.getProperty('REAL_TOPIC') : undefined) ?? record.topic
+  const group = record.getProperty('ORIGIN_GROUP')
+  const isRevived = group !== undefined && popRetryTopics(group, '').some(prefix => place.startsWith(prefix))
+  return isRevived ? place.slice(retryTopicOf(group).length + 1) : (originOf(record) ?? place)
+}
+
+/** The record that was written last. Brokers' clocks may differ, so across brokers the attempts decide. */
+export function newestOf(copies: readonly StoredCopy[]): StoredCopy | undefined {
+  const isLater = ({ message: a }: StoredCopy, { message: b }: StoredCopy): boolean =>
+    a.brokerName === b.brokerName
+      ? a.commitLogOffset.gt(b.commitLogOffset)
+      : (a.reconsumeTimes - b.reconsumeTimes || a.storeTimestamp - b.storeTimestamp) > 0
+  return copies.length === 0 ? undefined : copies.reduce((newest, each) => (isLater(each, newest) ? each : newest))
+}
+
+/** Every broker has to respond. */
+export async function findCopies(
+  requests: AdminRequests,
+  brokers: readonly BrokerAt[],
+  query: CopyQuery,
+  options: AdminCallOptions
+): Promise<StoredCopy[]> {
+  const found = await Promise.all(
+    brokers.map(broker =>
+      orIfUnsupported(queryCopies(requests, broker, query, options), () => queryEachTopic(requests, broker, query, options))
+    )
+  )
+  return found.flat()
+}
+
+async function queryCopies(
+  requests: AdminRequests,
+  { brokerName, address }: BrokerAt,
+  { topic, group, by }: CopyQuery,
+  options: AdminCallOptions
+): Promise<StoredCopy[]> {
+  const fields = { topic, consumerGroup: group, ...by }
+  const { body, extFields } = await requests.invoke(address, RequestCode.QUERY_MESSAGE_COPIES, { fields }, options)
+  const dueTimes = extFields['dueTimes']?.split(',') ?? []
+  return messagesIn(body, brokerName).map((message, at) => ({
+    message,
+    address,
+    ...(dueTimes[at] ? { pending: { dueAt: Number(dueTimes[at]) } } : {})
+  }))
+}
+
+/** For Apache's broker. */
+async function queryEachTopic(
+  requests: AdminRequests,
+  broker: BrokerAt,
+  { topic, group, by }: CopyQuery,
+  options: AdminCallOptions
+): Promise<StoredCopy[]> {
+  const places =
+    group === undefined ? [] : [retryTopicOf(group), deadLetterTopicOf(group), ...popRetryTopics(group, topic)]
+  const found = await Promise.all(
+    [...DELAY_TOPICS, ...places].map(place => queryIndex(requests, broker, place, by, options))
+  )
+  const destination = group === undefined ? topic : retryTopicOf(group)
+  return found
+    .flat()
+    .filter(message => !isDelayed(message) || message.getProperty('REAL_TOPIC') === destination)
+    .filter(message => 'msgId' in by || (originOf(message) ?? topic) === topic)
+    .map(message => {
+      const dueAt = Number(message.getProperty('TIMER_DELIVER_MS') ?? message.getProperty('TIMER_OUT_MS'))
+      const pending = message.topic === TIMER_TOPIC && Number.isFinite(dueAt) ? { dueAt } : {}
+      return { message, address: broker.address, ...(isDelayed(message) && { pending }) }
+    })
+}
+
+/** The messages of a topic on one broker that have this id or key. */
+export async function queryIndex(
+  requests: AdminRequests,
+  { brokerName, address }: BrokerAt,
+  topic: string,
+  by: CopyQuery['by'],
+  options: AdminCallOptions
+): Promise<MessageExt[]> {
+  const isId = 'msgId' in by
+  const key = isId ? by.msgId : by.key
+  const range = { maxNum: MAX_COPIES, beginTimestamp: 0, endTimestamp: Number.MAX_SAFE_INTEGER }
+  const fields = { topic, key, ...range, _UNIQUE_KEY_QUERY: isId, indexType: isId ? 'U' : 'K' }
+  try {
+    const { body } = await requests.invoke(address, RequestCode.QUERY_MESSAGE, { fields }, options)
+    // Brokers match hashes, which may collide.
+    return messagesIn(body, brokerName).filter(
+      each => each.topic === topic && (isId ? each.msgId === key : each.keys?.split(KEY_SEPARATOR).includes(key))
+    )
+  } catch (error) {
+    if (hasResponseCode(error, ResponseCode.QUERY_NOT_FOUND)) return []
+    throw error
+  }
+}
+
+/** `common/KeyBuilder.java#buildPopRetryTopic` */
+export function popRetryTopics(group: string, topic: string): string[] {
+  return ['_', '+'].map(separator => retryTopicOf(group) + separator + topic)
+}

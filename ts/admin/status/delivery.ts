@@ -1,0 +1,42 @@
+/** Asks a broker how far a group has come with one record. */
+import type { MessageFailure } from '../../message/failure.js'
+import { decodeFailure } from '../../message/failure.js'
+import { RequestCode } from '../../remoting/request-code.js'
+import { queueOf } from '../read-queue.js'
+import type { AdminCallOptions, AdminRequests } from '../requests.js'
+import { orIfUnsupported } from '../requests.js'
+import { ResponseBody } from '../response-body.js'
+import type { StoredCopy } from './copies.js'
+
+/** `crates/broker-core/src/metrics/delivery_state.rs` documents the members. */
+export interface Delivery {
+  /** `offsetPassed` is from Apache's broker, where the message may still be in flight if it was popped. */
+  readonly stage: 'noOffset' | 'waiting' | 'pulled' | 'held' | 'failed' | 'handedBack' | 'passed' | 'offsetPassed'
+  readonly redeliveries: number
+  readonly visibleAt?: number
+  readonly failure?: MessageFailure | undefined
+}
+
+export function readDelivery(
+  requests: AdminRequests,
+  group: string,
+  { message, address }: StoredCopy,
+  options: AdminCallOptions
+): Promise<Delivery> {
+  const { topic, queueId, queueOffset } = message
+  const fields = { consumerGroup: group, topic, queueId, offset: queueOffset }
+  const reported = requests.invoke(address, RequestCode.GET_DELIVERY_STATE, { fields }, options).then(({ body }) => {
+    const state = ResponseBody.parse('the delivery state', body)
+    return {
+      stage: state.text('stage') as Delivery['stage'],
+      ...state.numbers(['redeliveries', 'visibleAt']),
+      failure: decodeFailure(state.text('failure') || undefined)
+    }
+  })
+  return orIfUnsupported<Delivery>(reported, async () => {
+    const { brokerApi } = requests.instance
+    const offset = await brokerApi.queryConsumerOffset(address, group, queueOf(message), requests.limits(options))
+    const stage = offset === undefined ? 'noOffset' : offset.gt(queueOffset) ? 'offsetPassed' : 'waiting'
+    return { stage, redeliveries: 0 }
+  })
+}

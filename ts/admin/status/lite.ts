@@ -1,0 +1,43 @@
+/** The state of a message in the groups that consume lite topics. */
+import type { MessageExt } from '../../message/message-ext.js'
+import { isLiteGroupOf, readLiteGroupInfo, readParentInfo } from '../lite-groups.js'
+import { queueOf } from '../read-queue.js'
+import type { AdminCallOptions, AdminRequests } from '../requests.js'
+import { unlessRefused } from '../requests.js'
+import type { StoredCopy } from './copies.js'
+import type { Progress } from './types.js'
+
+/** The lite groups that may get a message. Apache's broker does not count them among the groups of the parent. */
+export async function liteGroupsOf(
+  requests: AdminRequests,
+  message: MessageExt,
+  options: AdminCallOptions
+): Promise<string[]> {
+  if (message.liteOffset === undefined) return []
+  const address = await requests.masterAddress(queueOf(message), options)
+  return (await unlessRefused(readParentInfo(requests, address, message.topic, options)))?.texts('groups') ?? []
+}
+
+/** Undefined unless the group is a lite group. Brokers report only its offset, so a message in flight counts as waiting. */
+export async function liteProgress(
+  requests: AdminRequests,
+  group: string,
+  { message, address }: StoredCopy,
+  options: AdminCallOptions
+): Promise<Progress | undefined> {
+  const { liteTopic, liteOffset: offset } = message
+  if (liteTopic === undefined || offset === undefined) return undefined
+  if (!(await isLiteGroupOf(requests, [{ address }], group, message.topic, options))) return undefined
+  const info = await readLiteGroupInfo(requests, address, { group, liteTopic }, options)
+  const expired: Progress = { state: 'unknown', attempts: 0, detail: `lite topic ${liteTopic} has expired` }
+  if (info.number('totalLagCount') < 0) return expired
+  if (info.members['liteTopicOffsetWrapper'] === undefined)
+    return { ...expired, detail: `the group does not read lite topic ${liteTopic} now` }
+  const { consumerOffset, brokerOffset } = info
+    .object('liteTopicOffsetWrapper')
+    .numbers(['consumerOffset', 'brokerOffset'])
+  if (offset < consumerOffset) return { state: 'done', attempts: 1 }
+  // A name that has expired begins again at offset 0.
+  const isOlder = offset >= brokerOffset || info.number('earliestUnconsumedTimestamp') > message.storeTimestamp
+  return isOlder ? expired : { state: 'waiting', attempts: 0 }
+}

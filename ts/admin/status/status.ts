@@ -1,0 +1,181 @@
+import { InvalidArgumentError, quoted, toError } from '../../errors.js'
+import { MessageExt } from '../../message/message-ext.js'
+import { KEY_SEPARATOR } from '../../message/properties.js'
+import { retryTopicOf } from '../../message/topics.js'
+import { ORIGINAL_MSG_ID } from '../message-content.js'
+import { queueOf } from '../read-queue.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests.js'
+import { unlessRefused } from '../requests.js'
+import type { CopyQuery, StoredCopy } from './copies.js'
+import { findCopies, newestOf } from './copies.js'
+import { GroupView } from './group-view.js'
+import { liteGroupsOf } from './lite.js'
+import type { MessageStatus, Progress } from './types.js'
+
+/** Selects the messages of `status()`. */
+export type MessageLookup =
+  /** A `msgId` or an `offsetMsgId`. */
+  | { readonly id: string }
+  /** One of their `keys`. It finds the newest 32 on each broker. */
+  | { readonly key: string }
+  /** A message that `Admin` has read, or one of its retries or dead letters. */
+  | { readonly message: MessageExt }
+
+/** The options of `status()`. */
+export interface StatusOptions extends AdminCallOptions {
+  /** Only this group. @default all groups of the topic */
+  readonly group?: string | undefined
+}
+
+/** The calls of `Admin` that find messages. */
+export interface StatusSources {
+  groups(topic: string, options: AdminCallOptions): Promise<string[]>
+  find(topic: string, id: string, options: AdminCallOptions): Promise<MessageExt | undefined>
+  findByKey(topic: string, key: string, options: AdminCallOptions): Promise<MessageExt[]>
+  read(topic: string, options: AdminCallOptions & { readonly begin: number }): AsyncIterable<MessageExt>
+}
+
+/** No index has the id that a replay came from, so one without a key is searched among this many messages after its letter. */
+const REPLAY_SEARCH_MESSAGES = 10_000
+
+/** One call of `status()`. */
+export class StatusQuery {
+  readonly #requests: AdminRequests
+  readonly #sources: StatusSources
+  readonly #topic: string
+  readonly #group: string | undefined
+  readonly #options: AdminCallOptions
+  readonly #views = new Map<string, Promise<GroupView>>()
+  #masters: readonly BrokerAt[] = []
+
+  constructor(requests: AdminRequests, sources: StatusSources, topic: string, { group, signal }: StatusOptions) {
+    this.#requests = requests
+    this.#sources = sources
+    this.#topic = topic
+    this.#group = group
+    this.#options = { signal }
+  }
+
+  async run(lookup: MessageLookup): Promise<MessageStatus[]> {
+    checkLookup(lookup)
+    this.#masters = await this.#requests.mastersOf(this.#topic, this.#options)
+    const groups = this.#group === undefined ? await this.#sources.groups(this.#topic, this.#options) : [this.#group]
+    const found = await this.#resolve(lookup, groups)
+    return (await Promise.all([...found].map(([msgId, stored]) => this.#statusOf(msgId, stored, groups)))).flat()
+  }
+
+  /** The ids that may match, oldest first, each with its message if that is in the topic. */
+  async #resolve(lookup: MessageLookup, groups: readonly string[]): Promise<Map<string, MessageExt | undefined>> {
+    const { key, id, message } = lookup as { key?: string; id?: string; message?: MessageExt }
+    let records: MessageExt[]
+    if (key === undefined) {
+      const record = message ?? (await this.#sources.find(this.#topic, id!, this.#options))
+      if (record === undefined) return new Map([[id!, undefined]])
+      records = [record]
+    } else {
+      // In the order in which a message moves, so that none is missed. Dead letters may outlive their originals.
+      records = (await this.#delayed({ key })).map(copy => copy.message)
+      records.push(...(await this.#sources.findByKey(this.#topic, key, this.#options)))
+      const copies = await Promise.all(
+        groups.map(group => unlessRefused(this.#view(group).then(view => view.copies({ key }))))
+      )
+      records.push(...copies.flatMap(each => each ?? []).map(copy => copy.message))
+    }
+    const found = new Map<string, MessageExt | undefined>()
+    for (const record of records.sort((a, b) => a.bornTimestamp - b.bornTimestamp)) {
+      found.set(record.msgId, found.get(record.msgId) ?? (record.topic === this.#topic ? record : undefined))
+    }
+    return found
+  }
+
+  async #statusOf(msgId: string, known: MessageExt | undefined, groups: readonly string[]): Promise<MessageStatus[]> {
+    // Before the topic, or a message that becomes due in between would be in neither.
+    const delay = known === undefined ? delayOf(await this.#delayed({ msgId })) : undefined
+    const stored = known ?? (await this.#sources.find(this.#topic, msgId, this.#options))
+    if (stored === undefined && delay !== undefined)
+      return groups.length === 0 ? [{ msgId, ...delay }] : groups.map(group => ({ msgId, group, ...delay }))
+    const lite = stored && this.#group === undefined ? await liteGroupsOf(this.#requests, stored, this.#options) : []
+    const all = [...new Set([...groups, ...lite])]
+    if (all.length === 0) return stored === undefined ? [] : [{ msgId, state: 'waiting', attempts: 0 }]
+    const statuses = await Promise.all(
+      all.map(async group => {
+        const progress = await this.#progressIn(group, msgId, stored).catch((error: unknown): Progress => {
+          // One group, such as one that the caller may not see, must not hide the others.
+          if (this.#group !== undefined || this.#options.signal?.aborted === true) throw error
+          return { state: 'unknown', attempts: 0, detail: toError(error).message }
+        })
+        return progress === undefined ? [] : [{ msgId, group, ...progress }]
+      })
+    )
+    return statuses.flat()
+  }
+
+  /** @param earlier the ids that this one has replayed */
+  async #progressIn(
+    group: string,
+    msgId: string,
+    stored: MessageExt | undefined,
+    earlier: readonly string[] = []
+  ): Promise<Progress | undefined> {
+    const view = await this.#view(group)
+    const address = stored && (await this.#requests.masterAddress(queueOf(stored), this.#options))
+    const { progress, replayed } = (await view.follow(msgId, stored && { message: stored, address: address! })) ?? {}
+    if (progress === undefined || replayed === undefined) return progress
+    const ids = [...earlier, msgId]
+    const replay = await this.#findReplay(view, replayed, ids)
+    const later =
+      replay && (await this.#progressIn(group, replay.msgId, replay.topic === this.#topic ? replay : undefined, ids))
+    if (later === undefined) return { ...progress, detail: 'replayed since, as a message that was not found' }
+    const { attempts, failure } = progress
+    return { ...(failure && { failure }), replayedAs: replay!.msgId, ...later, attempts: attempts + later.attempts }
+  }
+
+  /** The first copy of a dead letter, in the topic or in the group's retry topic. */
+  async #findReplay(view: GroupView, letter: MessageExt, known: readonly string[]): Promise<MessageExt | undefined> {
+    const firstId = letter.getProperty(ORIGINAL_MSG_ID) ?? letter.msgId
+    const begin = letter.storeTimestamp
+    const isReplay = (each: MessageExt): boolean =>
+      each.getProperty(ORIGINAL_MSG_ID) === firstId && each.storeTimestamp >= begin && !known.includes(each.msgId)
+    const key = letter.keys?.split(KEY_SEPARATOR).find(each => each !== '')
+    if (key !== undefined) {
+      const resent = await this.#sources.findByKey(this.#topic, key, this.#options)
+      const found = [...resent, ...(await view.copies({ key })).map(copy => copy.message)].find(isReplay)
+      if (found !== undefined) return found
+    }
+    const search = async (topic: string): Promise<MessageExt | undefined> => {
+      let left = REPLAY_SEARCH_MESSAGES
+      for await (const each of this.#sources.read(topic, { ...this.#options, begin })) {
+        if (isReplay(each)) return each
+        if (--left === 0) break
+      }
+      return undefined
+    }
+    return (await unlessRefused(search(retryTopicOf(view.group)))) ?? unlessRefused(search(this.#topic))
+  }
+
+  #delayed(by: CopyQuery['by']): Promise<StoredCopy[]> {
+    return findCopies(this.#requests, this.#masters, { topic: this.#topic, by }, this.#options)
+  }
+
+  #view(group: string): Promise<GroupView> {
+    const view = this.#views.get(group) ?? GroupView.open(this.#requests, group, this.#topic, this.#masters, this.#options)
+    this.#views.set(group, view)
+    return view
+  }
+}
+
+/** The state of a message that is not in its topic, from its delayed records. A recall is such a record too. */
+function delayOf(records: readonly StoredCopy[]): Progress | undefined {
+  if (records.some(({ message }) => message.getProperty('TIMER_DEL_UNIQKEY') !== undefined))
+    return { state: 'recalled', attempts: 0 }
+  const pending = newestOf(records)?.pending
+  return pending && { state: 'scheduled', attempts: 0, ...(pending.dueAt && { nextAttemptAt: pending.dueAt }) }
+}
+
+function checkLookup(lookup: MessageLookup): void {
+  const given = Object.entries(lookup ?? {}).filter(([, value]) => value !== undefined)
+  const [name, value] = given.length === 1 ? given[0]! : []
+  const isText = (name === 'id' || name === 'key') && typeof value === 'string' && value !== ''
+  if (isText || (name === 'message' && value instanceof MessageExt)) return
+  throw new InvalidArgumentError(`status() needs one of { id }, { key } and { message }, not ${quoted(lookup)}`)
+}

@@ -1,0 +1,31 @@
+/** The limits of a group as a broker reports them. The console's page uses this too, so it imports nothing. */
+
+/** The limits of a group on a broker, and whether they keep its messages waiting. */
+export interface GroupLimitState {
+  /** How many messages its consumers may hold at a time. */
+  readonly maxInFlight?: number
+  /** Deliveries per second. */
+  readonly rateLimit?: number
+  /** The limit that is used up. */
+  readonly reached?: 'maxInFlight' | 'rateLimit'
+}
+
+/** Reads the JSON of a broker; undefined for a group without limits. */
+export function limitStateOf(reported: unknown): GroupLimitState | undefined {
+  if (typeof reported !== 'object' || reported === null) return undefined
+  const { maxInFlight, rateLimit, reached } = reported as Record<string, unknown>
+  return {
+    ...(typeof maxInFlight === 'number' && { maxInFlight }),
+    ...(typeof rateLimit === 'number' && { rateLimit }),
+    ...((reached === 'maxInFlight' || reached === 'rateLimit') && { reached })
+  }
+}
+
+/** `5 in flight, 0.1/s`; empty without limits. With `only`, just that limit. */
+export function limitsText(limits: GroupLimitState, only?: GroupLimitState['reached']): string {
+  const { maxInFlight, rateLimit } = limits
+  return [
+    ...(maxInFlight === undefined || only === 'rateLimit' ? [] : [`${maxInFlight} in flight`]),
+    ...(rateLimit === undefined || only === 'maxInFlight' ? [] : [`${Number(rateLimit.toPrecision(7))}/s`])
+  ].join(', ')
+}
