@@ -94,7 +94,11 @@ describe('the limits of a group', () => {
   it('do not count a job that waits for its retry, with or without a reason', async () => {
     const topic = await create('Failing', { maxInFlight: 1 }, 3)
     const consumeFromWhere = 'CONSUME_FROM_FIRST_OFFSET'
-    await using consumer = new SimpleConsumer({ namesrvAddr: server.nameServerAddress, consumerGroup: topic, consumeFromWhere })
+    await using consumer = new SimpleConsumer({
+      namesrvAddr: server.nameServerAddress,
+      consumerGroup: topic,
+      consumeFromWhere
+    })
     consumer.subscribe(topic)
     await consumer.start()
     for (const error of [undefined, new Error('down'), undefined]) {
@@ -133,7 +137,12 @@ describe('the limits of a group', () => {
     const counts = []
     for (const { systemProperties } of [simple, pushed[0]]) {
       const { receiptHandle } = systemProperties
-      const request = { topic: { name: topic }, group: { name: topic }, receiptHandle, invisibleDuration: { seconds: 600 } }
+      const request = {
+        topic: { name: topic },
+        group: { name: topic },
+        receiptHandle,
+        invisibleDuration: { seconds: 600 }
+      }
       assert.equal(await client.code('ChangeInvisibleDuration', request), 'OK')
       counts.push((await receive({})).length)
     }
@@ -144,7 +153,10 @@ describe('the limits of a group', () => {
     const topic = await create('Pulled', { maxInFlight: 1 }, 3)
     await using consumer = await TestConsumer.start(server, { topic, consumerGroup: topic })
     await consumer.untilReceived(3)
-    assert.match(String(await findings(topic)), /the limits of group Pulled \(1 in flight\) do not apply to its members/)
+    assert.match(
+      String(await findings(topic)),
+      /the limits of group Pulled \(1 in flight\) do not apply to its members/
+    )
   })
 
   it('are refused before any change by a broker that has none', async () => {

@@ -32,18 +32,32 @@ describe('a consumer that makes no progress', { concurrency: true }, () => {
 
   const queuesOf = async ({ consumer }: TestConsumer): Promise<QueueHealth[]> =>
     (await consumer.health()).queues.filter(({ messageQueue }) => !messageQueue.topic.startsWith('%'))
-  const findings = async (group: string) => String((await examineGroup(admin, group, undefined, 1)).map(({ what }) => what))
+  const findings = async (group: string) =>
+    String((await examineGroup(admin, group, undefined, 1)).map(({ what }) => what))
 
   it('blames the listener when all POP workers hang, and not a rate limit in pull mode', async () => {
     await using paced = await start('Paced', { rateLimit: { max: 1, intervalMs: 600_000 } })
     await paced.untilReceived(1)
     const { passed, open } = gateway()
     const listener = () => passed
-    await using hanging = await start('Hanging', { consumeMode: 'POP', consumeThreadMax: 2, invisibleTimeMs: 5_000, listener })
-    const states = async (of: TestConsumer) => (await queuesOf(of)).map(({ heldUpBy, limitedBy }) => [heldUpBy, limitedBy])
+    await using hanging = await start('Hanging', {
+      consumeMode: 'POP',
+      consumeThreadMax: 2,
+      invisibleTimeMs: 5_000,
+      listener
+    })
+    const states = async (of: TestConsumer) =>
+      (await queuesOf(of)).map(({ heldUpBy, limitedBy }) => [heldUpBy, limitedBy])
     assert.ok((await queuesOf(hanging)).every(({ heldUpBy }) => heldUpBy === undefined))
-    await until('it is held up', async () => (await queuesOf(hanging)).every(({ heldUpBy }) => heldUpBy === 'listener'), { everyMs: 500 })
-    assert.match(await findings('Hanging'), /^all workers of member .* of group Hanging may hang: a listener call has run for/)
+    await until(
+      'it is held up',
+      async () => (await queuesOf(hanging)).every(({ heldUpBy }) => heldUpBy === 'listener'),
+      { everyMs: 500 }
+    )
+    assert.match(
+      await findings('Hanging'),
+      /^all workers of member .* of group Hanging may hang: a listener call has run for/
+    )
     assert.deepEqual(await states(paced), [
       [undefined, 'rateLimit'],
       [undefined, 'rateLimit']

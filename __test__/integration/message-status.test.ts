@@ -18,7 +18,7 @@ describe('the status of a message', () => {
   let producer: Producer
 
   before(async () => {
-    server = await startServer({ clock })
+    server = await startServer({ clock, config: { recallMessageEnable: true } })
     admin = new Admin({ namesrvAddr: server.nameServerAddress })
     await admin.start()
     producer = await startProducer(server)
@@ -34,7 +34,12 @@ describe('the status of a message', () => {
   }
 
   /** The group has the topic's name. */
-  function reaches(topic: string, lookup: MessageLookup, state: MessageState, attempts: number): Promise<MessageStatus> {
+  function reaches(
+    topic: string,
+    lookup: MessageLookup,
+    state: MessageState,
+    attempts: number
+  ): Promise<MessageStatus> {
     const check = async (): Promise<MessageStatus> => {
       const [status] = await admin.messages.status(topic, lookup, { group: topic })
       assert.deepEqual([status?.state, status?.attempts], [state, attempts])
@@ -53,7 +58,7 @@ describe('the status of a message', () => {
         await reaches(topic, lookup, 'waiting', 0)
         const gates = [gateway(), gateway()]
         let calls = 0
-        await using _worker = await TestConsumer.start(server, {
+        await using worker = await TestConsumer.start(server, {
           ...QUICK,
           topic,
           consumerGroup: topic,
@@ -74,6 +79,9 @@ describe('the status of a message', () => {
         gates[1]!.open()
         assert.equal((await reaches(topic, lookup, 'dead', 2)).failure?.message, 'call 2: refused')
         await until('it is replayed', async () => (await admin.messages.replay(topic, { onlyGroup })) === 1)
+        await worker.untilReceived(1)
+        // A pull consumer would first commit after ten seconds.
+        await worker.consumer.shutdown()
         const { msgId, replayedAs } = await reaches(topic, lookup, 'done', 3)
         assert.ok(msgId === id && replayedAs !== undefined && replayedAs !== id)
         const [track] = await admin.messages.track((await admin.messages.find(topic, id))!)
@@ -107,7 +115,13 @@ describe('the status of a message', () => {
     const topic = await create('Shown')
     const { msgId } = await producer.send({ topic, body: 'x', keys: 'k' })
     const listener = (): never => assert.fail(new RangeError('too large'))
-    await using _worker = await TestConsumer.start(server, { ...QUICK, topic, consumerGroup: topic, consumeMode: 'POP', listener })
+    await using _worker = await TestConsumer.start(server, {
+      ...QUICK,
+      topic,
+      consumerGroup: topic,
+      consumeMode: 'POP',
+      listener
+    })
     const status = await reaches(topic, { id: msgId }, 'retrying', 1)
     await using command = cli('messages', 'status', '-t', topic, '--key', 'k', '-n', server.nameServerAddress)
     await command.exited()
@@ -127,7 +141,11 @@ it('a restart keeps which jobs are running, retrying and done, and the last erro
     await using producer = await startProducer(server)
     for (const body of ['running', 'retrying', 'done']) await producer.send({ topic: 'Jobs', body, keys: body })
     const options = { consumerGroup: 'workers', consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' } as const
-    await using worker = new SimpleConsumer({ namesrvAddr: server.nameServerAddress, invisibleTimeMs: 600_000, ...options })
+    await using worker = new SimpleConsumer({
+      namesrvAddr: server.nameServerAddress,
+      invisibleTimeMs: 600_000,
+      ...options
+    })
     worker.subscribe('Jobs')
     await worker.start()
     let count = 0

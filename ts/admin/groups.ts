@@ -100,7 +100,11 @@ export class GroupAdmin {
    * @throws RouteError if a selected broker, or every broker, lacks the group; nothing is changed
    * @throws NotSupportedError for a limit on Apache's broker, BrokerError for one on a lite group
    */
-  async update(group: string, settings: GroupSettings & GroupLimitSettings & LiteGroupSettings, where: BrokerChoice = {}): Promise<void> {
+  async update(
+    group: string,
+    settings: GroupSettings & GroupLimitSettings & LiteGroupSettings,
+    where: BrokerChoice = {}
+  ): Promise<void> {
     const { liteParent: _parent, liteMode: _mode, maxInFlight: _max, rateLimit: _rate, ...others } = settings
     const changes = givenGroupSettings(others)
     const brokers = await this.#requests.chosenOrAll(where, 'shared')
@@ -113,7 +117,12 @@ export class GroupAdmin {
     const attributes = present
       .map(config => config?.textEntries('attributes'))
       .map(own => own && { ...liteAttributeChanges(group, settings, own), ...limitAttributeChanges(settings, own) })
-    if (setsLimit(settings)) await this.#checkHasLimits(group, brokers.filter(broker => !missing.includes(broker)), where)
+    if (setsLimit(settings))
+      await this.#checkHasLimits(
+        group,
+        brokers.filter(broker => !missing.includes(broker)),
+        where
+      )
     await Promise.all(
       brokers.map(async ({ address }, at) => {
         const config = present[at]

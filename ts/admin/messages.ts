@@ -62,12 +62,7 @@ export class MessageAdmin {
   readonly #offsets: OffsetAdmin
   readonly #clients: ClientAdmin
 
-  constructor(
-    requests: AdminRequests,
-    topics: TopicAdmin,
-    offsets: OffsetAdmin,
-    clients: ClientAdmin
-  ) {
+  constructor(requests: AdminRequests, topics: TopicAdmin, offsets: OffsetAdmin, clients: ClientAdmin) {
     this.#requests = requests
     this.#topics = topics
     this.#offsets = offsets

@@ -63,7 +63,13 @@ export async function trackMessage(
   const { brokerName, msgId, topic } = message
   const address = await requests.masterAddress(queueOf(message), options)
   const isOwnRetry = topic === retryTopicOf(group)
-  const view = await GroupView.open(requests, group, isOwnRetry ? topicOf(message) : topic, [{ brokerName, address }], options)
+  const view = await GroupView.open(
+    requests,
+    group,
+    isOwnRetry ? topicOf(message) : topic,
+    [{ brokerName, address }],
+    options
+  )
   const { progress, isLite } = (await view.follow(msgId, { message, address }))!
   const { state, attempts, failure, detail = state === 'running' ? state : undefined } = progress
   const result = { trackType: TRACK_TYPES[state], ...(detail !== undefined && { detail }), ...(failure && { failure }) }

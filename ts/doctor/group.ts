@@ -128,7 +128,11 @@ export async function judgeGroup(
   ]
   if (findings.length > 0) return findings
   const limit = blockingLimit(progress.reported)
-  const state = broadcasts ? 'each keeps its own offsets' : limit === undefined ? waiting : `${waiting} at its limit of ${limit}`
+  const state = broadcasts
+    ? 'each keeps its own offsets'
+    : limit === undefined
+      ? waiting
+      : `${waiting} at its limit of ${limit}`
   return [ok(`group ${group} has ${counted(members.connections.length, 'member')}, and ${state}`)]
 }
 

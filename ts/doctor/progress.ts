@@ -178,7 +178,9 @@ export function backlogFindings(group: string, before: Progress | undefined, aft
     return [
       warning(
         `${waiting}, and is stuck at a message ${age} in ${namesOf(stuck)}${cause}`,
-        limit !== undefined ? `check whether the listener hangs; if not, ${raise}` : `check whether the listener hangs or keeps failing: ${after.reported.pop ? 'the members are not receiving from these queues' : 'an offset stays at the oldest unfinished message'}`
+        limit !== undefined
+          ? `check whether the listener hangs; if not, ${raise}`
+          : `check whether the listener hangs or keeps failing: ${after.reported.pop ? 'the members are not receiving from these queues' : 'an offset stays at the oldest unfinished message'}`
       )
     ]
   }
@@ -188,7 +190,9 @@ export function backlogFindings(group: string, before: Progress | undefined, aft
   return [
     warning(
       `${waiting}, ${grouped(grown)} more than ${span(after.atMs - before.atMs)} ago${cause}`,
-      limit !== undefined ? raise : `add members${isLite(after) ? '' : ' while there are more queues than members'}, raise the concurrency, or make the listener faster`
+      limit !== undefined
+        ? raise
+        : `add members${isLite(after) ? '' : ' while there are more queues than members'}, raise the concurrency, or make the listener faster`
     )
   ]
 }

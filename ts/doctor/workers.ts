@@ -31,8 +31,8 @@ export function unlimitedMembers(group: string, { progress, members, infos }: Gr
 export function hangingWorkers(group: string, members: readonly Member[]): Finding[] {
   return members.flatMap(({ clientId, info }) => {
     if (isError(info)) return []
-    const [slow, longestMs, workers] = [SLOW_CALLS_PROPERTY, LONGEST_CALL_PROPERTY, 'PROP_THREADPOOL_CORE_SIZE'].map(name =>
-      Number(info.properties[name] ?? 0)
+    const [slow, longestMs, workers] = [SLOW_CALLS_PROPERTY, LONGEST_CALL_PROPERTY, 'PROP_THREADPOOL_CORE_SIZE'].map(
+      name => Number(info.properties[name] ?? 0)
     ) as [number, number, number]
     if (!(slow > 0)) return []
     const who = slow < workers ? `${slow} of ${counted(workers, 'worker')}` : 'all workers'

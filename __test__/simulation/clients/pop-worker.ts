@@ -119,7 +119,10 @@ export class PopWorker {
     const held = this.jobs.filter(isHeld)
     trace.count('popped under a limit', `${held.length} of ${maxInFlight}`)
     if (held.length <= maxInFlight) return
-    throw new Violation('limit', `the worker holds ${held.map(({ message }) => message.id)}, and may hold ${maxInFlight}`)
+    throw new Violation(
+      'limit',
+      `the worker holds ${held.map(({ message }) => message.id)}, and may hold ${maxInFlight}`
+    )
   }
 
   async #checkNotHidden(message: SentMessage): Promise<void> {

@@ -59,7 +59,9 @@ export async function findCopies(
 ): Promise<StoredCopy[]> {
   const found = await Promise.all(
     brokers.map(broker =>
-      orIfUnsupported(queryCopies(requests, broker, query, options), () => queryEachTopic(requests, broker, query, options))
+      orIfUnsupported(queryCopies(requests, broker, query, options), () =>
+        queryEachTopic(requests, broker, query, options)
+      )
     )
   )
   return found.flat()

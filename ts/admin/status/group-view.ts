@@ -60,7 +60,13 @@ export class GroupView {
   ): Promise<GroupView> {
     const all = [...ofTopic, ...(await requests.mastersOfGroup(group, options))]
     const brokers = [...new Map(all.map(broker => [broker.address, broker])).values()]
-    return new GroupView(requests, [group, topic], brokers, await readMembers(requests, brokers, group, options), options)
+    return new GroupView(
+      requests,
+      [group, topic],
+      brokers,
+      await readMembers(requests, brokers, group, options),
+      options
+    )
   }
 
   /** The group's retries and dead letters with this id or key. */
@@ -151,7 +157,11 @@ export class GroupView {
         return { state: 'done', ...started }
       case 'offsetPassed':
         if (pops || popRetryTopics(this.group, this.topic).includes(topic))
-          return { state: 'unknown', ...started, detail: 'delivered by POP; this broker does not report acknowledgements' }
+          return {
+            state: 'unknown',
+            ...started,
+            detail: 'delivered by POP; this broker does not report acknowledgements'
+          }
         if (this.members !== undefined) return { state: 'done', ...started }
         return { state: 'done', ...started, detail: 'or in flight, if the group uses POP: this broker does not say' }
       default:

@@ -158,7 +158,8 @@ export class StatusQuery {
   }
 
   #view(group: string): Promise<GroupView> {
-    const view = this.#views.get(group) ?? GroupView.open(this.#requests, group, this.#topic, this.#masters, this.#options)
+    const view =
+      this.#views.get(group) ?? GroupView.open(this.#requests, group, this.#topic, this.#masters, this.#options)
     this.#views.set(group, view)
     return view
   }

@@ -91,7 +91,11 @@ function settings(command: Command): Command {
     .option('--no-orderly', 'mark the group as unordered')
     .option('--enabled', 'allow the group to consume')
     .option('--no-enabled', 'stop deliveries to the group')
-    .option('--max-in-flight <n>', 'messages that its POP and gRPC consumers may hold at a time, per broker', whole(1, 1_000_000))
+    .option(
+      '--max-in-flight <n>',
+      'messages that its POP and gRPC consumers may hold at a time, per broker',
+      whole(1, 1_000_000)
+    )
     .option('--no-max-in-flight', 'remove that limit')
     .option('--rate-limit <n>', 'deliveries per second to its POP and gRPC consumers, per broker: 50, 0.1', positive)
     .option('--no-rate-limit', 'remove that limit')
@@ -132,7 +136,14 @@ function settingLines<Config extends GroupConfig>(
   ])
   return tableOr(
     empty,
-    [title, 'ENABLED', 'ORDERLY', 'RETRIES', ...(hasLimits ? ['LIMITS'] : []), ...(hasLite ? ['LITE PARENT', 'MODE'] : [])],
+    [
+      title,
+      'ENABLED',
+      'ORDERLY',
+      'RETRIES',
+      ...(hasLimits ? ['LIMITS'] : []),
+      ...(hasLite ? ['LITE PARENT', 'MODE'] : [])
+    ],
     rows,
     width
   )
@@ -210,7 +221,9 @@ function settingsOf(options: Options): GroupSettings & GroupLimitSettings & Lite
 }
 
 function limitNote({ maxInFlight, rateLimit }: Options): string {
-  return maxInFlight || rateLimit ? '; each broker applies its limits to POP and gRPC consumers, not to those in pull mode' : ''
+  return maxInFlight || rateLimit
+    ? '; each broker applies its limits to POP and gRPC consumers, not to those in pull mode'
+    : ''
 }
 
 async function create(group: string, options: Options): Promise<void> {

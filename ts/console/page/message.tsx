@@ -103,7 +103,12 @@ function Groups({ position }: { readonly position: Readonly<Record<string, strin
     <>
       <h2>Groups</h2>
       <Alert error={error} />
-      <Table columns={STATUS_COLUMNS} rows={data} keyOf={({ group = '' }) => group} empty="No group consumes this topic." />
+      <Table
+        columns={STATUS_COLUMNS}
+        rows={data}
+        keyOf={({ group = '' }) => group}
+        empty="No group consumes this topic."
+      />
     </>
   )
 }

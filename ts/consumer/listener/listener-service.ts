@@ -100,7 +100,10 @@ export abstract class ListenerService<From extends Source, Context extends CallC
     const nowMs = timers.now()
     const calls = this.workers
       .filter(({ waitsSinceMs }) => waitsSinceMs > 0)
-      .map(({ source, waitsSinceMs }) => ({ messageQueue: source!.processQueue.messageQueue, runningMs: nowMs - waitsSinceMs }))
+      .map(({ source, waitsSinceMs }) => ({
+        messageQueue: source!.processQueue.messageQueue,
+        runningMs: nowMs - waitsSinceMs
+      }))
     return { concurrency: this.concurrency, calls, isRateLimited: this.limiter?.isNearlyUsed() === true }
   }
 

@@ -150,7 +150,8 @@ async function healthOfReader(
   const { messageCount, heldSinceMs, lastConsumeTimestamp } = processQueue
   const listener = member.arrivals.listenerState?.()
   const isLimited = messageCount > 0 && listener?.isRateLimited === true && !hasSlowCall(listener, messageQueue)
-  const isStuck = messageCount > 0 && !isLimited && timers.now() - Math.max(heldSinceMs, lastConsumeTimestamp) >= IDLE_MS
+  const isStuck =
+    messageCount > 0 && !isLimited && timers.now() - Math.max(heldSinceMs, lastConsumeTimestamp) >= IDLE_MS
   const isPaused = member.suspended || member.arrivals.isPaused?.(processQueue) === true
   const max = end.offset ?? (error === undefined ? reader.maxOffset : undefined)
   return {
@@ -192,7 +193,9 @@ async function healthOfShared(
   if (!health.lag || health.error !== undefined) return result
   if (listener?.isRateLimited === true) return { ...result, limitedBy: 'rateLimit' }
   const reached = await limitAt(shared.mq.brokerName)
-  return reached === undefined ? result : { ...result, limitedBy: reached === 'rateLimit' ? 'groupRateLimit' : 'groupMaxInFlight' }
+  return reached === undefined
+    ? result
+    : { ...result, limitedBy: reached === 'rateLimit' ? 'groupRateLimit' : 'groupMaxInFlight' }
 }
 
 /** −1 if it is unknown. An `offsetStore` has no timeout of its own, and a health check must not hang. */

@@ -12,8 +12,8 @@ export interface SharedQueue {
 /** Receives a member's messages with POP. It takes the place of the rebalance: such a member owns no queues or offsets. */
 export interface Popping {
   readonly queues: readonly SharedQueue[]
-  /** What its pops ask for. */
-  readonly invisibleTimeMs: number
+  /** What its pops ask for. Absent for lite topics, whose lag shows a call that hangs. */
+  readonly invisibleTimeMs?: number
   /** @throws NotSupportedError if a broker has no POP, BrokerError if it rejects a filter */
   start(): Promise<void>
   /** A subscribed topic does not exist yet, so a new group must not skip its first messages. */

@@ -175,7 +175,14 @@ export class PopRequests {
     const { brokerName } = old
     const code = RequestCode.CHANGE_MESSAGE_INVISIBLETIME
     const failure = change.failure && encodeFailure(change.failure)
-    const fields = { ...this.#handle(old, offset), invisibleTime, suspend, failure, ...(renews && { renews }), ...(failed && { failed }) }
+    const fields = {
+      ...this.#handle(old, offset),
+      invisibleTime,
+      suspend,
+      failure,
+      ...(renews && { renews }),
+      ...(failed && { failed })
+    }
     const limits = this.#instance.waitOptions()
     const response = await this.#instance.brokerApi.invoke(
       this.#instance.requireMaster(brokerName),

@@ -70,7 +70,12 @@ pub struct LimitReport {
 
 impl Groups {
     /// An orderly pop passes its `attempt_id`: a batch with that id never reached its client, and must not block its own repetition.
-    pub(crate) fn allowance<'a>(&'a self, group: &'a str, limits: GroupLimits, attempt_id: Option<&str>) -> Allowance<'a> {
+    pub(crate) fn allowance<'a>(
+        &'a self,
+        group: &'a str,
+        limits: GroupLimits,
+        attempt_id: Option<&str>,
+    ) -> Allowance<'a> {
         let (mut windows, clock) = (self.limit_locks.lock(group), &self.writer.clock);
         let (now, mut by_in_flight, mut by_rate, mut grows_at) = (clock.uptime(), usize::MAX, usize::MAX, None);
         if let Some(max) = limits.max_in_flight {
@@ -93,8 +98,10 @@ impl Groups {
         let limits = limits_of(&self.writer, group)?;
         let allowance = self.allowance(group, limits, None);
         // A busy window frees a few messages in every millisecond, which held pops take a moment later.
-        let is_rate_used = limits.rate_limit.is_some_and(|rate| allowance.by_rate <= Quota::per_second(rate).count / 10);
-        let reached = if allowance.by_in_flight == 0 { Some("maxInFlight") } else { is_rate_used.then_some("rateLimit") };
+        let is_rate_used =
+            limits.rate_limit.is_some_and(|rate| allowance.by_rate <= Quota::per_second(rate).count / 10);
+        let reached =
+            if allowance.by_in_flight == 0 { Some("maxInFlight") } else { is_rate_used.then_some("rateLimit") };
         Some(LimitReport { limits, reached })
     }
 }

@@ -15,14 +15,17 @@ pub(super) struct Quota {
 
 impl Quota {
     pub(super) fn per_second(rate: f64) -> Self {
-        Self { count: rate.ceil() as usize, window: Duration::from_millis((rate.ceil() * 1_000.0 / rate).round() as u64) }
+        Self {
+            count: rate.ceil() as usize,
+            window: Duration::from_millis((rate.ceil() * 1_000.0 / rate).round() as u64),
+        }
     }
 }
 
 /// Holds when messages were delivered, and not when they stop counting, so that a changed rate applies at once.
 #[derive(Debug, Default)]
 pub(super) struct RateWindow {
-    /// Uptime and count, oldest first. Times are rounded up to milliseconds, which bounds the entries.
+    /// Uptime and count, oldest first. Those of one millisecond share the latest time, which bounds the entries.
     deliveries: VecDeque<(Duration, usize)>,
     used: usize,
 }
@@ -45,10 +48,9 @@ impl RateWindow {
     }
 
     pub(super) fn record(&mut self, count: usize, now: Duration) {
-        let at = Duration::from_millis(now.as_nanos().div_ceil(1_000_000) as u64);
         match self.deliveries.back_mut() {
-            Some((last, total)) if *last >= at => *total += count,
-            _ => self.deliveries.push_back((at, count)),
+            Some((last, total)) if last.as_millis() == now.as_millis() => (*last, *total) = (now, *total + count),
+            _ => self.deliveries.push_back((now, count)),
         }
         self.used += count;
     }

@@ -52,7 +52,9 @@ pub fn find(core: &Core, topic: &str, group: Option<&str>, key: IndexKey<'_>) ->
             break;
         }
         let due_ms = match &*message.topic {
-            names::RMQ_SYS_SCHEDULE_TOPIC => delay_levels::pending_until(&core.writer, &message).map_err(store_error)?,
+            names::RMQ_SYS_SCHEDULE_TOPIC => {
+                delay_levels::pending_until(&core.writer, &message).map_err(store_error)?
+            }
             names::TIMER_TOPIC => timer::pending_until(&core.writer, &message),
             _ => None,
         };
@@ -72,7 +74,8 @@ fn is_copy(core: &Core, message: &MessageRecord<'_>, topic: &str, group: Option<
         return false;
     }
     let Some(group) = group else { return place == topic };
-    let [origin, letter_origin] = properties::get_each(&message.properties, [name::RETRY_TOPIC, name::DLQ_ORIGIN_TOPIC]);
+    let [origin, letter_origin] =
+        properties::get_each(&message.properties, [name::RETRY_TOPIC, name::DLQ_ORIGIN_TOPIC]);
     let is_own = || retries::is_for(message.properties.as_bytes(), place, group);
     if place == names::dlq_topic(group) {
         origin.or(letter_origin).is_none_or(|origin| origin == topic)

@@ -251,7 +251,17 @@ impl<'a> Reading<'a> {
             ..Popped::default()
         };
         let max_messages = request.max_messages.min(MAX_MESSAGES);
-        Self { core, request, checked, moves_offsets, max_messages, records, popped, batches: Vec::new(), empty_reads: 0 }
+        Self {
+            core,
+            request,
+            checked,
+            moves_offsets,
+            max_messages,
+            records,
+            popped,
+            batches: Vec::new(),
+            empty_reads: 0,
+        }
     }
 
     fn read_topic(&mut self, topic: &'a PopTopic) -> Result<(), Refusal> {

@@ -147,7 +147,14 @@ pub fn retry_after<'a>(
     reason: Option<&str>,
 ) -> Result<(ReceiptHandle<'a>, Ticket), Refusal> {
     let failure = reason.filter(|reason| failure::is_valid(reason));
-    change(core, group, topic, handle, invisible_time, Redelivery { has_failed: true, failure, ..Redelivery::default() })
+    change(
+        core,
+        group,
+        topic,
+        handle,
+        invisible_time,
+        Redelivery { has_failed: true, failure, ..Redelivery::default() },
+    )
 }
 
 fn change<'a>(

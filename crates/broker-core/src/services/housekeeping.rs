@@ -41,7 +41,8 @@ pub(crate) fn expire(
             }
         }
         writer.stats.health.report_hanging();
-        Ok(writer.waiters.recheck_lines(now, writer.acks.expire(now).min(SECOND)))
+        let is_virtual = writer.clock.instant_at(Duration::ZERO).is_none();
+        Ok(writer.waiters.recheck_lines(now, writer.acks.expire(now).min(SECOND), is_virtual))
     }
 }
 

@@ -13,8 +13,8 @@ use super::permission::{
 };
 use super::{
     admin_groups, admin_offsets, admin_retention, admin_settings, admin_stats, admin_topics, admin_users,
-    call_consumer, clients, consume_stats, forward, lite, message_state, offsets, pop, pop_ack, pull, query, query_assignment,
-    query_queue, replication, reply_message, send,
+    call_consumer, clients, consume_stats, forward, lite, message_state, offsets, pop, pop_ack, pull, query,
+    query_assignment, query_queue, replication, reply_message, send,
 };
 
 /// How the gate and the batching treat a request.

@@ -167,7 +167,8 @@ pub(super) async fn change_invisible_duration(
         }
         let (handle, ticket) = with_in_flight(call, group, |mut in_flight| {
             // A push consumer leaves renewals to the broker, so it changes the time only to delay a retry.
-            let (core, has_failed) = (in_flight.core, in_flight.is_leased(&request.receipt_handle) && !request.suspend());
+            let (core, has_failed) =
+                (in_flight.core, in_flight.is_leased(&request.receipt_handle) && !request.suspend());
             in_flight.settle(&request.receipt_handle, |handle| match has_failed {
                 true => pop_ack::retry_after(core, group, topic, handle, ms, None),
                 false => pop_ack::change_invisible_time(core, group, topic, handle, ms, request.suspend()),

@@ -141,7 +141,8 @@ fn revive(checkpoints: &Checkpoints, due: &[Checkpoint]) -> Attempt {
             }
         }
         let closed = checkpoints.close(&mut *checkpoints.lock()?, &copied);
-        let freed: BTreeSet<_> = copied.iter().filter(|each| each.is_held()).map(|each| &each.source.name.group).collect();
+        let freed: BTreeSet<_> =
+            copied.iter().filter(|each| each.is_held()).map(|each| &each.source.name.group).collect();
         freed.into_iter().for_each(|group| limits::wake_limited(writer, group));
         closed?;
     }

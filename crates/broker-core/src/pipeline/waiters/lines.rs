@@ -224,7 +224,8 @@ impl QueueWaiters {
     }
 
     /// Serves the lines whose time has come. Returns when to call again, and to wake expired waiters: after at most `longest`.
-    pub(crate) fn recheck_lines(&self, now: Duration, longest: Duration) -> Duration {
+    /// A virtual clock may stop exactly at that time, so it is not rounded up then.
+    pub(crate) fn recheck_lines(&self, now: Duration, longest: Duration, is_virtual: bool) -> Duration {
         let keys = self.lines.lock().keys_in_turn(|line| line.recheck.at.is_some_and(|at| at <= now));
         self.serve(keys, &mut Vec::new());
         let mut lines = self.lines.lock();
@@ -234,6 +235,7 @@ impl QueueWaiters {
         });
         let pause = match times.chain(self.numbered.first_deadline()).min() {
             Some(next) if next <= now => Duration::ZERO,
+            Some(next) if is_virtual => (next - now).min(longest),
             Some(next) => (next - now).max(MIN_PAUSE).min(longest),
             None => longest,
         };

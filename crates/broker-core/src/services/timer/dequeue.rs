@@ -164,7 +164,8 @@ fn due_ms(message: &MessageRecord<'_>) -> i64 {
 /// When a message of the timer topic is due, in milliseconds since the epoch; `None` if the service has passed that time.
 pub(crate) fn pending_until(writer: &Writer, message: &MessageRecord<'_>) -> Option<i64> {
     let progress = writer.stats.timers.progress.lock();
-    Some(due_ms(message)).filter(|due_ms| *due_ms > progress.delivered_ms || message.queue_offset >= progress.queue_offset)
+    Some(due_ms(message))
+        .filter(|due_ms| *due_ms > progress.delivered_ms || message.queue_offset >= progress.queue_offset)
 }
 
 pub(super) fn roll_times(message: &MessageRecord<'_>) -> i64 {

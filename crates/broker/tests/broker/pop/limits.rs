@@ -12,7 +12,8 @@ const ORDERLY: [(&str, &str); 2] = [("order", "true"), ("maxMsgNums", "2")];
 
 impl Peer {
     pub fn change_attributes(&mut self, changes: &[(&str, &str)]) -> Received {
-        let attributes: serde_json::Map<_, _> = changes.iter().map(|(key, value)| ((*key).into(), json!(value))).collect();
+        let attributes: serde_json::Map<_, _> =
+            changes.iter().map(|(key, value)| ((*key).into(), json!(value))).collect();
         let body = json!({"groupName": "CG", "attributes": attributes}).to_string();
         self.call(UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, &[], body.as_bytes())
     }
