@@ -8,6 +8,9 @@ import { until } from '../interop/helpers/until.js'
 import type { ConsumerOptions } from './helpers/clients.js'
 import { TestConsumer, gateway, numbered, sendTexts, startProducer } from './helpers/clients.js'
 
+const queuesOf = async ({ consumer }: TestConsumer): Promise<QueueHealth[]> =>
+  (await consumer.health()).queues.filter(({ messageQueue }) => !messageQueue.topic.startsWith('%'))
+
 describe('a consumer that makes no progress', { concurrency: true }, () => {
   let server: Server
   let admin: Admin
@@ -30,8 +33,6 @@ describe('a consumer that makes no progress', { concurrency: true }, () => {
     return TestConsumer.start(server, { topic, consumerGroup: topic, onError() {}, ...options })
   }
 
-  const queuesOf = async ({ consumer }: TestConsumer): Promise<QueueHealth[]> =>
-    (await consumer.health()).queues.filter(({ messageQueue }) => !messageQueue.topic.startsWith('%'))
   const findings = async (group: string) =>
     String((await examineGroup(admin, group, undefined, 1)).map(({ what }) => what))
 

@@ -114,15 +114,15 @@ describe('the status of a message', () => {
   it('is printed by the command line, and shown by the console', async () => {
     const topic = await create('Shown')
     const { msgId } = await producer.send({ topic, body: 'x', keys: 'k' })
-    const listener = (): never => assert.fail(new RangeError('too large'))
-    await using _worker = await TestConsumer.start(server, {
+    await using worker = await TestConsumer.start(server, {
       ...QUICK,
       topic,
       consumerGroup: topic,
       consumeMode: 'POP',
-      listener
+      listener: () => assert.fail(new RangeError('too large'))
     })
     const status = await reaches(topic, { id: msgId }, 'retrying', 1)
+    assert.equal(status.failure?.clientId, worker.consumer.clientId)
     await using command = cli('messages', 'status', '-t', topic, '--key', 'k', '-n', server.nameServerAddress)
     await command.exited()
     assert.match(command.stdout, /Shown +retrying \(1 attempt; next at .*\) +RangeError: too large$/m)

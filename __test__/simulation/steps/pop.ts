@@ -6,6 +6,8 @@ import { audit } from '../oracle/audit.js'
 import type { World } from '../world.js'
 import { INDEX, pick, step } from './define.js'
 import { confirm, repairDisk } from './recovery.js'
+import { send } from './sends.js'
+import { TOPIC } from './topics.js'
 
 const LONGEST_INVISIBLE_MS = 10 * MINUTE
 const INVISIBLE_MS = fc.constantFrom(30 * SECOND, LONGEST_INVISIBLE_MS)
@@ -20,12 +22,17 @@ async function setLimits(world: World, limits: GroupLimitSettings): Promise<void
 }
 
 export const POP_STEPS = {
-  /** The worker then asks for more than it may hold. */
+  /** More is then sent, and asked for, than the worker may hold. */
   limitWorker: step(
     4,
-    fc.record({ maxInFlight: fc.constantFrom(1, 2, 5, null), rateLimit: fc.constantFrom(null, null, 3, 0.1) }),
-    async (world, limits) => {
-      await setLimits(world, { ...limits })
+    fc.record({
+      topic: TOPIC,
+      maxInFlight: fc.constantFrom(1, 2, 5, null),
+      rateLimit: fc.constantFrom(null, null, 3, 0.1)
+    }),
+    async (world, { topic, ...limits }) => {
+      await setLimits(world, limits)
+      await send(world, 'plain', 6, { topic })
       await world.worker.receive(32, LONGEST_INVISIBLE_MS)
     }
   ),

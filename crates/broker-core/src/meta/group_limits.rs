@@ -1,10 +1,9 @@
 //! The attributes that limit the pops of a whole group. Apache's broker has neither.
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use serde::Serialize;
-
-use super::attributes::Attributes;
 
 pub(super) const MAX_IN_FLIGHT: &str = "limit.inflight";
 pub(super) const RATE: &str = "limit.rate";
@@ -27,7 +26,7 @@ pub(crate) struct GroupLimits {
 
 impl GroupLimits {
     /// `None` for a group without limits.
-    pub(crate) fn of(attributes: &Attributes) -> Option<Self> {
+    pub(crate) fn of(attributes: &BTreeMap<String, String>) -> Option<Self> {
         let max_in_flight = attributes.get(MAX_IN_FLIGHT).and_then(|value| parse_in_flight(value).ok());
         let rate_limit = attributes.get(RATE).and_then(|value| parse_rate(value).ok());
         (max_in_flight.is_some() || rate_limit.is_some()).then_some(Self { max_in_flight, rate_limit })
