@@ -8,6 +8,7 @@ import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
 import { TestConsumer, gateway, startProducer } from './helpers/clients.js'
+import { keyOf, setUpSecured } from './helpers/secured-setup.js'
 
 const QUICK = { persistConsumerOffsetInterval: 100, onError: () => undefined }
 
@@ -162,4 +163,30 @@ it('a restart keeps which jobs are running, retrying and done, and the last erro
     const [status] = await admin.messages.status('Jobs', { key })
     assert.deepEqual([status?.state, status?.failure?.message], [key, key === 'retrying' ? 'down' : undefined])
   }
+})
+
+const states = async (by: Admin, topic: string, key: string) =>
+  String((await by.messages.status(topic, { key }, { group: 'workers' })).map(({ state }) => state))
+
+it('Get on a topic and a group shows their delayed messages and retries, and no others', async () => {
+  await using setup = await setUpSecured(['Jobs', 'Other'])
+  await setup.addUser('web', 'Allow Get Topic:Jobs', 'Allow Get Group:workers')
+  const asRoot = { credentials: keyOf('root'), onError() {} }
+  await using producer = await startProducer(setup.server, asRoot)
+  for (const topic of ['Jobs', 'Other']) {
+    await until('it has a route', () => setup.admin.topics.route(topic))
+    await producer.send({ topic, body: 'x', keys: 'later', delayMs: 600_000 })
+    await producer.send({ topic, body: 'x', keys: 'failing' })
+  }
+  const options = { ...asRoot, topic: 'Jobs', consumerGroup: 'workers', listener: () => assert.fail('down') }
+  await using worker = await TestConsumer.start(setup.server, options)
+  worker.consumer.subscribe('Other')
+  await using admin = new Admin({ namesrvAddr: setup.namesrvAddr, credentials: keyOf('web') })
+  await admin.start()
+  await until('the other has failed', async () => (await states(setup.admin, 'Other', 'failing')) === 'retrying')
+  await until('only its own is seen', async () => (await states(admin, 'Jobs', 'failing')) === 'retrying', {
+    timeoutMs: 10_000
+  })
+  assert.equal(await states(admin, 'Jobs', 'later'), 'scheduled')
+  await assert.rejects(states(admin, 'Other', 'later'), { responseCode: 16 })
 })

@@ -62,7 +62,7 @@ export async function trackMessage(
 ): Promise<State> {
   const { brokerName, msgId, topic } = message
   const address = await requests.masterAddress(queueOf(message), options)
-  const isOwnRetry = topic === retryTopicOf(group)
+  const isOwnRetry = topic.startsWith(retryTopicOf(group))
   const view = await GroupView.open(
     requests,
     group,

@@ -27,7 +27,6 @@ pub struct StoredCopy {
 /// Without a group, the delayed records of the messages of `topic` that have this key. With one, its retries and dead letters of
 /// them, delayed or not. If not all fit into a response, the newest do.
 pub fn find(core: &Core, topic: &str, group: Option<&str>, key: IndexKey<'_>) -> Result<Vec<StoredCopy>, Refusal> {
-    let topic = group.map_or(topic, |group| names::pop_origin(topic, group).0);
     let mut positions = Vec::new();
     let mut search = |name: &str| {
         positions.extend(core.store.query(name, key, usize::MAX, 0, i64::MAX).map_err(store_error)?.physical_offsets);
@@ -73,7 +72,8 @@ fn is_copy(core: &Core, message: &MessageRecord<'_>, topic: &str, group: Option<
     if core.store.is_deleted(place, message.physical_offset) {
         return false;
     }
-    let Some(group) = group else { return place == topic };
+    // A delayed retry also needs the permissions of its original topic.
+    let Some(group) = group else { return place == topic && !names::holds_failed_messages(topic) };
     let [origin, letter_origin] =
         properties::get_each(&message.properties, [name::RETRY_TOPIC, name::DLQ_ORIGIN_TOPIC]);
     let is_own = || retries::is_for(message.properties.as_bytes(), place, group);
