@@ -5,7 +5,7 @@ import { ConfigError, ProtocolError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { isReadable } from '../../message/sys-flag.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
-import type { Arrivals } from '../queues/arrivals.js'
+import type { Arrivals, ListenerState } from '../queues/arrivals.js'
 import type { Schemas } from '../config/deserializer.js'
 import { valueOf } from '../config/deserializer.js'
 import type { GroupMember } from './group-member.js'
@@ -113,6 +113,10 @@ export class TypedArrivals implements Arrivals {
 
   isPaused(queue: ProcessQueue): boolean {
     return this.#next.isPaused?.(queue) ?? false
+  }
+
+  listenerState(): ListenerState | undefined {
+    return this.#next.listenerState?.()
   }
 
   consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult> {
