@@ -56,20 +56,21 @@ export class PopWorker {
       message: checkArrival(model, received).message,
       topic: model.topics.get(received.topic)
     }))
-    let hasPopped = false
+    let fresh = 0
     for (const { received, message, topic } of jobs) {
       trace.count('popped', `${message.id} after ${received.reconsumeTimes} attempts`)
       await this.#checkNotHidden(message)
       // The client keeps a surplus for a moment of real time, in which the server's clock may jump past its invisible time.
       const isFresh = responses.some(body => body.includes(received.msgId))
-      hasPopped ||= isFresh
+      if (isFresh) fresh++
       if (isFresh && !received.properties.has('ORIGIN_GROUP')) checkNotPurged(topic, checkArrival(model, received))
       // On a failing disk the broker delivers although the checkpoint may be lost.
       const isCertain = isFresh && !received.properties.has('ORIGIN_GROUP') && cluster.diskFaults.length === 0
       if (isCertain) this.#hidden.set(message, { since, ms: invisibleTimeMs, received })
     }
     this.jobs.push(...jobs)
-    if (hasPopped) this.#checkLimit()
+    if (fresh > 0) this.#checkLimit()
+    this.#checkRate(fresh, since)
     return jobs
   }
 
@@ -123,6 +124,15 @@ export class PopWorker {
       'limit',
       `the worker holds ${held.map(({ message }) => message.id)}, and may hold ${maxInFlight}`
     )
+  }
+
+  /** The steps use whole rates, and those below 1. A window holds one second of them, or one message. */
+  #checkRate(popped: number, since: Instant): void {
+    const { rateLimit } = this.limits
+    if (typeof rateLimit !== 'number') return
+    const perWindow = Math.max(1, rateLimit)
+    const windows = 1 + Math.floor((this.world.model.time.mostSince(since) * rateLimit) / (perWindow * 1_000))
+    if (popped > perWindow * windows) throw new Violation('limit', `one receive got ${popped} at ${rateLimit} a second`)
   }
 
   async #checkNotHidden(message: SentMessage): Promise<void> {

@@ -8,7 +8,7 @@ const RULES = {
   late: "nothing is served after a purge, or after its topic's own retention",
   cancelled: 'nothing arrives after a recall, a rollback or a deletion',
   invisible: 'a popped message stays away while it is invisible, and after its ack',
-  limit: 'no pop takes a group beyond its limit of messages in flight',
+  limit: 'no pop takes a group beyond its limit of messages in flight, or its rate',
   order: 'order holds where it is promised',
   lock: 'one orderly member consumes a queue at a time',
   offset: 'no stored offset passes an unfinished message',
