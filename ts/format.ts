@@ -21,6 +21,15 @@ export function exactSpan(ms: number): string {
   return `${grouped(ms / unitMs)} ${unit}`
 }
 
+/** The timing of a schedule: `every 5 min`, or `0 6 * * * (Europe/Berlin)`. */
+export function timingText(timing: {
+  readonly cron: string | undefined
+  readonly timeZone: string | undefined
+  readonly everyMs: number | undefined
+}): string {
+  return timing.everyMs === undefined ? `${timing.cron} (${timing.timeZone})` : `every ${exactSpan(timing.everyMs)}`
+}
+
 /** 1234567 as `1,234,567`, rounded to an integer. */
 export function grouped(value: number): string {
   return Math.round(value).toLocaleString('en-US')

@@ -181,6 +181,16 @@ export type { FailureReason } from './admin/failure-reasons.js'
 export type { DeadLetterOptions, MessageAdmin, ReadOptions } from './admin/messages.js'
 export type { ReplayOptions, ReplaySelection } from './admin/replay.js'
 export type { BrokerStorage, DroppedMessages, PurgeOptions, StoredMessages, TopicStorage } from './admin/retention.js'
+export type { ScheduleAdmin, ScheduleCallOptions } from './admin/schedules.js'
+export type {
+  CatchUp,
+  Schedule,
+  ScheduleInfo,
+  ScheduleMessage,
+  ScheduleSettings,
+  ScheduleTiming
+} from './admin/schedule-settings.js'
+export type { MessageSchedule } from './message/schedule.js'
 export type { MessageTrack, TrackType } from './admin/track.js'
 export type { NameServerAdmin } from './admin/name-servers.js'
 export type { MemberPosition, OffsetAdmin, OffsetMove, QueuePosition } from './admin/offsets.js'

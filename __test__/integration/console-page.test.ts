@@ -213,6 +213,25 @@ describe('the page of the console', { skip: executablePath === undefined && 'the
     assert.equal((await admin.groups.lag(topic)).lag.toNumber(), 0)
   })
 
+  it('creates, edits, pauses and deletes a schedule', async () => {
+    await page.goto(`${served.url}/#/schedules`)
+    await page.getByRole('link', { name: 'New schedule' }).click()
+    const fields = { Name: 'nightly', Topic: TOPIC, 'Cron expression': '0 3 1 1 *', Body: TRAP, Properties: 'a=b' }
+    for (const [label, text] of Object.entries(fields)) await page.getByLabel(new RegExp(`^${label}`)).fill(text)
+    await page.getByRole('button', { name: 'Save' }).click()
+    await page.getByRole('link', { name: 'nightly' }).click()
+    await page.getByLabel('Time zone').fill('Asia/Tokyo')
+    await page.getByRole('button', { name: 'Save' }).click()
+    await page.getByText('0 3 1 1 * (Asia/Tokyo)').waitFor()
+    const { message } = (await admin.schedules.get('nightly'))!
+    assert.deepEqual([String(message.body), message.properties], [TRAP, { a: 'b' }])
+    await page.getByRole('button', { name: 'Pause' }).click()
+    await page.getByRole('button', { name: 'Resume' }).waitFor()
+    page.once('dialog', dialog => void dialog.accept())
+    await page.getByRole('button', { name: 'Delete' }).click()
+    await page.getByText('No schedules.').waitFor()
+  })
+
   it('asks no other server, and breaks no rule of its policy', async () => {
     assert.deepEqual([...asked], [served.url])
     assert.deepEqual(complaints, [])

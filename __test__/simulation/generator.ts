@@ -32,7 +32,8 @@ const ingredients = (mode: Mode) =>
     length: fc.integer(LENGTHS[mode]),
     // Swarm testing: the fewer kinds of steps a scenario has, the more often they meet.
     kinds: fc.subarray(Object.keys(STEPS[mode]), { minLength: 6 }),
-    lite: fc.constantFrom(true, true, false)
+    lite: fc.constantFrom(true, true, false),
+    schedules: fc.constantFrom(true, true, false)
   })
 
 /** Where shrinking continues: it removes `size` steps that end before `end`. */

@@ -1,6 +1,7 @@
 import * as fc from 'fast-check'
 import { LiteUser } from './clients/lite-user.js'
 import { FILLER_TOPIC } from './clients/producers.js'
+import { ScheduleUser } from './clients/schedule-user.js'
 import { TOPICS } from './model/model.js'
 import type { GroupSpec } from './model/subscriber.js'
 import { SECOND } from './model/time.js'
@@ -30,6 +31,8 @@ export interface Scenario {
   readonly steps: readonly Step[]
   /** Whether lite topics are used between the steps. */
   readonly lite?: boolean
+  /** Whether schedules fire, and are changed between the steps. */
+  readonly schedules?: boolean
 }
 
 export interface Outcome {
@@ -53,6 +56,7 @@ export async function run(scenario: Scenario, patienceMs = PATIENCE_MS): Promise
     for (const topic of TOPICS) await ensureTopic(world, topic)
     for (const [at, spec] of scenario.groups.entries()) await world.addGroup(spec.name ?? `${spec.kind}${at}`, spec)
     if (scenario.lite) await (world.lite = new LiteUser(world)).open()
+    if (scenario.schedules) await (world.schedules = new ScheduleUser(world)).open()
     await fc.asyncModelRun(() => ({ model: world.model, real: world }), commands)
     await finish(world)
     return outcome
@@ -98,6 +102,7 @@ async function finish(world: World): Promise<void> {
   await drainWorker(world)
   await drainReader(world)
   await world.lite?.drain()
+  await world.schedules?.check()
   if (world.mode === 'single') return
   await bringAllBack(world)
   await replicasAgree(world)

@@ -9,6 +9,7 @@ import { Member } from './clients/member.js'
 import { clientOptions } from './clients/options.js'
 import { PopWorker } from './clients/pop-worker.js'
 import { Producers } from './clients/producers.js'
+import type { ScheduleUser } from './clients/schedule-user.js'
 import { Model } from './model/model.js'
 import { type GroupSpec, Subscriber } from './model/subscriber.js'
 import { Violation } from './oracle/violation.js'
@@ -43,6 +44,7 @@ export class World {
   readonly wait: Waiter
   admin!: Admin
   lite: LiteUser | undefined
+  schedules: ScheduleUser | undefined
   readonly #clients: Client[] = []
   #hadFullDisk = false
 

@@ -19,6 +19,7 @@ import { ADMIN_OPTIONS } from './options.js'
 import { PeerAdmin } from './peers.js'
 import { ReplicaAdmin } from './replicas.js'
 import { AdminRequests } from './requests.js'
+import { ScheduleAdmin } from './schedules.js'
 import { TopicAdmin } from './topics.js'
 
 /**
@@ -44,6 +45,8 @@ export class Admin {
   readonly offsets: OffsetAdmin
   /** Stored messages: lookup, tracking, resending and dead letters. */
   readonly messages: MessageAdmin
+  /** Recurring messages, by a cron expression or an interval. */
+  readonly schedules: ScheduleAdmin
   /** Brokers: clusters, settings, statistics and file cleanup. */
   readonly brokers: BrokerAdmin
   /** Replicas: in-sync sets, lag, handing over the master role. */
@@ -90,6 +93,7 @@ export class Admin {
     this.topics = new TopicAdmin(requests, this.nameServers)
     this.liteTopics = new LiteTopicAdmin(requests)
     this.groups = new GroupAdmin(requests, this.topics)
+    this.schedules = new ScheduleAdmin(requests)
     this.brokers = new BrokerAdmin(requests)
     this.replicas = new ReplicaAdmin(requests)
     this.peers = new PeerAdmin(requests, this.replicas)

@@ -4,9 +4,11 @@ export function brokerProblems(runtime: Readonly<Record<string, string>>): {
   dropped?: string
   removed?: string
   ignored?: string
+  blocked?: string
 } {
   const { stalledServices = '', droppedMessages = '0', lastDropReason } = runtime
   const { removedMessages = '0', lastRemovalReason, ignoredRetention = '' } = runtime
+  const { blockedSchedules = '0', blockedScheduleCauses } = runtime
   return {
     ...(stalledServices !== '' && { stalled: `has stalled background tasks: ${stalledServices}` }),
     ...(Number(droppedMessages) > 0 && {
@@ -14,6 +16,9 @@ export function brokerProblems(runtime: Readonly<Record<string, string>>): {
     }),
     ...(Number(removedMessages) > 0 && {
       removed: `has removed ${removedMessages} of its messages before the end of their retention since it started; last: ${lastRemovalReason}`
+    }),
+    ...(Number(blockedSchedules) > 0 && {
+      blocked: `cannot fire ${blockedSchedules} of its schedules: ${blockedScheduleCauses}`
     }),
     ...(ignoredRetention !== '' && { ignored: `ignores a retention attribute of these topics: ${ignoredRetention}` })
   }

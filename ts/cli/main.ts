@@ -12,6 +12,7 @@ import { offsetsCommand } from './admin/offsets.js'
 import { peersCommand } from './admin/peers.js'
 import { readyCommand } from './admin/ready.js'
 import { replicasCommand } from './admin/replicas.js'
+import { schedulesCommand } from './admin/schedules.js'
 import { topicsCommand } from './admin/topics.js'
 import { usersCommand } from './admin/users.js'
 import { brokerCommand } from './broker.js'
@@ -59,6 +60,7 @@ const administration = [
   offsetsCommand(),
   messagesCommand(),
   deadLettersCommand(),
+  schedulesCommand(),
   configCommand(),
   usersCommand(),
   aclCommand(),

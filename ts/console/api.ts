@@ -11,6 +11,7 @@ import { previewReset, reset } from './offsets.js'
 import { showOverview } from './overview.js'
 import { publish } from './publish.js'
 import type { Query } from './query.js'
+import { changeSchedule, listSchedules, setSchedule, showSchedule } from './schedules.js'
 import { search } from './search.js'
 import { tail } from './tail.js'
 import { listTopics, showTopic } from './topics.js'
@@ -52,11 +53,15 @@ export function apiOf(admin: Admin, monitor: Monitor): Api {
       ['/api/dead-letters', (query, options) => listDeadLetters(admin, query, options)],
       ['/api/dead-letters/group', (query, options) => showDeadLetters(admin, query, options)],
       ['/api/offsets/preview', (query, options) => previewReset(admin, query, options)],
+      ['/api/schedules', (query, options) => listSchedules(admin, query, options)],
+      ['/api/schedule', (query, options) => showSchedule(admin, query, options)],
       ['/api/delayed', (query, options) => listDelayed(admin, query, options)]
     ]),
     writes: new Map<string, Write>([
       ['/api/dead-letters/replay', (query, options, report) => replay(admin, query, options, report)],
       ['/api/messages/publish', (query, options, _report, body) => publish(admin, query, body, options)],
+      ['/api/schedules/set', (query, _options, _report, body) => setSchedule(admin, query, body)],
+      ['/api/schedules/change', query => changeSchedule(admin, query)],
       ['/api/offsets/reset', (query, options) => reset(admin, query, options)]
     ])
   }

@@ -384,3 +384,38 @@ export interface DelayedCount {
   readonly what: string
   readonly count: number
 }
+
+/** A schedule in the list. */
+export interface ScheduleRow {
+  readonly name: string
+  readonly cluster: string
+  readonly topic: string
+  readonly cron: string | undefined
+  readonly timeZone: string | undefined
+  readonly everyMs: number | undefined
+  readonly catchUp: string
+  readonly paused: boolean
+  readonly nextDueAt: number | undefined
+  readonly lastDueAt: number | undefined
+  readonly missed: number
+  readonly problem: string | undefined
+}
+
+/** Some schedules. */
+export interface SchedulePage extends Page<ScheduleRow> {
+  readonly clusters: readonly string[]
+  /** The errors of clusters that could not be read. */
+  readonly errors: readonly string[]
+}
+
+/** A schedule with its message as text. */
+export interface ScheduleForm extends Omit<ScheduleRow, 'cluster'> {
+  readonly body: string
+  readonly tags: string | undefined
+  readonly keys: string | undefined
+  readonly priority: number | undefined
+  /** One `name=value` a line. */
+  readonly properties: string
+  /** Whether a form would keep the message as it is. */
+  readonly isEditable: boolean
+}

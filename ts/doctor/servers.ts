@@ -129,7 +129,7 @@ function judge({ brokerName, address, runtime, config, nowMs }: Examined): Findi
     return [fault(`${who} cannot be reached from here: ${runtime.message}`, `${advice}; ${CHECK_TLS}`)]
   }
   const settings = isError(config) ? {} : config
-  const { stalled, dropped, removed, ignored } = brokerProblems(runtime)
+  const { stalled, dropped, removed, ignored, blocked } = brokerProblems(runtime)
   return [
     ok(`${who} responds, version ${runtime['brokerVersionDesc']}`),
     ...clockOf(who, runtime, nowMs),
@@ -154,6 +154,7 @@ function judge({ brokerName, address, runtime, config, nowMs }: Examined): Findi
             'rocketmq-native topics update <topic> --retention <duration>, or remove the attribute'
           )
         ]),
+    ...(blocked === undefined ? [] : [fault(`${who} ${blocked}`, 'rocketmq-native schedules list names all causes')]),
     ...sendsOf(who, runtime, settings),
     ...diskOf(who, runtime, settings),
     ...permissionOf(who, brokerName, settings),

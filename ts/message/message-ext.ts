@@ -5,6 +5,7 @@ import { type MessageFailure, decodeFailure, encodeFailure } from './failure.js'
 import { MessageConst, type Place, decodeProperties, findProperty } from './properties.js'
 import { encodeOffsetMessageId } from './message-id.js'
 import { ipText } from './local-address.js'
+import { type MessageSchedule, scheduleOf } from './schedule.js'
 import { MessageSysFlag } from './sys-flag.js'
 
 /** Metadata shared by all messages of one response. */
@@ -152,6 +153,11 @@ export class MessageExt {
    */
   get failure(): MessageFailure | undefined {
     return decodeFailure(this.#property(MessageConst.FAILURE))
+  }
+
+  /** The schedule that sent it, with the due time; undefined for other messages. See `Admin#schedules`. */
+  get schedule(): MessageSchedule | undefined {
+    return scheduleOf(name => this.#property(name))
   }
 
   /** For a transactional message, the commit log offset of its half message. */

@@ -20,6 +20,7 @@ use crate::pipeline::half_message::LatestEnds;
 use crate::pipeline::parsed_properties::BrokerProperties;
 use crate::pipeline::waiters::QueueWaiters;
 use crate::pipeline::writer::Writer;
+use crate::services::scheduler::Scheduler;
 use crate::services::timer::Timers;
 use crate::stats::BrokerStats;
 
@@ -48,6 +49,7 @@ pub struct Core {
     pub(crate) stopping: AtomicBool,
     /// `None` if they are switched off.
     pub(crate) timers: Option<Arc<Mutex<Timers>>>,
+    pub(crate) scheduler: Scheduler,
     pub(crate) groups: Groups,
     pub(crate) backlog_readers: Arc<BacklogReaders>,
     pub(crate) latest_ends: LatestEnds,

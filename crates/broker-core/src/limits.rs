@@ -24,6 +24,14 @@ pub const MAX_OPEN_CHECKPOINTS: usize = 16 * 1024 * 1024;
 pub const MAX_LITE_TOPICS: usize = 20_000_000;
 /// Members of one lite group.
 pub const MAX_LITE_MEMBERS: usize = 65_536;
+/// Schedules of one broker. Their list fits into a frame.
+pub const MAX_SCHEDULES: usize = 10_000;
+/// Bytes of the body and the properties of a schedule's message.
+pub const MAX_SCHEDULE_MESSAGE_BYTES: usize = 16 * 1024;
+/// The same for all schedules together. A change rewrites their file.
+pub const MAX_SCHEDULE_TABLE_BYTES: usize = 16 * 1024 * 1024;
+/// Messages that a schedule sends at once for times that have passed.
+pub const MAX_CATCH_UP: usize = 1_000;
 /// Above this many queues a response with an entry for each, of at least 96 bytes, does not fit into a frame.
 pub(crate) const MAX_RESPONSE_QUEUES: i64 = (MAX_FRAME_BYTES / 96) as i64;
 

@@ -31,6 +31,8 @@ pub const TIMER_TOPIC: &str = "rmq_sys_wheel_timer";
 pub const CHANGE_TOPIC: &str = "rmq_sys_CHANGE_LOG";
 /// Holds the offsets, subscriptions and expiries of lite topics. Not Apache's, and not in the topic table.
 pub const LITE_TOPIC_LOG: &str = "rmq_sys_LITE_LOG";
+/// Holds the firings of schedules. Not Apache's, and not in the topic table.
+pub const FIRING_TOPIC: &str = "rmq_sys_FIRING_LOG";
 /// Prefix of the topic with the checkpoints and acks of POP; the cluster's name follows.
 const REVIVE_TOPIC_PREFIX: &str = "rmq_sys_REVIVE_LOG_";
 /// The group whose offsets record the last finished record of each revive queue (`PopAckConstants.java`).
@@ -49,6 +51,7 @@ pub const SUGGEST_TODO: &str = "\nSee https://rocketmq.apache.org/docs/bestPract
 pub const LITE_TOPIC_MAX_LENGTH: usize = 64;
 const TOPIC_MAX_LENGTH: usize = 127;
 const GROUP_MAX_LENGTH: usize = 120;
+const SCHEDULE_MAX_LENGTH: usize = 127;
 const RETRY_OR_DLQ_TOPIC_MAX_LENGTH: usize = 255;
 
 /// System topics of every broker.
@@ -67,8 +70,9 @@ pub const SYSTEM_TOPICS: [&str; 12] = [
     "RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC",
 ];
 
-const NOT_ALLOWED_SEND_TOPICS: [&str; 11] = [
+const NOT_ALLOWED_SEND_TOPICS: [&str; 12] = [
     CHANGE_TOPIC,
+    FIRING_TOPIC,
     LITE_TOPIC_LOG,
     TIMER_TOPIC,
     RMQ_SYS_SCHEDULE_TOPIC,
@@ -161,6 +165,15 @@ pub fn validate_lite_topic(name: &str) -> Result<(), String> {
         "a lite topic is named by 1 to {LITE_TOPIC_MAX_LENGTH} letters, digits, - and _, not {:?}",
         format!("{name:.80}")
     ))
+}
+
+/// Checks the name of a schedule; the error is a remark.
+pub(crate) fn validate_schedule(name: &str) -> Result<(), String> {
+    let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | b':');
+    if (1..=SCHEDULE_MAX_LENGTH).contains(&name.len()) && name.bytes().all(is_legal) {
+        return Ok(());
+    }
+    Err(format!("a schedule is named by 1 to {SCHEDULE_MAX_LENGTH} letters, digits and the signs - _ . :"))
 }
 
 /// Checks a topic name; the error is Apache's remark (`TopicValidator#validateTopic`).

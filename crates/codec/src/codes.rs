@@ -191,6 +191,16 @@ pub mod request_code {
     pub const READ_MESSAGES: i32 = 21_040;
     /// Not Apache's.
     pub const LIST_LITE_TOPICS: i32 = 21_041;
+    /// Not Apache's.
+    pub const SET_SCHEDULE: i32 = 21_042;
+    /// Not Apache's.
+    pub const GET_SCHEDULE: i32 = 21_043;
+    /// Not Apache's.
+    pub const LIST_SCHEDULES: i32 = 21_044;
+    /// Not Apache's.
+    pub const PAUSE_SCHEDULE: i32 = 21_045;
+    /// Not Apache's.
+    pub const DELETE_SCHEDULE: i32 = 21_046;
     pub const UPDATE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_001;
     pub const REMOVE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_002;
     pub const GET_COLD_DATA_FLOW_CTR_INFO: i32 = 2_003;

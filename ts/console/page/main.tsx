@@ -11,6 +11,8 @@ import { Overview } from './overview.js'
 import { Publish } from './publish.js'
 import { Reset } from './reset.js'
 import { href, useRoute } from './route.js'
+import { Schedule } from './schedule.js'
+import { Schedules } from './schedules.js'
 import { Tail } from './tail.js'
 import { Topic, Topics } from './topics.js'
 
@@ -24,10 +26,12 @@ const VIEWS: Readonly<Record<string, { readonly view: View; readonly title?: str
   messages: { title: 'Messages', view: query => <Messages query={query} /> },
   'dead-letters': { title: 'Dead letters', view: query => <DeadLetters query={query} /> },
   delayed: { title: 'Delayed', view: query => <Delayed query={query} /> },
+  schedules: { title: 'Schedules', view: query => <Schedules query={query} /> },
   brokers: { title: 'Brokers', view: () => <Brokers /> },
   topic: { of: 'topics', view: query => <Topic key={query.get('topic')} query={query} /> },
   group: { of: 'groups', view: query => <Group key={query.toString()} group={query.get('group') ?? ''} /> },
   reset: { of: 'groups', view: query => <Reset key={query.toString()} group={query.get('group') ?? ''} /> },
+  schedule: { of: 'schedules', view: query => <Schedule key={query.toString()} query={query} /> },
   tail: { of: 'messages', view: query => <Tail key={query.toString()} query={query} /> },
   publish: { of: 'messages', view: query => <Publish key={query.toString()} query={query} /> },
   message: { of: 'messages', view: query => <Message key={query.toString()} query={query} /> }

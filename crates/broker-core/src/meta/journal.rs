@@ -21,6 +21,7 @@ pub(crate) enum Key {
     Deletion { topic: String, position: i64 },
     Purge { topic: String, position: i64 },
     User(String),
+    Schedule(String),
     Version(Item),
 }
 

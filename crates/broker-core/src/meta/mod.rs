@@ -17,6 +17,7 @@ pub(crate) mod order_info;
 pub mod request_modes;
 pub(crate) mod retention;
 pub mod routes;
+pub mod schedules;
 pub mod static_topics;
 mod system_topics;
 pub mod topic;
@@ -52,6 +53,8 @@ use offsets::ConsumerOffsetManager;
 use order_info::OrderInfos;
 use request_modes::RequestModes;
 use routes::RouteUpdates;
+use schedules::Schedules;
+use schedules::progress::ProgressFile;
 use static_topics::StaticTopics;
 use topics::TopicConfigManager;
 use versions::Versions;
@@ -79,6 +82,10 @@ pub struct Meta {
     pub(crate) request_modes: RequestModes,
     /// How recent the entries of the tables above are.
     pub(crate) versions: Versions,
+    /// Recurring schedules.
+    pub(crate) schedules: Schedules,
+    /// How far they have fired.
+    pub(crate) schedule_progress: ProgressFile,
     /// Queue locks of orderly consumers.
     pub(crate) locks: RebalanceLockManager,
     /// Committed offsets.
@@ -132,6 +139,8 @@ impl Meta {
         let batches = file("consumerOrderInfo.json").after_flush_of(store);
         let journal = Arc::new(Journal::new(writer.clone()));
         let offsets = file("consumerOffset.json").after_flush_of(store);
+        // A pause or a new timing passes the times before it, whose messages have to be on disk first.
+        let schedules = TableFile::new(file("schedules.json").after_flush_of(store), writer.clone());
         Ok(Self {
             topics: TopicConfigManager::load(
                 &config,
@@ -144,6 +153,8 @@ impl Meta {
             groups: SubscriptionGroupManager::load(&config, table_file("subscriptionGroup.json"), journal.clone())?,
             request_modes: RequestModes::load(table_file("messageRequestMode.json"))?,
             versions: Versions::load(table_file("versions.json"))?,
+            schedules: Schedules::load(schedules, journal.clone())?,
+            schedule_progress: ProgressFile::load(file("scheduleProgress.json").after_flush_of(store))?,
             locks: RebalanceLockManager::load(Arc::clone(clock), table_file("queueLocks.json"), journal.clone()),
             offsets: ConsumerOffsetManager::load(&config, offsets, journal.clone())?,
             // Without the file, the only effect is that blocked queues open early.
@@ -176,9 +187,11 @@ impl Meta {
             (&self.request_modes, OnChange),
             (&self.versions, OnChange),
             (&self.locks, OnChange),
+            (&self.schedules, OnChange),
             (&self.offsets, Periodic),
             (&self.order_infos, Periodic),
             (&self.delay_offsets, Periodic),
+            (&self.schedule_progress, Periodic),
             (&self.consumer_filters.table, Periodic),
             (&stats.half_messages, Periodic),
             (&stats.timers.metrics, Periodic),

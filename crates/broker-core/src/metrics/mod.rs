@@ -12,5 +12,6 @@ pub mod queues;
 pub mod replica;
 mod replication;
 pub mod runtime_info;
+pub mod schedules;
 mod sends;
 pub mod tables;

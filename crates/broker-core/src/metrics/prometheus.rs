@@ -7,6 +7,7 @@ use rocketmq_codec::language_code;
 use super::cluster::ClusterView;
 use super::lag::write_lags;
 use super::replication::write_replication;
+use super::schedules::write_schedules;
 use super::sends::write_sends;
 use crate::context::Core;
 use crate::meta::topic::Topic;
@@ -63,6 +64,7 @@ fn broker_page(core: &Core, cluster: &ClusterView) -> String {
     write_transactions(core, &mut page, &topics);
     write_storage(core, &mut page);
     write_timers(core, &mut page);
+    write_schedules(core, &mut page);
     write_replication(core, &mut page);
     write_sends(core, &mut page);
     cluster.write(core, &mut page);

@@ -8,6 +8,7 @@ use std::time::Duration;
 use rocketmq_codec::{Refusal, VERSION};
 
 use super::replication::replication_facts;
+use super::schedules::schedule_facts;
 use super::sends::send_facts;
 use crate::context::Core;
 use crate::meta::retention::ignored_attribute;
@@ -22,6 +23,7 @@ pub fn runtime_info(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
     table.extend(replication_facts(core));
     table.extend(send_facts(core));
     table.extend(retention_facts(core));
+    table.extend(schedule_facts(core));
     let dropped = core.stats.health.dropped();
     let services = core.stats.health.services().into_iter();
     let stalled: Vec<_> = services.filter_map(|(service, stall)| Some(format!("{service}: {}", stall?))).collect();

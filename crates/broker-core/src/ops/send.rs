@@ -21,6 +21,7 @@ use crate::pipeline::batch::{Batch, make_fit};
 use crate::pipeline::deduplication::marks::{Marker, may_be_marked};
 use crate::pipeline::duplicates::Checks;
 pub use crate::pipeline::duplicates::{Duplicate, FirstCopy};
+use crate::pipeline::firing_log::Firing;
 use crate::pipeline::parsed_properties::{PRIORITY, push};
 use crate::pipeline::sender_properties::Setter;
 use crate::pipeline::store_error;
@@ -74,6 +75,13 @@ impl AddedSend {
 }
 
 impl SendBatch {
+    /// A batch for the message of a firing, which begins with that record. `turn` chooses the message's queue.
+    pub(super) fn after_firing(core: &Core, firing: &Firing, turn: u32) -> Result<Self, Refusal> {
+        let mut batch = Batch::default();
+        firing.add_to(&mut batch, &core.writer)?;
+        Ok(Self { batch, next_queue: turn, ..Self::default() })
+    }
+
     /// Checks and encodes a send.
     pub fn add(&mut self, core: &Core, request: &SendRequest<'_>) -> Result<AddedSend, Refusal> {
         let generation = core.meta.topics.generation();

@@ -78,6 +78,11 @@ impl TableFile {
         self.written.load(Ordering::Acquire) >= version
     }
 
+    /// Whether the file holds every change so far.
+    pub fn is_up_to_date(&self) -> bool {
+        self.is_written(self.newest.load(Ordering::Acquire))
+    }
+
     /// Records that an entry was changed, added or removed, and schedules a write. Returns the table's new version.
     pub fn changed(&self, name: &str, is_new: bool) -> u64 {
         let mut unwritten = self.unwritten.lock();
@@ -111,7 +116,7 @@ impl TableFile {
     /// Writes the pending changes. `text` renders the whole file or, for additions, one with only the new entries.
     /// Returns whether everything is written. Must not be called concurrently.
     pub fn write(&self, text: impl Fn() -> (PendingWrite, Vec<u8>)) -> bool {
-        if self.is_written(self.newest.load(Ordering::Acquire)) {
+        if self.is_up_to_date() {
             return true;
         }
         let (version, outcome) = loop {

@@ -4,6 +4,7 @@
 //! split over as many records as it needs, and counts once its last record is in the log.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use rocketmq_codec::Refusal;
 use rocketmq_codec::body::{MessageQueue, SubscriptionGroupConfig, TopicConfig, TopicQueueMappingDetail};
@@ -17,6 +18,7 @@ use crate::meta::Meta;
 use crate::meta::generation::Generation;
 use crate::meta::journal::Key;
 use crate::meta::request_modes::RequestMode;
+use crate::meta::schedules::Schedule;
 use crate::meta::versions::{Item, Version};
 use crate::names::CHANGE_TOPIC;
 
@@ -76,6 +78,10 @@ pub(crate) enum Change {
     User {
         name: String,
     },
+    Schedule {
+        name: String,
+        schedule: Option<Arc<Schedule>>,
+    },
     /// Comes with the item's value, so that a slave never has a version before the value that it stands for.
     Version {
         item: Item,
@@ -104,6 +110,7 @@ impl Change {
             Key::Deletion { topic, position } => Self::Deletion { topic, position },
             Key::Purge { topic, position } => Self::Purge { topic, position },
             Key::User(name) => Self::User { name },
+            Key::Schedule(name) => Self::Schedule { schedule: meta.schedules.get(&name), name },
             Key::Version(item) => {
                 let version = meta.versions.get(&item);
                 let key = match item.clone() {

@@ -10,6 +10,7 @@ pub(crate) mod delivery;
 pub(crate) mod destination;
 pub(crate) mod duplicates;
 pub(crate) mod failure;
+pub(crate) mod firing_log;
 pub(crate) mod half_message;
 mod index;
 pub(crate) mod lite;

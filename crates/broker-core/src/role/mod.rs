@@ -28,7 +28,7 @@ use crate::group::checkpoints::Reviver;
 use crate::group::{contested, retries, stranded};
 use crate::meta::WritePolicy;
 use crate::meta::routes::RouteUpdates;
-use crate::ops::{catalog_copier, delete, lite_upkeep, pop_ack};
+use crate::ops::{catalog_copier, delete, lite_upkeep, pop_ack, schedule_firing};
 use crate::services::runner::start_service;
 use crate::services::transaction_check::TransactionCheck;
 use crate::services::{delay_levels, housekeeping, retention};
@@ -56,7 +56,7 @@ impl Runtime {
         let table_writer = Parker::new(clock);
         let core = Arc::new(open_core(config, fs, clock, &table_writer.unparker(), routes)?);
         let Core { meta, stats, writer, clients, .. } = &*core;
-        let offsets = housekeeping::write_offsets(clock.clone(), meta.clone(), stats.clone(), clients.clone());
+        let offsets = housekeeping::write_offsets(writer.clone(), clients.clone());
         let counters = housekeeping::sample_counters(clock.clone(), meta.clone(), stats.clone());
         let expiry = Parker::new(clock);
         core.waiters.set_alarm(expiry.unparker());
@@ -117,6 +117,7 @@ impl Runtime {
         let mut writing = self.writing.lock();
         writing.clear();
         groups.returns.set_service(None);
+        self.core.scheduler.set_service(None);
         let is_master = writer.replicas.is_leading();
         let writable = writable && is_master;
         // A replica's last records would not reach the others, and be truncated after the failover.
@@ -160,6 +161,9 @@ impl Runtime {
             writer.lite.set_server(Some(parker.unparker()));
             writing.push(start_service("lite topics", parker, stats, lite_upkeep::service(&self.core))?);
             writing.push(start_service("delays", Parker::new(clock), stats, delay_levels::service(writer.clone()))?);
+            let parker = Parker::new(clock);
+            self.core.scheduler.set_service(Some(parker.unparker()));
+            writing.push(start_service("schedules", parker, stats, schedule_firing::service(&self.core))?);
             let mut check = TransactionCheck::new(writer.clone(), clients.clone());
             writing.push(start_service("transactions", Parker::new(clock), stats, move |last| check.round(last))?);
             if writer.has_controller() {

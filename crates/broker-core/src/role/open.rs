@@ -27,12 +27,14 @@ use crate::persist::config_file::ConfigFile;
 use crate::persist::table_file::TableFile;
 use crate::pipeline::change_log;
 use crate::pipeline::deduplication::Deduplication;
+use crate::pipeline::firing_log;
 use crate::pipeline::half_message::LatestEnds;
 use crate::pipeline::lite::Lite;
 use crate::pipeline::parsed_properties::BrokerProperties;
 use crate::pipeline::waiters::QueueWaiters;
 use crate::pipeline::writer::Writer;
 use crate::services::housekeeping::persist_tables;
+use crate::services::scheduler::Scheduler;
 use crate::services::timer::Timers;
 use crate::services::{delay_levels, retention, transaction_check};
 use crate::stats::BrokerStats;
@@ -161,6 +163,7 @@ fn assemble(
         waiters,
         stopping: AtomicBool::new(false),
         timers,
+        scheduler: Scheduler::default(),
         groups,
         backlog_readers: Arc::default(),
         latest_ends: LatestEnds::default(),
@@ -186,6 +189,7 @@ fn guard_waiting_messages(writer: &Arc<Writer>, timers: Option<&Arc<Mutex<Timers
         if writer.lite.needs_log_before(end)
             || change_log::is_unsaved_before(&writer.store, &writer.meta, end)?
             || delay_levels::waits_before(&writer, end)?
+            || firing_log::is_unsaved_before(&writer, end)?
             || transaction_check::waits_before(&writer, end)?
             || checkpoints.waits_before(end)?
         {

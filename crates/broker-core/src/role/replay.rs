@@ -104,6 +104,7 @@ fn apply(writer: &Writer, change: Change, users: &mut BTreeSet<String>) -> Resul
         }
         Change::Purge { topic, position } => store.purge(&topic, position).map_err(store_error)?,
         Change::User { name } => drop(users.insert(name)),
+        Change::Schedule { name, schedule } => meta.schedules.put(&name, schedule),
         Change::Version { item, version, value } => {
             apply(writer, *value, users)?;
             meta.versions.set(item, version);

@@ -137,7 +137,7 @@ impl Runtime {
         self.save(WritePolicy::Periodic)
     }
 
-    /// Replaces topics, groups and request modes by the master's. With a change log they are on disk when this returns, because a
+    /// Replaces topics, groups, request modes and schedules by the master's. With a change log they are on disk when this returns, because a
     /// replay could not restore them.
     pub fn adopt_tables(&self, tables: Tables) -> Result<(), String> {
         let meta = &self.core.meta;
@@ -148,6 +148,7 @@ impl Runtime {
         meta.groups.replace(tables.groups);
         meta.request_modes.replace(tables.modes);
         meta.versions.replace(tables.versions);
+        tables.schedules.into_iter().for_each(|schedules| meta.schedules.replace(schedules));
         let Some(position) = tables.position else { return Ok(()) };
         meta.checkpoint.adopt(tables.log_id, position);
         self.save(WritePolicy::OnChange)
@@ -196,6 +197,9 @@ impl Runtime {
         // The records that are newer than this progress. Their users were fetched when they arrived.
         self.apply_changes()?;
         *meta.delay_offsets.lock() = progress.delays;
+        if let Some(of_master) = progress.schedules {
+            meta.schedule_progress.lock().merge(of_master, &meta.schedules.all());
+        }
         if let Some(checkpoint) = progress.timers {
             *meta.timer_checkpoint.lock() = checkpoint;
         }

@@ -11,6 +11,8 @@ use crate::meta::delay_offsets::DelayOffsets;
 use crate::meta::locks::HeldLock;
 use crate::meta::offsets::OffsetTables;
 use crate::meta::request_modes::RequestModeFile;
+use crate::meta::schedules::ScheduleTable;
+use crate::meta::schedules::progress::ScheduleProgress;
 use crate::meta::versions::{Item, Version};
 pub use crate::pipeline::lite::LiteSnapshot;
 
@@ -41,6 +43,9 @@ pub struct Tables {
     pub groups: SubscriptionGroupWrapper,
     /// Whether groups pull or pop.
     pub modes: RequestModeFile,
+    /// `None` from a master of a release without schedules.
+    #[serde(default)]
+    pub schedules: Option<ScheduleTable>,
     /// Whether the master can send [its lite topics](lite_topics).
     #[serde(default)]
     pub knows_lite: bool,
@@ -62,6 +67,7 @@ impl Tables {
             mappings: meta.static_topics.all(),
             groups: meta.groups.wrapper(),
             modes: meta.request_modes.snapshot(),
+            schedules: Some(meta.schedules.all()),
             knows_lite: true,
         }
     }
@@ -80,6 +86,9 @@ pub struct Progress {
     pub delays: DelayOffsets,
     /// The timer checkpoint, if the master has timers.
     pub timers: Option<Vec<u8>>,
+    /// The checkpoint of schedules; `None` from a master without those.
+    #[serde(default)]
+    pub schedules: Option<ScheduleProgress>,
     /// Deleted topics, each with the log position of its deletion.
     pub deletions: BTreeMap<String, i64>,
     /// By topic, the log position before which its messages have expired or were purged; `None` from a master without those.
@@ -103,12 +112,14 @@ impl Progress {
         let queues = if with_queue_ends { store.queues() } else { Vec::new() };
         let ends = queues.iter().map(|queue| (queue.topic().to_owned(), queue.queue_id(), store.offsets(queue).1));
         let delays = meta.delay_offsets.lock().clone();
+        let schedules = Some(meta.schedule_progress.lock().clone());
         let timers = Some(meta.timer_checkpoint.lock().clone()).filter(|checkpoint| !checkpoint.is_empty());
         Self {
             offsets,
             locks: meta.locks.held(),
             delays,
             timers,
+            schedules,
             deletions: store.deletions(),
             cutoffs: Some(store.cutoffs()),
             queue_ends: ends.filter(|(.., end)| *end > 0).collect(),

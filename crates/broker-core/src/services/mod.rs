@@ -4,5 +4,6 @@ pub(crate) mod delay_levels;
 pub(crate) mod housekeeping;
 pub(crate) mod retention;
 pub(crate) mod runner;
+pub(crate) mod scheduler;
 pub(crate) mod timer;
 pub(crate) mod transaction_check;

@@ -3,6 +3,7 @@
 mod admin_groups;
 mod admin_offsets;
 mod admin_retention;
+mod admin_schedules;
 mod admin_settings;
 mod admin_stats;
 mod admin_topics;

@@ -8,6 +8,7 @@ use rocketmq_broker_core::meta::request_modes::RequestMode;
 use rocketmq_broker_core::metrics::consume_stats::topics_of;
 use rocketmq_broker_core::names;
 use rocketmq_broker_core::ops::access::{Visit, is_internal, visit_origins, visit_record, visit_topic};
+use rocketmq_broker_core::ops::schedules;
 use rocketmq_codec::body::{
     BatchAckMessageRequestBody, CheckClientRequestBody, HeartbeatData, LockBatchRequestBody,
     QueryAssignmentRequestBody, SubscriptionGroupConfig,
@@ -135,6 +136,13 @@ pub(super) fn locked_queues(_: &Core, request: &Command<'_>, visit: Visit<'_>) -
 pub(super) fn request_mode(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
     let body: RequestMode = json_body(request)?;
     group_and_topics(&body.consumer_group, [&body.topic], visit)
+}
+
+/// A schedule belongs to those who may send to its topic. A name that is not taken needs no permission, but a deletion names the
+/// topic for the audit log, which is written afterwards.
+pub(super) fn scheduled_topic(core: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    let stored = schedules::topic_of(core, field(request, "name")?);
+    stored.as_deref().or(request.ext.get("topic")).map_or(Ok(()), |topic| visit(Resource::topic(topic)))
 }
 
 pub(super) fn topic_configs(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {

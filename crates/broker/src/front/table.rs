@@ -8,11 +8,11 @@ use rocketmq_remoting::reply::Handled;
 use super::context::Call;
 use super::permission::{
     Target, acked_topic, assignment, batch_acks, checked_filter, cloned_offsets, deleted_groups, deleted_topics,
-    group_config, group_configs, lite_subscriptions, locked_queues, named_topics, request_mode, subscriptions,
+    group_config, group_configs, lite_subscriptions, locked_queues, named_topics, request_mode, scheduled_topic, subscriptions,
     topic_configs,
 };
 use super::{
-    admin_groups, admin_offsets, admin_retention, admin_settings, admin_stats, admin_topics, admin_users,
+    admin_groups, admin_offsets, admin_retention, admin_schedules, admin_settings, admin_stats, admin_topics, admin_users,
     call_consumer, clients, consume_stats, forward, lite, offsets, pop, pop_ack, pull, query, query_assignment,
     query_queue, replication, reply_message, send,
 };
@@ -88,6 +88,7 @@ const TOPIC: Target = Target::Topic("topic");
 const PARENT: Target = Target::Topic("parentTopic");
 const GROUP: Target = Target::Group("group");
 const CONSUMERS: Target = Target::Group("consumerGroup");
+const SCHEDULE: Target = Target::Each(scheduled_topic);
 
 /// The row of a request code. `scripts/request-codes.mjs` reads the codes from here.
 pub(super) fn row_of(code: i32) -> Option<Row> {
@@ -152,6 +153,11 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         DELETE_TOPIC_IN_BROKER => row(Change, DELETE, &[TOPIC], admin_topics::delete_topic),
         GET_TOPIC_STORAGE => row(Control, GET, &[TOPIC], admin_retention::get_topic_storage),
         PURGE_TOPIC => row(Change, DELETE, &[TOPIC], admin_retention::purge_topic),
+        SET_SCHEDULE => row(Change, PUB, &[TOPIC, SCHEDULE], admin_schedules::set_schedule),
+        GET_SCHEDULE => row(Control, PUB.or(GET), &[SCHEDULE], admin_schedules::get_schedule),
+        LIST_SCHEDULES => row(Control, GET.or(LIST), &[Cluster], admin_schedules::list_schedules),
+        PAUSE_SCHEDULE => row(Change, PUB, &[SCHEDULE], admin_schedules::pause_schedule),
+        DELETE_SCHEDULE => row(Change, PUB, &[SCHEDULE], admin_schedules::delete_schedule),
         CLEAN_UNUSED_TOPIC => row(Change, UPDATE, &[Cluster], admin_topics::clean_unused_topic),
         CLEAN_EXPIRED_CONSUMEQUEUE => row(Change, UPDATE, &[Cluster], admin_topics::clean_expired_consume_queue),
         DELETE_TOPIC_IN_BROKER_LIST => row(Change, DELETE, &[Each(deleted_topics)], admin_topics::delete_topic_list),

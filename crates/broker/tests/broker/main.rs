@@ -23,6 +23,7 @@ mod registration;
 mod replication;
 mod replies;
 mod restart;
+mod schedules;
 mod security;
 mod send_and_pull;
 mod settings;

@@ -26,6 +26,12 @@ pub mod name {
     pub const DEDUPLICATION: &str = "__DEDUPLICATION";
     /// An extension: the broker's mark on a message that a retry has stored.
     pub const RETRIED: &str = "__RETRIED";
+    /// An extension: the name of the schedule that sent the message.
+    pub const SCHEDULE: &str = "__SCHEDULE";
+    /// An extension: the due time that a schedule sent the message for, in milliseconds since the epoch.
+    pub const SCHEDULE_DUE_MS: &str = "__SCHEDULE_DUE_MS";
+    /// An extension: how many due times directly before that one got no message; absent if none.
+    pub const SCHEDULE_MISSED: &str = "__SCHEDULE_MISSED";
     /// Delay level.
     pub const DELAY: &str = "DELAY";
     /// Topic of a message on its way through a retry topic.

@@ -12,7 +12,9 @@ const CLUSTER: &[&str] = &["Cluster:DefaultCluster"];
 
 /// Actions of which one is enough, resources, codes. Deletions come last.
 const RIGHTS: &[(&str, &[&str], &[i32])] = &[
-    ("Pub", TOPIC, &[10, 310, 320, 37, 370, 324, 325, 21022]),
+    ("Pub", TOPIC, &[10, 310, 320, 37, 370, 324, 325, 21022, 21042, 21045]),
+    ("Pub,Get", TOPIC, &[21043]),
+    ("Pub", TOPIC, &[21046]),
     ("Sub,Get", TOPIC, &[12, 29, 30, 31, 32]),
     ("Sub", TOPIC, &[21040]),
     ("Get", TOPIC, &[33, 202, 300, 351, 21030, 21041, 200_075, 200_076]),
@@ -30,7 +32,7 @@ const RIGHTS: &[(&str, &[&str], &[i32])] = &[
     ("Get", BOTH, &[208, 223, 303, 308, 321, 345, 200_077]),
     ("Update", BOTH, &[222, 314, 353, 401]),
     ("Get", CLUSTER, &[26, 28, 60, 61, 204, 315, 317, 328, 907, 1007, 3004, 3005, 3009, 3010, 21010, 200_074]),
-    ("Get,List", CLUSTER, &[21, 43, 45, 201, 305, 402]),
+    ("Get,List", CLUSTER, &[21, 43, 45, 201, 305, 402, 21044]),
     ("Update", CLUSTER, &[25, 306, 316, 329, 906, 908, 1008, 3001, 3002, 3003, 3006, 3007, 3008, 21020, 21021]),
     ("Delete", GROUP, &[207, 5003]),
     ("Delete", TOPIC, &[21031, 215, 5002]),
@@ -49,6 +51,7 @@ fn served_codes() -> Vec<i32> {
 fn request(peer: &mut Peer, code: i32, (id, offset): &(String, String)) -> Received {
     let mut fields = vec![
         ("topic", "T"),
+        ("name", "schedule"),
         ("parentTopic", "T"),
         ("b", "T"),
         ("msgId", id),

@@ -1,0 +1,71 @@
+import type { MessageExt } from '../../../ts/index.js'
+import { Violation } from '../oracle/violation.js'
+
+/** What a schedule has promised. Its due times are the multiples of `everyMs`. */
+export class ScheduleModel {
+  isPaused = false
+  /** The wall clock just after it was created or resumed: every later time is due. */
+  dueAfter = Infinity
+  /** The due times after which a pause has left a gap. */
+  readonly #pausedAfter = new Set<number>()
+  #lastDueAt: number
+  /** Messages that have been read, by due time. */
+  readonly #seen = new Map<number, string>()
+
+  /** @param createdAfter the wall clock just before it was created */
+  constructor(
+    readonly name: string,
+    readonly everyMs: number,
+    readonly catchUp: 'latest' | 'all',
+    private readonly createdAfter: number
+  ) {
+    this.#lastDueAt = this.#dueBy(createdAfter)
+  }
+
+  /** Call it after {@link check} has seen all messages before the pause. */
+  paused(): void {
+    this.isPaused = true
+    this.#pausedAfter.add(this.#lastDueAt)
+  }
+
+  /** The due time that has to be stored by now and is not; undefined if there is none. */
+  overdue(wall: number): number | undefined {
+    const dueAt = this.#dueBy(wall)
+    return !this.isPaused && dueAt > Math.max(this.dueAfter, this.#lastDueAt) ? dueAt : undefined
+  }
+
+  /**
+   * @param messages all of its messages, in the order of the log
+   * @param log a single broker loses its unflushed messages in a power cut, and a full disk removes old ones
+   */
+  check(messages: readonly MessageExt[], log: { readonly mayLoseEnd: boolean; readonly mayHaveGaps: boolean }): void {
+    const fail = (text: string): never => {
+      const all = messages.slice(-20).map(({ schedule }) => `${schedule!.dueAt / this.everyMs}(${schedule!.missed})`)
+      throw new Violation('scheduled', `${this.name} ${text}; its last times and missed counts: ${all.join(' ')}`)
+    }
+    const start = this.#dueBy(this.createdAfter)
+    let previous = start
+    for (const { schedule, storeTimestamp, msgId } of messages) {
+      const { dueAt, missed } = schedule!
+      const [time, skipped] = [dueAt / this.everyMs, (dueAt - previous) / this.everyMs - 1]
+      if (!Number.isInteger(time) || dueAt > storeTimestamp) fail(`fired ${time}, which was not due`)
+      if (dueAt <= previous) fail(`fired ${time} again, or out of order`)
+      // The creation takes time, in which due times may pass.
+      const isFirst = previous === start && dueAt - (missed + 1) * this.everyMs <= this.dueAfter
+      const maySkip = isFirst || this.#pausedAfter.has(previous) || log.mayHaveGaps
+      if (maySkip ? missed > skipped : missed !== skipped) fail(`skipped ${skipped} before ${time}, not ${missed}`)
+      if (this.catchUp === 'all' && missed > 0) fail(`missed times before ${time}`)
+      if (this.isPaused && dueAt > this.#lastDueAt) fail(`fired ${time} while it was paused`)
+      if (!log.mayLoseEnd && (this.#seen.get(dueAt) ?? msgId) !== msgId) fail(`fired ${time} as two messages`)
+      this.#seen.set(dueAt, msgId)
+      previous = dueAt
+    }
+    if (previous < this.#lastDueAt && !log.mayHaveGaps && (!log.mayLoseEnd || this.isPaused))
+      fail(`lost ${this.#lastDueAt / this.everyMs}`)
+    this.#lastDueAt = log.mayHaveGaps && !log.mayLoseEnd ? Math.max(previous, this.#lastDueAt) : previous
+  }
+
+  #dueBy(wall: number): number {
+    return Math.floor(wall / this.everyMs) * this.everyMs
+  }
+}

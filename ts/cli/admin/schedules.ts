@@ -1,0 +1,153 @@
+import { Command, Option } from 'commander'
+import type { CatchUp, ScheduleInfo, ScheduleTiming } from '../../admin/schedule-settings.js'
+import { grouped, timingText } from '../../format.js'
+import { duration, nonBlank, pairs, whole } from '../arguments.js'
+import { addHelpCommand } from '../help.js'
+import { tableOr } from '../table.js'
+import type { AdminCommandOptions } from './command.js'
+import {
+  addDefaultCommand,
+  adminCommand,
+  changeCommand,
+  clock,
+  confirm,
+  done,
+  show,
+  watchOption,
+  withAdmin,
+  yesOption
+} from './command.js'
+
+interface Options extends AdminCommandOptions {
+  readonly cluster?: string
+  readonly force?: true
+}
+
+interface SetOptions extends Options {
+  readonly topic: string
+  readonly cron?: string
+  readonly timeZone?: string
+  /** In milliseconds. */
+  readonly every?: number
+  readonly catchUp: CatchUp
+  readonly tags?: string
+  readonly keys?: string
+  readonly property?: Readonly<Record<string, string>>
+  readonly priority?: number
+}
+
+const EXAMPLES = `
+It replaces the whole definition. With the same timing, no due time shifts.
+
+Examples:
+  rocketmq-native schedules set report '{}' -t Jobs --cron '0 6 * * MON-FRI'
+  rocketmq-native schedules set sync '{}' -t Jobs --every 5m`
+
+/** `rocketmq-native schedules` */
+export function schedulesCommand(): Command {
+  const schedules = new Command('schedules')
+    .summary('list, set, pause and delete recurring messages')
+    .description('Lists, sets, pauses and deletes schedules, which send a message at recurring times.')
+  addDefaultCommand(
+    schedules,
+    inCluster(adminCommand('list', 'list the schedules with their due times')).addOption(watchOption()).action(list)
+  )
+  schedules.addCommand(
+    named(adminCommand('set', 'create or change a schedule'))
+      .argument('<body>', 'message body')
+      .requiredOption('-t, --topic <topic>', 'topic to send to')
+      .option('--cron <expression>', 'five fields, or six with seconds first', nonBlank)
+      .option('--time-zone <zone>', 'IANA time zone of the expression (default: UTC)', nonBlank)
+      .addOption(
+        new Option('--every <duration>', 'interval: 30s, 10m, 2h or 1d')
+          .argParser(duration)
+          .conflicts(['cron', 'timeZone'])
+      )
+      .addOption(
+        new Option('--catch-up <times>', 'which missed times get a message').choices(['latest', 'all']).default('latest')
+      )
+      .option('--tags <tag>', 'tag, for consumers to filter by')
+      .option('--keys <keys>', 'lookup keys, separated by spaces')
+      .option('-p, --property <name=value>', 'user property; can be repeated', pairs)
+      .option('--priority <n>', 'priority from 0, for priority topics', whole(0, 2 ** 31 - 1))
+      .addHelpText('after', EXAMPLES)
+      .action(set)
+  )
+  schedules.addCommand(named(changeCommand('pause', 'stop a schedule until it is resumed')).action(pause))
+  schedules.addCommand(named(changeCommand('resume', 'continue a schedule with its next due time')).action(resume))
+  schedules.addCommand(
+    named(changeCommand('delete', 'delete a schedule'))
+      .option('--force', 'forget it although the broker that fires it is gone')
+      .addOption(yesOption())
+      .action(remove)
+  )
+  addHelpCommand(schedules)
+  return schedules
+}
+
+function inCluster(command: Command): Command {
+  return command.option('-c, --cluster <name>', 'cluster name; needed if there are several')
+}
+
+function named(command: Command): Command {
+  return inCluster(command).argument('<name>', 'schedule name')
+}
+
+async function list(options: Options): Promise<void> {
+  await withAdmin(options, admin => show(options, () => admin.schedules.list(options), lines))
+}
+
+function lines(schedules: readonly ScheduleInfo[], width: number): string[] {
+  const rows = schedules.map(each => [
+    each.name,
+    each.topic,
+    timingText(each),
+    each.paused ? 'paused' : clock(each.nextDueAt ?? 0),
+    clock(each.lastDueAt ?? 0),
+    grouped(each.missed)
+  ])
+  const problems = schedules.flatMap(({ name, problem }) => (problem === undefined ? [] : `${name}: ${problem}`))
+  return [
+    ...tableOr('no schedules', ['NAME', 'TOPIC', 'WHEN', 'NEXT', 'LAST', 'MISSED'], rows, width),
+    ...(problems.length === 0 ? [] : ['', ...problems])
+  ]
+}
+
+function timingOf({ cron, timeZone, every }: SetOptions): ScheduleTiming {
+  if (every !== undefined) return { everyMs: every }
+  if (cron !== undefined) return { cron, timeZone }
+  throw new Error('a schedule needs --cron or --every')
+}
+
+async function set(name: string, body: string, options: SetOptions): Promise<void> {
+  const { topic, tags, keys, priority, property: properties, catchUp } = options
+  const settings = { ...timingOf(options), catchUp, message: { topic, body, tags, keys, priority, properties } }
+  await withAdmin(options, async admin => {
+    const { message: _message, ...info } = await admin.schedules.set(name, settings, options)
+    await show(
+      options,
+      async () => info,
+      (result, width) => lines([result], width)
+    )
+  })
+}
+
+async function pause(name: string, options: Options): Promise<void> {
+  await withAdmin(options, admin => admin.schedules.pause(name, options))
+  done(`schedule ${name} is paused`)
+}
+
+async function resume(name: string, options: Options): Promise<void> {
+  await withAdmin(options, admin => admin.schedules.resume(name, options))
+  done(`schedule ${name} is resumed`)
+}
+
+async function remove(name: string, options: Options): Promise<void> {
+  await withAdmin(options, async admin => {
+    const schedule = await admin.schedules.get(name, options)
+    if (schedule === undefined) throw new Error(`schedule ${name} does not exist`)
+    await confirm(`Delete schedule ${name} of topic ${schedule.topic}?`, options)
+    await admin.schedules.delete(name, options)
+  })
+  done(`schedule ${name} was deleted`)
+}

@@ -1,0 +1,71 @@
+import type { Admin } from '../admin/admin.js'
+import type { AdminCallOptions } from '../admin/requests.js'
+import { InvalidArgumentError, quoted, toError } from '../errors.js'
+import { PAGE_ROWS } from './page-rows.js'
+import type { Query } from './query.js'
+import type { ScheduleForm, SchedulePage } from './types.js'
+
+/** A page of the schedules of all clusters whose name or topic matches the search. Those with a problem come first. */
+export async function listSchedules(admin: Admin, query: Query, options: AdminCallOptions): Promise<SchedulePage> {
+  const clusters = [...new Set((await admin.brokers.list(options)).map(({ cluster }) => cluster))]
+  const [search, from] = [query.optional('search')?.toLowerCase() ?? '', query.whole('from', 0)]
+  const errors: string[] = []
+  const lists = await Promise.all(
+    clusters.map(async cluster => {
+      try {
+        return (await admin.schedules.list({ ...options, cluster })).map(each => ({ ...each, cluster }))
+      } catch (error) {
+        errors.push(toError(error).message)
+        return []
+      }
+    })
+  )
+  const rows = lists.flat().filter(({ name, topic }) => `${name} ${topic}`.toLowerCase().includes(search))
+  rows.sort((a, b) => Number(a.problem === undefined) - Number(b.problem === undefined))
+  return { total: rows.length, rows: rows.slice(from, from + PAGE_ROWS), clusters, errors }
+}
+
+/** A schedule as the form edits it. */
+export async function showSchedule(admin: Admin, query: Query, options: AdminCallOptions): Promise<ScheduleForm> {
+  const name = query.text('name')
+  const schedule = await admin.schedules.get(name, { ...options, cluster: query.optional('cluster') })
+  if (schedule === undefined) throw new InvalidArgumentError(`schedule ${name} does not exist`)
+  const { message, ...info } = schedule
+  const { body, tags, keys, priority, properties } = message
+  const text = body.toString()
+  const lines = Object.entries(properties).map(([key, value]) => `${key}=${value}`)
+  // A form changes bytes that are not text, and line breaks.
+  const isEditable =
+    body.equals(Buffer.from(text)) && !text.includes('\r') && !lines.some(line => /[\r\n]/.test(line))
+  return { ...info, body: text, tags, keys: keys?.toString(), priority, properties: lines.join('\n'), isEditable }
+}
+
+/** Sets a schedule that sends the request's body. Properties are `name=value` in repeated `property` parameters. */
+export async function setSchedule(admin: Admin, query: Query, body: Buffer): Promise<object> {
+  const [topic, cron] = [query.text('topic'), query.optional('cron')]
+  // A typo must not create a topic.
+  await admin.topics.route(topic)
+  const timing =
+    cron === undefined ? { everyMs: query.whole('everyMs') } : { cron, timeZone: query.optional('timeZone') }
+  const message = {
+    topic,
+    body,
+    tags: query.optional('tags'),
+    keys: query.optional('keys'),
+    priority: query.optional('priority') === undefined ? undefined : query.whole('priority'),
+    properties: query.pairs('property')
+  }
+  const settings = { ...timing, message, catchUp: query.flag('all') ? ('all' as const) : ('latest' as const) }
+  // Without a signal: closing the page must not leave only some brokers changed.
+  await admin.schedules.set(query.text('name'), settings, { cluster: query.optional('cluster') })
+  return {}
+}
+
+/** Pauses, resumes or deletes a schedule. */
+export async function changeSchedule(admin: Admin, query: Query): Promise<object> {
+  const action = query.text('action')
+  if (action !== 'pause' && action !== 'resume' && action !== 'delete')
+    throw new InvalidArgumentError(`action must be pause, resume or delete, not ${quoted(action)}`)
+  await admin.schedules[action](query.text('name'), { cluster: query.optional('cluster') })
+  return {}
+}
