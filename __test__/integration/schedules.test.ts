@@ -163,7 +163,7 @@ describe('a schedule', () => {
     assert.match(doctor.stdout, /cannot fire 2 of its schedules/)
 
     await schedules.pause('Closed')
-    assert.equal((await admin.brokers.runtimeInfo(server.brokerAddress))['droppedMessages'], '2')
+    assert.equal((await admin.brokers.runtime(server.brokerAddress))['droppedMessages'], '2')
     await admin.topics.create('Deleted')
     clock.advance('1s')
     const [late] = await until('it has fired', async () => {

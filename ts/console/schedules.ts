@@ -35,8 +35,7 @@ export async function showSchedule(admin: Admin, query: Query, options: AdminCal
   const text = body.toString()
   const lines = Object.entries(properties).map(([key, value]) => `${key}=${value}`)
   // A form changes bytes that are not text, and line breaks.
-  const isEditable =
-    body.equals(Buffer.from(text)) && !text.includes('\r') && !lines.some(line => /[\r\n]/.test(line))
+  const isEditable = body.equals(Buffer.from(text)) && !text.includes('\r') && !lines.some(line => /[\r\n]/.test(line))
   return { ...info, body: text, tags, keys: keys?.toString(), priority, properties: lines.join('\n'), isEditable }
 }
 

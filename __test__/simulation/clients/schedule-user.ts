@@ -34,7 +34,7 @@ export class ScheduleUser {
 
   /** Checks, and then makes a change that `seed` chooses. The broker's disk has to work. */
   async act(seed: string): Promise<void> {
-    const { admin, wait, model, trace } = this.world
+    const { admin, wait, trace } = this.world
     await this.check()
     const [choice, which] = createHash('sha256').update(seed).digest()
     const kind = which! % KINDS.length
@@ -43,8 +43,7 @@ export class ScheduleUser {
     if (schedule.isPaused && choice! % 2 === 0) {
       trace.count('schedule resumed', name)
       await wait.retry('resuming a schedule', () => admin.schedules.resume(name))
-      schedule.isPaused = false
-      schedule.dueAfter = model.time.now.wall
+      schedule.resumed()
     } else if (choice! % 8 === 1) {
       trace.count('schedule paused', name)
       await wait.retry('pausing a schedule', () => admin.schedules.pause(name))
@@ -74,7 +73,7 @@ export class ScheduleUser {
     const { time } = this.world.model
     const { everyMs, catchUp } = KINDS[kind]!
     const name = `every-${everyMs / SECOND}-${this.#sets}`
-    const schedule = (this.#schedules[kind] = new ScheduleModel(name, everyMs, catchUp, time.reached.wall))
+    const schedule = (this.#schedules[kind] = new ScheduleModel(name, everyMs, catchUp, time))
     await this.#set(kind)
     schedule.dueAfter = time.now.wall
   }

@@ -1,31 +1,39 @@
 import type { MessageExt } from '../../../ts/index.js'
 import { Violation } from '../oracle/violation.js'
+import type { Timeline } from './time.js'
 
 /** What a schedule has promised. Its due times are the multiples of `everyMs`. */
 export class ScheduleModel {
   isPaused = false
-  /** The wall clock just after it was created or resumed: every later time is due. */
+  /** The latest wall clock just after it was created, paused or resumed: every later time is due. */
   dueAfter = Infinity
   /** The due times after which a pause has left a gap. */
   readonly #pausedAfter = new Set<number>()
+  /** The last time before its creation. */
+  readonly #start: number
   #lastDueAt: number
   /** Messages that have been read, by due time. */
   readonly #seen = new Map<number, string>()
 
-  /** @param createdAfter the wall clock just before it was created */
   constructor(
     readonly name: string,
     readonly everyMs: number,
     readonly catchUp: 'latest' | 'all',
-    private readonly createdAfter: number
+    private readonly time: Timeline
   ) {
-    this.#lastDueAt = this.#dueBy(createdAfter)
+    this.#start = this.#lastDueAt = this.#dueBy(time.reached.wall)
   }
 
   /** Call it after {@link check} has seen all messages before the pause. */
   paused(): void {
     this.isPaused = true
     this.#pausedAfter.add(this.#lastDueAt)
+    this.dueAfter = Math.max(this.dueAfter, this.time.now.wall)
+  }
+
+  resumed(): void {
+    this.isPaused = false
+    this.dueAfter = Math.max(this.dueAfter, this.time.now.wall)
   }
 
   /** The due time that has to be stored by now and is not; undefined if there is none. */
@@ -43,12 +51,12 @@ export class ScheduleModel {
       const all = messages.slice(-20).map(({ schedule }) => `${schedule!.dueAt / this.everyMs}(${schedule!.missed})`)
       throw new Violation('scheduled', `${this.name} ${text}; its last times and missed counts: ${all.join(' ')}`)
     }
-    const start = this.#dueBy(this.createdAfter)
+    const [start, latestWall] = [this.#start, this.time.now.wall + this.time.setBack]
     let previous = start
-    for (const { schedule, storeTimestamp, msgId } of messages) {
+    for (const { schedule, msgId } of messages) {
       const { dueAt, missed } = schedule!
       const [time, skipped] = [dueAt / this.everyMs, (dueAt - previous) / this.everyMs - 1]
-      if (!Number.isInteger(time) || dueAt > storeTimestamp) fail(`fired ${time}, which was not due`)
+      if (!Number.isInteger(time) || dueAt > latestWall) fail(`fired ${time}, which was not due`)
       if (dueAt <= previous) fail(`fired ${time} again, or out of order`)
       // The creation takes time, in which due times may pass.
       const isFirst = previous === start && dueAt - (missed + 1) * this.everyMs <= this.dueAfter

@@ -64,7 +64,9 @@ export function schedulesCommand(): Command {
           .conflicts(['cron', 'timeZone'])
       )
       .addOption(
-        new Option('--catch-up <times>', 'which missed times get a message').choices(['latest', 'all']).default('latest')
+        new Option('--catch-up <times>', 'which missed times get a message')
+          .choices(['latest', 'all'])
+          .default('latest')
       )
       .option('--tags <tag>', 'tag, for consumers to filter by')
       .option('--keys <keys>', 'lookup keys, separated by spaces')

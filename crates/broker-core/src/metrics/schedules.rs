@@ -50,8 +50,10 @@ fn view(core: &Core, name: &str, plan: &Plan) -> ScheduleView {
 
 /// One schedule with its message. Only a writable master knows.
 pub fn get(core: &Core, name: &str) -> Result<Option<ScheduleView>, Refusal> {
-    let with_message =
-        |plan: &Plan| ScheduleView { message: Some(plan.schedule.definition.message.clone()), ..view(core, name, plan) };
+    let with_message = |plan: &Plan| ScheduleView {
+        message: Some(plan.schedule.definition.message.clone()),
+        ..view(core, name, plan)
+    };
     Ok(core.scheduler.lock(&core.writer)?.get(name).map(with_message))
 }
 

@@ -53,7 +53,9 @@ pub(super) fn fire_due(core: &Core, name: &str, plan: &mut Plan, now_ms: i64) {
     }
     let failure = try_fire_due(core, name, plan, now_ms).err();
     match (&failure, &plan.failure) {
-        (Some(cause), None) => tracing::warn!(event = "schedule_blocked", schedule = name, cause, "a schedule cannot fire"),
+        (Some(cause), None) => {
+            tracing::warn!(event = "schedule_blocked", schedule = name, cause, "a schedule cannot fire")
+        }
         (None, Some(_)) => tracing::info!(event = "schedule_unblocked", schedule = name, "a schedule fires again"),
         _ => {}
     }

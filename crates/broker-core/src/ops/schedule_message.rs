@@ -21,12 +21,14 @@ const CREATED_QUEUES: i32 = 4;
 /// Refuses properties that would delay a message, hold it back, or make one firing a duplicate of another.
 pub(super) fn check_properties(template: &Template) -> Result<(), String> {
     for (key, value) in &template.properties {
-        if [key, value].iter().any(|text| text.is_empty() || text.contains([NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR])) {
+        if [key, value].iter().any(|text| text.is_empty() || text.contains([NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR]))
+        {
             return Err(format!("the property {key:?} has an empty name or value, or contains U+0001 or U+0002"));
         }
         let mut text = String::new();
         properties::append(&mut text, key, value);
-        let is_plain = ParsedProperties { priority: None, ..ParsedProperties::of(&text) } == ParsedProperties::default();
+        let is_plain =
+            ParsedProperties { priority: None, ..ParsedProperties::of(&text) } == ParsedProperties::default();
         let is_set_later = [name::UNIQ_KEY, name::SCHEDULE, name::SCHEDULE_DUE_MS, name::SCHEDULE_MISSED];
         if !is_plain || !Setter::Producer.may_set(key) || may_be_marked(key) || is_set_later.contains(&key.as_str()) {
             return Err(format!("its message cannot have the property {key}"));

@@ -76,7 +76,7 @@ pub fn set(
 pub fn set_paused(core: &Core, name: &str, is_paused: bool, then: Written) -> Result<(), Refusal> {
     change(core, name, |plans, now_ms| {
         let former = &*plans.get(name).ok_or_else(|| not_found(core, name))?.schedule;
-        let since_ms = if former.is_paused == is_paused { former.since_ms } else { now_ms };
+        let since_ms = if former.is_paused == is_paused { former.since_ms } else { now_ms.max(former.since_ms) };
         Ok(Some(Schedule { since_ms, is_paused, ..former.clone() }))
     })?;
     core.meta.schedules.when_written(core.writer.confirming(then));
@@ -110,7 +110,9 @@ fn check(core: &Core, name: &str, topic: &str, definition: &Definition) -> Resul
     }
     let (bytes, max) = (definition.message.bytes(), limits::MAX_SCHEDULE_MESSAGE_BYTES);
     if bytes > max {
-        return Err(format!("its body and properties have {bytes} bytes, and the limit is {max}; send a reference instead"));
+        return Err(format!(
+            "its body and properties have {bytes} bytes, and the limit is {max}; send a reference instead"
+        ));
     }
     check_properties(&definition.message)
 }

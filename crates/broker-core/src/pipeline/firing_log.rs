@@ -34,7 +34,8 @@ impl Firing {
     pub(crate) fn add_to(&self, batch: &mut Batch, Writer { store, meta, clock, .. }: &Writer) -> Result<(), Refusal> {
         let body = serde_json::to_vec(self).map_err(Refusal::system_error)?;
         let queue = store.queue(FIRING_TOPIC, 0).map_err(store_error)?;
-        let record = InnerMessage::new(FIRING_TOPIC, &body, String::new(), meta.advertised().store_host, clock.now_ms());
+        let record =
+            InnerMessage::new(FIRING_TOPIC, &body, String::new(), meta.advertised().store_host, clock.now_ms());
         let record = InnerMessage { prepared_transaction_offset: MARK, ..record };
         batch.push(store, None, &queue, record).map_err(Refusal::system_error)
     }

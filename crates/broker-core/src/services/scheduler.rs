@@ -73,7 +73,9 @@ impl Plan {
         let ahead_ms = self.done_ms().saturating_sub(now_ms);
         let stepped_back = || {
             let seconds = ahead_ms / 1_000;
-            format!("the broker's clock went back by {seconds} s; wait that long, or delete the schedule and set it again")
+            format!(
+                "the broker's clock went back by {seconds} s; wait that long, or delete the schedule and set it again"
+            )
         };
         let found = || {
             let problem = self.obstacle(meta).or_else(|| self.failure.clone());

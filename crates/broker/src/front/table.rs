@@ -8,13 +8,13 @@ use rocketmq_remoting::reply::Handled;
 use super::context::Call;
 use super::permission::{
     Target, acked_topic, assignment, batch_acks, checked_filter, cloned_offsets, deleted_groups, deleted_topics,
-    group_config, group_configs, lite_subscriptions, locked_queues, named_topics, request_mode, scheduled_topic, subscriptions,
-    topic_configs,
+    group_config, group_configs, lite_subscriptions, locked_queues, named_topics, request_mode, scheduled_topic,
+    subscriptions, topic_configs,
 };
 use super::{
-    admin_groups, admin_offsets, admin_retention, admin_schedules, admin_settings, admin_stats, admin_topics, admin_users,
-    call_consumer, clients, consume_stats, forward, lite, offsets, pop, pop_ack, pull, query, query_assignment,
-    query_queue, replication, reply_message, send,
+    admin_groups, admin_offsets, admin_retention, admin_schedules, admin_settings, admin_stats, admin_topics,
+    admin_users, call_consumer, clients, consume_stats, forward, lite, offsets, pop, pop_ack, pull, query,
+    query_assignment, query_queue, replication, reply_message, send,
 };
 
 /// How the gate and the batching treat a request.

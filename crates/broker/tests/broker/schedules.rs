@@ -30,7 +30,8 @@ fn set_up(server: &TestBroker) {
 }
 
 fn state(peer: &mut Peer) -> Value {
-    serde_json::from_slice::<Value>(&peer.call(GET_SCHEDULE, &[("name", "tick")], &[]).body).unwrap()["schedules"][0].take()
+    serde_json::from_slice::<Value>(&peer.call(GET_SCHEDULE, &[("name", "tick")], &[]).body).unwrap()["schedules"][0]
+        .take()
 }
 
 /// Moves the clock to a minute after the start, and returns the minute and the log position of each message once that has fired.
@@ -41,13 +42,18 @@ fn fire_until(server: &TestBroker, clock: &VirtualClock, minute: i64) -> (Vec<i6
     let minute_of = |text: &str| {
         (properties::get(text, name::SCHEDULE_DUE_MS).unwrap().parse::<i64>().unwrap() - START_MS) / MINUTE_MS
     };
-    peer.pull("T", 0, 0, "*").records().iter().map(|record| (minute_of(&record.properties), record.physical_offset)).unzip()
+    peer.pull("T", 0, 0, "*")
+        .records()
+        .iter()
+        .map(|record| (minute_of(&record.properties), record.physical_offset))
+        .unzip()
 }
 
 /// Stops the broker, and makes its log end at `position`.
 fn cut_log(server: TestBroker, position: i64) -> Arc<TempDir> {
     let (_, directory) = server.stop();
-    let log = std::fs::File::options().write(true).open(directory.path().join("commitlog/00000000000000000000")).unwrap();
+    let log =
+        std::fs::File::options().write(true).open(directory.path().join("commitlog/00000000000000000000")).unwrap();
     let length = log.metadata().unwrap().len();
     log.set_len(position.unsigned_abs()).and_then(|()| log.set_len(length)).unwrap();
     std::fs::remove_file(directory.path().join("checkpoint")).unwrap();
@@ -128,7 +134,8 @@ fn a_clock_that_steps_back_repeats_no_time_and_is_reported() {
 fn a_message_cannot_have_properties_that_hold_it_back_or_that_the_broker_sets() {
     let server = TestBroker::start();
     let mut peer = server.connect();
-    for key in ["DELAY", "TIMER_DELAY_MS", "UNIQ_KEY", "__DEDUPLICATION_ID", "__SCHEDULE", "REAL_TOPIC", "a\u{2}DELAY"] {
+    for key in ["DELAY", "TIMER_DELAY_MS", "UNIQ_KEY", "__DEDUPLICATION_ID", "__SCHEDULE", "REAL_TOPIC", "a\u{2}DELAY"]
+    {
         assert_eq!(set_with(&mut peer, &json!({key: "3"})).code, INVALID_PARAMETER, "{key}");
     }
     assert_eq!(set_with(&mut peer, &json!({"TRAN_MSG": "true"})).code, INVALID_PARAMETER);

@@ -67,7 +67,12 @@ pub(crate) struct ProgressFile {
 impl ProgressFile {
     pub(in crate::meta) fn load(file: ConfigFile) -> Result<Self, BrokerError> {
         let loaded = file.load::<ScheduleProgress>()?.unwrap_or_default();
-        Ok(Self { saved_position: loaded.position.into(), written: loaded.clone().into(), current: loaded.into(), file })
+        Ok(Self {
+            saved_position: loaded.position.into(),
+            written: loaded.clone().into(),
+            current: loaded.into(),
+            file,
+        })
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, ScheduleProgress> {

@@ -4,6 +4,7 @@ use std::iter::successors;
 
 use chrono::DateTime;
 use croner::Cron;
+use croner::parser::CronParser;
 use jiff::Timestamp;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone, TimeZoneDatabase};
 use serde::{Deserialize, Serialize};
@@ -100,11 +101,15 @@ impl Calendar {
         if text.len() > MAX_CRON_BYTES || !text.is_ascii() {
             return Err(format!("a cron expression has at most {MAX_CRON_BYTES} ASCII characters"));
         }
-        let cron: Cron = text.parse().map_err(|error| format!("the cron expression {text:?} is invalid: {error}"))?;
+        // Most other schedulers accept `0/5` for `0-59/5`.
+        let cron = CronParser::builder().sloppy_ranges(true).build().parse(text);
+        let cron = cron.map_err(|error| format!("the cron expression {text:?} is invalid: {error}"))?;
         // The bundled rules, because Windows and small containers have none, and the replicas' machines may differ.
         let find = |name: &str| {
             let found = TimeZoneDatabase::bundled().get(name).ok().filter(|zone| !zone.is_unknown());
-            found.ok_or_else(|| format!("the time zone \"{name:.80}\" is unknown; use an IANA name, such as Europe/Berlin"))
+            found.ok_or_else(|| {
+                format!("the time zone \"{name:.80}\" is unknown; use an IANA name, such as Europe/Berlin")
+            })
         };
         let zone = zone.map_or(Ok(TimeZone::UTC), find)?;
         let is_hourly = (0..24).all(|hour| cron.pattern.hour_match(hour).unwrap_or(false));
@@ -181,7 +186,11 @@ mod tests {
 
     #[test]
     fn a_named_time_that_daylight_saving_skips_is_due_once_at_the_end_of_the_gap() {
-        assert_in_berlin("30 2 * * *", "2027-03-27T00:00", &["2027-03-27T01:30", "2027-03-28T01:00", "2027-03-29T00:30"]);
+        assert_in_berlin(
+            "30 2 * * *",
+            "2027-03-27T00:00",
+            &["2027-03-27T01:30", "2027-03-28T01:00", "2027-03-29T00:30"],
+        );
         assert_in_berlin("0,30 2,3 * * *", "2027-03-28T00:59:59", &["2027-03-28T01:00", "2027-03-28T01:30"]);
     }
 
@@ -193,8 +202,16 @@ mod tests {
 
     #[test]
     fn an_hourly_expression_keeps_its_rhythm_through_both_changes() {
-        assert_in_berlin("15 * * * *", "2027-03-28T00:00", &["2027-03-28T00:15", "2027-03-28T01:15", "2027-03-28T02:15"]);
-        assert_in_berlin("15 * * * *", "2027-10-31T00:00", &["2027-10-31T00:15", "2027-10-31T01:15", "2027-10-31T02:15"]);
+        assert_in_berlin(
+            "15 * * * *",
+            "2027-03-28T00:00",
+            &["2027-03-28T00:15", "2027-03-28T01:15", "2027-03-28T02:15"],
+        );
+        assert_in_berlin(
+            "15 * * * *",
+            "2027-10-31T00:00",
+            &["2027-10-31T00:15", "2027-10-31T01:15", "2027-10-31T02:15"],
+        );
         assert_in_berlin("0 * 1 7 *", "2027-01-01T00:00", &["2027-06-30T22:00"]);
     }
 
@@ -210,7 +227,9 @@ mod tests {
 
     #[test]
     fn invalid_expressions_and_zones_are_errors_and_an_impossible_date_is_never_due() {
-        for (text, zone) in [("", "UTC"), ("61 * * * *", "UTC"), ("* * *", "UTC"), ("*/0 * * * *", "UTC"), ("@daily", "Mars")] {
+        for (text, zone) in
+            [("", "UTC"), ("61 * * * *", "UTC"), ("* * *", "UTC"), ("*/0 * * * *", "UTC"), ("@daily", "Mars")]
+        {
             assert!(cron(text, zone).is_err(), "{text} in {zone}");
         }
         assert_eq!(cron("0 0 30 2 *", "UTC").unwrap().next(0), None);

@@ -47,6 +47,7 @@ impl Polling {
         let mappings = topics.topic_queue_mapping_detail_map.unwrap_or_default();
         node.runtime.adopt_tables(Tables {
             knows_lite: false,
+            schedules: None,
             position: None,
             log_id: None,
             versions: Vec::new(),
