@@ -24,7 +24,9 @@ import { keyOf, setUpSecured } from './helpers/secured-setup.js'
 const START = Date.parse('2027-03-27T00:00Z')
 const HOUR = 3_600_000
 const message = { topic: 'Jobs', body: 'tick' }
-const hourly = { everyMs: HOUR, message }
+/** Short, because a long jump of the clock closes idle connections. */
+const PERIOD = 5_000
+const periodic = { everyMs: PERIOD, message }
 const onError = (): void => undefined
 
 async function startAdmin({ nameServerAddress }: { nameServerAddress: string }): Promise<Admin> {
@@ -48,12 +50,12 @@ async function setUp(options: ServerOptions = {}, clock = new VirtualClock(START
     admin,
     clock,
     schedules: admin.schedules,
-    /** Waits until `tick` has fired for this hour after the start. It returns the hour and `missed` of each message. */
-    async firedUpTo(hour: number): Promise<number[][]> {
-      const hasFired = async () => (await admin.schedules.get('tick'))?.lastDueAt === START + hour * HOUR
-      await until(`hour ${hour} has fired`, hasFired, { everyMs: 5 })
+    /** Waits until `tick` has fired for this period after the start. It returns the period and `missed` of each message. */
+    async firedUpTo(period: number): Promise<number[][]> {
+      const hasFired = async () => (await admin.schedules.get('tick'))?.lastDueAt === START + period * PERIOD
+      await until(`period ${period} has fired`, hasFired, { everyMs: 5 })
       const all = await until('the topic can be read', () => stored(admin))
-      return all.map(({ schedule }) => [(schedule!.dueAt - START) / HOUR, schedule!.missed])
+      return all.map(({ schedule }) => [(schedule!.dueAt - START) / PERIOD, schedule!.missed])
     },
     async [Symbol.asyncDispose]() {
       for (const each of [admin, server]) await each.shutdown()
@@ -75,7 +77,7 @@ describe('a schedule', () => {
     const set = await schedules.set('report', { cron: '0 6 * * *', timeZone: 'Europe/Berlin', message: full })
     assert.deepEqual([set.nextDueAt, set.lastDueAt], [START + 5 * HOUR, undefined])
     assert.deepEqual(set.message, { ...full, body: Buffer.from('tick') })
-    await using consumer = await TestConsumer.start(server, { topic: 'Jobs', expression: 'report' })
+    await using consumer = await TestConsumer.start(server, { topic: 'Jobs', expression: 'report', onError })
     clock.advance('5h')
     await consumer.untilReceived(1)
     // Daylight saving time begins.
@@ -91,11 +93,11 @@ describe('a schedule', () => {
     await using setup = await setUp()
     const { schedules, clock } = setup
     for (const body of ['one', 'one', 'two']) {
-      await Promise.all([1, 2, 3].map(() => schedules.set('tick', { ...hourly, message: { ...message, body } })))
-      clock.advance('1h')
+      await Promise.all([1, 2, 3].map(() => schedules.set('tick', { ...periodic, message: { ...message, body } })))
+      clock.advance(PERIOD)
     }
-    await schedules.set('tick', { everyMs: 2 * HOUR, message })
-    clock.advance('1h')
+    await schedules.set('tick', { everyMs: 2 * PERIOD, message })
+    clock.advance(PERIOD)
     assert.deepEqual((await setup.firedUpTo(4)).map(String), ['1,0', '2,0', '3,0', '4,0'])
     assert.deepEqual(
       (await stored(setup.admin)).map(({ body }) => String(body)),
@@ -108,11 +110,11 @@ describe('a schedule', () => {
     const clock = new VirtualClock(START)
     {
       await using setup = await setUp({ dataDir: directory.path }, clock)
-      await setup.schedules.set('tick', hourly)
-      clock.advance('1h')
+      await setup.schedules.set('tick', periodic)
+      clock.advance(PERIOD)
       await setup.firedUpTo(1)
     }
-    clock.advance('5h')
+    clock.advance(5 * PERIOD)
     await using setup = await setUp({ dataDir: directory.path }, clock)
     assert.deepEqual((await setup.firedUpTo(6)).map(String), ['1,0', '6,4'])
     assert.equal((await setup.schedules.list())[0]!.missed, 4)
@@ -120,8 +122,8 @@ describe('a schedule', () => {
 
   it('catches up with the last 1,000 times if it is to send all', async () => {
     await using setup = await setUp()
-    await setup.schedules.set('tick', { cron: '@hourly', catchUp: 'all', message })
-    setup.clock.advance(1_005 * HOUR)
+    await setup.schedules.set('tick', { cron: '*/5 * * * * *', catchUp: 'all', message })
+    setup.clock.advance(1_005 * PERIOD)
     const expected = Array.from({ length: 1_000 }, (_, at) => [at + 6, at === 0 ? 5 : 0])
     assert.deepEqual(await setup.firedUpTo(1_005), expected)
   })
@@ -129,35 +131,36 @@ describe('a schedule', () => {
   it('stays paused when it is set again, skips the times of the pause, and ends with its deletion', async () => {
     await using setup = await setUp()
     const { schedules, clock } = setup
-    await schedules.set('tick', hourly)
-    clock.advance('1h')
+    await schedules.set('tick', periodic)
+    clock.advance(PERIOD)
     await schedules.pause('tick')
-    clock.advance('3h')
-    const { paused, nextDueAt } = await schedules.set('tick', hourly)
+    clock.advance(3 * PERIOD)
+    const { paused, nextDueAt } = await schedules.set('tick', periodic)
     assert.deepEqual([paused, nextDueAt], [true, undefined])
     await schedules.resume('tick')
-    clock.advance('1h')
+    clock.advance(PERIOD)
     assert.deepEqual([await schedules.delete('tick'), await schedules.delete('tick')], [true, false])
     await assert.rejects(schedules.pause('tick'), /schedule tick does not exist/)
-    clock.advance('3h')
-    assert.equal((await schedules.set('tick', hourly)).lastDueAt, undefined)
-    clock.advance('1h')
+    clock.advance(3 * PERIOD)
+    assert.equal((await schedules.set('tick', periodic)).lastDueAt, undefined)
+    clock.advance(PERIOD)
     assert.deepEqual((await setup.firedUpTo(9)).map(String), ['1,0', '5,0', '9,0'])
   })
 
   it('reports a deleted or read-only topic, holds up no other schedule, and fires once the topic is back', async () => {
     await using setup = await setUp()
     const { admin, schedules, clock, server } = setup
-    for (const topic of ['Deleted', 'Closed']) await schedules.set(topic, { ...hourly, message: { topic, body: 'x' } })
-    await schedules.set('tick', hourly)
+    for (const topic of ['Deleted', 'Closed'])
+      await schedules.set(topic, { ...periodic, message: { topic, body: 'x' } })
+    await schedules.set('tick', periodic)
     await admin.topics.delete('Deleted')
     await admin.topics.update('Closed', { perm: 4 })
-    clock.advance('2h')
+    clock.advance(2 * PERIOD)
     await setup.firedUpTo(2)
     const [closed, deleted, tick] = await schedules.list()
     assert.match(closed!.problem!, /topic Closed is read-only on broker/)
     assert.match(deleted!.problem!, /topic Deleted does not exist on broker/)
-    assert.deepEqual([deleted!.nextDueAt, tick!.problem], [START + HOUR, undefined])
+    assert.deepEqual([deleted!.nextDueAt, tick!.problem], [START + PERIOD, undefined])
     await using doctor = cli('doctor', '-n', server.nameServerAddress)
     assert.equal(await doctor.exited(), 1)
     assert.match(doctor.stdout, /cannot fire 2 of its schedules/)
@@ -170,7 +173,7 @@ describe('a schedule', () => {
       const all = await stored(admin, 'Deleted')
       return all.length > 0 && all
     })
-    assert.deepEqual(late!.schedule, { name: 'Deleted', dueAt: START + 2 * HOUR, missed: 1 })
+    assert.deepEqual(late!.schedule, { name: 'Deleted', dueAt: START + 2 * PERIOD, missed: 1 })
   })
 
   it('is refused with the reason if it could not work as given', async () => {
@@ -181,17 +184,17 @@ describe('a schedule', () => {
       [{ cron: '0 0 30 2 *', message }, /matches no future time/],
       [{ cron: '@daily', timeZone: 'Berlin', message }, /time zone "Berlin" is unknown/],
       [{ cron: '@daily', tz: 'UTC', message }, /cannot have the field tz/],
-      [{ ...hourly, cron: '@daily' }, /needs either/],
-      [{ ...hourly, everyMs: 999 }, /from 1 second/],
-      [{ ...hourly, catchUp: 'none' }, /catchUp must be/],
-      [{ ...hourly, message: { ...message, delayMs: 5 } }, /cannot have the field delayMs/],
-      [{ ...hourly, message: { ...message, body: '' } }, /body is empty/],
-      [{ ...hourly, message: { ...message, body: Buffer.alloc(16_385) } }, /16385 bytes, and the limit is 16384/],
-      [{ ...hourly, message: { ...message, topic: 'Missing' } }, /the topic does not exist there/]
+      [{ ...periodic, cron: '@daily' }, /needs either/],
+      [{ ...periodic, everyMs: 999 }, /from 1 second/],
+      [{ ...periodic, catchUp: 'none' }, /catchUp must be/],
+      [{ ...periodic, message: { ...message, delayMs: 5 } }, /cannot have the field delayMs/],
+      [{ ...periodic, message: { ...message, body: '' } }, /body is empty/],
+      [{ ...periodic, message: { ...message, body: Buffer.alloc(16_385) } }, /16385 bytes, and the limit is 16384/],
+      [{ ...periodic, message: { ...message, topic: 'Missing' } }, /the topic does not exist there/]
     ]
     for (const [settings, error] of cases)
       await assert.rejects(setup.schedules.set('tick', settings as ScheduleSettings), error)
-    await assert.rejects(setup.schedules.set('no spaces', hourly), /1 to 127 letters/)
+    await assert.rejects(setup.schedules.set('no spaces', periodic), /1 to 127 letters/)
     assert.deepEqual(await setup.schedules.list(), [])
   })
 
@@ -200,9 +203,9 @@ describe('a schedule', () => {
     await secured.addUser('shop', 'Allow Pub Topic:Jobs')
     await using shop = new Admin({ namesrvAddr: secured.namesrvAddr, credentials: keyOf('shop') })
     await shop.start()
-    const payroll = { ...hourly, message: { topic: 'Payroll', body: 'secret' } }
+    const payroll = { ...periodic, message: { topic: 'Payroll', body: 'secret' } }
     await secured.admin.schedules.set('payroll', payroll)
-    await shop.schedules.set('tick', hourly)
+    await shop.schedules.set('tick', periodic)
     await shop.schedules.pause('tick')
     await assert.rejects(shop.schedules.set('tick', payroll), /no permission to access Topic:Payroll/)
     await assert.rejects(shop.schedules.get('payroll'), /no permission to access Topic:Payroll/)
@@ -225,29 +228,41 @@ describe('a schedule', () => {
       config: { brokerName: 'broker-b' }
     })
     await admin.topics.create('Jobs', {}, { brokers: ['broker-b'] })
-    await Promise.all([1, 2, 3].map(() => schedules.set('tick', hourly)))
+    await Promise.all([1, 2, 3].map(() => schedules.set('tick', periodic)))
     await admin.topics.create('Jobs', {}, { brokers: ['broker-a'] })
-    assert.equal((await schedules.set('tick', hourly)).brokerName, 'broker-b')
-    clock.advance('1h')
+    assert.equal((await schedules.set('tick', periodic)).brokerName, 'broker-b')
+    clock.advance(PERIOD)
     assert.deepEqual(await setup.firedUpTo(1), [[1, 0]])
 
     await second.shutdown()
     await until('it is gone', async () => (await admin.brokers.list()).length === 1)
-    await assert.rejects(schedules.set('tick', hourly), /broker broker-b, which fires it, is down/)
+    await assert.rejects(schedules.set('tick', periodic), /broker broker-b, which fires it, is down/)
     await assert.rejects(schedules.delete('tick'), /broker broker-b, which fires it, is down/)
     assert.match((await schedules.list())[0]!.problem!, /is down/)
     await schedules.delete('tick', { force: true })
-    assert.equal((await schedules.set('tick', hourly)).brokerName, 'broker-a')
+    assert.equal((await schedules.set('tick', periodic)).brokerName, 'broker-a')
+  })
+
+  it('fires on one of several replica groups', async () => {
+    await using cluster = await startCluster({ replicaGroups: 2 })
+    await using admin = await startAdmin(cluster)
+    await Promise.all([1, 2, 3].map(() => admin.schedules.set('tick', { everyMs: 1_000, message })))
+    await until('it has fired twice', async () => (await stored(admin)).length >= 2)
+    assert.deepEqual(new Set((await stored(admin)).map(({ brokerName }) => brokerName)), new Set(['broker-a']))
+    assert.deepEqual(
+      (await admin.schedules.list()).map(({ brokerName, problem }) => [brokerName, problem]),
+      [['broker-a', undefined]]
+    )
   })
 
   it('fires each time once while masters stop and are isolated', async () => {
-    await using cluster = await startCluster({ replicaGroups: 2 })
+    await using cluster = await startCluster({ replicas: 3 })
     await using admin = await startAdmin(cluster)
     await admin.topics.create('Jobs')
     await admin.schedules.set('tick', { everyMs: 1_000, catchUp: 'all', message })
-    const firesAgain = async (): Promise<void> => {
+    const firesAgain = async (through = admin): Promise<void> => {
       const now = Date.now()
-      await until('it fires', async () => (await admin.schedules.get('tick'))!.lastDueAt! > now)
+      await until('it fires', async () => (await through.schedules.get('tick'))!.lastDueAt! > now)
     }
     await firesAgain()
     const first = await cluster.master()
@@ -257,8 +272,9 @@ describe('a schedule', () => {
     // It goes on firing, and truncates that when it returns.
     const second = await cluster.master()
     second.isolate()
-    await cluster.ready()
-    await firesAgain()
+    // The name server of an isolated node knows no master.
+    await using majority = await startAdmin(await cluster.master())
+    await firesAgain(majority)
     second.reconnect()
     await cluster.ready()
     await until('it is the master again', () => admin.replicas.handOver('broker-a', { to: second.brokerAddress }))
@@ -278,7 +294,7 @@ describe('a schedule', () => {
     )
     await using admin = await startAdmin({ nameServerAddress: names.address })
     await assert.rejects(
-      admin.schedules.set('tick', hourly),
+      admin.schedules.set('tick', periodic),
       error => error instanceof NotSupportedError && /broker old is Apache's.*has no schedules/.test(error.message)
     )
   })
@@ -299,7 +315,7 @@ describe('a schedule', () => {
 
   it('is listed by a read-only console, and changed only by a writable one', async () => {
     await using setup = await setUp()
-    await setup.schedules.set('tick', hourly)
+    await setup.schedules.set('tick', periodic)
     for (const isWritable of [false, true]) {
       const page = await startConsole(setup.server.nameServerAddress, isWritable)
       try {
