@@ -225,6 +225,9 @@ describe('the page of the console', { skip: executablePath === undefined && 'the
     await page.getByText('0 3 1 1 * (Asia/Tokyo)').waitFor()
     const { message } = (await admin.schedules.get('nightly'))!
     assert.deepEqual([String(message.body), message.properties], [TRAP, { a: 'b' }])
+    await page.setViewportSize({ width: 400, height: 800 })
+    assert.ok((await page.evaluate<number>('document.documentElement.scrollWidth')) <= 400)
+    await page.setViewportSize({ width: 1280, height: 800 })
     await page.getByRole('button', { name: 'Pause' }).click()
     await page.getByRole('button', { name: 'Resume' }).waitFor()
     page.once('dialog', dialog => void dialog.accept())

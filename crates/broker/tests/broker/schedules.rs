@@ -31,13 +31,15 @@ fn set_up(server: &TestBroker) {
 
 fn state(peer: &mut Peer) -> Value {
     serde_json::from_slice::<Value>(&peer.call(GET_SCHEDULE, &[("name", "tick")], &[]).body).unwrap()["schedules"][0]
-        .take()
+        .clone()
 }
 
 /// Moves the clock to a minute after the start, and returns the minute and the log position of each message once that has fired.
 fn fire_until(server: &TestBroker, clock: &VirtualClock, minute: i64) -> (Vec<i64>, Vec<i64>) {
-    let (mut peer, due_ms) = (server.connect(), START_MS + minute * MINUTE_MS);
+    let due_ms = START_MS + minute * MINUTE_MS;
     clock.advance(Duration::from_millis((due_ms - clock.now_ms()).unsigned_abs()));
+    // After the jump, which closes idle connections.
+    let mut peer = server.connect();
     until("it has fired", || state(&mut peer)["lastDueMs"] == due_ms);
     let minute_of = |text: &str| {
         (properties::get(text, name::SCHEDULE_DUE_MS).unwrap().parse::<i64>().unwrap() - START_MS) / MINUTE_MS
@@ -109,7 +111,9 @@ fn each_time_is_in_the_log_once_wherever_the_power_is_cut() {
                 config.flush_consumer_offset_interval = 7 * MINUTE_MS.unsigned_abs();
             })
         };
-        set_up(&start());
+        let server = start();
+        set_up(&server);
+        server.stop();
         for minute in [4, 8, 12, 20, 24] {
             let server = start();
             assert_eq!(fire_until(&server, &clock, minute).0, Vec::from_iter(1..=minute), "seed {seed}");
