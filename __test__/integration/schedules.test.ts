@@ -121,9 +121,14 @@ describe('a schedule', () => {
   })
 
   it('catches up with the last 1,000 times if it is to send all', async () => {
-    await using setup = await setUp()
-    await setup.schedules.set('tick', { cron: '*/5 * * * * *', catchUp: 'all', message })
-    setup.clock.advance(1_005 * PERIOD)
+    using directory = new TemporaryDirectory()
+    const clock = new VirtualClock(START)
+    {
+      await using setup = await setUp({ dataDir: directory.path }, clock)
+      await setup.schedules.set('tick', { cron: '*/5 * * * * *', catchUp: 'all', message })
+    }
+    clock.advance(1_005 * PERIOD)
+    await using setup = await setUp({ dataDir: directory.path }, clock)
     const expected = Array.from({ length: 1_000 }, (_, at) => [at + 6, at === 0 ? 5 : 0])
     assert.deepEqual(await setup.firedUpTo(1_005), expected)
   })
