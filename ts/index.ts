@@ -185,6 +185,16 @@ export type { FailureReason } from './admin/failure-reasons.js'
 export type { DeadLetterOptions, MessageAdmin, ReadOptions } from './admin/messages.js'
 export type { ReplayOptions, ReplaySelection } from './admin/replay.js'
 export type { BrokerStorage, DroppedMessages, PurgeOptions, StoredMessages, TopicStorage } from './admin/retention.js'
+export type { ScheduleAdmin, ScheduleCallOptions } from './admin/schedules.js'
+export type {
+  CatchUp,
+  Schedule,
+  ScheduleInfo,
+  ScheduleMessage,
+  ScheduleSettings,
+  ScheduleTiming
+} from './admin/schedule-settings.js'
+export type { MessageSchedule } from './message/schedule.js'
 export type { MessageLookup, StatusOptions } from './admin/status/status.js'
 export type { MessageState, MessageStatus } from './admin/status/types.js'
 export type { MessageTrack, TrackType } from './admin/track.js'

@@ -192,6 +192,16 @@ pub mod request_code {
     /// Not Apache's.
     pub const LIST_LITE_TOPICS: i32 = 21_041;
     /// Not Apache's.
+    pub const SET_SCHEDULE: i32 = 21_042;
+    /// Not Apache's.
+    pub const GET_SCHEDULE: i32 = 21_043;
+    /// Not Apache's.
+    pub const LIST_SCHEDULES: i32 = 21_044;
+    /// Not Apache's.
+    pub const PAUSE_SCHEDULE: i32 = 21_045;
+    /// Not Apache's.
+    pub const DELETE_SCHEDULE: i32 = 21_046;
+    /// Not Apache's.
     pub const GET_DELIVERY_STATE: i32 = 21_047;
     /// Not Apache's.
     pub const GET_GROUP_LIMITS: i32 = 21_048;
