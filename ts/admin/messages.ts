@@ -195,7 +195,10 @@ export class MessageAdmin {
    * @throws InvalidArgumentError if the message is invalid
    */
   async publish(
-    message: Pick<MessageInit, 'topic' | 'body' | 'tags' | 'keys' | 'orderingKey' | 'liteTopic' | 'priority' | 'properties'>,
+    message: Pick<
+      MessageInit,
+      'topic' | 'body' | 'tags' | 'keys' | 'orderingKey' | 'liteTopic' | 'priority' | 'properties'
+    >,
     options: AdminCallOptions = {}
   ): Promise<string> {
     const given = new Message(message)

@@ -2,9 +2,9 @@ import { checkMessageContent, checkSendTopic } from '../client/validators.js'
 import { InvalidArgumentError, quoted } from '../errors.js'
 import type { MessageInit } from '../message/message.js'
 import { Message } from '../message/message.js'
-import { MessageConst } from '../message/properties.js'
+import { MessageConst, userProperties } from '../message/properties.js'
 import { suggestion } from '../options.js'
-import { userProperties } from './message-content.js'
+
 import type { ResponseBody } from './response-body.js'
 
 /** What a schedule sends. Body and properties together have at most 16 KiB. */
