@@ -52,11 +52,13 @@ describe('a priority', () => {
   for (const [way, send] of Object.entries(ways)) {
     it(`decides the queue, and is received: ${way}`, async () => {
       await using scene = await setUp('PRIORITY', { autoBatch: way === 'autoBatch' })
+      // Until the topic's type is known, messages are not batched.
+      if (way === 'autoBatch') await scene.producer.sendBatch([scene.job(0)])
       await send(
         scene.producer,
         [0, 3, 1, 9, 0, 3, 1, 9].map(priority => scene.job(priority))
       )
-      const messages = await received(scene.topic, way === 'lists' ? 16 : 8)
+      const messages = await received(scene.topic, { lists: 16, autoBatch: 9 }[way] ?? 8)
       const found = new Set(messages.map(({ body, priority, queueId }) => `${body.toString()} ${priority} ${queueId}`))
       assert.deepEqual([[...found].sort(), scene.reports], [['0 0 0', '1 1 1', '3 3 3', '9 9 3'], []])
     })
@@ -132,6 +134,15 @@ describe('a priority', () => {
     assert.equal(reports.length, 1)
     assert.match(reports[0]!, /topic Jobs\d+ is not a priority topic: .*--type PRIORITY/)
   })
+
+  for (const autoBatch of [false, true]) {
+    it(`does not crowd the first messages into one queue of another kind of topic: autoBatch ${autoBatch}`, async () => {
+      await using scene = await setUp('NORMAL', { autoBatch })
+      const results = await Promise.all([1, 1, 1, 1].map(priority => scene.producer.send(scene.job(priority))))
+      assert.deepEqual([new Set(results.map(result => result.messageQueue.queueId)).size, scene.reports.length], [4, 1])
+      assert.ok((await received(scene.topic, 4)).every(message => message.priority === undefined))
+    })
+  }
 
   it("of the application's own, like the fields of other job queues, is reported once and fails nothing", async () => {
     await using scene = await setUp('PRIORITY')

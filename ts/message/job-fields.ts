@@ -3,6 +3,7 @@ export const UNSUPPORTED_FIELDS: ReadonlyMap<string, string> = new Map([
   ['jobId', 'use deduplicationId to store a job only once, and keys to look it up'],
   ['repeat', 'create a schedule with admin.schedules'],
   ['attempts', "set the consumer's option retry.attempts or maxReconsumeTimes"],
+  ['backoff', "set the consumer's option retry.backoff"],
   ['ttl', "set the topic's retention, or compare message.bornTimestamp with the current time in the handler"]
 ])
 

@@ -139,6 +139,16 @@ describe('an Apache 5.5 cluster', () => {
   describe("through the proxy's remoting port", { concurrency: true }, () => {
     itSendsAndConsumes('Proxy', () => proxied)
 
+    it("sends a message with the application's own field priority, which the proxy would reject", async () => {
+      const [topic, reports] = [await createTopic(proxied, 'ProxyOwnField'), [] as string[]]
+      await using producer = await startProducer(proxied, {
+        sendMsgTimeout: 20_000,
+        onError: error => reports.push(error.message)
+      })
+      await producer.send({ topic, body: 'x', priority: 1 })
+      assert.match(reports.join(), /priority is ignored, because the type of topic ProxyOwnField cannot be read/)
+    })
+
     it('delivers a timer', async () => {
       const topic = await createTopic(proxied, 'ProxyTimer', 'DELAY')
       await using producer = await startProducer(proxied, { sendMsgTimeout: 20_000 })

@@ -1,7 +1,7 @@
 import { checkedSignal } from '../../abort-listeners.js'
 import { InvalidArgumentError, quoted } from '../../errors.js'
 import { MessageQueue } from '../../message/message-queue.js'
-import { MAX_TIMER_MS, nearest } from '../../options.js'
+import { MAX_TIMER_MS, suggestion } from '../../options.js'
 import type { ResultListener } from '../callback.js'
 import { isLoneSelector } from '../lone-selector.js'
 import type { MessageQueueSelector, SendOptions, SendResult } from '../types.js'
@@ -88,8 +88,10 @@ export function readLimits(given: unknown, into: Pick<SendArguments, 'timeoutMs'
   }
   for (const name in options) {
     if (name !== 'timeoutMs' && name !== 'signal') {
-      const known = nearest(name, ['timeoutMs', 'signal'])
-      throw new InvalidArgumentError(`a send has no option ${name}; did you mean ${known}?`)
+      const advice =
+        suggestion(name, ['timeoutMs', 'signal']) ||
+        '; it has only timeoutMs and signal, and the rest belongs in the message'
+      throw new InvalidArgumentError(`a send has no option ${name}${advice}`)
     }
   }
   const { timeoutMs } = options

@@ -225,20 +225,25 @@ export function encodedBatchContent(
   return inNamespace({ topic, sysFlag: 0, flag: 0, properties, body, msgId, uniqueId, ...flags }, config)
 }
 
-const PER_MESSAGE_PROPERTIES: ReadonlySet<string> = new Set([
+const PER_MESSAGE_PROPERTIES = [
   MessageConst.UNIQ_KEY,
   MessageConst.KEYS,
   MessageConst.SHARDING_KEY,
   MessageConst.PRIORITY
-])
+]
 
 /**
  * The header properties of a batch for a 4.x broker. It appends them to those of each message, where they would replace
  * the message's own id and keys (`store/CommitLog.java#encode` of 4.9).
  */
 export function batchPropertiesFor4x(encoded: string): string {
+  return withoutProperties(encoded, PER_MESSAGE_PROPERTIES)
+}
+
+/** Encoded properties without those of these names. */
+export function withoutProperties(encoded: string, names: readonly string[]): string {
   const properties = encoded.split('\u0002')
-  return properties.filter(each => !PER_MESSAGE_PROPERTIES.has(each.split('\u0001', 1)[0]!)).join('\u0002')
+  return properties.filter(each => !names.includes(each.split('\u0001', 1)[0]!)).join('\u0002')
 }
 
 /** `DefaultMQProducerImpl.java#sendKernelImpl`: the property INSTANCE_ID carries the namespace. */

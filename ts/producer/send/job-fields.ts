@@ -4,6 +4,7 @@ import type { Message } from '../../message/message.js'
 import { jobFieldsOf, liteTopicOf, priorityOf, withoutPriorityField } from '../../message/message.js'
 import type { SendArguments } from './arguments.js'
 import type { Sender } from './pending-send.js'
+import type { TopicKind } from './priority-topics.js'
 import { PriorityTopics } from './priority-topics.js'
 
 /** Whether a message needs {@link JobFields}. Nearly none does. */
@@ -18,15 +19,12 @@ export function hasJobFields(message: Message): boolean {
 export class JobFields {
   readonly #context: Sender
   readonly #topics: PriorityTopics
-  readonly #keepOpen: (work: Promise<void>) => void
-  readonly #reported = new Set<string>()
-  readonly #watched = new WeakSet<Promise<void>>()
 
-  /** @param keepOpen makes the shutdown wait, so that a producer that sends one message gets its report too */
-  constructor(context: Sender, keepOpen: (work: Promise<void>) => void) {
+  readonly #reported = new Set<string>()
+
+  constructor(context: Sender) {
     this.#context = context
     this.#topics = new PriorityTopics(context)
-    this.#keepOpen = keepOpen
   }
 
   /** The message as it is to be sent. */
@@ -50,11 +48,18 @@ export class JobFields {
 
   /** The messages of `sendBatch()`. It waits for the topic's type, because splitting them by priority changes their order. */
   async forBatches(messages: readonly Message[], args: SendArguments): Promise<readonly Message[]> {
-    const admit = (list: readonly Message[]): Message[] => list.map(message => this.forMessage(message, args))
-    const admitted = admit(messages)
-    if (admitted.every(message => priorityOf(message) === undefined)) return admitted
-    await this.#topics.check(admitted[0]!.topic).pending
-    return admit(admitted)
+    const admitted = messages.map(message => this.forMessage(message, args))
+    return (await this.undecided(admitted)) === false ? admitted.map(withoutPriorityField) : admitted
+  }
+
+  /**
+   * For admitted messages whose topic's type is not known yet: resolves to whether they keep their priorities, and never rejects. They
+   * must wait for it, because a broker would put them all into one queue of any topic, and Apache's proxy would reject them.
+   */
+  undecided(messages: readonly Message[]): Promise<boolean> | undefined {
+    const topic = messages.find(hasPriorityField)?.topic
+    const check = topic === undefined ? undefined : this.#topics.check(topic)
+    return check?.kind === undefined ? check?.pending?.then(() => this.#takesPriorities(topic!, check.kind)) : undefined
   }
 
   /** @param rival what else decides the queue of the send */
@@ -65,13 +70,12 @@ export class JobFields {
       const advice = UNSUPPORTED_FIELDS.get(name)
       if (advice !== undefined) this.#report(topic, name, `a message has no field ${name}, so it is ignored: ${advice}`)
     }
-    const isField = fields.includes('priority')
+    if (!fields.includes('priority')) return message
     if (priorityOf(message) === undefined) {
-      if (isField)
-        this.#report(topic, 'priority', `priority is ignored unless it is an integer from 0 to ${MAX_PRIORITY}`)
+      this.#report(topic, 'priority', `priority is ignored unless it is an integer from 0 to ${MAX_PRIORITY}`)
       return message
     }
-    const decider = isField ? (keyOf(message) ?? rival) : undefined
+    const decider = keyOf(message) ?? rival
     if (decider !== undefined) {
       this.#report(
         topic,
@@ -79,27 +83,21 @@ export class JobFields {
         `priority is ignored together with ${decider}, which decides the queue: use only one of them`
       )
     }
-    return decider !== undefined || this.#isOrdinary(topic) ? withoutPriorityField(message) : message
+    const stays = decider === undefined && this.#takesPriorities(topic, this.#topics.check(topic).kind)
+    return stays ? message : withoutPriorityField(message)
   }
 
-  /** Sends do not wait for the lookup, so the first ones to such a topic have their priority. */
-  #isOrdinary(topic: string): boolean {
-    const check = this.#topics.check(topic)
-    const { pending } = check
-    if (pending !== undefined && !this.#watched.has(pending)) {
-      this.#watched.add(pending)
-      this.#keepOpen(pending.then(() => void (check.isOrdinary && this.#reportOrdinary(topic))))
-    }
-    return check.isOrdinary
-  }
-
-  #reportOrdinary(topic: string): void {
-    this.#report(
-      topic,
-      'priority',
-      `priority is ignored, because topic ${topic} is not a priority topic: set its attribute message.type to PRIORITY ` +
-        `(rocketmq-native topics update ${topic} --type PRIORITY), which needs RocketMQ 5.4 or this package's broker`
-    )
+  /** Reports a topic that does not. One whose brokers could not be asked gets the benefit of the doubt. */
+  #takesPriorities(topic: string, kind: TopicKind | undefined): boolean {
+    if (kind === undefined || kind === 'priority') return true
+    const name = this.#context.table.wireTopic(topic)
+    const cause =
+      kind === 'ordinary'
+        ? `topic ${name} is not a priority topic: set its attribute message.type to PRIORITY ` +
+          `(rocketmq-native topics update ${name} --type PRIORITY), which needs RocketMQ 5.4 or this package's broker`
+        : `the type of topic ${name} cannot be read: grant this user Get on it, or, as behind a proxy, assign message.priority of a Message`
+    this.#report(topic, 'priority', `priority is ignored, because ${cause}`)
+    return false
   }
 
   #report(topic: string, field: string, text: string): void {
@@ -109,6 +107,10 @@ export class JobFields {
     const doing = `sending the field ${field} to topic ${topic}`
     this.#context.table.status?.report(new InvalidArgumentError(text), doing)
   }
+}
+
+function hasPriorityField(message: Message): boolean {
+  return priorityOf(message) !== undefined && jobFieldsOf(message)?.includes('priority') === true
 }
 
 function chosenQueue({ mq, selector }: SendArguments): string | undefined {

@@ -15,6 +15,7 @@ import type { ClientInstance } from '../../client/client-instance.js'
 import { isRetryable, mayHaveArrived } from '../../client/retry-rule.js'
 import { compressBody, compressBodyAsync } from '../../message/compression.js'
 import { MessageQueue } from '../../message/message-queue.js'
+import { MessageConst } from '../../message/properties.js'
 import { COMPRESSION_TYPE_FLAGS, MessageSysFlag } from '../../message/sys-flag.js'
 import { ResponseCode, sendCodeOf } from '../../remoting/request-code.js'
 import type { SendWaiter, RemotingCommand, SendFields } from '../../remoting/types.js'
@@ -30,7 +31,7 @@ import type { HookOwner, ProducerHooks } from '../hooks.js'
 import type { PublishTable } from '../publish-table.js'
 import { DEFAULT_REGION, readSendResult } from './response.js'
 import type { SendContent } from './content.js'
-import { batchPropertiesFor4x } from './content.js'
+import { batchPropertiesFor4x, withoutProperties } from './content.js'
 import {
   addAttempt,
   noDeduplicationError,
@@ -109,6 +110,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   admittedBytes = -1
   /** Set if the message trace is to record it. */
   traced: TracedSend | undefined = undefined
+  /** Set while its topic's type is looked up (`JobFields.undecided`). */
+  keepsPriority: Promise<boolean> | undefined = undefined
   readonly #context: Sender
   readonly #topic: string
   readonly #msgId: string
@@ -117,7 +120,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   readonly #timer: boolean
   readonly #reply: boolean
   readonly #ids: SendContent['deduplicationIds']
-  readonly #priority: number | undefined
+  #priority: number | undefined
   /** Topic and lite topic, if it has one. */
   readonly #turn: string | undefined
   readonly #oneway: boolean
@@ -234,7 +237,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   start(choose: ChooseQueue | undefined): void {
     this.#choose = choose
     const info = this.#context.table.get(this.#topic)
-    if (info === undefined) this.#awaitRoute()
+    if (info === undefined || this.keepsPriority !== undefined) this.#awaitRoute()
     else this.#startAmong(info)
   }
 
@@ -615,10 +618,20 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
 
   #awaitRoute(): void {
     this.#limitWait()
-    this.#context.table.find(this.#topic).then(
+    const found = this.keepsPriority === undefined ? this.#context.table.find(this.#topic) : this.#decidePriority()
+    found.then(
       info => this.#settled || this.#routeFound(info),
       (thrown: unknown) => this.#noRoute(asRocketMQError(thrown))
     )
+  }
+
+  async #decidePriority(): Promise<TopicPublishInfo> {
+    if (!(await this.keepsPriority)) {
+      this.#priority = undefined
+      this.properties = withoutProperties(String(this.properties), [MessageConst.PRIORITY])
+    }
+    this.keepsPriority = undefined
+    return this.#context.table.get(this.#topic) ?? this.#context.table.find(this.#topic)
   }
 
   #noRoute(error: RocketMQError): void {

@@ -1,25 +1,26 @@
+import { BrokerError } from '../../errors.js'
 import { ResponseCode, RequestCode } from '../../remoting/request-code.js'
 import { isBefore5 } from '../../remoting/version.js'
 import { parseFastJson } from '../../route/fast-json.js'
 import { timers } from '../../timers.js'
 import type { Sender } from './pending-send.js'
 
-/** A topic that has no priorities, or whose lookup failed, is looked up again after this long, because its type can change. */
+/** A topic that is not known to have priorities is looked up again after this long, because its type can change. */
 const RECHECK_MS = 5_000
+
+/** `hidden`: a proxy never tells a topic's type, nor does a broker that denies `Get` on it. */
+export type TopicKind = 'priority' | 'ordinary' | 'hidden'
 
 /** What is known of one topic. */
 export interface TopicCheck {
-  /** Whether every broker has reported that the topic has no priorities. */
-  isOrdinary: boolean
+  /** Undefined until a broker has responded. */
+  kind: TopicKind | undefined
   /** The lookup in flight. It never rejects. */
   pending: Promise<void> | undefined
   recheckAtMs: number
 }
 
-/**
- * Finds out which topics deliver by priority; routes do not have a topic's type. A topic counts as one until its brokers report
- * otherwise, which a proxy never does, nor a broker that denies `Get` on the topic.
- */
+/** Finds out which topics deliver by priority; routes do not have a topic's type. */
 export class PriorityTopics {
   readonly #context: Sender
   readonly #checks = new Map<string, TopicCheck>()
@@ -31,36 +32,42 @@ export class PriorityTopics {
   /** The current knowledge. Starts a lookup if one is due. */
   check(topic: string): Readonly<TopicCheck> {
     let check = this.#checks.get(topic)
-    if (check === undefined)
-      this.#checks.set(topic, (check = { isOrdinary: false, pending: undefined, recheckAtMs: 0 }))
-    if (check.recheckAtMs !== Infinity && timers.now() >= check.recheckAtMs) check.pending = this.#lookUp(topic, check)
+    if (check === undefined) this.#checks.set(topic, (check = { kind: undefined, pending: undefined, recheckAtMs: 0 }))
+    if (check.kind !== 'priority' && timers.now() >= check.recheckAtMs) check.pending ??= this.#lookUp(topic, check)
     return check
   }
 
-  async #lookUp(topic: string, check: TopicCheck): Promise<void> {
-    const { table } = this.#context
-    check.recheckAtMs = Infinity
-    try {
-      const { messageQueues } = table.get(topic) ?? (await table.find(topic))
-      const oneOfEach = new Map(messageQueues.map(mq => [table.brokerNameOf(mq), mq]))
-      const each = [...oneOfEach.values()].map(async mq => this.#isOrdinaryAt(await table.masterAddress(mq), topic))
-      check.isOrdinary = (await Promise.all(each)).every(Boolean)
-      if (check.isOrdinary) check.recheckAtMs = timers.now() + RECHECK_MS
-    } catch {
-      // No message depends on the lookup, and the sends report an unreachable broker themselves.
-      check.recheckAtMs = timers.now() + RECHECK_MS
-    }
-    check.pending = undefined
+  #lookUp(topic: string, check: TopicCheck): Promise<void> {
+    return this.#kindOf(topic)
+      .then(kind => void (check.kind = kind))
+      .catch(() => {
+        // The sends report a missing route or an unreachable broker themselves.
+      })
+      .finally(() => {
+        if (check.kind !== undefined) check.recheckAtMs = timers.now() + RECHECK_MS
+        check.pending = undefined
+      })
   }
 
-  async #isOrdinaryAt(address: string, topic: string): Promise<boolean> {
+  /** The first broker that responds decides, so that a frozen one delays no send. */
+  async #kindOf(topic: string): Promise<TopicKind> {
+    const { table } = this.#context
+    const { messageQueues } = table.get(topic) ?? (await table.find(topic))
+    const oneOfEach = new Map(messageQueues.map(mq => [table.brokerNameOf(mq), mq]))
+    return Promise.any([...oneOfEach.values()].map(async mq => this.#kindAt(await table.masterAddress(mq), topic)))
+  }
+
+  async #kindAt(address: string, topic: string): Promise<TopicKind> {
     const { instance, table, config } = this.#context
     const request = { code: RequestCode.GET_TOPIC_CONFIG, extFields: { topic: table.wireTopic(topic) } }
     const response = await instance.remoting.invoke(address, request, { timeoutMs: config.sendMsgTimeout })
+    const { code } = response
     // A send is about to create it, without attributes.
-    if (response.code === ResponseCode.TOPIC_NOT_EXIST) return true
-    if (response.code !== ResponseCode.SUCCESS) return isBefore5(response.version)
+    if (code === ResponseCode.TOPIC_NOT_EXIST) return 'ordinary'
+    if (code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) return isBefore5(response.version) ? 'ordinary' : 'hidden'
+    if (code === ResponseCode.NO_PERMISSION) return 'hidden'
+    if (code !== ResponseCode.SUCCESS) throw new BrokerError(code, response.remark, address, request.code)
     const parsed = parseFastJson(response.body, 'the topic configuration') as { attributes?: Record<string, unknown> }
-    return parsed.attributes?.['message.type'] !== 'PRIORITY'
+    return parsed.attributes?.['message.type'] === 'PRIORITY' ? 'priority' : 'ordinary'
   }
 }

@@ -33,7 +33,7 @@ export class Sending<Body> {
     readonly context: Sender,
     backPressure: BackPressure
   ) {
-    this.jobFields = new JobFields(context, work => void this.during(work))
+    this.jobFields = new JobFields(context)
     this.#backPressure = backPressure
     if (context.config.autoBatch) this.#accumulator = this.#newAccumulator()
   }
@@ -85,11 +85,15 @@ export class Sending<Body> {
     const mq = args.mq === undefined ? undefined : context.table.userQueue(args.mq)
     const nowMs = Date.now()
     let message = isList(given) ? undefined : toMessage(given, config.serializer)
-    if (message !== undefined && hasJobFields(message)) message = this.jobFields.forMessage(message, args)
+    let keepsPriority: Promise<boolean> | undefined
+    if (message !== undefined && hasJobFields(message)) {
+      message = this.jobFields.forMessage(message, args)
+      keepsPriority = this.jobFields.undecided([message])
+    }
     const topic = message === undefined ? '' : context.table.userTopic(message.topic)
     const choose =
       message === undefined ? batchChooser(args, given as readonly Sendable<Body>[]) : chooser(args, message, topic)
-    const accumulator = this.#accumulator
+    const accumulator = keepsPriority === undefined ? this.#accumulator : undefined
     // Hooks see each message, so auto-batching is off when there are any.
     // Under back-pressure a batch would overtake the sends that wait.
     if (accumulator !== undefined && message !== undefined && !oneway && !hooks.any && !this.#backPressure.full) {
@@ -102,10 +106,15 @@ export class Sending<Body> {
         return accumulator.send(message, nowMs, info, chosen, args)
       }
     }
-    const content =
-      message === undefined
-        ? this.#batchContent(given as readonly Sendable<Body>[], args, nowMs)
-        : this.#messageContent(message, nowMs)
+    let content: SendContent
+    if (message === undefined) {
+      let messages: readonly Message[] = checkedMessages(given as readonly Sendable<Body>[], config)
+      if (messages.some(hasJobFields)) {
+        messages = this.jobFields.forList(messages, args)
+        keepsPriority = this.jobFields.undecided(messages)
+      }
+      content = batchContent(messages, config, nowMs)
+    } else content = this.#messageContent(message, nowMs)
     if (mq !== undefined && mq.topic !== content.topic) throw wrongTopic(mq, content.topic)
     if (oneway && content.deduplicationIds !== undefined) {
       throw new InvalidArgumentError(
@@ -119,6 +128,7 @@ export class Sending<Body> {
         ? this.#observer(oneway ? 'ONEWAY' : callback === undefined ? 'SYNC' : 'ASYNC', given, message, content, event)
         : undefined
     const pending = new PendingSend(context, content, nowMs, timeoutMs, signal, callback, oneway, observer)
+    pending.keepsPriority = keepsPriority
     if (context.tracer !== undefined && !oneway)
       pending.traced = context.tracer.begin(message ?? batchAsOne(given as readonly Sendable<Body>[], content), nowMs)
     if (content.compress) void pending.compress()
@@ -132,12 +142,6 @@ export class Sending<Body> {
     const content = messageContent(message, config, nowMs, info?.isChecked === true)
     if (info !== undefined) info.isChecked = true
     return content
-  }
-
-  #batchContent(given: readonly Sendable<Body>[], args: SendArguments, nowMs: number): SendContent {
-    const { config } = this.context
-    const messages = checkedMessages(given, config)
-    return batchContent(messages.some(hasJobFields) ? this.jobFields.forList(messages, args) : messages, config, nowMs)
   }
 
   #begin(
