@@ -60,6 +60,20 @@ describe('a failed job', () => {
     })
   }
 
+  it('still times out while the shutdown waits for it', async () => {
+    await using producer = await startProducer(server)
+    await producer.send({ topic: 'Closing', body: 'slow' })
+    await using consumer = worker('Closing', { consumeTimeoutMs: 1_000, awaitTerminationMillisWhenShutdown: 20_000 })
+    let signal: AbortSignal | undefined
+    consumer.subscribe('Closing', '*', (_message, { timeoutSignal }) =>
+      pause(60_000, undefined, { signal: (signal = timeoutSignal), ref: false })
+    )
+    await consumer.start()
+    await until('it runs', () => signal !== undefined)
+    await consumer.shutdown()
+    assert.ok(signal!.reason instanceof ConsumeTimeoutError)
+  })
+
   it('is refused with the name of the limit if its delay is too long', async () => {
     await using producer = await startProducer(server)
     await assert.rejects(
@@ -83,12 +97,13 @@ describe('a failed job', () => {
       if (priorities.push(message.priority) > 1) return
       const [first, second] = [new Error('refused by ::1'), new Error('refused by 127.0.0.1')]
       first.cause = first
+      second.cause = 'a text'
       throw new TypeError('fetch failed', { cause: new AggregateError([first, second]) })
     })
     await consumer.start()
     await until('it is a dead letter', async () => (await admin.messages.countDeadLetters('Hooks')) === 1)
     const [first] = await admin.messages.deadLetterReasons('Hooks')
-    assert.match(String(first?.reason), /^TypeError: fetch failed: refused by .*; refused by /)
+    assert.match(String(first?.reason), /^TypeError: fetch failed: refused by .*; refused by 127.0.0.1: a text$/)
     await admin.messages.replay('Hooks')
     await until('it is back', () => priorities.length === 2)
     assert.deepEqual(priorities, [2, 2])

@@ -13,7 +13,7 @@ import type { PushConsumerOptions, Server } from '../../ts/index.js'
 import { Admin, ConsumeTimeoutError, PushConsumer, startServer } from '../../ts/index.js'
 import { threadHandler } from '../../ts/threads/threads.js'
 import { until } from '../interop/helpers/until.js'
-import { startProducer } from './helpers/clients.js'
+import { TestConsumer, startProducer } from './helpers/clients.js'
 
 const JOBS = `
 import { once } from 'node:events'
@@ -40,6 +40,7 @@ export function fail() {
   const cause = new AggregateError([Object.assign(new Error('refused'), { code: 'ECONNREFUSED' })], 'no address')
   throw new (class Corrupt extends NonRetryableError {})('unusable', { cause })
 }
+export const measure = ({ body }) => ({ length: body.length })
 export function exit() {
   process.exit(3)
 }
@@ -132,6 +133,14 @@ describe('a thread handler', () => {
       assert.match(job.errors[0]!.message, message)
     })
   }
+
+  it('can be called without a context, and returns its result', async () => {
+    await using producer = await startProducer(server)
+    await producer.send({ topic: 'Measured', body: 'four' })
+    await using consumer = await TestConsumer.start(server, { topic: 'Measured' })
+    const [message] = await consumer.untilReceived(1)
+    assert.deepEqual(await threadHandler(module, { export: 'measure' })(message!), { length: 4 })
+  })
 
   it('needs a module that exists', () => {
     assert.throws(() => threadHandler(pathToFileURL(join(directory, 'none.mjs'))), /does not exist: .*none\.mjs/)

@@ -3,8 +3,8 @@ import type { MessageExt } from './message-ext.js'
 import { MessageConst, userProperties } from './properties.js'
 
 /**
- * A received message as plain data; {@link MessageExt} describes the fields. It can be sent as a new message, and has no
- * `deduplicationId`, which would make that a duplicate.
+ * A received message as plain data; {@link MessageExt} describes the fields. A producer without a serializer can send it as a
+ * new message. It has no `deduplicationId`, which would make that a duplicate.
  */
 export interface PlainMessage<Value = unknown> {
   topic: string

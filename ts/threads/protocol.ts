@@ -1,7 +1,8 @@
 /** What a thread handler and its threads post to each other. */
 import { NonRetryableError } from '../consumer/listener/non-retryable-error.js'
-import { toError } from '../errors.js'
+import { quoted, toError } from '../errors.js'
 import type { PlainMessage } from '../message/plain-message.js'
+import { isError } from '../realm.js'
 
 /** They bound the work for a cycle of causes, and for a long list of errors. */
 const MAX_DEPTH = 4
@@ -23,14 +24,15 @@ interface EncodedError {
   readonly stack: string | undefined
   readonly code: string | number | undefined
   readonly isNonRetryable: boolean
-  readonly cause: EncodedError | undefined
-  readonly errors: readonly EncodedError[] | undefined
+  readonly cause: EncodedError | string | undefined
+  readonly errors: readonly (EncodedError | string)[] | undefined
 }
 
 export function encodeError(thrown: unknown, depth = 0): EncodedError {
   const error: Error & { code?: unknown; errors?: unknown } = toError(thrown)
   const { code, cause, errors } = error
-  const inner = (each: unknown): EncodedError => encodeError(each, depth + 1)
+  const inner = (each: unknown): EncodedError | string =>
+    typeof each === 'string' ? each : isError(each) ? encodeError(each, depth + 1) : quoted(each)
   return {
     name: String(error.name),
     message: String(error.message),
@@ -43,7 +45,8 @@ export function encodeError(thrown: unknown, depth = 0): EncodedError {
 }
 
 export function decodeError({ name, message, stack, code, isNonRetryable, cause, errors }: EncodedError): Error {
-  const error = new (isNonRetryable ? NonRetryableError : Error)(message, cause && { cause: decodeError(cause) })
-  const parts = errors && { errors: errors.map(decodeError) }
+  const inner = (each: EncodedError | string): Error | string => (typeof each === 'string' ? each : decodeError(each))
+  const error = new (isNonRetryable ? NonRetryableError : Error)(message, cause ? { cause: inner(cause) } : undefined)
+  const parts = errors && { errors: errors.map(inner) }
   return Object.assign(error, { name, stack: stack ?? `${name}: ${message}` }, code !== undefined && { code }, parts)
 }

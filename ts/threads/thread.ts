@@ -14,10 +14,18 @@ export default async function run({ url, name, message }: Task): Promise<Outcome
     const { buffer, byteOffset, byteLength } = message.body
     const result = await handler({ ...message, body: Buffer.from(buffer, byteOffset, byteLength) })
     if (isError(result)) throw result
-    // The consumer only needs to know that it is no status, and it may be large or impossible to clone.
-    return { result: Object(result) === result || typeof result === 'symbol' ? {} : result }
+    return { result: cloned(result) }
   } catch (error) {
     return { error: encodeError(error) }
+  }
+}
+
+/** A result that cannot be posted must not fail a job that has succeeded. The consumer only needs to know that it is no status. */
+function cloned(result: unknown): unknown {
+  try {
+    return structuredClone(result)
+  } catch {
+    return {}
   }
 }
 

@@ -43,8 +43,9 @@ const IDLE_MS = 60_000
  * consumer.subscribe('Images', '*', threadHandler(new URL('./resize.js', import.meta.url), { threads: 4 }))
  * ```
  *
- * The function gets `message.toObject()`, and returns or throws like any handler. Its error keeps its name, stack, code and causes. A call
- * that exceeds `consumeTimeout` has its thread terminated. Each consumer has its own threads, which end with its shutdown.
+ * The function gets a structured clone of `message.toObject()`, and returns or throws like any handler. Its error keeps its name, stack,
+ * code and causes. A call that exceeds `consumeTimeout`, which includes loading the module in a new thread, has its thread terminated.
+ * Each `PushConsumer` has its own threads, which end with its shutdown. Other callers share threads that end when they are idle.
  *
  * @param module a file URL, or a path, which is relative to the working directory
  * @throws InvalidArgumentError if the file does not exist
@@ -53,12 +54,14 @@ const IDLE_MS = 60_000
 export function threadHandler(
   module: string | URL,
   options: ThreadHandlerOptions = {}
-): (message: MessageExt, context: CallContext) => Promise<unknown> {
+): (message: MessageExt, context?: object) => Promise<unknown> {
   const { threads, export: name = 'default' } = readOptions('threadHandler', THREAD_OPTIONS, options)
   const url = moduleUrl(module)
   /** By the signal that the calls of one consumer share. */
   const pools = new WeakMap<AbortSignal, Piscina<Task, Outcome>>()
-  return async (message, { signal, timeoutSignal }) => {
+  const neverAborted = new AbortController().signal
+  return async (message, context = {}) => {
+    const { signal = neverAborted, timeoutSignal = null } = context as Partial<CallContext>
     const drained = drainedSignalOf(signal)
     drained?.throwIfAborted()
     let pool = pools.get(signal)

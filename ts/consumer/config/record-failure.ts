@@ -49,11 +49,14 @@ export function failureOf(
 }
 
 /** `fetch()` always says "fetch failed", and a failed connection to a host with several addresses says nothing itself. */
-function withCauses(error: Error, depth = 0): string {
+function withCauses(error: Error | string, depth = 0): string {
+  if (typeof error === 'string') return error
   const own = String(error.message)
   if (depth === MAX_DEPTH) return own
   const { errors } = error as Partial<AggregateError>
-  const inner = [...(Array.isArray(errors) ? errors.slice(0, MAX_PARTS) : []), error.cause].filter(isError)
+  const inner = [...(Array.isArray(errors) ? errors.slice(0, MAX_PARTS) : []), error.cause].filter(
+    each => isError(each) || typeof each === 'string'
+  )
   const added = new Set(inner.map(each => withCauses(each, depth + 1)).filter(text => !own.includes(text)))
   return [own, [...added].join('; ')].filter(text => text !== '').join(': ')
 }

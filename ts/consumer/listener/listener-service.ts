@@ -92,9 +92,9 @@ export abstract class ListenerService<From extends Source, Context extends CallC
   stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
     this.stopped = true
     for (const timer of this.#delays) timers.clearTimeout(timer)
-    timers.clearTimeout(this.#timeoutCheck)
     this.limiter?.stop()
-    return this.inFlight.drain(deadlineMs, signal)
+    // Calls still time out meanwhile, so that one that hangs does not use up the deadline.
+    return this.inFlight.drain(deadlineMs, signal).finally(() => timers.clearTimeout(this.#timeoutCheck))
   }
 
   drainOthers(callers: readonly Frame[]): Promise<void> | undefined {
