@@ -4,13 +4,15 @@ import { after, before, describe, it } from 'node:test'
 import type { GroupDetails } from '../../ts/console/types.js'
 import { examineGroup } from '../../ts/doctor/group.js'
 import type { GroupLimitSettings, Producer, Server } from '../../ts/index.js'
-import { Admin, SimpleConsumer, VirtualClock, startServer } from '../../ts/index.js'
+import { Admin, PushConsumer, SimpleConsumer, VirtualClock, startServer } from '../../ts/index.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
 import { ask, startConsole } from '../interop/helpers/console.js'
+import { rawCommand } from '../interop/helpers/raw-command.js'
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
 import { TestConsumer, gateway, numbered, sendTexts, startProducer } from './helpers/clients.js'
 import { FakeServer, knows, reply } from './helpers/fake-server.js'
+import { portOf } from './helpers/group-setup.js'
 import { GrpcClient } from './helpers/grpc.js'
 
 describe('the limits of a group', () => {
@@ -120,6 +122,25 @@ describe('the limits of a group', () => {
       clock.advance('1s')
     }
     await consumer.untilReceived(5)
+  })
+
+  it('are not used up by a worker that is busy with another topic', async () => {
+    const [first, second] = [await create('Busy', { maxInFlight: 2 }, 0), await create('Other', {}, 0)]
+    await using worker = new PushConsumer({
+      namesrvAddr: server.nameServerAddress,
+      consumerGroup: first,
+      consumeMode: 'POP',
+      consumeThreadMax: 1
+    })
+    const end = gateway()
+    for (const topic of [first, second]) worker.subscribe(topic, '*', () => end.passed)
+    await worker.start()
+    const fields = { consumerGroup: first, topic: second, queueId: '-1' }
+    const heldPops = async () => (await rawCommand(portOf(server), 200_055, fields)).extFields?.['pollingNum']
+    await until('it waits for the other topic', async () => (await heldPops()) === '1')
+    await sendTexts(producer, first, ['long'])
+    await until('it asks for nothing more', async () => (await heldPops()) === '0')
+    end.open()
   })
 
   it('hold over gRPC, where only a push consumer frees room by delaying a message', async () => {

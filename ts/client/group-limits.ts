@@ -21,11 +21,15 @@ export function limitStateOf(reported: unknown): GroupLimitState | undefined {
   }
 }
 
-/** `5 in flight, 0.1/s`; empty without limits. With `only`, just that limit. */
+/** `5 in flight, 20/s`; empty without limits. With `only`, just that limit. */
 export function limitsText(limits: GroupLimitState, only?: GroupLimitState['reached']): string {
   const { maxInFlight, rateLimit } = limits
   return [
     ...(maxInFlight === undefined || only === 'rateLimit' ? [] : [`${maxInFlight} in flight`]),
-    ...(rateLimit === undefined || only === 'maxInFlight' ? [] : [`${Number(rateLimit.toPrecision(7))}/s`])
+    ...(rateLimit === undefined || only === 'maxInFlight' ? [] : [rateText(rateLimit)])
   ].join(', ')
+}
+
+function rateText(perSecond: number): string {
+  return perSecond < 1 ? `1 in ${Number((1 / perSecond).toPrecision(6))} s` : `${Number(perSecond.toPrecision(7))}/s`
 }

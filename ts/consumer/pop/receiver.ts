@@ -191,7 +191,8 @@ export class PopReceiver implements Popping {
   }
 
   #tick(): void {
-    if (this.#member.suspended) this.cancel()
+    // What a long poll brings to busy workers would wait here, and use up the group's limits.
+    if (this.#member.suspended || (this.#sink.renews && this.#sink.demand().count <= 0)) this.cancel()
     this.leases.release(this.#sink.withdraw(timers.now() - MAX_WAIT_MS))
     this.leases.renew()
     for (const { subscription } of this.#sources.all) this.#member.stats(subscription.topic).sample(timers.now())
