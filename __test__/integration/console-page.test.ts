@@ -219,6 +219,12 @@ describe('the page of the console', { skip: executablePath === undefined && 'the
     const fields = { Name: 'nightly', Topic: TOPIC, 'Cron expression': '0 3 1 1 *', Body: TRAP, Properties: 'a=b' }
     for (const [label, text] of Object.entries(fields)) await page.getByLabel(new RegExp(`^${label}`)).fill(text)
     await page.getByRole('button', { name: 'Save' }).click()
+    await page.getByRole('link', { name: 'New schedule' }).click()
+    for (const [label, text] of Object.entries(fields)) await page.getByLabel(new RegExp(`^${label}`)).fill(text)
+    await page.getByRole('button', { name: 'Save' }).click()
+    await page.getByText('schedule nightly exists already').waitFor()
+    assert.match(complaints.splice(0).join(), /status of 400/)
+    await page.goBack()
     await page.getByRole('link', { name: 'nightly' }).click()
     await page.getByLabel('Time zone').fill('Asia/Tokyo')
     await page.getByRole('button', { name: 'Save' }).click()

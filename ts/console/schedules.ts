@@ -34,13 +34,18 @@ export async function showSchedule(admin: Admin, query: Query, options: AdminCal
   const { body, tags, keys, priority, properties } = message
   const text = body.toString()
   const lines = Object.entries(properties).map(([key, value]) => `${key}=${value}`)
-  // A form changes bytes that are not text, and line breaks.
-  const isEditable = body.equals(Buffer.from(text)) && !text.includes('\r') && !lines.some(line => /[\r\n]/.test(line))
+  // A form changes bytes that are not text, line breaks, and spaces around a property.
+  const changes = ([key, value]: [string, string]): boolean =>
+    key.includes('=') || [key, value].some(each => /^\s|\s$|[\r\n]/.test(each))
+  const isEditable = body.equals(Buffer.from(text)) && !text.includes('\r') && !Object.entries(properties).some(changes)
   return { ...info, body: text, tags, keys: keys?.toString(), priority, properties: lines.join('\n'), isEditable }
 }
 
 /** Sets a schedule that sends the request's body. Properties are `name=value` in repeated `property` parameters. */
 export async function setSchedule(admin: Admin, query: Query, body: Buffer): Promise<object> {
+  const [name, cluster] = [query.text('name'), query.optional('cluster')]
+  if (query.flag('isNew') && (await admin.schedules.get(name, { cluster })) !== undefined)
+    throw new InvalidArgumentError(`schedule ${name} exists already; choose another name, or edit it from the list`)
   const [topic, cron] = [query.text('topic'), query.optional('cron')]
   // A typo must not create a topic.
   await admin.topics.route(topic)
@@ -56,7 +61,7 @@ export async function setSchedule(admin: Admin, query: Query, body: Buffer): Pro
   }
   const settings = { ...timing, message, catchUp: query.flag('all') ? ('all' as const) : ('latest' as const) }
   // Without a signal: closing the page must not leave only some brokers changed.
-  await admin.schedules.set(query.text('name'), settings, { cluster: query.optional('cluster') })
+  await admin.schedules.set(name, settings, { cluster })
   return {}
 }
 

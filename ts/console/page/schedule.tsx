@@ -53,6 +53,7 @@ function Form({ cluster, given }: { readonly cluster: string; readonly given: Pa
     const values = {
       ...Object.fromEntries(names.map(name => [name, input(name)?.value ?? (name === 'name' ? given.name : '')])),
       cluster,
+      isNew: given.name === undefined,
       all: input('all')!.checked,
       property: input('properties')!
         .value.split('\n')

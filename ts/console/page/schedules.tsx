@@ -17,12 +17,12 @@ const COLUMNS: readonly Column<ScheduleRow>[] = [
     cell: ({ name, cluster, problem }) => (
       <>
         <a href={href('schedule', { name, cluster })}>{name}</a>
-        {problem !== undefined && <div class="fault">{problem}</div>}
+        {problem !== undefined && <div class="problem">{problem}</div>}
       </>
     )
   },
   { title: 'Topic', kind: 'name', isMinor: true, cell: ({ topic }) => <a href={href('topic', { topic })}>{topic}</a> },
-  { title: 'When', cell: timingText },
+  { title: 'When', kind: 'name', cell: timingText },
   { title: 'Next', cell: ({ paused, nextDueAt = 0 }) => (paused ? 'paused' : <time>{time(nextDueAt)}</time>) },
   { title: 'Last', isMinor: true, cell: ({ lastDueAt = 0 }) => <time>{time(lastDueAt)}</time> },
   { title: 'Missed', kind: 'number', isMinor: true, cell: ({ missed }) => count(missed) }
@@ -40,7 +40,7 @@ export function Schedules({ query }: { readonly query: URLSearchParams }): JSX.E
     run(changed.finally(() => setRevision(last => last + 1)))
   }
   const buttons = (row: ScheduleRow): JSX.Element => (
-    <span class="tools">
+    <span class="row-tools">
       <button type="button" disabled={isRunning} onClick={() => change(row, row.paused ? 'resume' : 'pause')}>
         {row.paused ? 'Resume' : 'Pause'}
       </button>
