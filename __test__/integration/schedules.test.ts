@@ -74,7 +74,10 @@ describe('a schedule', () => {
     await using setup = await setUp()
     const { schedules, clock, server } = setup
     const full = { ...message, tags: 'report', keys: 'a b', priority: 2, properties: { tenant: 'x' } }
-    const set = await schedules.set('report', { cron: '0 6 * * *', timeZone: 'Europe/Berlin', message: full })
+    const settings = { cron: '0 6 * * *', timeZone: 'Europe/Berlin', message: full }
+    await assert.rejects(schedules.set('report', settings), /a priority needs a topic with message.type=PRIORITY/)
+    await setup.admin.topics.create('Jobs', { attributes: { 'message.type': 'PRIORITY' } })
+    const set = await schedules.set('report', settings)
     assert.deepEqual([set.nextDueAt, set.lastDueAt], [START + 5 * HOUR, undefined])
     assert.deepEqual(set.message, { ...full, body: Buffer.from('tick') })
     await using consumer = await TestConsumer.start(server, { topic: 'Jobs', expression: 'report', onError })
@@ -87,6 +90,17 @@ describe('a schedule', () => {
     assert.equal(second!.schedule!.dueAt, START + 28 * HOUR)
     assert.deepEqual([first!.keys, first!.getProperty('tenant'), first!.queueId], ['a b', 'x', 2])
     assert.notEqual(first!.msgId, second!.msgId)
+  })
+
+  it('reaches a POP worker after each long jump of a virtual clock', async () => {
+    await using setup = await setUp()
+    await setup.schedules.set('daily', { cron: '@daily', message })
+    await using worker = await TestConsumer.start(setup.server, { topic: 'Jobs', consumeMode: 'POP', onError })
+    for (let day = 1; day <= 60; day++) {
+      setup.clock.advance('24h')
+      const hasArrived = () => worker.received.some(({ schedule }) => schedule!.dueAt === START + day * 24 * HOUR)
+      await until(`day ${day} has arrived`, hasArrived, { everyMs: 2 })
+    }
   })
 
   it('keeps its due times when many workers set it again, and counts a new timing from then', async () => {
@@ -212,7 +226,7 @@ describe('a schedule', () => {
     await secured.admin.schedules.set('payroll', payroll)
     await shop.schedules.set('tick', periodic)
     await shop.schedules.pause('tick')
-    await assert.rejects(shop.schedules.set('tick', payroll), /no permission to access Topic:Payroll/)
+    await assert.rejects(shop.schedules.set('tick', payroll), /no permission to access Topic:Payroll.*action Pub/)
     await assert.rejects(shop.schedules.get('payroll'), /no permission to access Topic:Payroll/)
     await assert.rejects(shop.schedules.list(), /no permission/)
     // Admin reads a schedule before it changes one, so these are sent directly.

@@ -1,18 +1,21 @@
 //! The message of a schedule. It is checked and encoded like a producer's.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use rocketmq_codec::Refusal;
 use rocketmq_codec::message::properties::{self, NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR, name};
+use rocketmq_codec::{Refusal, response_code};
 
 use super::send::{SendBatch, SendOptions, SendRequest};
 use crate::context::Core;
+use crate::meta::attributes::MESSAGE_TYPE;
 use crate::meta::schedules::{Schedule, Template};
+use crate::meta::topic::Topic;
 use crate::names;
 use crate::pipeline::deduplication::marks::may_be_marked;
-use crate::pipeline::parsed_properties::ParsedProperties;
+use crate::pipeline::parsed_properties::{PRIORITY, ParsedProperties};
 use crate::pipeline::sender_properties::Setter;
 
 /// The queues of a topic that a schedule creates, as for a producer (`DefaultMQProducer#defaultTopicQueueNums`).
@@ -39,6 +42,14 @@ pub(super) fn check_properties(template: &Template) -> Result<(), String> {
 
 /// Refuses a message that could not be sent now. It creates the topic if a producer's send would.
 pub(super) fn check_sendable(core: &Core, schedule: &Schedule) -> Result<(), Refusal> {
+    let is_by_priority =
+        |topic: Arc<Topic>| topic.config().attributes.get(MESSAGE_TYPE).is_some_and(|kind| kind == "PRIORITY");
+    if schedule.definition.message.properties.contains_key(PRIORITY)
+        && !core.meta.topics.select(&schedule.topic).is_some_and(is_by_priority)
+    {
+        let remark = "a priority needs a topic with message.type=PRIORITY; set that, or leave the priority out";
+        return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
+    }
     let options = SendOptions {
         default_topic: names::AUTO_CREATE_TOPIC_KEY_TOPIC,
         default_topic_queue_nums: CREATED_QUEUES,

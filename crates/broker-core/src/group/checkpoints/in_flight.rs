@@ -81,6 +81,11 @@ impl Renewer {
         let until = Instant::now().checked_add(Duration::from_millis(invisible_time.unsigned_abs()))?;
         Some(Self { channel: Arc::clone(channel), until })
     }
+
+    /// Whether its connection is open and has time left.
+    pub(super) fn is_active(&self) -> bool {
+        self.channel.is_open() && Instant::now() < self.until
+    }
 }
 
 impl Checkpoint {
@@ -159,10 +164,8 @@ impl Checkpoint {
         self
     }
 
-    /// The connection of its [`Renewer`], while that is open and has time left.
-    pub(super) fn renewing(&self) -> Option<u64> {
-        let Renewer { channel, until } = &**self.details.as_ref()?.renewer.as_ref()?;
-        (channel.is_open() && Instant::now() < *until).then(|| channel.id())
+    pub(super) fn is_being_renewed(&self) -> bool {
+        self.details.as_ref().and_then(|details| details.renewer.as_ref()).is_some_and(|renewer| renewer.is_active())
     }
 
     pub(super) fn failure(&self) -> Option<&str> {

@@ -71,7 +71,7 @@ impl Reviver {
             let is_read = read_log(writer, log, in_flight, Scope::Foreign)?;
             let replayed_ms = if is_read { replayed_ms } else { i64::MIN };
             let mut due = in_flight.due(|is_replayed| if is_replayed { replayed_ms } else { now_ms }, CHUNK / 8);
-            for renewed in due.extract_if(.., |checkpoint| checkpoint.renewing().is_some()) {
+            for renewed in due.extract_if(.., |checkpoint| checkpoint.is_being_renewed()) {
                 in_flight.reschedule(&renewed, now_ms + INTERVAL_MS);
             }
             due
