@@ -129,6 +129,9 @@ const OTHER_WORDS: Readonly<Record<string, string>> = {
   'securityToken, credentials': 'sessionToken securityToken',
   credentials: 'sessionCredentials sasl acl username password',
   tls: 'ssl sslEnabled useTLS securityProtocol',
+  invisibleTimeMs: 'lockDuration visibilityTimeout',
+  rateLimit: 'limiter',
+  retry: 'attempts backoff',
   'sendMsgTimeout, mqClientApiTimeout':
     'timeout timeoutMs requestTimeout requestTimeoutMs sendTimeout deliveryTimeoutMs',
   'retryTimesWhenSendFailed, maxReconsumeTimes': 'retry retries maxRetries maxAttempts',
@@ -136,7 +139,7 @@ const OTHER_WORDS: Readonly<Record<string, string>> = {
   'batchMaxBytes, pullBatchSize': 'batchSize',
   batchMaxDelayMs: 'linger lingerMs',
   maxMessageSize: 'maxRequestSize messageMaxBytes',
-  backPressureForAsyncSendNum: 'maxInFlight maxInFlightRequests maxInFlightRequestsPerConnection',
+  'backPressureForAsyncSendNum, consumeThreadMax': 'maxInFlight maxInFlightRequests maxInFlightRequestsPerConnection',
   consumeMessageBatchMaxSize: 'maxPollRecords',
   consumeThreadMax:
     'concurrency partitionsConsumedConcurrently parallelConsumeLimit consumeThreadMin consumeThreadNums',

@@ -10,7 +10,10 @@ const ACTIONS: Readonly<Record<string, readonly number[]>> = {
     RequestCode.SEND_MESSAGE_ONCE,
     RequestCode.SEND_REPLY_MESSAGE_V2,
     RequestCode.END_TRANSACTION,
-    RequestCode.RECALL_MESSAGE
+    RequestCode.RECALL_MESSAGE,
+    RequestCode.SET_SCHEDULE,
+    RequestCode.PAUSE_SCHEDULE,
+    RequestCode.DELETE_SCHEDULE
   ],
   Sub: [
     RequestCode.PULL_MESSAGE,
