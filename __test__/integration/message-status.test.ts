@@ -8,6 +8,8 @@ import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
 import { TestConsumer, gateway, startProducer } from './helpers/clients.js'
+import { GrpcClient } from './helpers/grpc.js'
+import { DAY_MS, SHORT_LOG, createTopic, fillLogFile } from './helpers/retention.js'
 import { keyOf, setUpSecured } from './helpers/secured-setup.js'
 
 const QUICK = { persistConsumerOffsetInterval: 100, onError: () => undefined }
@@ -19,7 +21,7 @@ describe('the status of a message', () => {
   let producer: Producer
 
   before(async () => {
-    server = await startServer({ clock, config: { recallMessageEnable: true } })
+    server = await startServer({ clock, grpcPort: 0, config: { recallMessageEnable: true } })
     admin = new Admin({ namesrvAddr: server.nameServerAddress })
     await admin.start()
     producer = await startProducer(server)
@@ -30,9 +32,26 @@ describe('the status of a message', () => {
 
   async function create(topic: string): Promise<string> {
     await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1 })
+    await admin.groups.create(topic)
     await until('it has a route', () => admin.topics.route(topic))
     return topic
   }
+
+  /** Its jobs have one attempt, and fail by default. */
+  function startWorker(topic: string, options: Partial<Parameters<typeof TestConsumer.start>[1]> = {}) {
+    const failing = { retry: { attempts: 1 }, listener: () => assert.fail('down') }
+    return TestConsumer.start(server, {
+      ...QUICK,
+      topic,
+      consumerGroup: topic,
+      consumeMode: 'POP',
+      ...failing,
+      ...options
+    })
+  }
+
+  const replay = (group: string, onlyGroup: boolean) =>
+    until('it is replayed', async () => (await admin.messages.replay(group, { onlyGroup })) === 1)
 
   /** The group has the topic's name. */
   function reaches(
@@ -79,7 +98,7 @@ describe('the status of a message', () => {
         assert.equal((await reaches(topic, lookup, 'running', 2)).failure?.message, 'call 1: refused')
         gates[1]!.open()
         assert.equal((await reaches(topic, lookup, 'dead', 2)).failure?.message, 'call 2: refused')
-        await until('it is replayed', async () => (await admin.messages.replay(topic, { onlyGroup })) === 1)
+        await replay(topic, onlyGroup)
         await worker.untilReceived(1)
         // A pull consumer would first commit after ten seconds.
         await worker.consumer.shutdown()
@@ -110,6 +129,96 @@ describe('the status of a message', () => {
     assert.deepEqual(await admin.messages.status(await create('Elsewhere'), { key: 'recalled' }), [])
     assert.deepEqual(await admin.messages.status(topic, { id: 'unknown' }, { group: topic }), [])
     await assert.rejects(admin.messages.status(topic, { id: 'a', key: 'b' }), { code: 'RMQ_ARGUMENT' })
+  })
+
+  it('stays dead after its letter is discarded, unless that was replayed', async () => {
+    const topic = await create('Discarded')
+    const failing = new Set(['dead', 'replayed'])
+    for (const keys of ['done', ...failing]) await producer.send({ topic, body: 'x', keys })
+    await using _ = await startWorker(topic, { listener: ([job]) => assert.ok(!failing.has(job!.keys!)) })
+    await until('both are dead', async () => (await admin.messages.countDeadLetters(topic)) === 2)
+    failing.delete('replayed')
+    await admin.messages.replay(topic, { filter: ({ keys }) => keys === 'replayed' })
+    await admin.messages.discardDeadLetters(topic, { before: clock.now.getTime() + 1 })
+    assert.match((await reaches(topic, { key: 'dead' }, 'dead', 1)).detail!, /discarded/)
+    await reaches(topic, { key: 'replayed' }, 'done', 2)
+    assert.equal((await reaches(topic, { key: 'done' }, 'done', 1)).detail, undefined)
+    await admin.topics.delete(`%DLQ%${topic}`)
+    await reaches(topic, { key: 'dead' }, 'unknown', 1)
+  })
+
+  for (const protocol of ['remoting', 'gRPC']) {
+    it(`counts only the deliveries of a job that is never acknowledged (${protocol})`, async () => {
+      const topic = await create(`Crash-${protocol}`)
+      await admin.groups.update(topic, { retryMaxTimes: 1 })
+      await producer.send({ topic, body: 'x', keys: 'k' })
+      using client = new GrpcClient(server.grpcAddress!)
+      await until('it is received', async () => (await client.receive(topic, topic)).messages.length === 1)
+      clock.advance('31s')
+      await until('it is received again', async () => (await client.receive(topic, topic)).messages.length === 1)
+      clock.advance('31s')
+      await reaches(topic, { key: 'k' }, 'retrying', 2)
+      await using _ = protocol === 'gRPC' ? undefined : await startWorker(topic)
+      if (protocol === 'gRPC') await client.receive(topic, topic)
+      assert.equal((await reaches(topic, { key: 'k' }, 'dead', 2)).failure?.name, 'DeliveryLimitError')
+    })
+  }
+
+  it('says when it depends on a filter that may have been another', async () => {
+    const topic = await create('Filter')
+    for (const tags of ['b', 'a']) await producer.send({ topic, body: 'x', keys: tags, tags })
+    await using worker = await startWorker(topic, { expression: 'a', listener() {} })
+    assert.match((await reaches(topic, { key: 'a' }, 'done', 1)).detail!, /filter has changed/)
+    assert.match((await reaches(topic, { key: 'b' }, 'filtered', 0)).detail!, /filter has changed/)
+    await worker.consumer.shutdown()
+    assert.match((await reaches(topic, { key: 'b' }, 'done', 1)).detail!, /or filtered out/)
+  })
+
+  it("follows each replay of its group's letters in turn, and not that of another group", async () => {
+    const topic = await create('Replays')
+    const { msgId: id } = await producer.send({ topic, body: 'x', keys: 'k' })
+    let isFixed = false
+    await using _ = await startWorker(topic, { listener: () => assert.ok(isFixed) })
+    await using other = await startWorker(topic, { consumerGroup: 'other' })
+    await until('it is dead there', async () => (await admin.messages.countDeadLetters('other')) === 1)
+    await other.consumer.shutdown()
+    for (const [at, onlyGroup] of [true, false].entries()) {
+      await reaches(topic, { id }, 'dead', at + 1)
+      await replay(topic, onlyGroup)
+    }
+    const { replayedAs } = await reaches(topic, { id }, 'dead', 3)
+    await replay('other', false)
+    await until('that copy fails too', async () => (await admin.messages.countDeadLetters(topic)) === 2)
+    isFixed = true
+    await admin.messages.replay(topic, { onlyGroup: true, filter: ({ msgId }) => msgId === replayedAs })
+    await reaches(topic, { id }, 'done', 4)
+  })
+
+  it('waits and runs again after a reset, although it has a dead letter', async () => {
+    const topic = await create('Reset')
+    await producer.send({ topic, body: 'x', keys: 'k' })
+    {
+      await using _ = await startWorker(topic)
+      await reaches(topic, { key: 'k' }, 'dead', 1)
+    }
+    await admin.offsets.reset(topic, topic, new Date(0))
+    await reaches(topic, { key: 'k' }, 'waiting', 0)
+    const gate = gateway()
+    await using _ = await startWorker(topic, { listener: () => gate.passed })
+    await reaches(topic, { key: 'k' }, 'running', 1).finally(gate.open)
+  })
+
+  it('names a group that does not exist and an unknown option, and is empty for an offset without a message', async () => {
+    const topic = await create('Typos')
+    const { offsetMsgId: id } = await producer.send({ topic, body: 'x' })
+    const [status] = await admin.messages.status(topic, { id }, { group: 'typo' })
+    assert.equal(status?.state, 'unknown')
+    assert.match(status.detail!, /has no group typo/)
+    await assert.rejects(
+      admin.messages.status(topic, { id }, { consumerGroup: topic } as object),
+      /option consumerGroup/
+    )
+    assert.deepEqual(await admin.messages.status(topic, { id: `${id.slice(0, -8)}7FFFFFFF` }), [])
   })
 
   it('is printed by the command line, and shown by the console', async () => {
@@ -167,6 +276,49 @@ it('a restart keeps which jobs are running, retrying and done, and the last erro
 
 const states = async (by: Admin, topic: string, key: string) =>
   String((await by.messages.status(topic, { key }, { group: 'workers' })).map(({ state }) => state))
+
+const FAILING = {
+  ...QUICK,
+  topic: 'Jobs',
+  consumerGroup: 'workers',
+  consumeMode: 'POP',
+  retry: { attempts: 1 },
+  listener: () => assert.fail('down')
+} as const
+
+it('a job is unknown once its dead letter has left the log without a trace', async () => {
+  const clock = new VirtualClock()
+  await using server = await startServer({ clock, config: SHORT_LOG })
+  await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
+  await admin.start()
+  await using producer = await startProducer(server)
+  await createTopic(admin, 'Jobs', 90 * DAY_MS)
+  await producer.send({ topic: 'Jobs', body: 'x', keys: 'k' })
+  {
+    await using _ = await TestConsumer.start(server, FAILING)
+    await until('it is dead', async () => (await admin.messages.countDeadLetters('workers')) === 1)
+  }
+  clock.advance('1s')
+  await admin.messages.discardDeadLetters('workers', { before: clock.now })
+  await fillLogFile(producer)
+  clock.advance('61s')
+  await until('it is unknown', async () => (clock.advance(200), (await states(admin, 'Jobs', 'k')) === 'unknown'), {
+    timeoutMs: 20_000
+  })
+})
+
+it('without a key index a finished job is unknown, and the command line names the index', async () => {
+  await using server = await startServer({ config: { messageIndexEnable: false } })
+  await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
+  await admin.start()
+  await using producer = await startProducer(server)
+  const { offsetMsgId: id } = await producer.send({ topic: 'Jobs', body: 'x', keys: 'k' })
+  await using _ = await TestConsumer.start(server, FAILING)
+  await until('it is unknown', async () => (await admin.messages.status('Jobs', { id }))[0]?.state === 'unknown')
+  await using command = cli('messages', 'status', '-t', 'Jobs', '--key', 'k', '-n', server.nameServerAddress)
+  await command.exited()
+  assert.match(command.stderr, /no key index/)
+})
 
 it('Get on a topic and a group shows their delayed messages and retries, and no others', async () => {
   await using setup = await setUpSecured(['Jobs', 'Other'])

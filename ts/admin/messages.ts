@@ -119,7 +119,8 @@ export class MessageAdmin {
 
   /**
    * What has become of a message, or of those with a key: one entry for each message and group, the oldest message first. It follows
-   * delays, retries, dead letters and replays. The result is empty if no such message is stored.
+   * delays, retries, dead letters and replays. The result is empty if no such message is found. A broker without a key index
+   * (`messageIndexEnable`) finds only an `offsetMsgId`.
    *
    * ```ts
    * const [job] = await admin.messages.status('Jobs', { key: 'invoice-7' }, { group: 'workers' })
@@ -128,11 +129,14 @@ export class MessageAdmin {
    *
    * Apache's broker does not report acknowledgements, so there a message that was popped is `unknown`.
    *
-   * @throws InvalidArgumentError if the lookup is invalid, RouteError if the topic does not exist or a master is down
+   * @throws InvalidArgumentError if the lookup or an option is invalid, RouteError if the topic does not exist or a master is down
    * @throws BrokerError without Get on the topic, or on the given `group`. Among all groups, one that fails is `unknown`
    */
   async status(topic: string, lookup: MessageLookup, options: StatusOptions = {}): Promise<MessageStatus[]> {
     checkTopic(topic)
+    const unknown = Object.keys(options).find(name => name !== 'group' && name !== 'signal')
+    if (unknown !== undefined)
+      throw new InvalidArgumentError(`unknown option ${unknown} of status(); valid options are group and signal`)
     if (options.group !== undefined) checkedGroup(options.group)
     const sources: StatusSources = {
       groups: this.#topics.groups.bind(this.#topics),

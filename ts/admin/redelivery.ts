@@ -16,11 +16,11 @@ import type { Message } from '../message/message.js'
 import { messageFromStored } from '../message/message.js'
 import { MessageConst, encodeProperty, userProperties } from '../message/properties.js'
 import { COMPRESSION_FLAGS } from '../message/sys-flag.js'
-import { deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
+import { DEAD_LETTER_PREFIX, deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
 import type { ClientAdmin } from './clients.js'
 import { readMembers } from './group-members.js'
 import { readLiteGroupInfo } from './lite-groups.js'
-import { ORIGINAL_MSG_ID, originOf } from './message-content.js'
+import { ORIGINAL_MSG_ID, REPLAY_OF, letterName, originOf } from './message-content.js'
 import { queueOf } from './read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
 import { unlessRefused } from './requests.js'
@@ -67,7 +67,10 @@ export function sendCopy(
   options: AdminCallOptions
 ): Promise<SentIds> {
   const { body, tags, keys, flag, orderingKey, liteTopic, priority, msgId } = message
-  const properties = { [ORIGINAL_MSG_ID]: msgId, ...userProperties(message.properties) }
+  const { [REPLAY_OF]: _earlier, ...own } = userProperties(message.properties)
+  const { storedTopic } = message
+  const replayOf = storedTopic.startsWith(DEAD_LETTER_PREFIX) && { [REPLAY_OF]: letterName(storedTopic, msgId) }
+  const properties = { [ORIGINAL_MSG_ID]: msgId, ...own, ...replayOf }
   const copy = messageFromStored({ topic, body, tags, keys, flag, orderingKey, liteTopic, priority, properties })
   // Keeps the compression type, and the flag of a body that could not be decompressed.
   const sysFlag = message.sysFlag & COMPRESSION_FLAGS

@@ -70,8 +70,8 @@ export async function trackMessage(
     [{ brokerName, address }],
     options
   )
-  const { progress, isLite } = (await view.follow(msgId, { message, address }))!
-  const { state, attempts, failure, detail = state === 'running' ? state : undefined } = progress
+  const { progress, isLite, doubt } = (await view.follow(msgId, { message, address }))!
+  const { state, attempts, failure, detail = state === 'running' ? state : doubt } = progress
   const result = { trackType: TRACK_TYPES[state], ...(detail !== undefined && { detail }), ...(failure && { failure }) }
   if (state === 'dead' || isLite) return result
   if (state === 'retrying') return { ...result, detail: `attempt ${attempts + 1}` }

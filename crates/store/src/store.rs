@@ -373,6 +373,29 @@ impl MessageStore {
         })
     }
 
+    /// Offset and store timestamp of a topic's newest record with a key that has expired, was purged or was deleted with the topic.
+    /// It is found until its file of the commit log is deleted.
+    ///
+    /// # Errors
+    /// As [`query`](Self::query).
+    pub fn newest_dropped(&self, topic: &str, key: IndexKey<'_>) -> Result<Option<(i64, i64)>, StoreError> {
+        self.while_open(|| {
+            let (mut reader, mut newest) = (self.commit_log.log.cursor(), None);
+            let mut is_match = |offset| {
+                let time_if_dropped = |record: &RecordParts<'_>| {
+                    let is_it = *record.topic == *topic.as_bytes() && key.is_in(record.properties);
+                    (is_it && (self.history.is_cut_off(record) || self.is_deleted(topic, offset)))
+                        .then(|| (offset, record.store_timestamp()))
+                };
+                let found = read::with_record(&mut reader, offset, time_if_dropped)?.flatten();
+                newest = newest.max(found);
+                Ok(found.is_some())
+            };
+            self.background.index.query((topic, key), 1, (0, i64::MAX), &mut is_match)?;
+            Ok(newest)
+        })
+    }
+
     /// Indexes everything that is in the log.
     pub(crate) fn build_index(&self) -> Result<(), StoreError> {
         self.background.index.build()

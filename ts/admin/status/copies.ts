@@ -20,6 +20,16 @@ export interface StoredCopy {
   readonly pending?: { readonly dueAt?: number }
 }
 
+/** What one broker has of a message. `crates/broker-core/src/ops/copies.rs#Gaps` documents the times, which Apache's does not report. */
+export interface Copies {
+  readonly stored: readonly StoredCopy[]
+  readonly droppedLetterAt?: number
+  readonly droppedOtherAt?: number
+  readonly tracelessBefore?: number
+}
+
+const GAPS = ['droppedLetterAt', 'droppedOtherAt', 'tracelessBefore'] as const
+
 /** Which records to find. */
 export interface CopyQuery {
   readonly topic: string
@@ -50,21 +60,25 @@ export function newestOf(copies: readonly StoredCopy[]): StoredCopy | undefined 
   return copies.length === 0 ? undefined : copies.reduce((newest, each) => (isLater(each, newest) ? each : newest))
 }
 
+/** The records of all brokers. */
+export function storedIn(found: readonly Copies[]): StoredCopy[] {
+  return found.flatMap(({ stored }) => stored)
+}
+
 /** Every broker has to respond. */
-export async function findCopies(
+export function findCopies(
   requests: AdminRequests,
   brokers: readonly BrokerAt[],
   query: CopyQuery,
   options: AdminCallOptions
-): Promise<StoredCopy[]> {
-  const found = await Promise.all(
+): Promise<Copies[]> {
+  return Promise.all(
     brokers.map(broker =>
-      orIfUnsupported(queryCopies(requests, broker, query, options), () =>
-        queryEachTopic(requests, broker, query, options)
-      )
+      orIfUnsupported(queryCopies(requests, broker, query, options), async () => ({
+        stored: await queryEachTopic(requests, broker, query, options)
+      }))
     )
   )
-  return found.flat()
 }
 
 async function queryCopies(
@@ -72,15 +86,16 @@ async function queryCopies(
   { brokerName, address }: BrokerAt,
   { topic, group, by }: CopyQuery,
   options: AdminCallOptions
-): Promise<StoredCopy[]> {
+): Promise<Copies> {
   const fields = { topic, consumerGroup: group, ...by }
   const { body, extFields } = await requests.invoke(address, RequestCode.QUERY_MESSAGE_COPIES, { fields }, options)
   const dueTimes = extFields['dueTimes']?.split(',') ?? []
-  return messagesIn(body, brokerName).map((message, at) => ({
+  const stored = messagesIn(body, brokerName).map((message, at) => ({
     message,
     address,
     ...(dueTimes[at] ? { pending: { dueAt: Number(dueTimes[at]) } } : {})
   }))
+  return { stored, ...Object.fromEntries(GAPS.map(name => [name, extFields[name] && Number(extFields[name])])) }
 }
 
 /** For Apache's broker. */

@@ -10,8 +10,18 @@ import type { StoredCopy } from './copies.js'
 
 /** `crates/broker-core/src/metrics/delivery_state.rs` documents the members. */
 export interface Delivery {
-  /** `offsetPassed` is from Apache's broker, where the message may still be in flight if it was popped. */
-  readonly stage: 'noOffset' | 'waiting' | 'pulled' | 'held' | 'failed' | 'handedBack' | 'passed' | 'offsetPassed'
+  /** Apache's broker has only the offset: at `offsetBehind` the message may have been pulled, at `offsetPassed` popped and in flight. */
+  readonly stage:
+    | 'noGroup'
+    | 'noOffset'
+    | 'waiting'
+    | 'pulled'
+    | 'held'
+    | 'failed'
+    | 'handedBack'
+    | 'passed'
+    | 'offsetBehind'
+    | 'offsetPassed'
   readonly redeliveries: number
   readonly visibleAt?: number
   readonly failure?: MessageFailure | undefined
@@ -36,7 +46,7 @@ export function readDelivery(
   return orIfUnsupported<Delivery>(reported, async () => {
     const { brokerApi } = requests.instance
     const offset = await brokerApi.queryConsumerOffset(address, group, queueOf(message), requests.limits(options))
-    const stage = offset === undefined ? 'noOffset' : offset.gt(queueOffset) ? 'offsetPassed' : 'waiting'
+    const stage = offset === undefined ? 'noOffset' : offset.gt(queueOffset) ? 'offsetPassed' : 'offsetBehind'
     return { stage, redeliveries: 0 }
   })
 }

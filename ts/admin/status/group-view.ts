@@ -1,13 +1,13 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import { DEAD_LETTER_PREFIX, deadLetterTopicOf } from '../../message/topics.js'
 import { DeadLetterQueue } from '../dead-letter-queue.js'
-import type { GroupMembers } from '../group-members.js'
+import type { GroupMembers, GroupSubscription } from '../group-members.js'
 import { readMembers } from '../group-members.js'
 import { matchesSql, queueOf } from '../read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests.js'
 import { unlessRefused } from '../requests.js'
-import type { CopyQuery, StoredCopy } from './copies.js'
-import { findCopies, isDelayed, newestOf, popRetryTopics, queryIndex } from './copies.js'
+import type { Copies, CopyQuery, StoredCopy } from './copies.js'
+import { findCopies, isDelayed, newestOf, popRetryTopics, queryIndex, storedIn } from './copies.js'
 import type { Delivery } from './delivery.js'
 import { readDelivery } from './delivery.js'
 import { liteProgress } from './lite.js'
@@ -19,10 +19,16 @@ const MAX_ROUNDS = 5
 /** What following a message has found. */
 export interface Followed {
   readonly progress: Progress
+  /** Its newest record that is stored. */
+  readonly record: MessageExt
   /** Set if the group is a lite group, whose members brokers do not list. */
   readonly isLite?: true
-  /** Its dead letter, if that was replayed as a new message. */
-  readonly replayed?: MessageExt
+  /** Set if `record` is a dead letter that was replayed as a new message. */
+  readonly isReplayed?: true
+  /** Set if a dead letter followed `record` and is gone. It may have been replayed before. */
+  readonly isLetterGone?: true
+  /** Why a message that looks done may have failed. */
+  readonly doubt?: string
 }
 
 /** One group's view of the messages of a topic. `status()` and `track()` both read from it. */
@@ -69,9 +75,26 @@ export class GroupView {
     )
   }
 
-  /** The group's retries and dead letters with this id or key. */
-  copies(by: CopyQuery['by']): Promise<StoredCopy[]> {
-    return findCopies(this.#requests, this.#brokers, { topic: this.topic, group: this.group, by }, this.#options)
+  /** The group's retries and dead letters with this key. */
+  async copies(key: string): Promise<StoredCopy[]> {
+    return storedIn(await this.#findCopies({ key }))
+  }
+
+  /**
+   * As {@link follow}, with the doubts that Apache's terms have no place for.
+   *
+   * @param original undefined if it has expired
+   */
+  async statusOf(msgId: string, original: StoredCopy | undefined): Promise<Followed | undefined> {
+    const followed = await this.follow(msgId, original)
+    if (followed === undefined) return undefined
+    const { progress, record, doubt, isLite } = followed
+    if (doubt !== undefined) return { record, progress: { ...progress, state: 'unknown', detail: doubt } }
+    if (original === undefined || isLite || progress.state === 'running' || progress.state === 'retrying')
+      return followed
+    if (record !== original.message || followed.isLetterGone) return this.#unlessRepeated(followed, original)
+    const isPassed = progress.state === 'done' || progress.state === 'filtered'
+    return isPassed ? withDetail(followed, this.#filterCaveat()) : followed
   }
 
   /**
@@ -84,70 +107,107 @@ export class GroupView {
     let followed = original && (await this.#ofOriginal(original))
     let current: StoredCopy | undefined
     for (let round = 0; round < MAX_ROUNDS; round++) {
-      const newest = newestOf(await this.copies({ msgId }))
-      if (newest === undefined || newest.message.offsetMsgId === current?.message.offsetMsgId) break
+      const found = await this.#findCopies({ msgId })
+      const newest = newestOf(storedIn(found))
+      if (newest === undefined || newest.message.offsetMsgId === current?.message.offsetMsgId)
+        return followed?.progress.state === 'done' ? withGaps(followed, found) : followed
       current = newest
       followed = await this.#ofCopy(newest)
     }
-    return followed
+    return followed?.progress.state === 'done' ? { ...followed, doubt: 'it changes too quickly; ask again' } : followed
+  }
+
+  #findCopies(by: CopyQuery['by']): Promise<Copies[]> {
+    return findCopies(this.#requests, this.#brokers, { topic: this.topic, group: this.group, by }, this.#options)
+  }
+
+  /** After a reset the group gets the original again, whatever became of its copies. It is read anew, as it may just have failed. */
+  async #unlessRepeated(followed: Followed, original: StoredCopy): Promise<Followed> {
+    const { stage } = await readDelivery(this.#requests, this.group, original, this.#options)
+    if (stage === 'passed' || stage === 'offsetPassed') return followed
+    // A pull consumer commits some time after it has sent a message back.
+    if ((stage === 'pulled' && this.#isPulling()) || stage === 'offsetBehind' || stage === 'noOffset')
+      return withDetail(followed, 'it may run again: the group has not committed it')
+    const again = await this.#ofOriginal(original)
+    return again.progress.state === 'done' ? followed : again
+  }
+
+  /** Brokers do not record which filter a group had when it passed a message. */
+  #filterCaveat(): string | undefined {
+    const subscription = this.#subscriptionTo(this.topic)
+    if (subscription === undefined) return 'or filtered out: the filter is unknown while no member subscribes'
+    return ['', '*'].includes(subscription.subString) ? undefined : 'unless the filter has changed since'
   }
 
   async #ofOriginal(original: StoredCopy): Promise<Followed> {
     const { message, address } = original
+    const result = (progress: Progress): Followed => ({ progress, record: message })
     const lite = await liteProgress(this.#requests, this.group, original, this.#options)
-    if (lite !== undefined) return { progress: lite, isLite: true }
+    if (lite !== undefined) return { ...result(lite), isLite: true }
     if (this.members?.messageModel === 'BROADCASTING' && this.members.consumeType !== 'CONSUME_POP')
-      return { progress: { state: 'unknown', attempts: 0, detail: 'the group broadcasts, so only its members know' } }
+      return result({ state: 'unknown', attempts: 0, detail: 'the group broadcasts, so only its members know' })
     const delivery = await readDelivery(this.#requests, this.group, original, this.#options)
     // The count and the reason of a dead letter belong to the group that failed.
     const earlier = message.topic.startsWith(DEAD_LETTER_PREFIX) ? { attempts: 0 } : failuresOf(message)
     const progress = this.#progressOf(delivery, earlier, message)
-    if (delivery.stage !== 'passed' && delivery.stage !== 'offsetPassed') return { progress }
+    if (delivery.stage !== 'passed' && delivery.stage !== 'offsetPassed') return result(progress)
     const matches = await this.#matchesFilter(message)
-    if (matches === false) return { progress: { state: 'filtered', attempts: 0 } }
+    if (matches === false) return result({ state: 'filtered', attempts: 0 })
     if (matches === undefined) {
       const detail = 'the message has expired, so the SQL92 filter cannot be applied'
-      return { progress: { state: 'unknown', attempts: 0, detail } }
+      return result({ state: 'unknown', attempts: 0, detail })
     }
-    if (progress.state !== 'done') return { progress }
+    if (progress.state !== 'done') return result(progress)
     const { brokerName, topic, msgId } = message
     const indexed = await queryIndex(this.#requests, { brokerName, address }, topic, { msgId }, this.#options)
-    const detail = 'or failed: the broker has no index to find its retries'
-    return { progress: indexed.length > 0 ? progress : { ...progress, detail } }
+    const doubt = 'done or failed: the broker has no key index (messageIndexEnable) to find its retries'
+    return { ...result(progress), ...(indexed.length === 0 && { doubt }) }
   }
 
   async #ofCopy(copy: StoredCopy): Promise<Followed> {
+    const { message: record } = copy
+    if (record.topic !== deadLetterTopicOf(this.group)) return { record, progress: await this.#ofRetry(copy) }
+    const earlier = failuresOf(record)
+    // Such a letter also counts the pop that found no attempt left, which no handler got.
+    const unused = earlier.failure?.name === 'DeliveryLimitError' && earlier.attempts > 1 ? 1 : 0
+    const dead: Followed = { record, progress: { state: 'dead', ...earlier, attempts: earlier.attempts - unused } }
+    // A new topic has no route yet, and the progress of replays needs further permissions.
+    const letters = await unlessRefused(DeadLetterQueue.load(this.#requests, queueOf(record), this.#options))
+    if (letters?.isPending(record.queueOffsetNumber) !== false) return dead
+    return { ...withDetail(dead, 'replayed since'), isReplayed: true }
+  }
+
+  async #ofRetry(copy: StoredCopy): Promise<Progress> {
     const { message, pending } = copy
     const earlier = failuresOf(message)
-    if (message.topic === deadLetterTopicOf(this.group)) {
-      // A new topic has no route yet, and the progress of replays needs further permissions.
-      const letters = await unlessRefused(DeadLetterQueue.load(this.#requests, queueOf(message), this.#options))
-      if (letters?.isPending(message.queueOffsetNumber) !== false) return { progress: { state: 'dead', ...earlier } }
-      return { progress: { state: 'dead', ...earlier, detail: 'replayed since' }, replayed: message }
-    }
     if (!isDelayed(message)) {
       const delivery = await readDelivery(this.#requests, this.group, copy, this.#options)
-      return { progress: this.#progressOf(delivery, earlier, message) }
+      return this.#progressOf(delivery, earlier, message)
     }
-    if (pending === undefined) return { progress: { state: 'unknown', ...earlier, detail: 'its retry was deleted' } }
-    return { progress: { state: 'retrying', ...earlier, ...(pending.dueAt && { nextAttemptAt: pending.dueAt }) } }
+    if (pending === undefined) return { state: 'unknown', ...earlier, detail: 'its retry was deleted' }
+    return { state: 'retrying', ...earlier, ...(pending.dueAt && { nextAttemptAt: pending.dueAt }) }
   }
 
   /** @param earlier the attempts before this record was stored */
-  #progressOf(delivery: Delivery, earlier: Omit<Progress, 'state'>, { topic }: MessageExt): Progress {
+  #progressOf(delivery: Delivery, earlier: Omit<Progress, 'state'>, { topic, brokerName }: MessageExt): Progress {
     const { stage, redeliveries, visibleAt, failure } = delivery
     const attempts = earlier.attempts + redeliveries
     const waiting: Progress = { state: attempts > 0 ? 'retrying' : 'waiting', ...earlier, attempts }
     const started = { ...earlier, attempts: attempts + 1 }
     const pops = this.members?.consumeType === 'CONSUME_POP'
     switch (stage) {
+      case 'noGroup': {
+        const detail = `broker ${brokerName} has no group ${this.group}: check the name, or start a consumer`
+        return { state: 'unknown', ...earlier, detail }
+      }
       case 'noOffset':
         return attempts > 0 ? waiting : { ...waiting, detail: 'the group has not read this queue yet' }
       case 'waiting':
+      case 'offsetBehind':
       case 'handedBack':
         return waiting
       case 'pulled':
-        if (this.members === undefined || pops) return waiting
+        if (!this.#isPulling()) return waiting
         return { state: 'running', ...started, detail: 'pulled by a member, and not committed yet' }
       case 'held':
         return { state: 'running', ...started }
@@ -171,12 +231,42 @@ export class GroupView {
 
   /** Whether the group's current filter selects the message. The broker evaluates SQL92, because its rules are the ones that applied. */
   async #matchesFilter(message: MessageExt): Promise<boolean | undefined> {
-    const subscription = this.members?.subscriptions.find(each => each.topic === message.topic)
+    const subscription = this.#subscriptionTo(message.topic)
     if (subscription?.expressionType === 'SQL92')
       return matchesSql(this.#requests, message, subscription.subString, this.#options)
     const tags = subscription?.tagsSet ?? []
     return tags.length === 0 || tags.includes('*') || tags.includes(message.tags ?? '')
   }
+
+  /** Brokers also report as `pulled` what was popped before a reset, or pulled by a member that has left. */
+  #isPulling(): boolean {
+    return this.members !== undefined && this.members.consumeType !== 'CONSUME_POP'
+  }
+
+  #subscriptionTo(topic: string): GroupSubscription | undefined {
+    return this.members?.subscriptions.find(each => each.topic === topic)
+  }
+}
+
+/** A record that the group has passed is done only if no later copy of it is gone. */
+function withGaps(followed: Followed, found: readonly Copies[]): Followed {
+  const { record, progress } = followed
+  const isLater = (time: number | undefined): boolean => time !== undefined && time >= record.storeTimestamp
+  if (found.some(each => isLater(each.droppedLetterAt))) {
+    const detail = 'its dead letter was discarded or has expired'
+    return { record, progress: { state: 'dead', attempts: progress.attempts, detail }, isLetterGone: true }
+  }
+  if (found.some(each => isLater(each.droppedOtherAt)))
+    return { ...followed, doubt: 'it has failed before, and its retry or dead letter was deleted' }
+  if (found.some(({ tracelessBefore = 0 }) => record.storeTimestamp < tracelessBefore))
+    return { ...followed, doubt: 'done or dead: the dead letters of that time are no longer stored' }
+  return followed
+}
+
+function withDetail(followed: Followed, more: string | undefined): Followed {
+  const { progress } = followed
+  if (more === undefined) return followed
+  return { ...followed, progress: { ...progress, detail: [progress.detail, more].filter(Boolean).join('; ') } }
 }
 
 function failuresOf({ reconsumeTimes, failure }: MessageExt): Omit<Progress, 'state'> {

@@ -1,13 +1,14 @@
 import { InvalidArgumentError, quoted, toError } from '../../errors.js'
 import { MessageExt } from '../../message/message-ext.js'
 import { KEY_SEPARATOR } from '../../message/properties.js'
-import { retryTopicOf } from '../../message/topics.js'
-import { ORIGINAL_MSG_ID } from '../message-content.js'
+import { deadLetterTopicOf, retryTopicOf } from '../../message/topics.js'
+import { ResponseCode } from '../../remoting/request-code.js'
+import { REPLAY_OF, letterName } from '../message-content.js'
 import { queueOf } from '../read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests.js'
-import { unlessRefused } from '../requests.js'
+import { hasResponseCode, unlessRefused } from '../requests.js'
 import type { CopyQuery, StoredCopy } from './copies.js'
-import { findCopies, newestOf } from './copies.js'
+import { findCopies, newestOf, storedIn } from './copies.js'
 import { GroupView } from './group-view.js'
 import { liteGroupsOf } from './lite.js'
 import type { MessageStatus, Progress } from './types.js'
@@ -69,7 +70,7 @@ export class StatusQuery {
     const { key, id, message } = lookup as { key?: string; id?: string; message?: MessageExt }
     let records: MessageExt[]
     if (key === undefined) {
-      const record = message ?? (await this.#sources.find(this.#topic, id!, this.#options))
+      const record = message ?? (await this.#find(id!))
       if (record === undefined) return new Map([[id!, undefined]])
       records = [record]
     } else {
@@ -77,7 +78,7 @@ export class StatusQuery {
       records = (await this.#delayed({ key })).map(copy => copy.message)
       records.push(...(await this.#sources.findByKey(this.#topic, key, this.#options)))
       const copies = await Promise.all(
-        groups.map(group => unlessRefused(this.#view(group).then(view => view.copies({ key }))))
+        groups.map(group => unlessRefused(this.#view(group).then(view => view.copies(key))))
       )
       records.push(...copies.flatMap(each => each ?? []).map(copy => copy.message))
     }
@@ -91,7 +92,7 @@ export class StatusQuery {
   async #statusOf(msgId: string, known: MessageExt | undefined, groups: readonly string[]): Promise<MessageStatus[]> {
     // Before the topic, or a message that becomes due in between would be in neither.
     const delay = known === undefined ? delayOf(await this.#delayed({ msgId })) : undefined
-    const stored = known ?? (await this.#sources.find(this.#topic, msgId, this.#options))
+    const stored = known ?? (await this.#find(msgId))
     if (stored === undefined && delay !== undefined)
       return groups.length === 0 ? [{ msgId, ...delay }] : groups.map(group => ({ msgId, group, ...delay }))
     const lite = stored && this.#group === undefined ? await liteGroupsOf(this.#requests, stored, this.#options) : []
@@ -119,27 +120,34 @@ export class StatusQuery {
   ): Promise<Progress | undefined> {
     const view = await this.#view(group)
     const address = stored && (await this.#requests.masterAddress(queueOf(stored), this.#options))
-    const { progress, replayed } = (await view.follow(msgId, stored && { message: stored, address: address! })) ?? {}
-    if (progress === undefined || replayed === undefined) return progress
+    const followed = await view.statusOf(msgId, stored && { message: stored, address: address! })
+    if (followed === undefined) return undefined
+    const { progress, record, isReplayed, isLetterGone } = followed
+    if (!isReplayed && !isLetterGone) return progress
     const ids = [...earlier, msgId]
-    const replay = await this.#findReplay(view, replayed, ids)
+    const replay = await this.#findReplay(view, record, ids)
     const later =
       replay && (await this.#progressIn(group, replay.msgId, replay.topic === this.#topic ? replay : undefined, ids))
-    if (later === undefined) return { ...progress, detail: 'replayed since, as a message that was not found' }
+    if (later === undefined)
+      return isReplayed ? { ...progress, detail: 'replayed since, as a message that was not found' } : progress
     const { attempts, failure } = progress
     return { ...(failure && { failure }), replayedAs: replay!.msgId, ...later, attempts: attempts + later.attempts }
   }
 
-  /** The first copy of a dead letter, in the topic or in the group's retry topic. */
-  async #findReplay(view: GroupView, letter: MessageExt, known: readonly string[]): Promise<MessageExt | undefined> {
-    const firstId = letter.getProperty(ORIGINAL_MSG_ID) ?? letter.msgId
-    const begin = letter.storeTimestamp
+  /**
+   * The first replay of the group's dead letter, in the topic or in the group's retry topic.
+   *
+   * @param record the letter, or the record before it
+   */
+  async #findReplay(view: GroupView, record: MessageExt, known: readonly string[]): Promise<MessageExt | undefined> {
+    const letter = letterName(deadLetterTopicOf(view.group), record.msgId)
+    const begin = record.storeTimestamp
     const isReplay = (each: MessageExt): boolean =>
-      each.getProperty(ORIGINAL_MSG_ID) === firstId && each.storeTimestamp >= begin && !known.includes(each.msgId)
-    const key = letter.keys?.split(KEY_SEPARATOR).find(each => each !== '')
+      each.getProperty(REPLAY_OF) === letter && each.storeTimestamp >= begin && !known.includes(each.msgId)
+    const key = record.keys?.split(KEY_SEPARATOR).find(each => each !== '')
     if (key !== undefined) {
       const resent = await this.#sources.findByKey(this.#topic, key, this.#options)
-      const found = [...resent, ...(await view.copies({ key })).map(copy => copy.message)].find(isReplay)
+      const found = [...resent, ...(await view.copies(key)).map(copy => copy.message)].find(isReplay)
       if (found !== undefined) return found
     }
     const search = async (topic: string): Promise<MessageExt | undefined> => {
@@ -153,8 +161,19 @@ export class StatusQuery {
     return (await unlessRefused(search(retryTopicOf(view.group)))) ?? unlessRefused(search(this.#topic))
   }
 
-  #delayed(by: CopyQuery['by']): Promise<StoredCopy[]> {
-    return findCopies(this.#requests, this.#masters, { topic: this.#topic, by }, this.#options)
+  async #find(id: string): Promise<MessageExt | undefined> {
+    try {
+      return await this.#sources.find(this.#topic, id, this.#options)
+    } catch (error) {
+      // Brokers have no code for an offset id that names no message (`QueryMessageProcessor.java#viewMessageById`).
+      const isMissing = toError(error).message.includes('can not find message by the offset')
+      if (isMissing && hasResponseCode(error, ResponseCode.SYSTEM_ERROR)) return undefined
+      throw error
+    }
+  }
+
+  async #delayed(by: CopyQuery['by']): Promise<StoredCopy[]> {
+    return storedIn(await findCopies(this.#requests, this.#masters, { topic: this.#topic, by }, this.#options))
   }
 
   #view(group: string): Promise<GroupView> {

@@ -14,9 +14,9 @@ export type MessageState =
   | 'retrying'
   /** It was acknowledged. So is a message that the group skipped, by a reset or by starting after it. */
   | 'done'
-  /** It has failed, and is a dead letter. */
+  /** It has failed, and became a dead letter. */
   | 'dead'
-  /** The group's filter does not select it. While no member is connected the filter is unknown, and it counts as done. */
+  /** The group's current filter does not select it. While no member is connected the filter is unknown, and it is `done` with a `detail`. */
   | 'filtered'
   /** It was recalled before its delivery time. */
   | 'recalled'

@@ -173,7 +173,9 @@ async function status(id: string | undefined, options: Options): Promise<void> {
     const load = async (): Promise<MessageStatus[]> => {
       const found = await admin.messages.status(topic, id === undefined ? { key: key! } : { id }, { group })
       if (found.length > 0) return found
-      throw new Error(`topic ${topic} has no message ${id ?? `with key ${key}`}; it may have expired`)
+      throw new Error(
+        `no message ${id ?? `with key ${key}`} was found in topic ${topic}: it may have expired, or the broker has no key index (messageIndexEnable) and finds only an offsetMsgId`
+      )
     }
     await show(options, load, statusLines)
   })

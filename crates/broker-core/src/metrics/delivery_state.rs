@@ -9,6 +9,8 @@ use crate::group::checkpoints::{OpenMessage, SourceName};
 #[derive(Debug, Clone, Copy, Serialize)]
 #[serde(rename_all = "camelCase")]
 enum Stage {
+    /// This broker does not have the group.
+    NoGroup,
     /// The group has no offset in the queue.
     NoOffset,
     Waiting,
@@ -75,6 +77,7 @@ pub fn of(core: &Core, group: &str, topic: &str, queue_id: i32, offset: i64) -> 
     Ok(plain(match committed {
         _ if pulled_to > Some(offset) => Stage::Pulled,
         Some(_) => Stage::Waiting,
+        None if meta.groups.get(group).is_none() => Stage::NoGroup,
         None => Stage::NoOffset,
     }))
 }

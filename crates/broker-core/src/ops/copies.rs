@@ -5,7 +5,7 @@
 use rocketmq_codec::Refusal;
 use rocketmq_codec::message::properties::{self, name};
 use rocketmq_codec::message::{MessageRecord, decode_record};
-use rocketmq_store::IndexKey;
+use rocketmq_store::{IndexKey, StoreError};
 
 use super::query::{MAX_RESPONSE_BYTES, by_offset};
 use crate::context::Core;
@@ -28,15 +28,9 @@ pub struct StoredCopy {
 /// them, delayed or not. If not all fit into a response, the newest do.
 pub fn find(core: &Core, topic: &str, group: Option<&str>, key: IndexKey<'_>) -> Result<Vec<StoredCopy>, Refusal> {
     let mut positions = Vec::new();
-    let mut search = |name: &str| {
-        positions.extend(core.store.query(name, key, usize::MAX, 0, i64::MAX).map_err(store_error)?.physical_offsets);
-        Ok::<_, Refusal>(())
-    };
-    [names::RMQ_SYS_SCHEDULE_TOPIC, names::TIMER_TOPIC].into_iter().try_for_each(&mut search)?;
-    if let Some(group) = group {
-        retries::pop_topics(&core.meta, group, topic).try_for_each(|(popped, _)| search(popped.name()))?;
-        search(&names::retry_topic(group))?;
-        search(&names::dlq_topic(group))?;
+    let delays = [names::RMQ_SYS_SCHEDULE_TOPIC, names::TIMER_TOPIC].map(str::to_owned);
+    for name in delays.into_iter().chain(group.into_iter().flat_map(|group| failure_topics(core, topic, group))) {
+        positions.extend(core.store.query(&name, key, usize::MAX, 0, i64::MAX).map_err(store_error)?.physical_offsets);
     }
     positions.sort_unstable();
     let (mut copies, mut bytes) = (Vec::new(), 0);
@@ -60,6 +54,40 @@ pub fn find(core: &Core, topic: &str, group: Option<&str>, key: IndexKey<'_>) ->
         copies.push(StoredCopy { record, due_ms });
     }
     Ok(copies)
+}
+
+/// What [`find`] cannot return any more. Without it, a message whose dead letter is gone would look acknowledged. The times are store
+/// times, in milliseconds since the epoch.
+#[derive(Debug, Default)]
+pub struct Gaps {
+    /// The message's newest dead letter that was discarded or has expired.
+    pub dropped_letter_ms: Option<i64>,
+    /// Its newest other copy that is gone: a retry, or a letter in a topic that was deleted.
+    pub dropped_other_ms: Option<i64>,
+    /// Dead letters of the group from before this time may have left no trace.
+    pub traceless_before_ms: Option<i64>,
+}
+
+/// The gaps in a group's copies of one message.
+pub fn gaps(core: &Core, topic: &str, group: &str, id: &str) -> Result<Gaps, StoreError> {
+    let (store, dlq, mut gaps) = (&core.store, names::dlq_topic(group), Gaps::default());
+    for name in failure_topics(core, topic, group) {
+        let Some((position, stored_ms)) = store.newest_dropped(&name, IndexKey::Unique(id))? else { continue };
+        let is_letter = name == dlq && !store.is_deleted(&name, position);
+        let newest = if is_letter { &mut gaps.dropped_letter_ms } else { &mut gaps.dropped_other_ms };
+        *newest = (*newest).max(Some(stored_ms));
+    }
+    if store.min_physical_offset() > 0 && (store.min_offset(&dlq, 0)? > 0 || store.was_ever_deleted(&dlq)) {
+        let log_start_ms = store.earliest_store_time()?.unwrap_or_else(|| core.clock.now_ms());
+        gaps.traceless_before_ms = Some(log_start_ms.min(store.earliest_time(&dlq, 0)?.unwrap_or(i64::MAX)));
+    }
+    Ok(gaps)
+}
+
+/// The topics in which a group keeps the messages of `topic` that have failed.
+fn failure_topics(core: &Core, topic: &str, group: &str) -> Vec<String> {
+    let popped = retries::pop_topics(&core.meta, group, topic).map(|(popped, _)| popped.name().to_owned());
+    popped.chain([names::retry_topic(group), names::dlq_topic(group)]).collect()
 }
 
 /// The caller has the permissions of `topic` and `group` only, so this must not pass a message of any other.

@@ -47,7 +47,7 @@ pub(super) fn screen(
                 return Err(refusal);
             }
             // The group's commit follows it in the log.
-            let _ticket = to_dead_letters(core, group, record.physical_offset)?;
+            let _ticket = to_dead_letters(core, group, record.physical_offset, None)?;
             tracing::warn!(
                 group,
                 cause = refusal.remark,

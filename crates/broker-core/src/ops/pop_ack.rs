@@ -201,10 +201,16 @@ fn change<'a>(
 }
 
 /// Copies a message to the group's dead letter topic, and then acknowledges it.
-pub fn dead_letter(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle<'_>) -> Result<Ticket, Refusal> {
+pub fn dead_letter(
+    core: &Core,
+    group: &str,
+    topic: &str,
+    handle: &ReceiptHandle<'_>,
+    failure: Option<&str>,
+) -> Result<Ticket, Refusal> {
     if is_lite(core, group, handle) {
         let place = [group, topic, &lite_ack::name_of(core, group, topic, handle)?];
-        let copied = to_dead_letters(core, group, lite_ack::position_of(core, place, handle)?)?;
+        let copied = to_dead_letters(core, group, lite_ack::position_of(core, place, handle)?, failure)?;
         core.waiters.wake_arrived(&mut Vec::new());
         return lite_ack::ack(core, place, handle).map(|()| copied);
     }
@@ -223,7 +229,7 @@ pub fn dead_letter(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle
         let remark = format!("group {group} has no message at offset {} of {}", handle.queue_offset, source.topic);
         return Err(Refusal::new(response_code::NO_MESSAGE, remark));
     }
-    let copied = to_dead_letters(core, group, position)?;
+    let copied = to_dead_letters(core, group, position, failure)?;
     core.waiters.wake_arrived(&mut Vec::new());
     Ok(copied.and(ack(core, group, topic, &[*handle])?))
 }

@@ -25,7 +25,7 @@ pub fn discard_if_undeliverable(
     if has_other_tag(subscription, records.get(message.record.clone()).unwrap_or_default()) {
         report(group, topic, "acknowledged", ack(core, group, topic, &[*handle]));
     } else if !message.has_attempt {
-        discard_as_dead_letter(core, group, topic, handle);
+        discard_as_dead_letter(core, group, topic, handle, Some(&delivery_limit_failure(core, message)));
     } else {
         return false;
     }
@@ -33,8 +33,25 @@ pub fn discard_if_undeliverable(
 }
 
 /// Moves a message that cannot be delivered to the dead letter topic.
-pub fn discard_as_dead_letter(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle<'_>) {
-    report(group, topic, "moved to the dead letter topic", dead_letter(core, group, topic, handle));
+pub fn discard_as_dead_letter(
+    core: &Core,
+    group: &str,
+    topic: &str,
+    handle: &ReceiptHandle<'_>,
+    failure: Option<&str>,
+) {
+    report(group, topic, "moved to the dead letter topic", dead_letter(core, group, topic, handle, failure));
+}
+
+/// As `ts/consumer/pop/retries.ts#deliveryLimitError`. It tells readers that the letter's count includes a pop that nobody got.
+fn delivery_limit_failure(core: &Core, message: &PoppedMessage) -> String {
+    let text = format!(
+        "the message was delivered {} times, and the last delivery was not acknowledged within its invisible time",
+        message.reconsume_times
+    );
+    let now_ms = core.clock.now_ms();
+    serde_json::json!({ "name": "DeliveryLimitError", "message": text, "timestamp": now_ms, "clientId": "broker" })
+        .to_string()
 }
 
 /// The store compares only the hashes of tags.

@@ -112,7 +112,7 @@ fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Resul
 }
 
 /// Makes the message at a commit log offset a dead letter of a group. It wakes no waiter, because a pop calls it under its locks.
-pub(super) fn to_dead_letters(core: &Core, group: &str, offset: i64) -> Result<Ticket, Refusal> {
+pub(super) fn to_dead_letters(core: &Core, group: &str, offset: i64, failure: Option<&str>) -> Result<Ticket, Refusal> {
     let back = ConsumerSendMsgBackRequestHeader {
         offset,
         group: group.into(),
@@ -121,7 +121,7 @@ pub(super) fn to_dead_letters(core: &Core, group: &str, offset: i64) -> Result<T
         origin_topic: None,
         unit_mode: false,
         max_reconsume_times: None,
-        failure: None,
+        failure: failure.map(Into::into),
     };
     store_copy(core, &back)
 }

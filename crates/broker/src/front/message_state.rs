@@ -15,17 +15,34 @@ pub(super) fn get_delivery_state(Call { core, request, out, .. }: Call<'_>) -> H
     succeed_with_json(request, out, &delivery_state::of(core, group, topic, queue_id, offset)?)
 }
 
-/// `dueTimes` has an entry for each record of the body, which is empty unless that one is still delayed.
+/// `dueTimes` has an entry for each record of the body, which is empty unless that one is still delayed. The other fields are
+/// [`copies::Gaps`].
 pub(super) fn query_message_copies(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let key = match request.ext.get("msgId") {
         Some(id) => IndexKey::Unique(id),
         None => IndexKey::Key(field(request, "key")?),
     };
     let group = request.ext.get("consumerGroup").filter(|group| !group.is_empty());
-    let found = copies::find(core, field(request, "topic")?, group, key)?;
+    let topic = field(request, "topic")?;
+    let found = copies::find(core, topic, group, key)?;
+    // After the copies, so that one that is dropped in between is not missed by both.
+    let gaps = match (group, key) {
+        (Some(group), IndexKey::Unique(id)) => copies::gaps(core, topic, group, id).map_err(Refusal::system_error)?,
+        _ => copies::Gaps::default(),
+    };
+    let times = [
+        ("droppedLetterAt", gaps.dropped_letter_ms),
+        ("droppedOtherAt", gaps.dropped_other_ms),
+        ("tracelessBefore", gaps.traceless_before_ms),
+    ];
     let due_times: Vec<_> = found.iter().map(|copy| copy.due_ms.map(|ms| ms.to_string()).unwrap_or_default()).collect();
     succeed(request, out, |frame| {
         frame.ext_str("dueTimes", &due_times.join(","));
+        for (name, time_ms) in times {
+            if let Some(time_ms) = time_ms {
+                frame.ext_str(name, &time_ms.to_string());
+            }
+        }
         let body = frame.begin_body();
         found.iter().for_each(|copy| body.extend_from_slice(&copy.record));
     })

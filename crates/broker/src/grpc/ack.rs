@@ -194,7 +194,7 @@ pub(super) async fn forward_to_dead_letter_queue(
     if let Some(response) = forward::to_broker(call, broker_of(call, &request.receipt_handle).await, &request).await? {
         return Ok(response);
     }
-    let forward = |handle: &_| pop_ack::dead_letter(core, group, topic, handle);
+    let forward = |handle: &_| pop_ack::dead_letter(core, group, topic, handle, None);
     let ticket = with_in_flight(call, group, |mut in_flight| in_flight.settle(&request.receipt_handle, forward))?;
     call.grpc.acknowledged(ticket).await?;
     Ok(StatusResponse::ok())

@@ -101,7 +101,7 @@ impl Batch {
             Err(cause) => {
                 let offset = popped.physical_offset;
                 tracing::warn!(%group, %topic, offset, cause, "an unreadable message goes to the dead letter topic");
-                discard_as_dead_letter(core, group, topic, handle);
+                discard_as_dead_letter(core, group, topic, handle, None);
                 None
             }
         }
