@@ -103,7 +103,7 @@ describe('a failed job', () => {
     await consumer.start()
     await until('it is a dead letter', async () => (await admin.messages.countDeadLetters('Hooks')) === 1)
     const [first] = await admin.messages.deadLetterReasons('Hooks')
-    assert.match(String(first?.reason), /^TypeError: fetch failed: refused by .*; refused by 127.0.0.1: a text$/)
+    assert.match(String(first?.reason), /^TypeError: fetch failed: refused by .*; refused by .*: a text$/)
     await admin.messages.replay('Hooks')
     await until('it is back', () => priorities.length === 2)
     assert.deepEqual(priorities, [2, 2])

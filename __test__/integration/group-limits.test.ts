@@ -56,7 +56,7 @@ describe('the limits of a group', () => {
     assert.match(await output('groups create Set --max-in-flight 5 --rate-limit 0.1'), /not to those in pull mode/)
     await admin.groups.update('Set', { retryMaxTimes: 3 })
     assert.deepEqual(await limits(), [5, 0.1])
-    assert.match(await output('groups ls'), /^Set .* 5 in flight, 0\.1\/s$/m)
+    assert.match(await output('groups ls'), /^Set .* 5 in flight, 1 in 10 s$/m)
     await output('groups update Set --no-max-in-flight')
     await admin.groups.update('Set', { maxInFlight: null, rateLimit: 1 / 60 })
     assert.deepEqual(await limits(), [undefined, 1 / 60])

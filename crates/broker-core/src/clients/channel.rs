@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rocketmq_auth::{Actions, Resource};
 use rocketmq_codec::body::MessageQueueKey;
@@ -37,6 +38,13 @@ pub trait ClientChannel: std::any::Any + Send + Sync + fmt::Debug {
 
     /// Whether it acts on [`Notification::MembersChanged`].
     fn rebalances(&self) -> bool;
+
+    /// Keeps it from counting as idle for this much real time, which a virtual clock may overtake.
+    fn keep_open_for(&self, _time: Duration) {}
+    /// Whether that time still runs.
+    fn is_kept_open(&self) -> bool {
+        false
+    }
 
     /// Whether the client has so much unread data that it should be sent nothing more for now.
     fn is_congested(&self) -> bool {

@@ -60,8 +60,7 @@ impl Runtime {
         let counters = housekeeping::sample_counters(clock.clone(), meta.clone(), stats.clone());
         let expiry = Parker::new(clock);
         core.waiters.set_alarm(expiry.unparker());
-        let checkpoints = Arc::clone(&core.groups.checkpoints);
-        let expire = housekeeping::expire(writer.clone(), clients.clone(), move |id| checkpoints.is_renewing(id));
+        let expire = housekeeping::expire(writer.clone(), clients.clone());
         let (neighbors, mut write_changes) = (Arc::clone(&core.neighbors), housekeeping::write_changes(writer.clone()));
         let (retainer, current_rules) = (Parker::new(clock), meta.topics.retention_source());
         let (wake_retainer, mut rules) = (retainer.unparker(), current_rules());

@@ -18,13 +18,8 @@ const SECOND: Duration = Duration::from_secs(1);
 const CHANNEL_SCAN: Duration = Duration::from_secs(10);
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// Enforces the deadlines of held requests, acknowledgements, heartbeats and the other services. `is_alive` spares a connection
-/// whose heartbeat is late only by a virtual clock.
-pub(crate) fn expire(
-    writer: Arc<Writer>,
-    clients: Arc<Clients>,
-    is_alive: impl Fn(u64) -> bool,
-) -> impl FnMut(bool) -> Attempt<Duration> {
+/// Enforces the deadlines of held requests, acknowledgements, heartbeats and the other services.
+pub(crate) fn expire(writer: Arc<Writer>, clients: Arc<Clients>) -> impl FnMut(bool) -> Attempt<Duration> {
     let mut next_scan = writer.clock.uptime() + CHANNEL_SCAN;
     move |_| {
         let now = writer.clock.uptime();
@@ -36,7 +31,7 @@ pub(crate) fn expire(
             let oldest_ms = writer.clock.now_ms() - writer.meta.config().channel_expired_timeout;
             for channel in [clients.producers.remove_expired(oldest_ms), clients.consumers.expired(oldest_ms)].concat()
             {
-                if !is_alive(channel.id()) {
+                if !channel.is_kept_open() {
                     channel.close("no heartbeat for too long");
                 }
             }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
+use std::time::Duration;
 
 use rocketmq_auth::{Actions, Resource};
 use rocketmq_broker_core::clients::channel::{ClientChannel, Notification};
@@ -71,6 +72,14 @@ impl ClientChannel for RemotingChannel {
 
     fn close(&self, reason: &str) {
         self.connection.close(reason);
+    }
+
+    fn keep_open_for(&self, time: Duration) {
+        self.connection.keep_open_for(time);
+    }
+
+    fn is_kept_open(&self) -> bool {
+        self.connection.is_kept_open()
     }
 
     fn rebalances(&self) -> bool {

@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use rocketmq_codec::MAX_FRAME_BYTES;
@@ -127,6 +128,7 @@ pub struct Connection {
     clock: Arc<dyn Clock>,
     last_read_ms: AtomicU64,
     last_write_ms: AtomicU64,
+    kept_until: Mutex<Option<Instant>>,
 }
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
@@ -153,6 +155,7 @@ impl Connection {
             clock,
             last_read_ms: AtomicU64::new(now),
             last_write_ms: AtomicU64::new(now),
+            kept_until: Mutex::new(None),
         }))
     }
 
@@ -208,6 +211,17 @@ impl Connection {
     /// Milliseconds of uptime at which bytes last moved in either direction.
     pub fn last_active_ms(&self) -> u64 {
         self.last_read_ms().max(self.last_write_ms.load(Ordering::Relaxed))
+    }
+
+    /// Keeps it from counting as idle for this much real time, which a virtual clock may overtake.
+    pub fn keep_open_for(&self, time: Duration) {
+        let mut until = self.kept_until.lock();
+        *until = until.max(Instant::now().checked_add(time));
+    }
+
+    /// Whether that time still runs.
+    pub fn is_kept_open(&self) -> bool {
+        self.kept_until.lock().is_some_and(|until| Instant::now() < until)
     }
 
     /// Sends complete frames: directly if the socket accepts them, otherwise queued in order. On a closed connection

@@ -78,13 +78,10 @@ pub(super) struct Renewer {
 
 impl Renewer {
     pub(super) fn new(channel: &Arc<dyn ClientChannel>, invisible_time: i64) -> Option<Self> {
-        let until = Instant::now().checked_add(Duration::from_millis(invisible_time.unsigned_abs()))?;
+        let time = Duration::from_millis(invisible_time.unsigned_abs());
+        channel.keep_open_for(time);
+        let until = Instant::now().checked_add(time)?;
         Some(Self { channel: Arc::clone(channel), until })
-    }
-
-    /// Whether its connection is open and has time left.
-    pub(super) fn is_active(&self) -> bool {
-        self.channel.is_open() && Instant::now() < self.until
     }
 }
 
@@ -164,8 +161,10 @@ impl Checkpoint {
         self
     }
 
+    /// Whether it has a [`Renewer`] that is connected and has time left.
     pub(super) fn is_being_renewed(&self) -> bool {
-        self.details.as_ref().and_then(|details| details.renewer.as_ref()).is_some_and(|renewer| renewer.is_active())
+        let renewer = self.details.as_ref().and_then(|details| details.renewer.as_deref());
+        renewer.is_some_and(|Renewer { channel, until }| channel.is_open() && Instant::now() < *until)
     }
 
     pub(super) fn failure(&self) -> Option<&str> {

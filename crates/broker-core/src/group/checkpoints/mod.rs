@@ -15,7 +15,6 @@ mod replay;
 mod revive;
 mod revive_log;
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -79,8 +78,6 @@ pub(crate) struct Checkpoints {
     writer: Arc<Writer>,
     /// `None` unless the broker is writable. Held over each append, so that memory changes in the order of the log.
     state: Mutex<Option<State>>,
-    /// The latest of each connection.
-    renewers: Mutex<HashMap<u64, Renewer>>,
 }
 
 struct State {
@@ -124,7 +121,7 @@ impl State {
 
 impl Checkpoints {
     pub(crate) fn new(writer: Arc<Writer>) -> Self {
-        Self { writer, state: Mutex::default(), renewers: Mutex::default() }
+        Self { writer, state: Mutex::default() }
     }
 
     /// Rebuilds the open checkpoints from the revive topic, unless that is done. Blocks.
@@ -199,25 +196,16 @@ impl Checkpoints {
 
     /// Clients renew by real time, which a virtual clock may overtake.
     fn renewer(&self, channel: Option<&Arc<dyn ClientChannel>>, invisible_time: i64) -> Option<Renewer> {
-        let channel = channel.filter(|_| self.is_virtual())?;
-        let (renewer, mut renewers) = (Renewer::new(channel, invisible_time)?, self.renewers.lock());
-        renewers.retain(|_, each| each.is_active());
-        renewers.insert(channel.id(), renewer.clone());
-        Some(renewer)
-    }
-
-    /// A pop has arrived. A jump of a virtual clock that brings its message must not close its connection at the same moment.
-    pub(crate) fn expect_renewals(&self, channel: &Arc<dyn ClientChannel>, invisible_time: i64) {
-        self.renewer(Some(channel), invisible_time);
+        channel.filter(|_| self.is_virtual()).and_then(|channel| Renewer::new(channel, invisible_time))
     }
 
     fn is_virtual(&self) -> bool {
         self.writer.clock.instant_at(Duration::ZERO).is_none()
     }
 
-    /// Under a virtual clock: whether a connection has popped or renewed within its invisible time, in real time.
-    pub(crate) fn is_renewing(&self, connection: u64) -> bool {
-        self.renewers.lock().get(&connection).is_some_and(Renewer::is_active)
+    /// A pop has arrived. A jump of a virtual clock that brings its message must not close its connection at the same moment.
+    pub(crate) fn expect_renewals(&self, channel: &Arc<dyn ClientChannel>, invisible_time: i64) {
+        self.renewer(Some(channel), invisible_time);
     }
 
     /// Whether the message of a handle is still in flight under it.
