@@ -6,6 +6,7 @@ import { Admin, Message, PushConsumer, selectMessageQueueByHash, startServer } f
 import { until } from '../interop/helpers/until.js'
 import { Cli, cli } from './helpers/cli.js'
 import { TestConsumer, queuesOf, startProducer } from './helpers/clients.js'
+import { FakeServer } from './helpers/fake-server.js'
 
 describe('a priority', () => {
   let server: Server
@@ -143,6 +144,24 @@ describe('a priority', () => {
       assert.ok((await received(scene.topic, 4)).every(message => message.priority === undefined))
     })
   }
+
+  it('is dropped there with a send hook too', async () => {
+    await using scene = await setUp('NORMAL')
+    scene.producer.registerSendMessageHook({ hookName: 'idle', sendMessageBefore() {}, sendMessageAfter() {} })
+    await scene.producer.send(scene.job(2))
+    assert.equal((await received(scene.topic, 1))[0]!.priority, undefined)
+  })
+
+  it('waits for the type of its topic no longer than the send may take', async () => {
+    await using frozen = await FakeServer.start(() => undefined)
+    await using producer = await startProducer(
+      { nameServerAddress: frozen.address },
+      { sendMsgTimeout: 60_000, onError() {} }
+    )
+    const jobs = [{ topic: 'Jobs', body: 'x', priority: 1 }]
+    await assert.rejects(producer.sendBatch(jobs, { timeoutMs: 20 }), /within 20 ms: no broker has told/)
+    await assert.rejects(producer.sendBatch(jobs, { signal: AbortSignal.timeout(20) }), { name: 'AbortedError' })
+  })
 
   it("of the application's own, like the fields of other job queues, is reported once and fails nothing", async () => {
     await using scene = await setUp('PRIORITY')

@@ -82,6 +82,12 @@ export function unsentError(
     : new TimeoutError(text, timeoutMs)
 }
 
+/** The error for a send that timed out while it waited for its topic's type. */
+export function unknownTypeError(topic: string, timeoutMs: number): TimeoutError {
+  const text = `the send to topic ${topic} was not dispatched within ${timeoutMs} ms: no broker has told whether the topic has priorities`
+  return new TimeoutError(text, timeoutMs)
+}
+
 /** The error for a timer message whose broker is older than 5.0. */
 export function noTimersError(brokerName: string, topic: string): NotSupportedError {
   return new NotSupportedError(

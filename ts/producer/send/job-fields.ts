@@ -1,8 +1,11 @@
+import { abortable } from '../../client/abortable.js'
 import { InvalidArgumentError } from '../../errors.js'
 import { MAX_PRIORITY, UNSUPPORTED_FIELDS } from '../../message/job-fields.js'
 import type { Message } from '../../message/message.js'
 import { jobFieldsOf, liteTopicOf, priorityOf, withoutPriorityField } from '../../message/message.js'
+import { timers } from '../../timers.js'
 import type { SendArguments } from './arguments.js'
+import { unknownTypeError } from './failure.js'
 import type { Sender } from './pending-send.js'
 import type { TopicKind } from './priority-topics.js'
 import { PriorityTopics } from './priority-topics.js'
@@ -49,7 +52,19 @@ export class JobFields {
   /** The messages of `sendBatch()`. It waits for the topic's type, because splitting them by priority changes their order. */
   async forBatches(messages: readonly Message[], args: SendArguments): Promise<readonly Message[]> {
     const admitted = messages.map(message => this.forMessage(message, args))
-    return (await this.undecided(admitted)) === false ? admitted.map(withoutPriorityField) : admitted
+    const keeps = this.undecided(admitted)
+    if (keeps === undefined) return admitted
+    const [{ topic }, timeoutMs] = [admitted[0]!, args.timeoutMs ?? this.#context.config.sendMsgTimeout]
+    let timer: NodeJS.Timeout | undefined
+    const late = new Promise<never>((_, reject) => {
+      timer = timers.setTimeout(() => reject(unknownTypeError(topic, timeoutMs)), timeoutMs)
+    })
+    try {
+      const isKept = await abortable(`the send to topic ${topic}`, Promise.race([keeps, late]), args.signal)
+      return isKept ? admitted : admitted.map(withoutPriorityField)
+    } finally {
+      timers.clearTimeout(timer)
+    }
   }
 
   /**

@@ -38,6 +38,7 @@ import {
   noLiteTransactionsError,
   noTimersError,
   sendError,
+  unknownTypeError,
   unsentError
 } from './failure.js'
 import type { HeldSend, SendLines } from './lines.js'
@@ -120,7 +121,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   readonly #timer: boolean
   readonly #reply: boolean
   readonly #ids: SendContent['deduplicationIds']
-  #priority: number | undefined
+  readonly #priority: number | undefined
+  #dropsPriority = false
   /** Topic and lite topic, if it has one. */
   readonly #turn: string | undefined
   readonly #oneway: boolean
@@ -407,7 +409,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
 
   /** A priority decides the queue, but leaves the choice of the broker free. */
   #byPriority(info: TopicPublishInfo, mq: MessageQueue): MessageQueue {
-    return this.#priority === undefined ? mq : info.queueOfPriority(mq, this.#priority)
+    return this.#priority === undefined || this.#dropsPriority ? mq : info.queueOfPriority(mq, this.#priority)
   }
 
   #attempt(mq: MessageQueue): void {
@@ -499,6 +501,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     try {
       const to = instance.sendAddress(address)
       if (this.#observer !== undefined) this.properties = this.#observer.attempt(mq, to, this.body.length)
+      if (this.#dropsPriority) this.properties = withoutProperties(String(this.properties), [MessageConst.PRIORITY])
       const template = table.template(mq, this.#batch, this.#reply, this.#ids !== undefined)
       if (this.retryAgeMs !== undefined)
         this.retryAgeMs = Math.ceil(timers.now() - this.#startMs + Math.min(timeoutMs, MAX_TRANSIT_MS))
@@ -609,6 +612,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   #noTimeLeft(nowMs: number): void {
     if (this.#notStoreOk !== undefined) this.#succeed(this.#notStoreOk)
     else if (this.#attempts !== undefined) this.fail(this.#sendError(nowMs))
+    else if (this.keepsPriority !== undefined && this.#context.table.get(this.#topic) !== undefined)
+      this.fail(unknownTypeError(this.#topic, this.#timeoutMs))
     else this.fail(unsentError(this.#context.instance, this.#topic, this.#mq, this.#timeoutMs))
   }
 
@@ -626,10 +631,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   }
 
   async #decidePriority(): Promise<TopicPublishInfo> {
-    if (!(await this.keepsPriority)) {
-      this.#priority = undefined
-      this.properties = withoutProperties(String(this.properties), [MessageConst.PRIORITY])
-    }
+    this.#dropsPriority = !(await this.keepsPriority)
     this.keepsPriority = undefined
     return this.#context.table.get(this.#topic) ?? this.#context.table.find(this.#topic)
   }

@@ -5,7 +5,7 @@ import { parseFastJson } from '../../route/fast-json.js'
 import { timers } from '../../timers.js'
 import type { Sender } from './pending-send.js'
 
-/** A topic that is not known to have priorities is looked up again after this long, because its type can change. */
+/** A topic is looked up again after this long, because its type can change. */
 const RECHECK_MS = 5_000
 
 /** `hidden`: a proxy never tells a topic's type, nor does a broker that denies `Get` on it. */
@@ -33,7 +33,10 @@ export class PriorityTopics {
   check(topic: string): Readonly<TopicCheck> {
     let check = this.#checks.get(topic)
     if (check === undefined) this.#checks.set(topic, (check = { kind: undefined, pending: undefined, recheckAtMs: 0 }))
-    if (check.kind !== 'priority' && timers.now() >= check.recheckAtMs) check.pending ??= this.#lookUp(topic, check)
+    const overdueMs = timers.now() - check.recheckAtMs
+    // A steady sender never waits for a recheck. After a pause, a whole burst could lose its priorities before the response.
+    if (overdueMs >= RECHECK_MS && check.kind !== 'priority' && check.pending === undefined) check.kind = undefined
+    if (overdueMs >= 0) check.pending ??= this.#lookUp(topic, check)
     return check
   }
 
