@@ -12,7 +12,7 @@ const SEEDS = {
   // The last one adds a batch listener.
   single: [...Array.from({ length: 19 }, (_, at) => at + 1), 41],
   // A run with replicas takes longer, so these are chosen to cover every step.
-  replicated: [83, 264, 291, 339, 384]
+  replicated: [19, 199, 218, 1099, 1442]
 }
 const SHRINK_MS = 90_000
 

@@ -25,6 +25,10 @@ export async function listSchedules(admin: Admin, query: Query, options: AdminCa
   return { total: rows.length, rows: rows.slice(from, from + PAGE_ROWS), clusters, errors }
 }
 
+function isChangedByForm([name, value]: [string, string]): boolean {
+  return name.includes('=') || [name, value].some(each => /^\s|\s$|[\r\n]/.test(each))
+}
+
 /** A schedule as the form edits it. */
 export async function showSchedule(admin: Admin, query: Query, options: AdminCallOptions): Promise<ScheduleForm> {
   const name = query.text('name')
@@ -35,9 +39,9 @@ export async function showSchedule(admin: Admin, query: Query, options: AdminCal
   const text = body.toString()
   const lines = Object.entries(properties).map(([key, value]) => `${key}=${value}`)
   // A form changes bytes that are not text, line breaks, and spaces around a property.
-  const changes = ([key, value]: [string, string]): boolean =>
-    key.includes('=') || [key, value].some(each => /^\s|\s$|[\r\n]/.test(each))
-  const isEditable = body.equals(Buffer.from(text)) && !text.includes('\r') && !Object.entries(properties).some(changes)
+
+  const isEditable =
+    body.equals(Buffer.from(text)) && !text.includes('\r') && !Object.entries(properties).some(isChangedByForm)
   return { ...info, body: text, tags, keys: keys?.toString(), priority, properties: lines.join('\n'), isEditable }
 }
 
