@@ -66,7 +66,7 @@ describe("Apache's tools on our secured server", () => {
         []
       )
       assert.deepEqual(received, ['batch 1', 'batch 2', 'checked', 'retried'])
-      assert.match(refusal, /User:shop has no permission to access Topic:Payroll .* Pub.*response code 16/)
+      assert.match(refusal, /CODE: 16.*User:shop has no permission to access Topic:Payroll .* Pub/)
     })
   }
 

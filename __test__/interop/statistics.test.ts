@@ -165,6 +165,8 @@ describe('of the same work', () => {
     const forDoctor = [
       'authenticationEnabled',
       'bindAddress',
+      'blockedScheduleCauses',
+      'blockedSchedules',
       'droppedMessages',
       'ignoredRetention',
       'lastDropReason',
