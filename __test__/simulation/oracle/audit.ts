@@ -1,5 +1,6 @@
 import type { SentMessage } from '../model/message.js'
 import type { Subscriber } from '../model/subscriber.js'
+import { MINUTE } from '../model/time.js'
 import { type QueueLog, type Topic, keyOf } from '../model/topic.js'
 import type { World } from '../world.js'
 import { readTopic } from './read-topic.js'
@@ -55,12 +56,16 @@ function checkNoneResurrected(topic: Topic): void {
   if (message !== undefined) throw new Violation('cancelled', `${message} is back after its topic was deleted`)
 }
 
+/** How far back a broker looks for the original of a retry. A send can outlast it only while the servers' clocks jump. */
+const RETRY_WINDOW_MS = 15 * MINUTE
+
 /** A crash can make the broker deliver a waiting message again. */
 function checkStoredOnce({ model }: World, topic: Topic): void {
   const seen = new Set<SentMessage>()
   for (const message of topic.messages) {
     const isExcused = (message.delay ?? message.transaction) !== undefined && message.id < model.masterChangedAt
-    if (seen.has(message) && !isExcused) throw new Violation('once', `${message} is stored twice`)
+    const isRetriedTooLate = message.acknowledgedAt.elapsed - message.sentAt.elapsed > RETRY_WINDOW_MS
+    if (seen.has(message) && !isExcused && !isRetriedTooLate) throw new Violation('once', `${message} is stored twice`)
     seen.add(message)
   }
 }
