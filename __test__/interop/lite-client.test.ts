@@ -17,5 +17,6 @@ describe("lite topics on Apache's broker", { concurrency: 3 }, () => {
   const server = () => ({ nameServerAddress: names.address, brokerAddress: broker.address })
 
   sendingAndFollowing(server, false)
-  liteConsumers(server)
+  // An event that arrives between an empty pop and its suspension waits for the next pop (`PopLiteMessageProcessor.java#processRequest`).
+  liteConsumers(server, 60_000)
 })

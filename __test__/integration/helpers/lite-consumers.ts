@@ -8,8 +8,6 @@ import { until } from '../../interop/helpers/until.js'
 import type { LiteServer } from './lite-topics.js'
 import { numbers, setUp, take } from './lite-topics.js'
 
-const SOON = { timeoutMs: 12_000, everyMs: 10 }
-
 export async function startConsumer(
   options: LiteTopicConsumerOptions,
   listener: LiteTopicListener
@@ -20,7 +18,10 @@ export async function startConsumer(
   return consumer
 }
 
-export function liteConsumers(server: () => LiteServer): void {
+/** @param timeoutMs by default shorter than a long poll, so that a missed wake-up fails */
+export function liteConsumers(server: () => LiteServer, timeoutMs = 12_000): void {
+  const soon = { timeoutMs, everyMs: 10 }
+
   it('a wildcard group gets all names, each in order, and no more at once than allowed', async () => {
     await using t = await setUp(server())
     const consumerGroup = await t.group({ 'lite.sub.wildcard': 'true' })
@@ -36,7 +37,7 @@ export function liteConsumers(server: () => LiteServer): void {
       }
     )
     await Promise.all(Object.keys(seen).map(name => t.send(name, ...numbers(40))))
-    await until('all are consumed', () => Object.values(seen).flat().length >= 120, SOON)
+    await until('all are consumed', () => Object.values(seen).flat().length >= 120, soon)
     assert.deepEqual({ seen, most }, { seen: { a: numbers(40), b: numbers(40), c: numbers(40) }, most: 2 })
     assert.equal((await consumer.health()).healthy, true)
   })
@@ -48,7 +49,7 @@ export function liteConsumers(server: () => LiteServer): void {
     await using consumer = await startConsumer(options, message => seen.push(`${message.liteTopic}${message.body}`))
     for (const name of 'abcde') await t.send(name, '0', '1')
     const time = new Date(Date.now() + 1)
-    await until('the next millisecond', () => Date.now() > +time, SOON)
+    await until('the next millisecond', () => Date.now() > +time, soon)
     for (const name of 'abcde') await t.send(name, '2')
     // Apache's broker indexes a message after it has responded.
     await take(3, { ...t.at, liteTopic: 'e' })
@@ -57,11 +58,11 @@ export function liteConsumers(server: () => LiteServer): void {
     await consumer.subscribe('c', { from: { offset: 1 } })
     await consumer.subscribe('d', { from: { last: 1 } })
     await consumer.subscribe('e', { from: time })
-    await until('the stored ones', () => seen.length >= 7, SOON)
+    await until('the stored ones', () => seen.length >= 7, soon)
     await consumer.unsubscribe(['a'])
     await t.send('a', '3')
     await t.send('b', '3')
-    await until('the new one', () => seen.includes('b3'), SOON)
+    await until('the new one', () => seen.includes('b3'), soon)
     assert.deepEqual(seen.sort(), ['a0', 'a1', 'a2', 'b3', 'c1', 'c2', 'd2', 'e2'])
   })
 
@@ -77,7 +78,7 @@ export function liteConsumers(server: () => LiteServer): void {
     })
     await consumer.subscribe('a')
     await t.send('a', 'bad', 'good')
-    await until('the next message', () => seen.includes('good 0'), SOON)
+    await until('the next message', () => seen.includes('good 0'), soon)
     const [letter] = await take(1, { ...t.at, topic: consumer.deadLetterTopic })
     assert.deepEqual([letter?.liteTopic, letter?.failure?.message], ['a', 'no good'])
     assert.deepEqual(seen, ['bad 0', 'bad 0', 'bad 1', 'good 0'])
@@ -95,10 +96,10 @@ export function liteConsumers(server: () => LiteServer): void {
       seen.push(`first ${body}`)
     })
     await first.subscribe('a', { from: 'first' })
-    await until('the first call', () => seen.length > 0, SOON)
+    await until('the first call', () => seen.length > 0, soon)
     await using second = await startConsumer(options, ({ body }) => seen.push(`second ${body}`))
     await second.subscribe('a')
-    await until('the rest', () => seen.length >= 3, SOON)
+    await until('the rest', () => seen.length >= 3, soon)
     assert.deepEqual(seen, ['first 0', 'second 1', 'second 2'])
   })
 
@@ -110,7 +111,7 @@ export function liteConsumers(server: () => LiteServer): void {
     await using second = await startConsumer(options, () => {})
     await first.subscribe(['a', 'b'])
     await second.subscribe('a')
-    await until('the notice', () => lost.length > 0, SOON)
+    await until('the notice', () => lost.length > 0, soon)
     assert.deepEqual([lost, first.liteTopics], [['a'], ['b']])
   })
 }
