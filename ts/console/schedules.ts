@@ -39,7 +39,6 @@ export async function showSchedule(admin: Admin, query: Query, options: AdminCal
   const text = body.toString()
   const lines = Object.entries(properties).map(([key, value]) => `${key}=${value}`)
   // A form changes bytes that are not text, line breaks, and spaces around a property.
-
   const isEditable =
     body.equals(Buffer.from(text)) && !text.includes('\r') && !Object.entries(properties).some(isChangedByForm)
   return { ...info, body: text, tags, keys: keys?.toString(), priority, properties: lines.join('\n'), isEditable }

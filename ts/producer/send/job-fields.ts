@@ -22,7 +22,6 @@ export function hasJobFields(message: Message): boolean {
 export class JobFields {
   readonly #context: Sender
   readonly #topics: PriorityTopics
-
   readonly #reported = new Set<string>()
 
   constructor(context: Sender) {
