@@ -150,11 +150,14 @@ describe("a producer whose broker of Apache's shuts down gracefully", () => {
     assert.deepEqual(anywhere.errors, [], 'there was another broker all the time')
     const reasons = there.errors.map(error => {
       assert.ok(error instanceof SendError, String(error))
-      assert.deepEqual(
-        error.attempts.map(({ brokerName, queueId }) => [brokerName, queueId]),
-        [['leaving', 0]]
+      const { attempts } = error
+      for (const { brokerName, queueId } of attempts) assert.deepEqual([brokerName, queueId], ['leaving', 0])
+      // One that has waited for the broker has a second attempt if it reaches it and gets no response.
+      assert.ok(
+        attempts.slice(0, -1).every(attempt => attempt.error.outage),
+        `repeated after it may have arrived: ${error}`
       )
-      return error.attempts[0]!.error
+      return attempts[0]!.error
     })
     for (const reason of reasons) assert.match(reason.code, /^RMQ_(?:CONNECTION|ROUTE)$/, String(reason))
     assert.ok(reasons.some(({ message }) => message === 'broker leaving is going away (GO_AWAY)'))
