@@ -14,7 +14,7 @@ describe('an admin client', () => {
 
   before(async () => {
     nameServer = await ApacheNameServer.start()
-    broker = await ApacheBroker.start({ nameServerPort: nameServer.port, properties: { bindAddress: '127.0.0.1' } })
+    broker = await ApacheBroker.start({ nameServerPort: nameServer.port })
   })
 
   after(async () => {

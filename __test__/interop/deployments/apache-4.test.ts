@@ -5,7 +5,7 @@ import { Admin, NotSupportedError } from '../../../ts/index.js'
 import { cli } from '../../integration/helpers/cli.js'
 import { TestConsumer, sendTexts, startProducer } from '../../integration/helpers/clients.js'
 import { ApacheBroker, ApacheNameServer, SMALL_HEAP } from '../helpers/apache-server.js'
-import { serverClassPath } from '../helpers/java-peer.js'
+import { version4ClassPath } from '../helpers/java-peer.js'
 import { TemporaryDirectory } from '../helpers/owned.js'
 import { untilDispatched } from '../helpers/topics.js'
 import { until } from '../helpers/until.js'
@@ -25,7 +25,7 @@ describe('Apache RocketMQ 4.9', { concurrency: true }, () => {
     mkdirSync(join(home.path, 'conf'))
     for (const name of ['namesrv', 'broker'])
       writeFileSync(join(home.path, 'conf', `logback_${name}.xml`), '<configuration/>')
-    const heap = [...SMALL_HEAP, `-Drocketmq.home.dir=${home.path}`, '-cp', await serverClassPath('peer-4')]
+    const heap = [...SMALL_HEAP, `-Drocketmq.home.dir=${home.path}`, '-cp', await version4ClassPath()]
     nameServer = await ApacheNameServer.start(heap)
     broker = await ApacheBroker.start({ heap, nameServerPort: nameServer.port, properties: QUICK_BROKER })
     at = { nameServerAddress: nameServer.address, admin: new Admin({ ...PATIENT, namesrvAddr: nameServer.address }) }

@@ -8,7 +8,7 @@ import { itManagesAccess } from '../../integration/helpers/access-commands.js'
 import { Cli, cli } from '../../integration/helpers/cli.js'
 import { TestConsumer, sendTexts, startProducer } from '../../integration/helpers/clients.js'
 import { ApacheBroker, ApacheNameServer, SMALL_HEAP } from '../helpers/apache-server.js'
-import { PEER_JVM_FLAGS, serverClassPath } from '../helpers/java-peer.js'
+import { PEER_JVM_FLAGS, proxyClassPath } from '../helpers/java-peer.js'
 import { OwnedProcess, TemporaryDirectory } from '../helpers/owned.js'
 import { freePort } from '../helpers/ports.js'
 import { tlsFixture, tlsFlags } from '../helpers/secured-flags.js'
@@ -38,15 +38,14 @@ async function launchProxy(home: string, namesrvAddr: string, port: number): Pro
       rocketMQClusterName: 'DefaultCluster',
       localServeAddr: '127.0.0.1',
       remotingListenPort: port,
-      grpcServerPort: port + 1,
       enableAclRpcHookForClusterMode: true,
       innerClientAuthenticationCredentials: JSON.stringify(ROOT),
       transactionHeartbeatPeriodSecond: 1,
       topicRouteServiceCacheRefreshSeconds: 1
     })
   )
-  const java = [`-Duser.home=${home}`, ...SMALL_HEAP, ...PEER_JVM_FLAGS, '-cp', await serverClassPath('peer-proxy')]
-  return new OwnedProcess('java', [...java, 'PeerServer', 'org.apache.rocketmq.proxy.ProxyStartup', '-pc', config], {
+  const flags = [`-Duser.home=${home}`, `-Dcom.rocketmq.proxy.configPath=${config}`, ...SMALL_HEAP, ...PEER_JVM_FLAGS]
+  return new OwnedProcess('java', [...flags, '-cp', await proxyClassPath(), 'PeerServer', 'RemotingProxy'], {
     env: { ...process.env, ROCKETMQ_HOME: home }
   })
 }
@@ -71,7 +70,7 @@ describe('an Apache 5.5 cluster', () => {
       nameServerPort,
       properties: { ...BROKER, brokerId: 1, brokerRole: 'SLAVE' }
     })
-    const proxyPort = await freePort([1])
+    const proxyPort = await freePort()
     proxy = await launchProxy(home.path, nameServer.address, proxyPort)
     admin = new Admin({ ...PATIENT, namesrvAddr: nameServer.address, credentials: ROOT })
     await admin.start()
@@ -81,7 +80,7 @@ describe('an Apache 5.5 cluster', () => {
       'User:app',
       ['Topic:App*', 'Group:App*'].map(resource => ({ resource, actions: ['Pub', 'Sub'], decision: 'Allow' }))
     )
-    await until('the proxy has started', () => !proxy.running || proxy.output.includes('startup successfully'))
+    await until('the proxy has started', () => !proxy.running || proxy.output.includes('the proxy listens'))
     assert.ok(proxy.running, proxy.output)
     direct = { nameServerAddress: nameServer.address, admin, credentials: APP }
     proxied = { nameServerAddress: `127.0.0.1:${proxyPort}`, admin, isProxy: true }

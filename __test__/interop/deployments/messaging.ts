@@ -25,9 +25,7 @@ export const QUICK_BROKER = {
   // Checks that no producer hears count too: the default would discard a half message after 7.5 s.
   transactionCheckMax: 200,
   mappedFileSizeCommitLog: 1 << 24,
-  maxMessageSize: 65_536,
-  brokerIP2: '127.0.0.1',
-  bindAddress: '127.0.0.1'
+  maxMessageSize: 65_536
 }
 
 /** Options for a JVM that has just started on a busy machine. */

@@ -124,6 +124,8 @@ export class ApacheBroker implements ServerProcess {
       brokerId: 0,
       namesrvAddr: `127.0.0.1:${options.nameServerPort}`,
       brokerIP1: '127.0.0.1',
+      brokerIP2: '127.0.0.1',
+      bindAddress: '127.0.0.1',
       listenPort: port,
       haListenPort: port + 1,
       storePathRootDir: storeDirectory,

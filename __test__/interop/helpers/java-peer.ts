@@ -14,13 +14,14 @@ export const PEER_VERSION = '5.5.0'
 const cache = join(repositoryRoot, '.cache', `rocketmq-${PEER_VERSION}`)
 const interop = join(repositoryRoot, '__test__', 'interop')
 
-/** Apache's broker and store reach into the JDK; the same flags as in its own start scripts. */
+/** Apache's broker and store reach into the JDK: these are the flags of its own start scripts, and one for `PeerServer`. */
 export const PEER_JVM_FLAGS: readonly string[] = [
   '--add-exports=java.base/jdk.internal.ref=ALL-UNNAMED',
   '--add-opens=java.base/jdk.internal.ref=ALL-UNNAMED',
   '--add-opens=java.base/java.nio=ALL-UNNAMED',
   '--add-exports=java.base/sun.nio.ch=ALL-UNNAMED',
-  '--add-opens=java.base/sun.nio.ch=ALL-UNNAMED'
+  '--add-opens=java.base/sun.nio.ch=ALL-UNNAMED',
+  '--add-opens=java.base/java.net=ALL-UNNAMED'
 ]
 
 /** Flags for a short-lived JVM of a test, where start-up time counts and throughput does not. */
@@ -97,8 +98,17 @@ export async function ownClassPath(directory: string): Promise<string> {
   return [await compile(directory, lib), join(lib, '*')].join(delimiter)
 }
 
-/** The class path for the servers of another Apache distribution; `name` is the directory of its pom.xml. */
-export async function serverClassPath(name: 'peer-4' | 'peer-proxy'): Promise<string> {
-  const lib = await jarsOf(join(interop, name, 'pom.xml'), `lib-${name}`)
-  return [await compile(join(interop, 'java'), await peerLib()), join(lib, '*')].join(delimiter)
+/** The class path for the servers of Apache RocketMQ 4.9. */
+export async function version4ClassPath(): Promise<string> {
+  const lib = await jarsOf(join(interop, 'peer-4', 'pom.xml'), 'lib-peer-4')
+  return [await programs(), join(lib, '*')].join(delimiter)
+}
+
+/** The class path for `RemotingProxy`. */
+export async function proxyClassPath(): Promise<string> {
+  return [await programs(), await ownClassPath(join(interop, 'peer-proxy'))].join(delimiter)
+}
+
+async function programs(): Promise<string> {
+  return compile(join(interop, 'java'), await peerLib())
 }

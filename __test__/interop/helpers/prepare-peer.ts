@@ -1,10 +1,10 @@
 /** Fetches Apache's jars and SDKs and compiles the Java and Go programs, before tests that run at the same time ask for them. */
-import { peerClassPath, serverClassPath } from './java-peer.js'
+import { peerClassPath, proxyClassPath, version4ClassPath } from './java-peer.js'
 import { goSdkDriver, javaSdkClassPath, pythonSdkPath } from './sdks.js'
 
 void peerClassPath()
-  .then(() => serverClassPath('peer-4'))
-  .then(() => serverClassPath('peer-proxy'))
+  .then(version4ClassPath)
+  .then(proxyClassPath)
   .then(javaSdkClassPath)
   .then(pythonSdkPath)
   .then(goSdkDriver)

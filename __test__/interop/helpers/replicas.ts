@@ -19,7 +19,6 @@ const NAMES = { clusterName: 'DefaultCluster', brokerName: 'replicated' }
 export const TOPIC = 'Replicated'
 const SETTINGS = {
   brokerName: NAMES.brokerName,
-  brokerIP2: '127.0.0.1',
   mappedFileSizeCommitLog: 256 * 1024,
   maxHashSlotNum: 1000,
   maxIndexNum: 4000,
