@@ -49,6 +49,11 @@ impl Topic {
         self.is_lite
     }
 
+    /// Whether its queues stand for priorities.
+    pub(crate) fn has_priorities(&self) -> bool {
+        self.config.attributes.get(MESSAGE_TYPE).is_some_and(|kind| kind == "PRIORITY")
+    }
+
     pub(crate) fn deduplication(&self) -> Policy {
         self.deduplication
     }

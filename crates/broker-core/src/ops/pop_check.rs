@@ -85,7 +85,6 @@ impl CheckedPop {
 pub(super) fn check_pop(core: &Core, request: &PopRequest) -> Result<CheckedPop, Refusal> {
     let (config, group, name) = (core.meta.config(), &*request.group, request.topic());
     let Reader { group: group_config, topic } = core.groups.check_read(group, name, request.queue_id)?;
-    let message_type = topic.config().attributes.get(attributes::MESSAGE_TYPE).map(String::as_str);
     if let Some(LiteGroup { parent, .. }) = LiteGroup::of(&group_config) {
         let remark =
             format!("group {group} consumes the lite topics of {parent}; use a lite consumer, or another group");
@@ -97,8 +96,7 @@ pub(super) fn check_pop(core: &Core, request: &PopRequest) -> Result<CheckedPop,
     let percent = (random % 100) as u8;
     let priority_factor =
         || group_config.attributes.get(attributes::PRIORITY_FACTOR).and_then(|factor| factor.parse().ok());
-    let by_priority =
-        message_type == Some("PRIORITY") && !request.orderly && percent < priority_factor().unwrap_or(100);
+    let by_priority = topic.has_priorities() && !request.orderly && percent < priority_factor().unwrap_or(100);
     let with_queues = |topic: Arc<Topic>, retry, only: Option<i32>| {
         let count = topic.config().read_queue_nums;
         limits::check_queues(topic.name(), count)?;

@@ -1,7 +1,6 @@
 //! The message of a schedule. It is checked and encoded like a producer's.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -10,9 +9,7 @@ use rocketmq_codec::{Refusal, response_code};
 
 use super::send::{SendBatch, SendOptions, SendRequest};
 use crate::context::Core;
-use crate::meta::attributes::MESSAGE_TYPE;
 use crate::meta::schedules::{Schedule, Template};
-use crate::meta::topic::Topic;
 use crate::names;
 use crate::pipeline::deduplication::marks::may_be_marked;
 use crate::pipeline::parsed_properties::{PRIORITY, ParsedProperties};
@@ -42,10 +39,8 @@ pub(super) fn check_properties(template: &Template) -> Result<(), String> {
 
 /// Refuses a message that could not be sent now. It creates the topic if a producer's send would.
 pub(super) fn check_sendable(core: &Core, schedule: &Schedule) -> Result<(), Refusal> {
-    let is_by_priority =
-        |topic: Arc<Topic>| topic.config().attributes.get(MESSAGE_TYPE).is_some_and(|kind| kind == "PRIORITY");
     if schedule.definition.message.properties.contains_key(PRIORITY)
-        && !core.meta.topics.select(&schedule.topic).is_some_and(is_by_priority)
+        && !core.meta.topics.select(&schedule.topic).is_some_and(|topic| topic.has_priorities())
     {
         let remark = "a priority needs a topic with message.type=PRIORITY; set that, or leave the priority out";
         return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
