@@ -174,6 +174,32 @@ describe('the status of a message', () => {
     assert.match((await reaches(topic, { key: 'b' }, 'done', 1)).detail!, /or filtered out/)
   })
 
+  it('is filtered when a new filter skips its POP retry', async () => {
+    const topic = await create('RetryFilter')
+    await producer.send({ topic, body: 'x', keys: 'job', tags: 'a' })
+    await using first = await startWorker(topic, { expression: 'a', retry: { attempts: 5, backoff: 60_000 } })
+    await reaches(topic, { key: 'job' }, 'retrying', 1)
+    await first.consumer.shutdown()
+    await using second = await startWorker(topic, { expression: 'b', listener() {} })
+    await producer.send({ topic, body: 'x', tags: 'b' })
+    await second.untilReceived(1)
+    clock.advance('2m')
+    assert.match((await reaches(topic, { key: 'job' }, 'filtered', 1)).failure!.message, /down/)
+  })
+
+  it('is unknown after its topic was recreated, although the group has passed its offset', async () => {
+    const topic = await create('Recreated')
+    const { msgId } = await producer.send({ topic, body: 'x' })
+    const message = await until('it is found', () => admin.messages.find(topic, msgId))
+    await admin.topics.delete(topic)
+    await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1 })
+    await until('it has a route', () => admin.topics.route(topic))
+    await producer.send({ topic, body: 'x', keys: 'new' })
+    await using _ = await startWorker(topic, { listener() {} })
+    await reaches(topic, { key: 'new' }, 'done', 1)
+    assert.match((await reaches(topic, { message }, 'unknown', 0)).detail!, /deleted with its topic/)
+  })
+
   it("follows each replay of its group's letters in turn, and not that of another group", async () => {
     const topic = await create('Replays')
     const { msgId: id } = await producer.send({ topic, body: 'x', keys: 'k' })

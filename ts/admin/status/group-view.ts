@@ -3,7 +3,7 @@ import { DEAD_LETTER_PREFIX, deadLetterTopicOf } from '../../message/topics.js'
 import { DeadLetterQueue } from '../dead-letter-queue.js'
 import type { GroupMembers, GroupSubscription } from '../group-members.js'
 import { readMembers } from '../group-members.js'
-import { matchesSql, queueOf } from '../read-queue.js'
+import { matchesSql, queueOf, readMessage } from '../read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests.js'
 import { unlessRefused } from '../requests.js'
 import type { Copies, CopyQuery, StoredCopy } from './copies.js'
@@ -89,9 +89,20 @@ export class GroupView {
     const followed = await this.follow(msgId, original)
     if (followed === undefined) return undefined
     const { progress, record, doubt, isLite } = followed
+    if (record === original?.message && !isLite && !followed.isLetterGone && (await this.#hasLeftQueue(record))) {
+      const detail = 'its queue does not have it: it has expired, was purged, or was deleted with its topic'
+      return { record, progress: { state: 'unknown', attempts: 0, detail } }
+    }
     if (doubt !== undefined) return { record, progress: { ...progress, state: 'unknown', detail: doubt } }
     if (original === undefined || isLite || progress.state === 'running' || progress.state === 'retrying')
       return followed
+    if (progress.state === 'done' && popRetryTopics(this.group, this.topic).includes(record.topic)) {
+      // Unlike a pull, a pop applies the current filter to retries too.
+      if ((await this.#matchesFilter(original.message)) === false) {
+        const skipped: Followed = { record, progress: { state: 'filtered', ...failuresOf(record) } }
+        return this.#unlessRepeated(withDetail(skipped, this.#filterCaveat()), original)
+      }
+    }
     if (record !== original.message || followed.isLetterGone) return this.#unlessRepeated(followed, original)
     const isPassed = progress.state === 'done' || progress.state === 'filtered'
     return isPassed ? withDetail(followed, this.#filterCaveat()) : followed
@@ -119,6 +130,12 @@ export class GroupView {
 
   #findCopies(by: CopyQuery['by']): Promise<Copies[]> {
     return findCopies(this.#requests, this.#brokers, { topic: this.topic, group: this.group, by }, this.#options)
+  }
+
+  /** Brokers find a message of a deleted topic by its id, and in a recreated topic its offset belongs to another message. */
+  async #hasLeftQueue(message: MessageExt): Promise<boolean> {
+    const read = readMessage(this.#requests, queueOf(message), message.queueOffset, this.#options)
+    return (await unlessRefused(read.then(stored => stored?.msgId !== message.msgId))) === true
   }
 
   /** After a reset the group gets the original again, whatever became of its copies. It is read anew, as it may just have failed. */

@@ -17,7 +17,7 @@ export function hasJobFields(message: Message): boolean {
 
 /**
  * Decides whether a message is sent with its priority, and reports each kind of field that has no effect once. Such a field may be the
- * application's own, so it never fails a send or changes the order of messages.
+ * application's own, so it never fails a send or overrides a chosen queue or an ordering key.
  */
 export class JobFields {
   readonly #context: Sender
