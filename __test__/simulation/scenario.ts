@@ -10,7 +10,8 @@ import {
   expiryIsReported,
   lagMatches,
   nothingWaits,
-  retriesAreOver
+  retriesAreOver,
+  statusesMatch
 } from './oracle/convergence.js'
 import { replicasAgree } from './oracle/replicas.js'
 import { drainReader } from './steps/grpc.js'
@@ -99,6 +100,7 @@ async function finish(world: World): Promise<void> {
     return sent.every(({ fate }) => fate === 'required') ? '' : 'sends are not acknowledged'
   })
   await lagMatches(world, model.subscribers)
+  await statusesMatch(world)
   await drainWorker(world)
   await drainReader(world)
   await world.lite?.drain()

@@ -4,6 +4,7 @@ import { Retention } from './retention.js'
 /** A message at its place in a queue. */
 export interface Entry {
   readonly message: SentMessage
+  readonly msgId: string
   readonly queueId: number
   readonly offset: number
   /** Its store timestamp. */

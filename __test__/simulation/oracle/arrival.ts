@@ -17,6 +17,7 @@ export function checkBody(model: Model, bytes: Buffer): SentMessage {
 export function checkArrival(model: Model, received: MessageExt): Entry {
   return {
     message: checkBody(model, received.body),
+    msgId: received.msgId,
     queueId: received.queueId,
     offset: received.queueOffset.toNumber(),
     storedAt: received.storeTimestamp

@@ -7,6 +7,7 @@ import { TRANSACTION_CHECK_MAX } from '../system/settings.js'
 import type { World } from '../world.js'
 import { audit } from './audit.js'
 import { overdue } from './retention.js'
+import { wrongStatuses } from './status.js'
 import type { Rule } from './violation.js'
 
 /** Audits until `problems` finds none. */
@@ -115,6 +116,10 @@ export function expiryIsReported(world: World): Promise<void> {
         .map(({ message }) => `${subscriber} did not report that ${message} expired`)
     )
   )
+}
+
+export function statusesMatch(world: World): Promise<void> {
+  return converge(world, 'status', 3 * SECOND, () => wrongStatuses(world))
 }
 
 /** For groups that have caught up, or had when their last member left. */

@@ -17,6 +17,7 @@ const RULES = {
   attempts: 'only a real failure uses up an attempt, or with POP a delivery',
   pause: 'a pause holds until resume()',
   lag: "reported lag equals the model's",
+  status: "a message's status is what its group has done with it",
   scheduled: 'each due time of a schedule fires once, or is counted as missed, and no other time fires',
   confirmed: 'a confirmed change holds after a failover',
   replicas: 'healthy replicas come to have the same log, queue offsets, topics and groups',

@@ -1,0 +1,49 @@
+/** Compares `admin.messages.status()` with what the listeners have done. */
+import type { MessageState } from '../../../ts/index.js'
+import type { Subscriber } from '../model/subscriber.js'
+import type { Entry, QueueLog } from '../model/topic.js'
+import type { World } from '../world.js'
+
+/** For each group, because a status takes several requests. */
+const SAMPLES = 12
+
+/** Needs an audit just before, and groups that have caught up and then left. */
+export async function wrongStatuses(world: World): Promise<string[]> {
+  const problems = []
+  for (const subscriber of world.model.subscribers.filter(each => each.canRetry)) {
+    for (const { entry, queue, states } of samples(world, subscriber)) {
+      const { message } = entry
+      const id = entry.msgId
+      const [status] = await world.admin.messages.status(queue.topic, { id }, { group: subscriber.group })
+      world.trace.count(`status ${status?.state}`, `of ${message.id} in ${subscriber}`)
+      if (status !== undefined && states.includes(status.state)) continue
+      problems.push(`${message} is ${states.join(' or ')} in ${subscriber}, but reads ${JSON.stringify(status)}`)
+    }
+  }
+  return problems
+}
+
+/** Those that have failed most, and then the latest. */
+function samples({ model }: World, subscriber: Subscriber) {
+  const failures = ({ message }: Entry): number => subscriber.of(message).failures
+  return [...model.topics.values()]
+    .flatMap(topic => topic.queues.flatMap(queue => queue.live.map(entry => ({ topic, queue, entry }))))
+    .filter(({ topic, entry }) => topic.messages.filter(each => each === entry.message).length === 1)
+    .map(({ queue, entry }) => ({ queue, entry, states: statesOf(subscriber, queue, entry) }))
+    .filter(({ states }) => states.length > 0)
+    .sort((a, b) => failures(b.entry) - failures(a.entry) || b.entry.message.id - a.entry.message.id)
+    .slice(0, SAMPLES)
+}
+
+/** Empty if the model cannot tell. A finished message is `unknown` once retention has removed the traces of that time. */
+function statesOf(subscriber: Subscriber, queue: QueueLog, entry: Entry): MessageState[] {
+  const { message } = entry
+  const { deadLetters, hasPopped } = subscriber
+  const { succeeded, failures, replayedAt, retryExcused } = subscriber.of(message)
+  // A lost response or acknowledgement can leave a copy that no member has got yet.
+  const repeated: MessageState[] = hasPopped || failures > 0 ? ['running', 'retrying'] : []
+  if (subscriber.unfinished(queue).includes(entry)) return ['waiting', ...repeated]
+  if (replayedAt > 0 || retryExcused) return []
+  if (deadLetters.messages.includes(message)) return succeeded ? [] : ['dead', 'unknown', ...repeated]
+  return succeeded && deadLetters.unread === 0 ? ['done', 'unknown', ...repeated] : []
+}
