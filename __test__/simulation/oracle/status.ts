@@ -2,7 +2,7 @@
 import type { MessageState } from '../../../ts/index.js'
 import type { Subscriber } from '../model/subscriber.js'
 import type { Entry, QueueLog } from '../model/topic.js'
-import type { World } from '../world.js'
+import type { Mode, World } from '../world.js'
 
 /** For each group, because a status takes several requests. */
 const SAMPLES = 12
@@ -24,25 +24,26 @@ export async function wrongStatuses(world: World): Promise<string[]> {
 }
 
 /** Those that have failed most, and then the latest. */
-function samples({ model }: World, subscriber: Subscriber) {
+function samples({ model, mode }: World, subscriber: Subscriber) {
   const failures = ({ message }: Entry): number => subscriber.of(message).failures
   return [...model.topics.values()]
     .flatMap(topic => topic.queues.flatMap(queue => queue.live.map(entry => ({ topic, queue, entry }))))
     .filter(({ topic, entry }) => topic.messages.filter(each => each === entry.message).length === 1)
-    .map(({ queue, entry }) => ({ queue, entry, states: statesOf(subscriber, queue, entry) }))
+    .map(({ queue, entry }) => ({ queue, entry, states: statesOf(subscriber, queue, entry, mode) }))
     .filter(({ states }) => states.length > 0)
     .sort((a, b) => failures(b.entry) - failures(a.entry) || b.entry.message.id - a.entry.message.id)
     .slice(0, SAMPLES)
 }
 
 /** Empty if the model cannot tell. A finished message is `unknown` once retention has removed the traces of that time. */
-function statesOf(subscriber: Subscriber, queue: QueueLog, entry: Entry): MessageState[] {
+function statesOf(subscriber: Subscriber, queue: QueueLog, entry: Entry, mode: Mode): MessageState[] {
   const { message } = entry
   const { deadLetters, hasPopped } = subscriber
   const { succeeded, failures, replayedAt, retryExcused } = subscriber.of(message)
-  // A lost response or acknowledgement can leave a copy that no member has got yet.
-  const repeated: MessageState[] = hasPopped || failures > 0 ? ['running', 'retrying'] : []
-  if (subscriber.unfinished(queue).includes(entry)) return ['waiting', ...repeated]
+  // Delivery is at least once: a lost acknowledgement or a failover can leave a delivery that no member has got yet.
+  const mayRepeat = hasPopped || failures > 0 || mode === 'replicated'
+  const repeated: MessageState[] = mayRepeat ? ['waiting', 'running', 'retrying'] : []
+  if (subscriber.unfinished(queue).includes(entry)) return mayRepeat ? repeated : ['waiting']
   if (replayedAt > 0 || retryExcused) return []
   if (deadLetters.messages.includes(message)) return succeeded ? [] : ['dead', 'unknown', ...repeated]
   return succeeded && deadLetters.unread === 0 ? ['done', 'unknown', ...repeated] : []
