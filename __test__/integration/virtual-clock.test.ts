@@ -1,6 +1,7 @@
 /** Servers whose time stands still until the test moves it. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { inspect } from 'node:util'
 import { InvalidArgumentError, startServer } from '../../ts/index.js'
 import { TestConsumer, startProducer } from './helpers/clients.js'
 import { RetryClock } from './helpers/retry-clock.js'
@@ -30,6 +31,23 @@ describe('a server with a virtual clock', () => {
     clearInterval(time)
     await producer.send({ topic: 'Jump', body: 'after' })
     await consumer.untilReceived(2)
+  })
+
+  it('keeps the connections to broker and name server through jumps within channelExpiredTimeout', async () => {
+    await using server = await startServer({ clock: 'virtual', config: { channelExpiredTimeout: 86_400_000 } })
+    await using producer = await startProducer(server)
+    await producer.createTopic('TBW102', 'Jump', 1)
+    await using consumer = await TestConsumer.start(server, { topic: 'Jump' })
+    const streams = [producer.status(), consumer.consumer.status()]
+    for (let jump = 1; jump <= 5; jump++) {
+      await producer.send({ topic: 'Jump', body: 'x', delayTimeLevel: 18 })
+      server.clock.advance('2h')
+      await consumer.untilReceived(jump)
+    }
+    await Promise.all([producer.shutdown(), consumer.consumer.shutdown()])
+    for (const stream of streams) {
+      for await (const event of stream) assert.doesNotMatch(event.type, /disconnect|fault/, inspect(event))
+    }
   })
 
   it('gives a message that failed again after 10 s, 30 s and a minute, and then to the dead letters', async () => {

@@ -125,7 +125,7 @@ impl Broker {
         let listen = |address| {
             Server::bind_with(
                 address,
-                ServerOptions::default(),
+                ServerOptions::with_idle_of_at_least(config.channel_expired_timeout),
                 Some(Arc::clone(&admission)),
                 Arc::clone(&front),
                 loops,

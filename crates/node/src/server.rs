@@ -15,7 +15,7 @@ use rocketmq_auth::SecurityConfig;
 use rocketmq_broker::{Broker, BrokerConfigFile, BrokerError, EventSink, Placement, ShutdownSummary};
 use rocketmq_env::{Clock, OsFs, VirtualClock};
 use rocketmq_namesrv::{ControllerConfig, EventListener, NameServer, NameServerConfig};
-use rocketmq_remoting::{EventLoops, SelfSigned};
+use rocketmq_remoting::{EventLoops, SelfSigned, ServerOptions};
 
 use crate::clock::{NativeClock, moving};
 use crate::failure::failure;
@@ -131,11 +131,15 @@ pub fn start_name_server(
     controller: Option<NativeControllerOptions>,
 ) -> Result<AsyncTask<StartNameServer>> {
     let (conf, mut warnings) = (conf.unwrap_or_default(), Vec::new());
-    let mut security = match is_embedded {
+    let (mut security, server) = match is_embedded {
         Some(true) => {
-            BrokerConfigFile::parse(&conf).map_err(|error| failure(&error))?.config.security.for_own_name_server()
+            let broker = BrokerConfigFile::parse(&conf).map_err(|error| failure(&error))?.config;
+            (
+                broker.security.for_own_name_server(),
+                ServerOptions::with_idle_of_at_least(broker.channel_expired_timeout),
+            )
         }
-        _ => SecurityConfig::parse(&conf, &mut warnings).map_err(Error::from_reason)?,
+        _ => (SecurityConfig::parse(&conf, &mut warnings).map_err(Error::from_reason)?, ServerOptions::default()),
     };
     // Peers are on other machines, so their certificates have to be verified.
     security.has_own_name_server &= controller.is_none();
@@ -153,6 +157,7 @@ pub fn start_name_server(
         data_dir,
         controller,
         security,
+        server,
         warnings,
         events,
         clock: given(clock),
@@ -166,6 +171,7 @@ pub struct StartNameServer {
     controller: Option<ControllerConfig>,
     has_replica: bool,
     security: SecurityConfig,
+    server: ServerOptions,
     warnings: Vec<String>,
     events: Option<Events>,
     clock: GivenClock,
@@ -194,6 +200,7 @@ impl Task for StartNameServer {
             controller: self.controller.take(),
             has_replica: self.has_replica,
             security: self.security.clone(),
+            server: self.server,
             ..NameServerConfig::default()
         };
         let server = NameServer::start(config, &loops, clock).map_err(|error| failure(&error))?;

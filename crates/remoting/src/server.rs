@@ -47,6 +47,14 @@ impl Default for ServerOptions {
     }
 }
 
+impl ServerOptions {
+    /// The defaults, but an idle connection stays open for at least this many milliseconds.
+    pub fn with_idle_of_at_least(ms: i64) -> Self {
+        let defaults = Self::default();
+        Self { max_idle: defaults.max_idle.max(Duration::from_millis(ms.try_into().unwrap_or(0))), ..defaults }
+    }
+}
+
 /// How often idle connections are looked for.
 const IDLE_SCAN: Duration = Duration::from_secs(10);
 

@@ -149,7 +149,8 @@ pub struct BrokerConfig {
     pub store_reply_message_enable: bool,
     /// `notifyConsumerIdsChangedEnable`: notifies a group's members when one joins or leaves. Default: `true`.
     pub notify_consumer_ids_changed_enable: bool,
-    /// `channelExpiredTimeout`: an idle client is disconnected after this time, in milliseconds. Default: `120000`.
+    /// `channelExpiredTimeout`: an idle client is disconnected after this time, in milliseconds. A connection without
+    /// any traffic gets a higher value only after a restart. Default: `120000`.
     pub channel_expired_timeout: i64,
     /// `flushConsumerOffsetInterval`: the interval at which consumer offsets are saved, in milliseconds. Default:
     /// `5000`.
