@@ -21,8 +21,8 @@ describe('rocketmq-native doctor', () => {
     broker = await FakeServer.start((request, socket) => {
       const table = {
         brokerVersionDesc: 'V5_5_0',
-        // It has run for a minute, and its clock is ten minutes behind.
-        bootTimestamp: String(Date.now() - 11 * MINUTE_MS),
+        // It has run for a minute, and its clock is ten and a half minutes behind.
+        bootTimestamp: String(Date.now() - 11.5 * MINUTE_MS),
         runtime: '[ 0 days, 0 hours, 1 minutes, 0 seconds ]',
         commitLogDiskRatio: '0.91'
       }
@@ -120,4 +120,20 @@ it("doctor takes Apache's 5.5 with aclEnable for open, and config hides its pass
   await using config = cli('config', '--json', '-n', nameServer.address)
   await config.untilPrinted(/"initAuthenticationUser":"\(hidden\)".*\n/)
   assert.doesNotMatch(config.stdout, /sesame/)
+})
+
+it('doctor does not take a slow response for a wrong clock', async () => {
+  await using broker = await FakeServer.start((request, socket) => {
+    // Two seconds behind, which is within the tolerance.
+    const table = { bootTimestamp: String(Date.now() - 2_000), runtime: '[ 0 days, 0 hours, 0 minutes, 0 seconds ]' }
+    if (request.code === BROKER_CONFIG) setTimeout(() => socket.write(reply(request, {})), 1_500)
+    else socket.write(reply(request, { body: Buffer.from(JSON.stringify({ table })) }))
+  })
+  await using nameServer = await FakeServer.start(
+    (request, socket) => void socket.write(knows(['b', broker.address])(request))
+  )
+  await using doctor = cli('doctor', '-n', nameServer.address)
+  await doctor.exited()
+  assert.match(doctor.stdout, /broker b .* responds/)
+  assert.doesNotMatch(doctor.stdout, /the clock of/)
 })

@@ -21,8 +21,8 @@ interface Examined {
   readonly address: string
   readonly runtime: Readonly<Record<string, string>> | Error
   readonly config: Readonly<Record<string, string>> | Error
-  /** The local time when the response arrived. */
-  readonly nowMs: number
+  /** The local times between which it responded. */
+  readonly period: readonly [fromMs: number, toMs: number]
 }
 
 /** Checks that the name servers respond and list the same brokers. */
@@ -110,14 +110,15 @@ export async function examineBrokers(admin: Admin, brokers: readonly BrokerData[
 }
 
 async function examine(admin: Admin, machine: { brokerName: string; address: string }): Promise<Examined> {
+  const fromMs = Date.now()
   const [runtime, config] = await Promise.all([
     admin.brokers.runtime(machine.address).catch(toError),
     admin.brokers.config(machine.address).catch(toError)
   ])
-  return { ...machine, runtime, config, nowMs: Date.now() }
+  return { ...machine, runtime, config, period: [fromMs, Date.now()] }
 }
 
-function judge({ brokerName, address, runtime, config, nowMs }: Examined): Finding[] {
+function judge({ brokerName, address, runtime, config, period }: Examined): Finding[] {
   const who = `broker ${brokerName} (${address})`
   if (runtime instanceof BrokerError) {
     return [fault(`${who} refuses to report its state: ${runtime.message}`, CHECK_CREDENTIALS)]
@@ -132,7 +133,7 @@ function judge({ brokerName, address, runtime, config, nowMs }: Examined): Findi
   const { stalled, dropped, removed, ignored, blocked } = brokerProblems(runtime)
   return [
     ok(`${who} responds, version ${runtime['brokerVersionDesc']}`),
-    ...clockOf(who, runtime, nowMs),
+    ...clockOf(who, runtime, period),
     ...(isError(config) ? [warning(`the settings of ${who} are unknown: ${config.message}`, CHECK_CREDENTIALS)] : []),
     ...(stalled === undefined
       ? []
@@ -181,11 +182,15 @@ function sendsOf(
 }
 
 /** A broker does not report its time, only its start time and uptime. */
-function clockOf(who: string, { bootTimestamp, runtime }: Readonly<Record<string, string>>, nowMs: number): Finding[] {
+function clockOf(
+  who: string,
+  { bootTimestamp, runtime }: Readonly<Record<string, string>>,
+  [fromMs, toMs]: Examined['period']
+): Finding[] {
   const [days, hours, minutes, seconds] = (runtime?.match(/\d+/g) ?? []).map(Number)
   if (bootTimestamp === undefined || seconds === undefined) return []
   const theirsMs = Number(bootTimestamp) + (((days! * 24 + hours!) * 60 + minutes!) * 60 + seconds) * 1_000
-  const skewMs = theirsMs - nowMs
+  const skewMs = theirsMs - Math.min(Math.max(theirsMs, fromMs), toMs)
   if (Math.abs(skewMs) <= CLOCK_SKEW_MS) return []
   const what = `the clock of ${who} is ${span(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} that of this machine`
   return [warning(what, "synchronize both with NTP: timer messages are delivered by the broker's clock")]
