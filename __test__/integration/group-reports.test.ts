@@ -17,7 +17,7 @@ import { RequestCode } from '../../ts/remoting/request-code.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
-import { TestConsumer, startProducer } from './helpers/clients.js'
+import { STAY_CONNECTED, TestConsumer, startProducer } from './helpers/clients.js'
 
 const QUICK = { persistConsumerOffsetInterval: 100, onError: () => undefined }
 
@@ -30,7 +30,7 @@ describe('reports on a group', () => {
   before(async () => {
     server = await startServer({
       clock,
-      config: { fileReservedTime: 1, mappedFileSizeCommitLog: 1 << 20, maxMessageSize: 200_000 }
+      config: { ...STAY_CONNECTED, fileReservedTime: 1, mappedFileSizeCommitLog: 1 << 20, maxMessageSize: 200_000 }
     })
     admin = new Admin({ namesrvAddr: server.nameServerAddress })
     await admin.start()
@@ -176,8 +176,7 @@ describe('reports on a group', () => {
       await admin.brokers.deleteExpiredCommitLogs()
       return (await admin.offsets.min(messageQueue)).toNumber()
     })
-    // The last step of the clock may still close the connection.
-    const { lag, expired, behindMs } = stateOf(await until('the broker responds', () => admin.groups.lag(topic)))
+    const { lag, expired, behindMs } = stateOf(await admin.groups.lag(topic))
     assert.deepEqual([lag, expired], [16 - min, min - 1])
     assert.ok(behindMs! >= 7_200_000)
     assert.match(await output('lag -g Expired'), new RegExp(`^lag ${lag},.*\n${expired} messages expired`, 'm'))

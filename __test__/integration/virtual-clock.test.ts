@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { inspect } from 'node:util'
-import { InvalidArgumentError, startServer } from '../../ts/index.js'
-import { TestConsumer, startProducer } from './helpers/clients.js'
+import { Admin, InvalidArgumentError, startServer } from '../../ts/index.js'
+import { STAY_CONNECTED, TestConsumer, startProducer } from './helpers/clients.js'
 import { RetryClock } from './helpers/retry-clock.js'
 
 describe('a server with a virtual clock', () => {
@@ -34,7 +34,7 @@ describe('a server with a virtual clock', () => {
   })
 
   it('keeps the connections to broker and name server through jumps within channelExpiredTimeout', async () => {
-    await using server = await startServer({ clock: 'virtual', config: { channelExpiredTimeout: 86_400_000 } })
+    await using server = await startServer({ clock: 'virtual', config: STAY_CONNECTED })
     await using producer = await startProducer(server)
     await producer.createTopic('TBW102', 'Jump', 1)
     await using consumer = await TestConsumer.start(server, { topic: 'Jump' })
@@ -47,6 +47,16 @@ describe('a server with a virtual clock', () => {
     await Promise.all([producer.shutdown(), consumer.consumer.shutdown()])
     for (const stream of streams) {
       for await (const event of stream) assert.doesNotMatch(event.type, /disconnect|fault/, inspect(event))
+    }
+  })
+
+  it('keeps its routes through jumps within channelExpiredTimeout', async () => {
+    await using server = await startServer({ clock: 'virtual', config: STAY_CONNECTED })
+    await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
+    await admin.start()
+    for (let jump = 0; jump < 100; jump++) {
+      server.clock.advance('2h')
+      for (let call = 0; call < 5; call++) assert.equal((await admin.topics.route('TBW102')).brokerDatas.length, 1)
     }
   })
 

@@ -46,7 +46,7 @@ pub struct NameServerConfig {
     pub enable_topic_list: bool,
     /// Where KV configuration and changed settings are kept, in `kvConfig.json`; by default in memory alone.
     pub directory: Option<PathBuf>,
-    /// How connections are treated.
+    /// How connections are treated. `max_idle` is also the timeout of a broker that registers without one.
     pub server: ServerOptions,
     /// TLS, credentials and limits before authentication. Default: TLS is optional, and no request needs credentials.
     pub security: SecurityConfig,

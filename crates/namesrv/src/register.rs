@@ -1,6 +1,7 @@
 //! REGISTER_BROKER (`DefaultRequestProcessor#registerBroker`).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use rocketmq_codec::body::{DataVersion, RegisterBrokerBody, TopicConfigSerializeWrapper};
 use rocketmq_codec::header::{RegisterBrokerRequestHeader, RegisterBrokerResponseHeader};
@@ -89,6 +90,7 @@ impl NameServerService {
             // Topics that come without a version are new (`DataVersion.java`).
             version.timestamp = self.clock.now_ms();
         }
+        let requested_ms = header.heartbeat_timeout_millis.and_then(|ms| u64::try_from(ms).ok());
         let registration = Registration {
             cluster_name: &header.cluster_name,
             broker_addr: &header.broker_addr,
@@ -96,7 +98,7 @@ impl NameServerService {
             broker_id: header.broker_id,
             ha_server_addr: &header.ha_server_addr,
             zone_name: header.zone_name.as_deref(),
-            timeout: header.heartbeat_timeout_millis,
+            timeout: requested_ms.map_or(self.config.server.max_idle, Duration::from_millis),
             enable_acting_master: header.enable_acting_master,
             has_all_topics: header.all_topics == Some(true),
             body,

@@ -14,9 +14,6 @@ use rocketmq_remoting::reply::Handled;
 use crate::awaited::AwaitedTopics;
 use crate::limits;
 
-/// A broker that is silent for this long is removed, unless it requested another timeout.
-const DEFAULT_BROKER_CHANNEL_EXPIRED: Duration = Duration::from_secs(120);
-
 /// Cluster and address, which identify a broker process.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct BrokerAddrInfo {
@@ -48,8 +45,8 @@ pub(crate) struct Registration<'a> {
     pub(crate) broker_id: i64,
     pub(crate) ha_server_addr: &'a str,
     pub(crate) zone_name: Option<&'a str>,
-    /// Milliseconds; `None` is the default of 120 s.
-    pub(crate) timeout: Option<i64>,
+    /// The broker is removed when it is silent for this long.
+    pub(crate) timeout: Duration,
     pub(crate) enable_acting_master: Option<bool>,
     /// The body lists all of the broker's topics, so any others are removed.
     pub(crate) has_all_topics: bool,
@@ -158,10 +155,9 @@ impl RouteTables {
                 }
             }
         }
-        let timeout = registration.timeout.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
         let live = BrokerLiveInfo {
             last_update: now,
-            timeout: timeout.unwrap_or(DEFAULT_BROKER_CHANNEL_EXPIRED),
+            timeout: registration.timeout,
             data_version: wrapper.data_version,
             connection: Arc::clone(connection),
             ha_server_addr: registration.ha_server_addr.to_owned(),

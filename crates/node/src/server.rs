@@ -134,10 +134,9 @@ pub fn start_name_server(
     let (mut security, server) = match is_embedded {
         Some(true) => {
             let broker = BrokerConfigFile::parse(&conf).map_err(|error| failure(&error))?.config;
-            (
-                broker.security.for_own_name_server(),
-                ServerOptions::with_idle_of_at_least(broker.channel_expired_timeout),
-            )
+            // In real time, a setting for clients must not keep a hung broker in the routes.
+            let idle_ms = if clock.is_some() { broker.channel_expired_timeout } else { 0 };
+            (broker.security.for_own_name_server(), ServerOptions::with_idle_of_at_least(idle_ms))
         }
         _ => (SecurityConfig::parse(&conf, &mut warnings).map_err(Error::from_reason)?, ServerOptions::default()),
     };
