@@ -1,8 +1,8 @@
 /** "What happened to my job?" */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import type { MessageLookup, MessageState, MessageStatus, Producer, Server } from '../../ts/index.js'
-import { Admin, SimpleConsumer, VirtualClock, startServer } from '../../ts/index.js'
+import type { MessageExt, MessageLookup, MessageState, MessageStatus, Producer, Server } from '../../ts/index.js'
+import { Admin, LiteTopicConsumer, SimpleConsumer, VirtualClock, startServer } from '../../ts/index.js'
 import { ask, startConsole } from '../interop/helpers/console.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
@@ -185,6 +185,28 @@ describe('the status of a message', () => {
     await second.untilReceived(1)
     clock.advance('2m')
     assert.match((await reaches(topic, { key: 'job' }, 'filtered', 1)).failure!.message, /down/)
+    await second.consumer.shutdown()
+    assert.match((await reaches(topic, { key: 'job' }, 'done', 2)).detail!, /or filtered out/)
+  })
+
+  it('is unknown after its lite parent was recreated, although the group has passed its offset', async () => {
+    const topic = 'RecreatedLite'
+    async function sendToNewParent() {
+      await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1, attributes: { 'message.type': 'LITE' } })
+      await until('it has a route', () => admin.topics.route(topic))
+      const { msgId } = await producer.send({ topic, liteTopic: 's', body: 'x' })
+      return until('it is found', () => admin.messages.find(topic, msgId))
+    }
+    const message = await sendToNewParent()
+    await admin.topics.delete(topic)
+    await sendToNewParent()
+    await admin.groups.create(topic, { liteParent: topic })
+    await using consumer = new LiteTopicConsumer({ namesrvAddr: server.nameServerAddress, consumerGroup: topic, topic })
+    const handled = new Promise<MessageExt>(resolve => consumer.eachMessage(resolve))
+    await consumer.start()
+    await consumer.subscribe(['s'], { from: { last: 10 } })
+    await reaches(topic, { message: await handled }, 'done', 1)
+    assert.match((await reaches(topic, { message }, 'unknown', 0)).detail!, /deleted with its topic/)
   })
 
   it('is unknown after its topic was recreated, although the group has passed its offset', async () => {

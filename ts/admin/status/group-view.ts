@@ -89,7 +89,7 @@ export class GroupView {
     const followed = await this.follow(msgId, original)
     if (followed === undefined) return undefined
     const { progress, record, doubt, isLite } = followed
-    if (record === original?.message && !isLite && !followed.isLetterGone && (await this.#hasLeftQueue(record))) {
+    if (record === original?.message && !followed.isLetterGone && (await this.#hasLeftQueue(record))) {
       const detail = 'its queue does not have it: it has expired, was purged, or was deleted with its topic'
       return { record, progress: { state: 'unknown', attempts: 0, detail } }
     }
@@ -98,10 +98,9 @@ export class GroupView {
       return followed
     if (progress.state === 'done' && popRetryTopics(this.group, this.topic).includes(record.topic)) {
       // Unlike a pull, a pop applies the current filter to retries too.
-      if ((await this.#matchesFilter(original.message)) === false) {
-        const skipped: Followed = { record, progress: { state: 'filtered', ...failuresOf(record) } }
-        return this.#unlessRepeated(withDetail(skipped, this.#filterCaveat()), original)
-      }
+      const isSkipped = (await this.#matchesFilter(original.message)) === false
+      const passed: Followed = isSkipped ? { record, progress: { state: 'filtered', ...failuresOf(record) } } : followed
+      return this.#unlessRepeated(withDetail(passed, this.#filterCaveat()), original)
     }
     if (record !== original.message || followed.isLetterGone) return this.#unlessRepeated(followed, original)
     const isPassed = progress.state === 'done' || progress.state === 'filtered'
