@@ -114,9 +114,10 @@ impl Broker {
         };
         let credentials = name_server_credentials.as_ref().or(acl.inner_credentials.as_ref());
         let options = ChannelOptions { tls: outgoing_tls.clone(), ..Default::default() };
-        let client =
-            Arc::new(Client::new(Arc::clone(loops), Arc::clone(&clock), options).with_credentials(credentials));
         let master = MasterLocation::new(runtime.core_parts());
+        // A jump of a virtual clock would time out a registration, and closing its connection removes the routes.
+        let client = Client::new(Arc::clone(loops), Arc::clone(&master.real_time), options);
+        let client = Arc::new(client.with_credentials(credentials));
         let outgoing = Outgoing::new(outgoing_tls.clone(), acl.inner_credentials.as_ref());
         let front = Front::new(Arc::clone(core), access, Arc::clone(&audit), Arc::downgrade(&client), master, outgoing);
         if config.has_neighbors() {
