@@ -148,11 +148,14 @@ impl Waiter for HeldPull {
                 result => return (self.respond)(result, records),
             }
         };
-        if now < self.deadline
+        let deadline = self.deadline;
+        if now < deadline
             && !core.stopping.load(Ordering::Acquire)
             && let Ok(Some(queue)) = core.store.find_queue(&self.request.header.topic, self.request.header.queue_id)
         {
             match core.waiters.wait(&core.store, &queue, self) {
+                // A virtual clock may have passed the deadline and stopped while no scan could find this pull.
+                Ok(()) if core.clock.uptime() >= deadline => return core.waiters.request_scan(),
                 Ok(()) => return,
                 Err((held, _)) => self = held,
             }

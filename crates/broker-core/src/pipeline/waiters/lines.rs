@@ -114,6 +114,11 @@ impl QueueWaiters {
         self.lines.lock().alarm = Some(alarm);
     }
 
+    /// Makes that thread look for expired waiters once more.
+    pub(crate) fn request_scan(&self) {
+        self.lines.lock().alarm.iter().for_each(Unparker::unpark);
+    }
+
     /// How many wait in a line, with any filter.
     pub(crate) fn line_length(&self, key: &LineKey) -> usize {
         let is_same = |line: &&Line| line.key == LineKey { filter: line.key.filter, ..key.clone() };
