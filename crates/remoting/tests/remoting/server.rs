@@ -226,13 +226,14 @@ fn an_idle_connection_is_closed_after_two_minutes_and_one_in_use_is_not() {
     // Its idle time counts from when the server takes it up, which must be before the clock moves.
     idle.write_all(&request(1, 0, b"x")).unwrap();
     read_frame(&mut idle);
-    for _ in 0..13 {
+    let mut use_and_advance = |by| {
         used.write_all(&request(1, 1, b"x")).unwrap();
         read_frame(&mut used);
-        clock.advance(Duration::from_secs(10));
-    }
+        clock.advance(by);
+    };
+    (0..13).for_each(|_| use_and_advance(Duration::from_secs(10)));
     eventually("the idle one is closed", || {
-        clock.advance(Duration::from_millis(1));
+        use_and_advance(Duration::from_millis(10));
         fixture.echo.disconnected.load(Ordering::SeqCst) == 1
     });
     assert_eq!(idle.read(&mut [0]).unwrap(), 0);

@@ -149,8 +149,9 @@ fn expired_files_make_room_for_a_store_that_was_started_on_a_full_disk() {
         fixture.clock.advance(Duration::from_secs(7200));
         let store = fixture.open();
         fixture.check(&store);
-        fixture.until("expired files are deleted, and puts taken", || put(&store, "Topic", 0, b"again").is_ok());
-        assert!(store.min_physical_offset() > 0);
+        // A put proves no deletion: the log's last file may have some room left.
+        fixture.until("expired files are deleted", || store.min_physical_offset() > 0);
+        fixture.until("puts are taken", || put(&store, "Topic", 0, b"again").is_ok());
     }
 }
 
