@@ -336,7 +336,7 @@ const FAILING = {
 
 it('a job is unknown once its dead letter has left the log without a trace', async () => {
   const clock = new VirtualClock()
-  await using server = await startServer({ clock, config: SHORT_LOG })
+  await using server = await startServer({ clock, config: { ...SHORT_LOG, ...STAY_CONNECTED } })
   await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
   await admin.start()
   await using producer = await startProducer(server)

@@ -20,7 +20,7 @@ import { ask, startConsole } from '../interop/helpers/console.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
-import { TestConsumer, startProducer } from './helpers/clients.js'
+import { STAY_CONNECTED, TestConsumer, startProducer } from './helpers/clients.js'
 import { GrpcClient } from './helpers/grpc.js'
 import {
   DAY_MS,
@@ -50,7 +50,7 @@ async function start(config = brokerConfig): Promise<void> {
     clock,
     dataDir: directory.path,
     grpcPort: 0,
-    config: { ...config, enablePropertyFilter: true },
+    config: { ...config, ...STAY_CONNECTED, enablePropertyFilter: true },
     onEvent: line => events.push(line)
   })
   admin = new Admin({ namesrvAddr: server.nameServerAddress, onError })
@@ -75,13 +75,6 @@ afterEach(async () => {
 /** Waits while the broker's clock runs. */
 function untilLater<T>(what: string, condition: () => T | Promise<T>): ReturnType<typeof until<T>> {
   return until(what, () => (clock.advance(500), condition()), { timeoutMs: 20_000, everyMs: 20 })
-}
-
-/** Also waits for the connections, which a jump ends. */
-async function jump(ms: number): Promise<void> {
-  clock.advance(ms)
-  await untilLater('the broker responds', () => admin.brokers.runtime(server.brokerAddress))
-  await untilLater('it is registered', () => admin.topics.stats('TBW102'))
 }
 
 async function untilBodies(topic: string, expected: readonly string[]): Promise<void> {
@@ -192,10 +185,10 @@ describe('a retention that is shorter than that of the log', () => {
   it('removes messages from every read, also after a restart and a rebuild with a longer one', async () => {
     await admin.groups.create('late')
     await admin.offsets.set('late', await queueOf('Short'), 1)
-    await jump(HOUR_MS / 2)
+    clock.advance(HOUR_MS / 2)
     await sendNamed(producer, 'Short', ['d'])
     assert.deepEqual(await lookUp('Short', 'c', old), [old.msgId, old.msgId, old.msgId])
-    await jump(HOUR_MS / 2)
+    clock.advance(HOUR_MS / 2)
     await untilBodies('Short', ['d'])
     const { lag, queues } = await admin.groups.lag('late', { topic: 'Short' })
     assert.deepEqual([lag.toNumber(), queues[0]!.expired?.toNumber()], [1, 2])
@@ -224,9 +217,9 @@ describe('a retention that is shorter than that of the log', () => {
   it('does not redeliver a message that expired in flight, and reports it', async () => {
     await using consumer = await startPopping('Short', 'workers')
     assert.deepEqual(await pop(consumer, 2 * HOUR_MS), ['a', 'b', 'c'])
-    await jump(HOUR_MS)
+    clock.advance(HOUR_MS)
     await untilBodies('Short', [])
-    await jump(HOUR_MS)
+    clock.advance(HOUR_MS)
     await untilEvent(/of topic Short expired before group workers/)
     await sendNamed(producer, 'Short', ['d'])
     assert.deepEqual(await until('it pops', () => pop(consumer)), ['d'])
@@ -276,7 +269,7 @@ describe('a retention that is longer than that of the log', () => {
     assert.deepEqual(await pop(popping, 10_000), NAMES)
     await untilBodies('%RETRY%workers_Audit', NAMES)
     await loseLogFiles()
-    await jump(80 * DAY_MS)
+    clock.advance(80 * DAY_MS)
     assert.match(await run('topics show %RETRY%workers_Audit'), /90 d \(retries\)/)
     const again: string[] = []
     await untilLater('all are redelivered', async () => again.push(...(await pop(popping))) >= 3)
@@ -288,12 +281,12 @@ describe('a retention that is longer than that of the log', () => {
     assert.match(await runOnStore('verify'), /^archive +3 records$/m)
     await runOnStore('rebuild')
     await start()
-    await jump(89 * DAY_MS)
+    clock.advance(89 * DAY_MS)
     const { msgId } = sent[1]!
     assert.deepEqual(await lookUp('Audit', 'b', sent[1]!), [msgId, msgId, msgId])
     assert.equal((await admin.offsets.search(await queueOf('Audit'), 0)).toNumber(), 0)
     assert.equal((await sendNamed(producer, 'Audit', ['d']))[0]!.queueOffset.toNumber(), 3)
-    await jump(DAY_MS)
+    clock.advance(DAY_MS)
     await untilBodies('Audit', ['d'])
     await untilLater('the files are gone', () => filesIn(directory.path, 'archive').length === 0)
   })
@@ -361,11 +354,11 @@ describe('dead letters', () => {
     await createTopic(admin, 'Orders')
     await deadLetter(['a'])
     await loseLogFiles()
-    await jump(13 * DAY_MS)
+    clock.advance(13 * DAY_MS)
     assert.equal(await admin.messages.replay('billing'), 1)
     assert.deepEqual(await bodiesOf(admin, 'Orders'), ['a'])
     assert.match(await run('topics show %DLQ%billing'), /14 d \(dead letters\)/)
-    await jump(DAY_MS)
+    clock.advance(DAY_MS)
     await untilBodies('%DLQ%billing', [])
   })
 
@@ -450,7 +443,7 @@ describe('the setting', () => {
     await start({ brokerName: 'one' })
     await createTopic(admin, 'Audit', 90 * DAY_MS)
     await sendNamed(producer, 'Audit', ['old'])
-    await jump(5 * DAY_MS)
+    clock.advance(5 * DAY_MS)
     await sendNamed(producer, 'Audit', ['new'])
     assert.match(await run('topics update Audit --retention 1d'), /drop 1 message of topic Audit \(.*--yes/)
     assert.match(await run('topics update Audit --retention default'), /drop up to 1 message of .*--yes/)
@@ -519,7 +512,7 @@ describe('the setting', () => {
     await start()
     await untilEvent(/the attribute reserve\.time=1 of topic Old has no effect/)
     assert.match(await run('doctor'), /ignores a retention attribute of these topics: Old \(reserve\.time=1\)/)
-    await jump(2 * HOUR_MS)
+    clock.advance(2 * HOUR_MS)
     assert.deepEqual(await bodiesOf(admin, 'Old'), ['a'])
     await admin.topics.update('Old', { attributes: { 'reserve.time': undefined } })
     assert.doesNotMatch(await run('doctor'), /reserve\.time/)
