@@ -1,21 +1,12 @@
-import { tracingChannel } from 'node:diagnostics_channel'
-import type { Counter, Histogram, Meter, MeterProvider, Span, Tracer, TracerProvider } from '@opentelemetry/api'
-import {
-  SpanKind,
-  SpanStatusCode,
-  context,
-  createNoopMeter,
-  diag,
-  metrics,
-  propagation,
-  trace
-} from '@opentelemetry/api'
-import { toError } from '../errors.js'
+import type { Counter, Histogram, Meter, MeterProvider, Tracer, TracerProvider } from '@opentelemetry/api'
+import { SpanKind, SpanStatusCode, context, createNoopMeter, metrics, propagation, trace } from '@opentelemetry/api'
 import type { SendEvent } from '../producer/send/event.js'
 import { TRACE_GROUP_PREFIX } from '../trace/trace-context.js'
 import { DURATION_BUCKETS, SEND, endAttributes, metricAttributes, startAttributes } from './attributes.js'
 import { ConsumerMetrics } from './consumer-metrics.js'
 import { creationLinks } from './creation-context.js'
+import type { Begun } from './follow-channel.js'
+import { followChannel, guarded } from './follow-channel.js'
 import { ProcessTelemetry } from './process-telemetry.js'
 
 /**
@@ -68,8 +59,8 @@ export function instrument(options: InstrumentOptions = {}): Instrumentation {
   const meter = (meterProvider ?? metrics.getMeterProvider()).getMeter(NAME)
   const consumerMetrics = new ConsumerMetrics(meter)
   const ends = [
-    follow('rocketmq-native:send', new SendTelemetry(tracer, meter)),
-    follow('rocketmq-native:process', new ProcessTelemetry(tracer, meter, processSpanAsChild))
+    followChannel('rocketmq-native:send', new SendTelemetry(tracer, meter)),
+    followChannel('rocketmq-native:process', new ProcessTelemetry(tracer, meter, processSpanAsChild))
   ]
   const disable = (): void => {
     for (const end of ends) end()
@@ -78,50 +69,12 @@ export function instrument(options: InstrumentOptions = {}): Instrumentation {
   return { disable, [Symbol.dispose]: disable }
 }
 
-/** Gets the events of a tracing channel. */
-interface Follower<Event> {
-  start(event: Event): void
-  end(event: Event): void
-  /** Calls back once nothing is in flight. */
-  afterLast(callback: () => void): void
-}
-
-/** Returns a function that unsubscribes. */
-function follow<Event>(name: string, follower: Follower<Event>): () => void {
-  const { start, asyncEnd } = tracingChannel(name)
-  const onStart = (event: unknown): void => guarded(() => follower.start(event as Event))
-  const onEnd = (event: unknown): void => guarded(() => follower.end(event as Event))
-  start.subscribe(onStart)
-  asyncEnd.subscribe(onEnd)
-  return () => {
-    start.unsubscribe(onStart)
-    // Work in flight still reports its end; later work is not tracked.
-    follower.afterLast(() => void asyncEnd.unsubscribe(onEnd))
-  }
-}
-
-function guarded(work: () => void): void {
-  try {
-    work()
-  } catch (error) {
-    diag.error(`${NAME}: ${toError(error).message}`, error)
-  }
-}
-
-/** A send in flight. */
-interface Begun {
-  readonly span: Span
-  readonly startMs: number
-}
-
 /** Spans and metrics of sends. */
 class SendTelemetry {
   readonly #tracer: Tracer
   readonly #hasMetrics: boolean
   readonly #sentMessages: Counter
   readonly #duration: Histogram
-  readonly #begun = new Map<SendEvent, Begun>()
-  #onEmpty: (() => void) | undefined
 
   constructor(tracer: Tracer, meter: Meter) {
     this.#tracer = tracer
@@ -137,25 +90,21 @@ class SendTelemetry {
     })
   }
 
-  start(event: SendEvent): void {
+  start(event: SendEvent): Begun | undefined {
     // The sends of message trace are not instrumented.
-    if (event.producerGroup.startsWith(TRACE_GROUP_PREFIX)) return
+    if (event.producerGroup.startsWith(TRACE_GROUP_PREFIX)) return undefined
     const parent = context.active()
     const span = this.#tracer.startSpan(
       `${SEND} ${event.topic}`,
       { kind: SpanKind.PRODUCER, attributes: startAttributes(event), links: creationLinks(event.messages) },
       parent
     )
-    this.#begun.set(event, { span, startMs: this.#hasMetrics ? performance.now() : 0 })
-    propagation.inject(trace.setSpan(parent, span), event.properties)
+    // The span must end even if the propagator throws.
+    guarded(() => propagation.inject(trace.setSpan(parent, span), event.properties))
+    return { span, startMs: this.#hasMetrics ? performance.now() : 0 }
   }
 
-  end(event: SendEvent): void {
-    const begun = this.#begun.get(event)
-    if (begun === undefined) return
-    this.#begun.delete(event)
-    if (this.#begun.size === 0) this.#onEmpty?.()
-    const { span, startMs } = begun
+  end(event: SendEvent, { span, startMs }: Begun): void {
     const { error } = event
     try {
       if (span.isRecording()) {
@@ -173,11 +122,5 @@ class SendTelemetry {
     // Auto-batched messages have a result, but no attempts of their own.
     if (event.attempts > 0 || event.result !== undefined) this.#sentMessages.add(event.messages.length, attributes)
     this.#duration.record((performance.now() - startMs) / 1000, attributes)
-  }
-
-  /** Calls back once no send is in flight. */
-  afterLast(callback: () => void): void {
-    if (this.#begun.size === 0) callback()
-    else this.#onEmpty = callback
   }
 }

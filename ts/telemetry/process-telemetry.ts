@@ -1,15 +1,10 @@
-import type { Counter, Histogram, Meter, Span, Tracer } from '@opentelemetry/api'
+import type { Counter, Histogram, Meter, Tracer } from '@opentelemetry/api'
 import { ROOT_CONTEXT, SpanKind, SpanStatusCode, context, propagation, trace } from '@opentelemetry/api'
 import type { ProcessEvent } from '../consumer/listener/process-event.js'
 import { toError } from '../errors.js'
 import { DURATION_BUCKETS, PROCESS, processAttributes, processSpanAttributes } from './attributes.js'
 import { PROPERTIES, creationLinks } from './creation-context.js'
-
-/** A listener call in flight. */
-interface Begun {
-  readonly span: Span
-  readonly startMs: number
-}
+import type { Begun } from './follow-channel.js'
 
 /** Spans and metrics of message listeners. */
 export class ProcessTelemetry {
@@ -17,8 +12,6 @@ export class ProcessTelemetry {
   readonly #asChild: boolean
   readonly #consumedMessages: Counter
   readonly #duration: Histogram
-  readonly #begun = new Map<ProcessEvent, Begun>()
-  #onEmpty: (() => void) | undefined
 
   constructor(tracer: Tracer, meter: Meter, asChild: boolean) {
     this.#asChild = asChild
@@ -35,24 +28,19 @@ export class ProcessTelemetry {
   }
 
   /** Starts a span that links to the send spans, and is active while the listener runs. */
-  start(event: ProcessEvent): void {
+  start(event: ProcessEvent): Begun {
     const { messages, topic } = event
     const attributes = { ...processAttributes(event), ...processSpanAttributes(event) }
     const options = { kind: SpanKind.CONSUMER, attributes, links: creationLinks(messages) }
     // The messages of a batch may have different contexts and baggage.
     const sent = messages.length === 1 ? propagation.extract(ROOT_CONTEXT, messages[0]!, PROPERTIES) : ROOT_CONTEXT
     const span = this.#tracer.startSpan(`${PROCESS} ${topic}`, options, this.#asChild ? sent : ROOT_CONTEXT)
-    this.#begun.set(event, { span, startMs: performance.now() })
     const own = trace.setSpan(sent, span)
     event.within = listener => context.with(own, listener)
+    return { span, startMs: performance.now() }
   }
 
-  end(event: ProcessEvent): void {
-    const begun = this.#begun.get(event)
-    if (begun === undefined) return
-    this.#begun.delete(event)
-    if (this.#begun.size === 0) this.#onEmpty?.()
-    const { span, startMs } = begun
+  end(event: ProcessEvent, { span, startMs }: Begun): void {
     const attributes = processAttributes(event)
     if (!event.success) {
       const error = event.error === undefined ? undefined : toError(event.error)
@@ -65,10 +53,5 @@ export class ProcessTelemetry {
     span.end()
     this.#consumedMessages.add(event.messages.length, attributes)
     this.#duration.record((performance.now() - startMs) / 1_000, attributes)
-  }
-
-  afterLast(callback: () => void): void {
-    if (this.#begun.size === 0) callback()
-    else this.#onEmpty = callback
   }
 }
