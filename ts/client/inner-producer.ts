@@ -11,7 +11,7 @@ import { RETRY_INTERVAL_MS, RETRY_RESPONSE_CODES, isRetryable, mayHaveArrived } 
 import { ServiceState } from './service-state.js'
 import { DEFAULT_TOPIC } from '../message/topics.js'
 import { timers } from '../timers.js'
-import { compressBodyAsync } from '../message/compression.js'
+import { compressBodyAsync } from '../message/compression-queue.js'
 import {
   COMPRESSION_FLAGS,
   COMPRESSION_TYPE_FLAGS,

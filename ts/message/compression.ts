@@ -1,5 +1,5 @@
 import { InvalidArgumentError, ProtocolError, addonError, quoted } from '../errors.js'
-import { compress, compressAsync, crc32, decompress } from '../native.js'
+import { compress, crc32, decompress } from '../native.js'
 import { isUint8Array } from '../realm.js'
 import { COMPRESSION_TYPE_FLAGS, type CompressionType } from './sys-flag.js'
 
@@ -17,19 +17,6 @@ export function compressBody(type: CompressionType, body: Uint8Array, level = 5)
   checkBody(body)
   try {
     return compress(type, level, body)
-  } catch (error) {
-    throw addonError(InvalidArgumentError, error)
-  }
-}
-
-/**
- * Like `compressBody`, but off the main thread. Do not modify the body until the promise settles.
- *
- * @throws InvalidArgumentError for a level the algorithm does not have
- */
-export async function compressBodyAsync(type: CompressionType, body: Buffer, level: number): Promise<Buffer> {
-  try {
-    return await compressAsync(type, level, body)
   } catch (error) {
     throw addonError(InvalidArgumentError, error)
   }

@@ -170,28 +170,30 @@ pub fn compress(kind: String, level: i32, body: &[u8]) -> Result<Buffer> {
     compression::compress(compression_type(&kind)?, level, body).map(Buffer::from).map_err(invalid)
 }
 
-/// The same off the main thread. `body` is read there: leave it alone until the promise has settled.
-#[napi(ts_return_type = "Promise<Buffer>")]
-pub fn compress_async(kind: String, level: i32, body: Buffer) -> Result<AsyncTask<Compress>> {
-    Ok(AsyncTask::new(Compress { kind: compression_type(&kind)?, level, body }))
+/// The same for several bodies, on one thread of the pool.
+#[napi(ts_return_type = "Promise<Array<Buffer>>")]
+pub fn compress_async(kind: String, level: i32, bodies: Vec<Buffer>) -> Result<AsyncTask<Compress>> {
+    // Copied, because a send can be aborted meanwhile, and its caller may then detach and free the buffer.
+    let bodies = bodies.iter().map(|body| body.to_vec()).collect();
+    Ok(AsyncTask::new(Compress { kind: compression_type(&kind)?, level, bodies }))
 }
 
 pub struct Compress {
     kind: CompressionType,
     level: i32,
-    body: Buffer,
+    bodies: Vec<Vec<u8>>,
 }
 
 impl Task for Compress {
-    type Output = Vec<u8>;
-    type JsValue = Buffer;
+    type Output = Vec<Vec<u8>>;
+    type JsValue = Vec<Buffer>;
 
-    fn compute(&mut self) -> Result<Vec<u8>> {
-        compression::compress(self.kind, self.level, &self.body).map_err(invalid)
+    fn compute(&mut self) -> Result<Self::Output> {
+        self.bodies.iter().map(|body| compression::compress(self.kind, self.level, body).map_err(invalid)).collect()
     }
 
-    fn resolve(&mut self, _: Env, compressed: Vec<u8>) -> Result<Buffer> {
-        Ok(compressed.into())
+    fn resolve(&mut self, _: Env, compressed: Self::Output) -> Result<Self::JsValue> {
+        Ok(compressed.into_iter().map(Buffer::from).collect())
     }
 }
 

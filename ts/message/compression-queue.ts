@@ -1,0 +1,66 @@
+import { availableParallelism } from 'node:os'
+import { InvalidArgumentError, addonError } from '../errors.js'
+import { compressAsync } from '../native.js'
+import type { CompressionType } from './sys-flag.js'
+
+/** One thread of libuv's pool stays free for the application's file access and DNS lookups. */
+const MAX_TASKS = Math.max(1, Math.min(availableParallelism(), (Number(process.env['UV_THREADPOOL_SIZE']) || 4) - 1))
+
+/** A task's first body waits for its last one: with zlib, about 80 ms at this size. */
+const MAX_TASK_BYTES = 8 * 1024 * 1024
+
+interface Job {
+  readonly type: CompressionType
+  readonly level: number
+  readonly body: Buffer
+  readonly resolve: (compressed: Buffer) => void
+  readonly reject: (error: Error) => void
+}
+
+let waiting: Job[] = []
+let runningTasks = 0
+
+/**
+ * Like `compressBody`, but off the main thread. It starts at once if a thread is free; bodies that have to wait share a task. Do not
+ * modify the body until the promise settles.
+ *
+ * @throws InvalidArgumentError if the compressor fails
+ */
+export function compressBodyAsync(type: CompressionType, body: Buffer, level: number): Promise<Buffer> {
+  return new Promise((resolve, reject) => {
+    waiting.push({ type, level, body, resolve, reject })
+    if (runningTasks < MAX_TASKS) void runTasks()
+  })
+}
+
+async function runTasks(): Promise<void> {
+  runningTasks++
+  while (waiting.length > 0) {
+    const { type, level } = waiting[0]!
+    const jobs = takeShare(type, level)
+    const bodies = jobs.map(job => job.body)
+    try {
+      const compressed = await compressAsync(type, level, bodies)
+      jobs.forEach((job, index) => job.resolve(compressed[index]!))
+    } catch (error) {
+      for (const job of jobs) job.reject(addonError(InvalidArgumentError, error))
+    }
+  }
+  runningTasks--
+}
+
+/** Removes one thread's share of the waiting jobs. It grows with the backlog, because a busy event loop seldom starts a task. */
+function takeShare(type: CompressionType, level: number): Job[] {
+  const count = Math.ceil(waiting.length / MAX_TASKS)
+  const share: Job[] = []
+  const rest: Job[] = []
+  let bytes = 0
+  for (const job of waiting) {
+    if (share.length < count && bytes < MAX_TASK_BYTES && job.type === type && job.level === level) {
+      share.push(job)
+      bytes += job.body.length
+    } else rest.push(job)
+  }
+  waiting = rest
+  return share
+}
