@@ -13,6 +13,7 @@ interface Job {
   readonly type: CompressionType
   readonly level: number
   readonly body: Buffer
+  readonly isAbandoned: (() => boolean) | undefined
   readonly resolve: (compressed: Buffer) => void
   readonly reject: (error: Error) => void
 }
@@ -24,11 +25,17 @@ let runningTasks = 0
  * Like `compressBody`, but off the main thread. It starts at once if a thread is free; bodies that have to wait share a task. Do not
  * modify the body until the promise settles.
  *
+ * @param isAbandoned if it returns true while the body waits, the result is that body itself
  * @throws InvalidArgumentError if the compressor fails
  */
-export function compressBodyAsync(type: CompressionType, body: Buffer, level: number): Promise<Buffer> {
+export function compressBodyAsync(
+  type: CompressionType,
+  body: Buffer,
+  level: number,
+  isAbandoned?: () => boolean
+): Promise<Buffer> {
   return new Promise((resolve, reject) => {
-    waiting.push({ type, level, body, resolve, reject })
+    waiting.push({ type, level, body, isAbandoned, resolve, reject })
     if (runningTasks < MAX_TASKS) void runTasks()
   })
 }
@@ -56,7 +63,8 @@ function takeShare(type: CompressionType, level: number): Job[] {
   const rest: Job[] = []
   let bytes = 0
   for (const job of waiting) {
-    if (share.length < count && bytes < MAX_TASK_BYTES && job.type === type && job.level === level) {
+    if (job.isAbandoned?.() === true) job.resolve(job.body)
+    else if (share.length < count && bytes < MAX_TASK_BYTES && job.type === type && job.level === level) {
       share.push(job)
       bytes += job.body.length
     } else rest.push(job)

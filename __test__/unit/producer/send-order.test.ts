@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { createRequire } from 'node:module'
 import { describe, it } from 'node:test'
 import { InvalidArgumentError, SendError, TimeoutError } from '../../../ts/errors.js'
@@ -12,7 +13,9 @@ import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
 import { until } from '../../interop/helpers/until.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
-const binding = createRequire(__filename)('#binding') as { compressAsync(): Promise<Buffer> }
+const binding = createRequire(__filename)('#binding') as {
+  compressAsync(type: string, level: number, bodies: Buffer[]): Promise<Buffer[]>
+}
 const LARGE = Buffer.alloc(100_000, 'large message ')
 const Q0 = new MessageQueue('T', 'a', 0)
 const Q1 = new MessageQueue('T', 'a', 1)
@@ -106,6 +109,48 @@ describe('a large message', () => {
     t.mock.timers.reset()
     assert.equal((await after).sendStatus, 'SEND_OK')
     assert.deepEqual(went(remoting), ['0 after'])
+    await producer.shutdown()
+  })
+
+  it('is not compressed once its send was aborted', async t => {
+    const { producer } = await setUp()
+    const { mock } = t.mock.method(binding, 'compressAsync')
+    const abort = new AbortController()
+    const sends = Array.from({ length: 200 }, () =>
+      producer.send({ topic: 'T', body: LARGE }, { signal: abort.signal })
+    )
+    const started = mock.callCount()
+    abort.abort()
+    await Promise.allSettled(sends)
+    await producer.send({ topic: 'T', body: LARGE })
+    assert.equal(mock.calls.flatMap(call => call.arguments[2]).length, started + 1)
+    await producer.shutdown()
+  })
+
+  it('keeps the order behind it when a one-way send makes room under back-pressure', async () => {
+    const { remoting, producer } = await setUp({ backPressureForAsyncSendNum: 10 })
+    const { onSend } = remoting
+    remoting.onSend = send => void setImmediate(onSend, send)
+    const bodies = Array.from({ length: 12 }, (_, index) => `${index}`)
+    await Promise.all([
+      producer.send({ topic: 'T', body: LARGE }, Q0),
+      producer.sendOneway({ topic: 'T', body: 'one' }, Q0),
+      ...bodies.map(body => producer.send({ topic: 'T', body }, Q0))
+    ])
+    assert.deepEqual(went(remoting), ['0 large', ...bodies.map(body => `0 ${body}`)])
+    await producer.shutdown()
+  })
+
+  it('leaves the hooks of the sends behind it in their own async context', async () => {
+    const { producer } = await setUp()
+    const storage = new AsyncLocalStorage()
+    const seen: unknown[] = []
+    const note = () => void seen.push(storage.getStore())
+    producer.registerSendMessageHook({ hookName: 'tenant', sendMessageBefore: note, sendMessageAfter: note })
+    await Promise.all(
+      [LARGE, 'small'].map((body, index) => storage.run(index, () => producer.send({ topic: 'T', body }, Q0)))
+    )
+    assert.deepEqual(seen.toSorted(), [0, 0, 1, 1])
     await producer.shutdown()
   })
 

@@ -11,6 +11,7 @@ import type { SendResult } from '../../../ts/producer/types.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import type { FakeSend } from '../helpers/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import { until } from '../../interop/helpers/until.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 const MESSAGE = { topic: 'T', body: 'b' }
@@ -88,6 +89,58 @@ describe('a send that finds no broker', () => {
     remoting.onSend = stored
     await Promise.all([...early, send('4')])
     assert.equal(remoting.sends.map(({ fields }) => fields.body).join(), '1,2,3,4')
+    await producer.shutdown()
+  })
+
+  for (const [what, body] of [
+    ['an open batch', 'later'],
+    ['a body that is being compressed', 'later'.repeat(2_000)]
+  ] as const) {
+    it(`resumes ahead of ${what}`, async () => {
+      const outage = new Outage('a')
+      const { remoting } = outage
+      const producer = await outage.start({ autoBatch: true })
+      const message = { topic: 'One', orderingKey: 'k' }
+      const early = ['1', '2', '3'].map(text => producer.send({ ...message, body: text }, 20_000))
+      await settle()
+      remoting.sends.length = 0
+      let later: Promise<unknown> | undefined
+      remoting.onSend = send => {
+        later ??= producer.send({ ...message, body })
+        stored(send)
+      }
+      await Promise.all(early)
+      await later
+      assert.deepEqual(
+        remoting.sends.map(({ fields }) => (fields.body.length > 1 ? 'later' : `${fields.body}`)),
+        ['1', '2', '3', 'later']
+      )
+      await producer.shutdown()
+    })
+  }
+
+  it('keeps its place in its lite topic when the master has moved', async () => {
+    const outage = new Outage()
+    const { remoting } = outage
+    const producer = await outage.start()
+    const send = (body: string) => producer.send({ topic: 'One', liteTopic: 'chat', body }, 20_000)
+    await send('0')
+    await settle()
+    const address = '127.0.0.1:1'
+    const route = {
+      brokerDatas: [{ cluster: 'C', brokerName: 'a', brokerAddrs: { 0: address } }],
+      queueDatas: [{ brokerName: 'a', perm: 6, readQueueNums: 2, writeQueueNums: 2, topicSysFlag: 0 }]
+    }
+    remoting.answers.set(RequestCode.GET_ROUTEINFO_BY_TOPIC, () => ({ body: Buffer.from(JSON.stringify(route)) }))
+    const bodies: string[] = []
+    remoting.onSend = sent => {
+      if (sent.address !== address) return sent.pending.onFailed(refused(sent))
+      if (bodies.push(`${sent.fields.body}`) === 1) void send('4')
+      stored(sent)
+    }
+    await Promise.all(['1', '2', '3'].map(send))
+    await until('the last one is sent', async () => bodies[3])
+    assert.equal(bodies.join(), '1,2,3,4')
     await producer.shutdown()
   })
 

@@ -59,7 +59,10 @@ export class BackPressure {
     }
     this.#sends--
     this.#bytes -= send.admittedBytes
-    if (this.#waiting.size > 0 && !this.#admitting) this.#admitWaiting()
+    if (this.#waiting.size === 0 || this.#admitting) return
+    this.#admitting = true
+    // Not at once: a one-way send ends while its line is being released, and the rest of that line comes first.
+    void Promise.resolve().then(() => this.#admitWaiting())
   }
 
   get #atLimit(): boolean {
@@ -90,7 +93,6 @@ export class BackPressure {
 
   /** A send that fails while it starts frees its capacity for the next iteration of this loop. */
   #admitWaiting(): void {
-    this.#admitting = true
     for (const [send, { mq, choose, timer }] of this.#waiting) {
       if (this.#atLimit) break
       timers.clearTimeout(timer)

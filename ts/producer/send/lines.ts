@@ -2,6 +2,8 @@ import type { MessageQueue } from '../../message/message-queue.js'
 
 /** A send that has chosen its queue, and waits for earlier sends to it. */
 export interface HeldSend {
+  /** Increases with each send that enters a line. */
+  readonly serial: number
   /** Whether it can start once it is first in line. */
   readonly ready: boolean
   /** Starts it; never throws. */
@@ -30,6 +32,16 @@ export class SendLines {
     if (held !== undefined) held.push(send)
     else if (!send.ready) this.#held.set(mq.key, [send])
     else return true
+    return false
+  }
+
+  /** Like {@link enter}, for a retry: it goes ahead of the later sends, and of the open batch. */
+  reenter(mq: MessageQueue, send: HeldSend): boolean {
+    const held = this.#held.get(mq.key) ?? []
+    const position = held.findLastIndex(other => other.serial < send.serial) + 1
+    if (position === 0 && send.ready) return true
+    held.splice(position, 0, send)
+    this.#held.set(mq.key, held)
     return false
   }
 

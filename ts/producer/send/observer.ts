@@ -1,3 +1,4 @@
+import { AsyncResource } from 'node:async_hooks'
 import { InvalidArgumentError, type RocketMQError } from '../../errors.js'
 import { messageTypeOf } from '../../message/message-type.js'
 import type { Message } from '../../message/message.js'
@@ -22,6 +23,8 @@ export class SendObserver {
   readonly #mode: CommunicationMode
   readonly #message: Message
   readonly #event: SendEvent | undefined
+  /** The caller's async context, if there are hooks. A send that waits is resumed in that of another. */
+  readonly #caller: AsyncResource | undefined
   /** The context of the attempt in flight. */
   #open: SendMessageContext | undefined
   /** The encoded properties before any hook ran; empty if the send started without hooks (later ones do not apply). */
@@ -43,6 +46,7 @@ export class SendObserver {
     // The caller may reuse the message before the last attempt.
     this.#message = hooks.any ? asSent(message, content, owner) : message
     this.#event = event
+    this.#caller = hooks.any ? new AsyncResource('ROCKETMQ_SEND_HOOK') : undefined
     this.#encoded = hooks.any ? this.#encode() : ''
     this.#properties = content.properties
   }
@@ -60,7 +64,7 @@ export class SendObserver {
       this.#event.brokerAddr = brokerAddr
       this.#event.attempts++
     }
-    if (this.#encoded !== '' && this.#open === undefined) this.#callHooks(mq, brokerAddr, bodyBytes)
+    if (this.#open === undefined) this.#caller?.runInAsyncScope(this.#callHooks, this, mq, brokerAddr, bodyBytes)
     return this.#properties
   }
 
@@ -76,7 +80,7 @@ export class SendObserver {
     this.#open = undefined
     context.exception = error
     context.sendResult = result
-    this.#hooks.after(context, this.#owner.report)
+    this.#caller!.runInAsyncScope(this.#hooks.after, this.#hooks, context, this.#owner.report)
   }
 
   #callHooks(mq: MessageQueue, brokerAddr: string, bodyBytes: number): void {

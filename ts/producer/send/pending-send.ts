@@ -209,7 +209,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
       const isQuick = compressType === 'LZ4' && this.body.length <= MAX_QUICK_BYTES
       const compressed = isQuick
         ? compressBody(compressType, this.body, compressLevel)
-        : await compressBodyAsync(compressType, this.body, compressLevel)
+        : await compressBodyAsync(compressType, this.body, compressLevel, () => this.#settled)
       if (compressed.length < this.body.length) this.body = compressed
       else this.sysFlag &= ~(MessageSysFlag.COMPRESSED | COMPRESSION_TYPE_FLAGS[compressType])
     } catch (error) {
@@ -417,7 +417,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     const isFirst = this.#mq === undefined
     this.#mq = mq
     if (this.#batch || this.#timer) this.#lookUpVersion(mq)
-    const mayStart = this.#context.lines.enter(mq, this)
+    const { lines } = this.#context
+    const mayStart = isFirst ? lines.enter(mq, this) : lines.reenter(mq, this)
     // Entering may have launched a batch of earlier messages, which must also resume before it.
     if (isFirst) this.serial = nextSerial++
     if (mayStart) this.#startAttempt(mq)
@@ -440,8 +441,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
 
   #startAttempt(mq: MessageQueue): void {
     const { instance, table, waiting } = this.#context
-    if (this.#turn !== undefined && !this.#context.turns.take(this.#turn, this, this.#address)) return this.#limitWait()
     if (waiting.any && this.#joinsThoseWaiting()) return
+    if (this.#turn !== undefined && !this.#context.turns.take(this.#turn, this, this.#address)) return this.#limitWait()
     if (this.#timer && this.#refuseTimer()) return
     const isLiteHalf = this.#turn !== undefined && (this.sysFlag & MessageSysFlag.TRANSACTION_PREPARED) !== 0
     if (isLiteHalf) return void this.#sendLiteHalf(mq)
