@@ -88,6 +88,48 @@ describe('lite topics', () => {
     )
   })
 
+  it('follow() notices a recreated topic at a cursor that is after filtered messages', async () => {
+    await using t = await setUp(server, 'NORMAL')
+    const { topic } = t.at
+    const send = (tags: string, body: string) => t.producer.send({ topic, tags, body }, queues => queues[0]!, undefined)
+    for (const tags of 'xy') await send(tags, 'old')
+    await take(2, t.at)
+    const { cursor: from } = (await take(1, { ...t.at, filter: 'x' }))[0]!
+    await t.admin.topics.delete(topic)
+    for (const body of numbers(3)) await send('x', body)
+    await take(3, t.at)
+    const errors: Error[] = []
+    const read = await take(3, { ...t.at, filter: 'x', from, onError: error => errors.push(error) })
+    assert.deepEqual(bodies(read), numbers(3))
+    assert.ok(errors[0] instanceof MessagesExpiredError)
+  })
+
+  for (const [type, liteTopic] of [
+    ['LITE', 'a'],
+    ['NORMAL', undefined]
+  ] as const) {
+    it(`follow() from the end notices a recreated ${type} topic before its first message`, async () => {
+      await using t = await setUp(server, type)
+      const { topic } = t.at
+      const send = (body: string) =>
+        t.producer.send({ topic, body, ...(liteTopic ? { liteTopic } : { orderingKey: 'a' }) })
+      await send('old')
+      await take(1, { ...t.at, liteTopic })
+      let isWaiting = false
+      const rpcHook: RPCHook = {
+        doBeforeRequest(_address, { extFields }) {
+          isWaiting ||= Number(extFields?.['queueOffset']) === 1 && Number(extFields?.['suspendTimeoutMillis']) > 0
+        },
+        doAfterResponse() {}
+      }
+      const reading = take(3, { ...t.at, liteTopic, from: 'end', rpcHook, onError() {} })
+      await until('it waits at the end', () => isWaiting)
+      await t.admin.topics.delete(topic)
+      await Promise.all(numbers(3).map(send))
+      assert.deepEqual(bodies(await reading), numbers(3))
+    })
+  }
+
   it('a wildcard member goes on after a refused subscription', async () => {
     await using t = await setUp(server)
     const [consumerGroup, seen] = [await t.group({ 'lite.sub.wildcard': 'true' }), new Set<string>()]

@@ -31,6 +31,11 @@ export interface Stream {
   readonly report: ErrorReporter
 }
 
+/** A position, with the commit log offset of the message before it if that is known. */
+interface Mark extends Position {
+  readonly after?: number | undefined
+}
+
 /** Reads one queue, or a lite topic on one broker, a batch at a time. Its position moves only as its messages are taken. */
 export class Lane {
   readonly mq: MessageQueue
@@ -40,7 +45,7 @@ export class Lane {
   readonly #place: number
   #messages: MessageExt[] = []
   /** Where the batch ends, which is after its last message if the filter has skipped some. */
-  #next = 0
+  #next: Mark = { offset: 0, timeMs: 0 }
   #startsAtEnd: boolean
   /** When the position was last known to be valid. */
   #checkedMs = -Infinity
@@ -60,9 +65,7 @@ export class Lane {
 
   take(): MessageExt {
     const message = this.#messages.shift()!
-    this.#after = message.commitLogOffset.toNumber()
-    this.#position = { offset: this.#offsetOf(message) + 1, timeMs: message.storeTimestamp }
-    if (this.#messages.length === 0) this.#skipTo(this.#next)
+    this.#moveTo(this.#messages.length === 0 ? this.#next : this.#markAfter(message))
     return message
   }
 
@@ -96,7 +99,7 @@ export class Lane {
     } else {
       if (result.code === ResponseCode.PULL_OFFSET_MOVED && result.next > offset)
         this.#reportExpired(offset, result.next)
-      this.#accept(source, result, offset)
+      await this.#accept(source, result, offset)
     }
   }
 
@@ -108,9 +111,30 @@ export class Lane {
   }
 
   #skipTo(offset: number): void {
-    if (offset === this.#position?.offset) return
-    this.#position = { offset, timeMs: 0 }
-    this.#after = undefined
+    if (offset !== this.#position?.offset) this.#moveTo({ offset, timeMs: 0 })
+  }
+
+  #moveTo({ offset, timeMs, after }: Mark): void {
+    this.#position = { offset, timeMs }
+    this.#after = after
+  }
+
+  #markAfter(message: MessageExt): Mark {
+    return {
+      offset: this.#offsetOf(message) + 1,
+      timeMs: message.storeTimestamp,
+      after: message.commitLogOffset.toNumber()
+    }
+  }
+
+  /** An offset alone would also be valid in a recreated topic, so this reads the message before it, unless that is `last`. */
+  async #markAt(source: Source, offset: number, min: number, last?: MessageExt): Promise<Mark> {
+    const precedes = (message: MessageExt): boolean => this.#offsetOf(message) === offset - 1
+    if (last !== undefined && precedes(last)) return this.#markAfter(last)
+    if (offset <= min) return { offset, timeMs: 0 }
+    const result = await this.#stream.reads.read(source, { offset: offset - 1, count: 1 })
+    const found = this.#view(source, result).find(precedes)
+    return found === undefined ? { offset, timeMs: 0 } : this.#markAfter(found)
   }
 
   async #start(source: Source): Promise<number> {
@@ -141,22 +165,26 @@ export class Lane {
   async #beginAgain(source: Source, { min, max }: ReadResult): Promise<void> {
     const { timeMs } = this.#position!
     const found = timeMs === 0 || min === max ? min : await this.#stream.reads.search(source, timeMs)
-    this.#position = { offset: Math.min(Math.max(found, min), max), timeMs: 0 }
-    this.#after = undefined
+    this.#moveTo({ offset: Math.min(Math.max(found, min), max), timeMs: 0 })
   }
 
-  #accept(source: Source, result: ReadResult, offset: number): void {
+  async #accept(source: Source, result: ReadResult, offset: number): Promise<void> {
     const { filter, notBeforeMs, report } = this.#stream
     const tags = filter?.tagsSet ?? []
-    this.#messages = this.#view(source, result).filter(message => {
+    const messages = this.#view(source, result)
+    const next = Math.max(offset, result.next)
+    // The reader may take a message as soon as it is buffered, so the requests come first.
+    if (this.#position!.timeMs === 0) this.#moveTo(await this.#markAt(source, offset, result.min))
+    if (next > offset) this.#next = await this.#markAt(source, next, result.min, messages.at(-1))
+    else this.#next = { ...this.#position!, after: this.#after }
+    this.#messages = messages.filter(message => {
       // Brokers compare only the hashes of tags.
       if (message.storeTimestamp < notBeforeMs || (tags.length > 0 && !tags.includes(message.tags ?? ''))) return false
       if (!isReadable(message)) report(decompressionError(), 'skipping a followed message', failedMessage([message]))
       return isReadable(message)
     })
-    this.#next = Math.max(offset, result.next)
-    this.isAtEnd = this.#next >= result.max || result.code === ResponseCode.PULL_NOT_FOUND
-    if (this.#messages.length === 0) this.#skipTo(this.#next)
+    this.isAtEnd = next >= result.max || result.code === ResponseCode.PULL_NOT_FOUND
+    if (this.#messages.length === 0) this.#moveTo(this.#next)
   }
 
   #view({ mq, address }: Source, { records, offsetDelta }: ReadResult): MessageExt[] {
