@@ -262,6 +262,29 @@ describe('a schedule', () => {
     assert.equal((await schedules.set('tick', periodic)).brokerName, 'broker-a')
   })
 
+  it('refuses a change to a topic that only other brokers have', async () => {
+    await using setup = await setUp({ config: { brokerName: 'broker-a' } })
+    const { admin, schedules, server, clock } = setup
+    await schedules.set('tick', periodic)
+    await using _ = await startServer({
+      clock,
+      nameServers: [server.nameServerAddress],
+      config: { brokerName: 'broker-b' }
+    })
+    await until('both are registered', async () => (await admin.brokers.list()).length === 2)
+    await admin.topics.create('Orders', {}, { brokers: ['broker-b'] })
+    await until('it has a route', () => admin.topics.route('Orders'))
+    const changed = { ...periodic, message: { ...message, topic: 'Orders' } }
+    await assert.rejects(
+      schedules.set('tick', changed),
+      /broker broker-a, but topic Orders is only on broker-b; delete/
+    )
+    assert.equal((await schedules.get('tick'))!.topic, 'Jobs')
+    await schedules.delete('tick')
+    assert.equal((await schedules.set('tick', changed)).brokerName, 'broker-b')
+    assert.equal((await admin.topics.route('Orders')).brokerDatas.length, 1)
+  })
+
   it('fires on one of several replica groups', async () => {
     await using cluster = await startCluster({ replicaGroups: 2 })
     await using admin = await startAdmin(cluster)

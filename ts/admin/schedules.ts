@@ -51,6 +51,7 @@ export class ScheduleAdmin {
    * @param name 1 to 127 letters, digits, `-`, `_`, `.` or `:`
    * @throws InvalidArgumentError for an unknown field or an invalid message
    * @throws BrokerError for an invalid name, expression or time zone, a missing topic, or above a limit
+   * @throws NotSupportedError if the topic exists, but not on the broker that fires it
    * @throws RouteError while the broker that fires it is down
    */
   async set(name: string, settings: ScheduleSettings, options: ScheduleCallOptions = {}): Promise<Schedule> {
@@ -61,14 +62,22 @@ export class ScheduleAdmin {
       await this.#requests.invoke(broker.address, RequestCode.SET_SCHEDULE, request, options)
     }
     const { brokers, entries } = await this.#find(name, options)
+    const route = await this.#requests.instance.nameServerApi.getTopicRoute(topic, this.#requests.limits(options))
+    const having = route?.brokerDatas.map(({ brokerName }) => brokerName)
     let firesOn = (entries.find(isFiring) ?? entries[0])?.info.brokerName
     if (firesOn === undefined) {
       // The first broker keeps the first proposal, so callers that race agree.
-      await put(brokers[0]!, await this.#propose(topic, brokers, options), true)
+      await put(brokers[0]!, this.#propose(topic, having, brokers), true)
       firesOn = (await this.#read(name, brokers[0]!, options)).info.brokerName
     }
     const owner = brokers.find(({ brokerName }) => brokerName === firesOn)
     if (owner === undefined) throw new RouteError(`schedule ${name} cannot be set: ${brokerIsDown(firesOn)}`)
+    // The broker would create the topic, and the added queues would move its ordering keys.
+    if (having !== undefined && !having.includes(firesOn)) {
+      throw new NotSupportedError(
+        `schedule ${name} fires on broker ${firesOn}, but topic ${topic} is only on ${having.join(', ')}; delete the schedule and set it again`
+      )
+    }
     await put(owner, firesOn)
     for (const other of brokers) if (other !== owner) await put(other, firesOn)
     const { info, body } = await this.#read(name, owner, options)
@@ -132,9 +141,7 @@ export class ScheduleAdmin {
   }
 
   /** The broker for a new schedule: the first that has its topic. */
-  async #propose(topic: string, brokers: readonly BrokerAt[], options: AdminCallOptions): Promise<string> {
-    const route = await this.#requests.instance.nameServerApi.getTopicRoute(topic, this.#requests.limits(options))
-    const having = route?.brokerDatas.map(({ brokerName }) => brokerName)
+  #propose(topic: string, having: readonly string[] | undefined, brokers: readonly BrokerAt[]): string {
     const found = brokers.find(({ brokerName }) => having?.includes(brokerName) ?? true)
     if (found !== undefined) return found.brokerName
     throw new NotSupportedError(
