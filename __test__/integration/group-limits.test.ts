@@ -93,6 +93,36 @@ describe('the limits of a group', () => {
     assert.equal(most, 3)
   })
 
+  it('are reported by doctor when an added broker lacks them', async () => {
+    await using first = await startServer({ config: { brokerName: 'old' } })
+    await using own = new Admin({ namesrvAddr: first.nameServerAddress })
+    await own.start()
+    await own.groups.create('Grown', { maxInFlight: 2, rateLimit: 5 })
+    await using added = await startServer({ nameServers: [first.nameServerAddress], config: { brokerName: 'new' } })
+    await until('both are registered', async () => (await own.brokers.list()).length === 2)
+    await own.topics.create('Grown')
+    await until('both have the topic', async () => (await own.topics.route('Grown')).brokerDatas.length === 2)
+    await using _ = await TestConsumer.start(first, {
+      topic: 'Grown',
+      consumerGroup: 'Grown',
+      consumeMode: 'POP'
+    })
+    await until(
+      'both have the group',
+      async () => (await own.groups.config('Grown', added.brokerAddress)) !== undefined
+    )
+    const warnings = async () =>
+      (await examineGroup(own, 'Grown', undefined, 1))
+        .filter(({ level }) => level === 'warning')
+        .map(({ what, advice }) => `${what}: ${advice}`)
+    assert.deepEqual(await warnings(), [
+      'group Grown has a limit of 2 in flight on old, but not on new: rocketmq-native groups update Grown --max-in-flight 2',
+      'group Grown has a limit of 5/s on old, but not on new: rocketmq-native groups update Grown --rate-limit 5'
+    ])
+    await own.groups.update('Grown', { maxInFlight: 2, rateLimit: 5 })
+    assert.deepEqual(await warnings(), [])
+  })
+
   it('do not count a job that waits for its retry, with or without a reason', async () => {
     const topic = await create('Failing', { maxInFlight: 1 }, 3)
     const consumeFromWhere = 'CONSUME_FROM_FIRST_OFFSET'

@@ -14,7 +14,7 @@ import { fault, ok, warning } from './finding.js'
 import type { Deliveries, Progress } from './progress.js'
 import { backlogFindings, failureFindings, isLite, lossFindings, readProgress } from './progress.js'
 import { retentionFindings, routeOf } from './topic.js'
-import { hangingWorkers, unlimitedMembers } from './workers.js'
+import { hangingWorkers, unlimitedBrokers, unlimitedMembers } from './workers.js'
 import { RETRY_PREFIX, deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
 import { isError } from '../realm.js'
 
@@ -64,10 +64,15 @@ export async function examineGroup(
   const brokers = await admin.brokers.list()
   const configs = await Promise.all(brokers.map(broker => admin.groups.config(group, addressOf(broker))))
   const disabledAt = brokers.filter((_, at) => configs[at]?.consumeEnable === false).map(({ brokerName }) => brokerName)
+  const present = brokers.flatMap(({ brokerName }, at) => (configs[at] ? { ...configs[at], brokerName } : []))
   await pause(watchMs)
   const findings = await judgeGroup(admin, group, await readGroup(admin, group, topic), { topic, before, disabledAt })
   const own = [deadLetterTopicOf(group), retryTopicOf(group)]
-  return [...findings, ...(await Promise.all(own.map(each => retentionFindings(admin, each)))).flat()]
+  return [
+    ...findings,
+    ...unlimitedBrokers(group, present),
+    ...(await Promise.all(own.map(each => retentionFindings(admin, each)))).flat()
+  ]
 }
 
 /** Reads the progress of a group, and the running info of each member. */

@@ -1,4 +1,5 @@
 /** Findings about the limits of a group, and about POP workers that hang. */
+import type { GroupLimits } from '../admin/group-limit-settings.js'
 import { limitsText } from '../client/group-limits.js'
 import { LONGEST_CALL_PROPERTY, SLOW_CALLS_PROPERTY } from '../client/consumer-info.js'
 import { counted, span } from '../format.js'
@@ -7,6 +8,29 @@ import { isError } from '../realm.js'
 import type { Finding } from './finding.js'
 import { warning } from './finding.js'
 import type { GroupSnapshot, Member } from './group.js'
+
+const LIMIT_FLAGS = [
+  ['maxInFlight', '--max-in-flight'],
+  ['rateLimit', '--rate-limit']
+] as const
+
+/** A broker that is added later creates the group without its limits. @param configs of the brokers that have the group */
+export function unlimitedBrokers(
+  group: string,
+  configs: readonly (GroupLimits & { readonly brokerName: string })[]
+): Finding[] {
+  return LIMIT_FLAGS.flatMap(([name, flag]) => {
+    const limited = configs.find(config => config[name] !== undefined)
+    const lacking = configs.filter(config => config[name] === undefined).map(({ brokerName }) => brokerName)
+    if (limited === undefined || lacking.length === 0) return []
+    return [
+      warning(
+        `group ${group} has a limit of ${limitsText(limited, name)} on ${limited.brokerName}, but not on ${lacking.join(', ')}`,
+        `rocketmq-native groups update ${group} ${flag} ${limited[name]}`
+      )
+    ]
+  })
+}
 
 /** Members that pull although the group has limits, which apply only to pops. */
 export function unlimitedMembers(group: string, { progress, members, infos }: GroupSnapshot): Finding[] {
