@@ -41,6 +41,7 @@ export function fail() {
   throw new (class Corrupt extends NonRetryableError {})('unusable', { cause })
 }
 export const measure = ({ body }) => ({ length: body.length })
+export const scheduleOf = ({ schedule }) => schedule
 export function exit() {
   process.exit(3)
 }
@@ -140,6 +141,21 @@ describe('a thread handler', () => {
     await using consumer = await TestConsumer.start(server, { topic: 'Measured' })
     const [message] = await consumer.untilReceived(1)
     assert.deepEqual(await threadHandler(module, { export: 'measure' })(message!), { length: 4 })
+  })
+
+  it('gets the schedule that sent the message', async () => {
+    await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
+    await admin.start()
+    await admin.schedules.set('tick', { everyMs: 1_000, message: { topic: 'Ticks', body: 'x' } })
+    await using consumer = await TestConsumer.start(server, { topic: 'Ticks' })
+    const message = (await consumer.untilReceived(1))[0]!
+    await admin.schedules.delete('tick')
+    assert.deepEqual(await threadHandler(module, { export: 'scheduleOf' })(message), {
+      ...message.schedule,
+      name: 'tick'
+    })
+    await using producer = await startProducer(server)
+    await assert.doesNotReject(producer.send(message.toObject()))
   })
 
   it('needs a module that exists', () => {

@@ -1,6 +1,7 @@
 import type { MessageFailure } from './failure.js'
 import type { MessageExt } from './message-ext.js'
 import { MessageConst, userProperties } from './properties.js'
+import type { MessageSchedule } from './schedule.js'
 
 /**
  * A received message as plain data; {@link MessageExt} describes the fields. A producer without a serializer can send it as a
@@ -22,6 +23,8 @@ export interface PlainMessage<Value = unknown> {
   msgId: string
   reconsumeTimes: number
   failure: MessageFailure | undefined
+  /** Absent unless a schedule sent it. */
+  schedule?: MessageSchedule
   bornTimestamp: number
   storeTimestamp: number
 }
@@ -29,7 +32,7 @@ export interface PlainMessage<Value = unknown> {
 /** See {@link MessageExt.toObject}. */
 export function plainMessage(message: MessageExt): PlainMessage {
   const { topic, tags, keys, orderingKey, liteTopic, priority, flag } = message
-  const { msgId, reconsumeTimes, failure, bornTimestamp, storeTimestamp } = message
+  const { msgId, reconsumeTimes, failure, schedule, bornTimestamp, storeTimestamp } = message
   // Cloning a view copies all the memory behind it, so the body needs memory of its own, outside Buffer's pool too.
   const body = Buffer.allocUnsafeSlow(message.bodyLength)
   message.body.copy(body)
@@ -38,5 +41,14 @@ export function plainMessage(message: MessageExt): PlainMessage {
   delete properties[MessageConst.DEDUPLICATION]
   const content = { topic, body, tags, keys, orderingKey, liteTopic, priority, flag, properties }
   const value: unknown = Reflect.get(message, 'value')
-  return { ...content, value, msgId, reconsumeTimes, failure, bornTimestamp, storeTimestamp }
+  return {
+    ...content,
+    value,
+    msgId,
+    reconsumeTimes,
+    failure,
+    bornTimestamp,
+    storeTimestamp,
+    ...(schedule && { schedule })
+  }
 }
