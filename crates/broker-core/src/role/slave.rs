@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use rocketmq_codec::message::MessageRecord;
 use rocketmq_log::with_causes;
-use rocketmq_store::{MessageStore, RunFile, StoreError};
+use rocketmq_store::{IncomingObject, MessageStore, RunFile, StoreError};
 
 use super::reconcile::reconcile_offsets;
 use super::snapshot::{LiteSnapshot, Progress, Tables};
@@ -156,12 +156,34 @@ impl Runtime {
 
     /// Undoes what this broker has dropped by a purge that was never confirmed, or by a retention that the master does not have. It
     /// needs the master's tables.
-    pub fn lower_cutoffs(&self, of_master: &BTreeMap<String, i64>) -> Result<(), StoreError> {
-        let Core { store, meta, .. } = &*self.core;
-        store.lower_cutoffs(of_master)?;
+    pub fn lower_cutoffs(&self, of_master: &BTreeMap<String, i64>) -> Result<(), String> {
+        let Core { store, meta, writer, .. } = &*self.core;
+        let own = store.cutoffs();
+        // Records in the log are indexed regardless of the cutoff.
+        let hidden_before = |parent: &str| {
+            let from = store.stored_from(parent).max(of_master.get(parent).copied().unwrap_or(0));
+            Some(store.min_physical_offset().min(*own.get(parent)?)).filter(|before| *before > from)
+        };
+        writer
+            .lite
+            .restoring(hidden_before, || store.lower_cutoffs(of_master))
+            .map_err(|error| with_causes(&*error))?;
         // Its own cutoffs may just have been a little ahead. The service repeats and reports a failure.
         let _ = retention::expire(store, meta);
         Ok(())
+    }
+
+    /// Durably adds an object of the master's archive. Its messages of lite topics are indexed afterwards.
+    pub fn adopt_object(&self, topic: &str, object: IncomingObject<'_>) -> Result<(), String> {
+        let Core { store, writer, .. } = &*self.core;
+        let before = |parent: &str| (parent == topic).then(|| store.min_physical_offset());
+        writer.lite.restoring(before, || object.finish()).map_err(|error| with_causes(&*error))
+    }
+
+    /// Defers the indexing of adopted objects until the result is dropped, so that the archive is read once for all of them.
+    #[must_use]
+    pub fn defer_lite_indexing(&self) -> impl Sized {
+        self.core.writer.lite.defer_archive()
     }
 
     /// Whether the log of this slave does not tell all about its lite topics, so that it has to get the master's.

@@ -167,6 +167,15 @@ impl Files {
         Ok(())
     }
 
+    /// Durably raises the index's note, without waiting for the table to be written.
+    pub(crate) fn raise_note(&mut self, index: &Mutex<Index>, note: i64) -> io::Result<()> {
+        self.is_outdated |= self.note < note;
+        for own in [&mut index.lock().note, &mut self.sealed_note, &mut self.note] {
+            *own = note.max(*own);
+        }
+        self.save(index)
+    }
+
     /// To be called before the log is truncated, so that no start skips the records that replace its end.
     pub(crate) fn rewind(&mut self, index: &Mutex<Index>, end: i64) -> io::Result<()> {
         self.sealed_position = self.sealed_position.min(end);

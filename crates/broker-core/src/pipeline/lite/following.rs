@@ -94,6 +94,7 @@ impl Lite {
             checkpoint: file.into(),
             state: state.into(),
             index: Mutex::default(),
+            archive_copies: Arc::default(),
             is_active: false.into(),
             is_writer: false.into(),
             serving_since: None.into(),
@@ -239,7 +240,8 @@ impl Lite {
         if is_full {
             self.write_index(false)?;
         }
-        let is_complete = !self.store.is_archive_incomplete() || self.is_writer.load(Ordering::Acquire);
+        let is_copying = self.store.is_archive_incomplete() || Arc::strong_count(&self.archive_copies) > 1;
+        let is_complete = !is_copying || self.is_writer.load(Ordering::Acquire);
         if lacks_archive && is_complete {
             self.read_archive()?;
         }
@@ -284,11 +286,12 @@ impl Lite {
         for (parent, queue) in
             self.parents().iter().flat_map(|it| store.queues_of(it).into_iter().map(move |of| (it, of)))
         {
-            let mut offset = 0;
-            while store.is_archived(parent, queue.queue_id(), offset) {
+            let (mut offset, mut is_past) = (0, false);
+            while !is_past && store.is_archived(parent, queue.queue_id(), offset) {
                 let add = |record: &[u8]| {
                     let Ok(record) = RecordParts::of(record) else { return false };
-                    if let Some(place) = LitePlace::of(&record).filter(|_| record.physical_offset() < before) {
+                    is_past = record.physical_offset() >= before;
+                    if let Some(place) = LitePlace::of(&record).filter(|_| !is_past) {
                         let mut state = self.state.lock();
                         if state.is_foreign {
                             state.apply_archived(place, record.physical_offset());
@@ -308,6 +311,31 @@ impl Lite {
         let mut index = self.index.lock();
         index.note = if index.note == before { 0 } else { index.note };
         Ok(())
+    }
+
+    /// Runs `restore`, which makes archived records readable, and has them indexed afterwards. `before` returns the position before
+    /// which a parent gets records back. That is saved first, so that a restart in between does not skip them.
+    pub(crate) fn restoring(
+        &self,
+        before: impl Fn(&str) -> Option<i64>,
+        restore: impl FnOnce() -> Result<(), StoreError>,
+    ) -> Attempt {
+        self.activate()?;
+        let Some(before) = self.parents().iter().filter_map(|parent| before(parent)).max() else {
+            return Ok(restore()?);
+        };
+        // Otherwise a concurrent read of the archive could miss the records and still clear the note.
+        let _following = self.following.lock();
+        if let Some(files) = &mut *self.index_files.lock() {
+            let saved = files.raise_note(&self.index, before);
+            saved.map_err(|error| format!("the files in lite/ cannot be written: {error}"))?;
+        }
+        Ok(restore()?)
+    }
+
+    /// A slave does not index its archive until the result is dropped.
+    pub(crate) fn defer_archive(&self) -> Arc<()> {
+        Arc::clone(&self.archive_copies)
     }
 
     fn write_index(&self, is_last: bool) -> Attempt {

@@ -47,6 +47,8 @@ pub(crate) struct Lite {
     state: Mutex<State>,
     /// Its horizon is a log position in MiB. Its note is the position before which it lacks the archive's records.
     index: Mutex<Index>,
+    /// A slave holds a clone while it copies its master's archive.
+    archive_copies: Arc<()>,
     is_active: AtomicBool,
     /// Whether this broker takes writes.
     is_writer: AtomicBool,

@@ -74,6 +74,7 @@ impl<'a> ArchiveCopy<'a> {
     /// Copies what is missing of the log files between two positions. Returns up to where the master's archive has all it will get.
     async fn copy_objects(&self, api: &MasterApi, mut from: i64, to: i64) -> Attempt<i64> {
         let (store, mut complete_to, mut skipped) = (&self.node.core.store, to, 0);
+        let _deferred = self.node.runtime.defer_lite_indexing();
         loop {
             let page: ArchivePage = serde_json::from_slice(&request(api, ArchiveRequest::List(from, to)).await?)?;
             complete_to = complete_to.min(page.log_start);
@@ -107,7 +108,7 @@ impl<'a> ArchiveCopy<'a> {
             }
             object.append(&bytes)?;
         }
-        Ok(object.finish()?)
+        Ok(self.node.runtime.adopt_object(&name.topic, object)?)
     }
 }
 
