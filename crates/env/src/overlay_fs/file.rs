@@ -143,6 +143,17 @@ impl File for OverlayFile {
         }
     }
 
+    fn may_have_data(&self, offset: u64) -> io::Result<bool> {
+        let changes = self.changes.lock();
+        if changes.pages.range(offset / PAGE_BYTES..).next().is_some() {
+            return Ok(true);
+        }
+        match &self.below {
+            Some(below) if offset < changes.cut => below.may_have_data(offset),
+            _ => Ok(false),
+        }
+    }
+
     fn zero_range(&self, offset: u64, len: u64) -> io::Result<()> {
         let mut changes = self.changes.lock();
         if offset.saturating_add(len) >= changes.len {

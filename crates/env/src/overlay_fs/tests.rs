@@ -96,3 +96,16 @@ fn what_is_written_over_itself_is_not_kept() {
     below.corrupt(Path::new("/store/log"), 5_000, 1).unwrap();
     assert_eq!(overlay.read(Path::new("/store/log"), 10_000).unwrap()[5_000], 6, "a copy is read");
 }
+
+#[test]
+fn a_hole_below_is_known_until_it_is_written_to() {
+    let (below, path) = (below(), Path::new("/store/log"));
+    below.open(path, OpenMode::ReadWrite).unwrap().set_len(100_000).unwrap();
+    let log = OverlayFs::new(Arc::new(below)).open(path, OpenMode::ReadWrite).unwrap();
+    let has_data = || [9_999, 50_000, 70_000].map(|offset| log.may_have_data(offset).unwrap());
+    assert_eq!(has_data(), [true, false, false]);
+    log.write_all_at(&[1], 50_000).unwrap();
+    assert_eq!(has_data(), [true, true, false]);
+    log.zero_range(0, 100_000).unwrap();
+    assert_eq!(has_data(), [false; 3]);
+}
