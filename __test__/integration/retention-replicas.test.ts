@@ -1,6 +1,7 @@
 /** Retention and purges in a cluster: on slaves, after a failover, and on replicas that lack the archive. */
 import assert from 'node:assert/strict'
-import { rmSync } from 'node:fs'
+import { mkdirSync, rmSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Admin, type Cluster, type ClusterNode, startCluster } from '../../ts/index.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
@@ -82,5 +83,40 @@ describe('retention in a cluster', { concurrency: true }, () => {
     assert.deepEqual(await readAt(emptied), ['a', 'b', 'c'])
     assert.equal((await admin.messages.findByKey('Audit', 'b')).length, 1)
     assert.equal((await sendNamed(producer, 'Audit', ['d']))[0]!.queueOffset.toNumber(), 3)
+  })
+
+  const skip = process.platform === 'win32' && 'needs a symbolic link'
+  it('keeps a replica that missed a longer retention out of sync until it has the archive', { skip }, async () => {
+    const events: string[] = []
+    await using cluster = await startCluster({ config: SHORT_LOG, onEvent: line => events.push(line) })
+    await using admin = await startAdmin(cluster)
+    await using producer = await startProducer(cluster, { onError, sendMsgTimeout: 20_000 })
+    await createTopic(admin, 'Audit', DAY_MS)
+    await sendNamed(producer, 'Audit', ['a'])
+    await fillLogFile(producer)
+    const isArchived = (): boolean => cluster.nodes.every(node => Number(filesIn(node.dataDir, 'commitlog')[0]) > 0)
+    await until('retention has run', isArchived, { timeoutMs: 120_000, everyMs: 500 })
+    const master = await cluster.master()
+    const replica = cluster.nodes.find(node => node !== master)!
+    const isInSync = async (): Promise<boolean> => {
+      const { replicas } = await admin.replicas.get(cluster.brokerNames[0]!)
+      return replicas.find(({ address }) => address === replica.brokerAddress)!.inSync
+    }
+    await replica.stop()
+    await until('it has left the in-sync set', async () => !(await isInSync()))
+    await admin.topics.update('Audit', { retentionMs: 90 * DAY_MS })
+    // As if it had applied the former retention. A link to nowhere holds the copy up, as a large archive would.
+    const [archive, target] = [join(replica.dataDir, 'archive'), join(replica.dataDir, 'mounted')]
+    rmSync(archive, { recursive: true })
+    symlinkSync(target, archive)
+    await replica.restart()
+    await until('the copy is reported as stalled', () => events.some(line => line.includes('archive replication')))
+    assert.equal(await isInSync(), false)
+    await sendNamed(producer, 'Audit', ['b'])
+
+    mkdirSync(target)
+    await cluster.ready()
+    await admin.replicas.handOver(cluster.brokerNames[0]!, { to: replica.brokerAddress })
+    assert.deepEqual(await bodiesOf(admin, 'Audit'), ['a', 'b'])
   })
 })
