@@ -9,7 +9,7 @@ import type { TopicRouteData } from '../route/topic-route-data.js'
 import type { ClientInstance, ProducerInner } from './client-instance.js'
 import { RETRY_INTERVAL_MS, RETRY_RESPONSE_CODES, isRetryable, mayHaveArrived } from './retry-rule.js'
 import { ServiceState } from './service-state.js'
-import { DEFAULT_TOPIC } from '../message/topics.js'
+import { DEFAULT_TOPIC, RETRY_PREFIX } from '../message/topics.js'
 import { timers } from '../timers.js'
 import { compressBodyAsync } from '../message/compression-queue.js'
 import {
@@ -123,7 +123,9 @@ export class InnerProducer implements ProducerInner {
   async #find(topic: string): Promise<TopicPublishInfo> {
     const known = this.#topics.get(topic)
     if (known?.ok === true) return known
-    const template = { createTopicKey: DEFAULT_TOPIC, defaultTopicQueueNums: DEFAULT_TOPIC_QUEUE_NUMS }
+    // A heartbeat creates a retry topic with one queue, a moment before it has a route.
+    const defaultTopicQueueNums = topic.startsWith(RETRY_PREFIX) ? 1 : DEFAULT_TOPIC_QUEUE_NUMS
+    const template = { createTopicKey: DEFAULT_TOPIC, defaultTopicQueueNums }
     const route =
       (await this.#instance.updateTopicRoute(topic)) ?? (await this.#instance.updateTopicRoute(topic, template))
     const info = route === undefined ? undefined : new TopicPublishInfo(topic, route)

@@ -24,3 +24,16 @@ it('what consumers send themselves waits for a broker that is gone, and counts o
   assert.equal(remoting.requestsOf(RequestCode.SEND_MESSAGE_V2).length, sent + 3)
   await instance.shutdownIfUnused()
 })
+
+it('a retry topic whose route has not arrived yet gets copies only in its first queue', async () => {
+  const remoting = new FakeRemoting()
+  remoting.route({ TBW102: { a: 8 } })
+  const config = readOptions('X', CLIENT_OPTIONS, { namesrvAddr: '127.0.0.1:9876' })
+  const instance = registryOf(remoting).getOrCreate(config, true)
+  await instance.start()
+  const fields = { sysFlag: 0, flag: 0, bornTimestampMs: 0, properties: '', body: Buffer.from('b'), reconsumeTimes: 1 }
+  for (let sent = 0; sent < 4; sent++) await instance.innerProducer.send('%RETRY%g', fields, 16)
+  await instance.shutdownIfUnused()
+  const queueIds = remoting.requestsOf(RequestCode.SEND_MESSAGE_V2).map(({ extFields }) => Number(extFields['e']))
+  assert.deepEqual(queueIds, [0, 0, 0, 0])
+})
