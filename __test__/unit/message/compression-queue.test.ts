@@ -30,3 +30,11 @@ describe('bodies that wait for compression', () => {
     await Promise.all(all)
   })
 })
+
+it('a running compression does not read a buffer that an aborted send has given back', async () => {
+  const body = randomBytes(4 * 1024 * 1024)
+  const expected = compressBody('ZLIB', body, 5)
+  const running = compressBodyAsync('ZLIB', body, 5)
+  body.fill(0)
+  assert.ok((await running).equals(expected))
+})
