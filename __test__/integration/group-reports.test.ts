@@ -90,6 +90,7 @@ describe('reports on a group', () => {
     await until('a retry is pending', () => tracked('RETRYING'))
     clock.advance('11s')
     await until('it is a dead letter', () => tracked('DEAD_LETTER'))
+    await until('the dead letters have a route', () => admin.topics.route('%DLQ%Failing'))
     assert.match(await output(`messages show -t Failing ${offsetMsgId}`), /^Failing +DEAD_LETTER RECONSUME_LATER/m)
     assert.match(await output('lag'), /^group Failing: 1 dead letter$/m)
     assert.match(

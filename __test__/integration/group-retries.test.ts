@@ -114,6 +114,7 @@ describe('retries follow a group', { concurrency: true }, () => {
       await using failing = await setup.join('g', 'T', '*', { retry: { attempts: 1 } })
       await failing.nack(await next(failing))
     }
+    await until('the dead letters have a route', () => setup.admin.topics.route('%DLQ%g'))
     assert.equal(await setup.admin.messages.replay('g', { onlyGroup: true }), 1)
     assert.equal(await setup.lagOf('g'), 1)
     using client = new GrpcClient(setup.server.grpcAddress!)
@@ -141,11 +142,8 @@ it('retries have the permissions of their group and of their topic', async () =>
     await hr.nack(await next(hr), { delayMs: 0 })
     await hr.nack(await next(hr), { delayMs: 3_600_000 })
   }
-  const queue = new MessageQueue(
-    '%RETRY%hr_Payroll',
-    (await admin.topics.route('Payroll')).brokerDatas[0]!.brokerName,
-    0
-  )
+  const { brokerDatas } = await until('the retries have a route', () => admin.topics.route('%RETRY%hr_Payroll'))
+  const queue = new MessageQueue('%RETRY%hr_Payroll', brokerDatas[0]!.brokerName, 0)
   const read = async () => {
     for await (const { body } of reader.messages.read(queue.topic)) return String(body)
     return undefined
@@ -171,6 +169,7 @@ for (const consumeMode of ['PULL', 'POP'] as const) {
     await using member = await TestConsumer.start(setup.server, options)
     await member.untilReceived(2)
     assert.deepEqual(member.bodies.toSorted(), ['0', '2'])
+    await until('the dead letters have a route', () => setup.admin.topics.route('%DLQ%g'))
     assert.equal(String((await setup.admin.messages.read('%DLQ%g').next()).value?.body), '1')
   })
 }
