@@ -88,6 +88,22 @@ describe('lite topics', () => {
     )
   })
 
+  it('follow() notices a topic that is recreated and refilled while the loop is busy', async () => {
+    await using t = await setUp(server, 'NORMAL')
+    const { topic } = t.at
+    const send = (body: string) => t.producer.send({ topic, body }, queues => queues[0]!, undefined)
+    await send('old')
+    const read = []
+    for await (const { body } of follow({ ...t.at, onError() {}, signal: AbortSignal.timeout(60_000) })) {
+      read.push(String(body))
+      if (read.includes('b')) break
+      if (read.length > 1) continue
+      await t.admin.topics.delete(topic)
+      for (const next of 'ab') await send(next)
+    }
+    assert.deepEqual(read, ['old', 'a', 'b'])
+  })
+
   it('follow() notices a recreated topic at a cursor that is after filtered messages', async () => {
     await using t = await setUp(server, 'NORMAL')
     const { topic } = t.at

@@ -7,6 +7,7 @@ import { viewRecords } from '../../message/message-ext.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { isReadable } from '../../message/sys-flag.js'
 import { ResponseCode } from '../../remoting/request-code.js'
+import { isLogical } from '../../route/logical-queues.js'
 import { timers } from '../../timers.js'
 import { decompressionError } from '../member/typed-arrivals.js'
 import { MessagesExpiredError } from '../queues/expired-error.js'
@@ -84,7 +85,8 @@ export class Lane {
     if (isStale && !brokerChecks) await this.#check(source)
     const known = this.#position
     const offset = known?.offset ?? (await this.#start(source))
-    const after = liteTopic === undefined ? undefined : this.#after
+    // The last message of a logical queue may be from another broker's log.
+    const after = isLogical(this.mq.brokerName) ? undefined : this.#after
     const result = await reads.read(source, { offset, count: BATCH_SIZE, holds, filter, after })
     const hadAll = this.isAtEnd && !isStale
     this.#checkedMs = timers.now()

@@ -27,7 +27,7 @@ export interface ReadRequest {
   /** Whether the broker may wait for a message. */
   readonly holds?: boolean
   readonly filter?: SubscriptionData | undefined
-  /** The commit log offset of the last message read from the lite topic. */
+  /** The commit log offset of the last message read. This package's broker notices by it that the offsets have begun again. */
   readonly after?: number | undefined
 }
 

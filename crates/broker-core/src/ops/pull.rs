@@ -163,6 +163,10 @@ pub(super) fn read_queue(
         records.clear();
         result.next_begin_offset = reset.offset;
         (response_code::PULL_OFFSET_MOVED, "OFFSET_RESET")
+    } else if offset > result.min_offset && asked.after.is_some_and(|after| core.store.is_deleted(topic, after)) {
+        records.clear();
+        result.next_begin_offset = result.min_offset;
+        (response_code::PULL_OFFSET_MOVED, "OFFSET_RESET")
     } else {
         screen(core, &*pull.channel, (group, topic), (records, 0), &mut result)?;
         // A pull of at most one byte is a consumer's probe for resets and consumes nothing.

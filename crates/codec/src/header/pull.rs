@@ -57,7 +57,7 @@ headers! {
         proxy_froward_client_id: Option<Cow<'a, str>> = "proxyFrowardClientId",
         /// The generation under which the member reads the queue. An extension that Apache's broker ignores.
         generation: Option<i64> = "generation",
-        /// The commit log offset of the last message that the reader of a lite topic has got. An extension too.
+        /// The commit log offset of the last message that a reader without a group has got. An extension too.
         after: Option<i64> = "after",
     }
 
