@@ -463,6 +463,19 @@ describe('the group', () => {
     await consumer.shutdown()
   })
 
+  it('finds its retry topic on a broker that registers it after another', async t => {
+    const fixture = setUp(t)
+    const { remoting, consumer } = fixture
+    remoting.route({ T: { a: 1, b: 1 }, '%RETRY%cg': { a: 1 } })
+    await pulling(fixture, t)
+    remoting.route({ T: { a: 1, b: 1 }, '%RETRY%cg': { a: 1, b: 1 } })
+    await tick(t, 1000)
+    await tick(t, 1000)
+    const retryQueues = consumer.assignedMessageQueues.filter(mq => mq.topic === '%RETRY%cg')
+    await consumer.shutdown()
+    assert.equal(retryQueues.length, 2)
+  })
+
   it('hears of new and of dropped subscriptions while running', async t => {
     const fixture = setUp(t)
     const { remoting, consumer } = fixture

@@ -8,8 +8,8 @@ import { BrokerError, toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { compareMessageQueues, compareText } from '../../message/message-queue.js'
 import { ResponseCode } from '../../remoting/request-code.js'
-import type { TopicRouteData } from '../../route/topic-route-data.js'
-import { subscribeQueues } from '../../route/topic-route-data.js'
+import type { BrokerData, TopicRouteData } from '../../route/topic-route-data.js'
+import { MASTER_ID, subscribeQueues } from '../../route/topic-route-data.js'
 import type { Assignment } from '../queues/assignment.js'
 import type { MemberConfig } from '../config/options.js'
 import { ReturningMembers } from './returning-members.js'
@@ -54,7 +54,7 @@ export class Rebalance {
     this.#assignment = assignment
     this.#report = report
     this.#search = new TopicSearch(
-      () => [...subscriptions.current.keys()].filter(topic => !this.#queues.has(topic)),
+      () => [...subscriptions.current.keys()].filter(topic => this.#awaitsRoute(topic)),
       topic => instance.updateTopicRoute(topic),
       report
     )
@@ -121,6 +121,17 @@ export class Rebalance {
   close(): void {
     this.#search.stop()
     this.#subscriptionWatch.stop()
+  }
+
+  /** Each master that the group reads from creates the retry topic, and registers it in its own time. */
+  #awaitsRoute(topic: string): boolean {
+    if (!this.#queues.has(topic)) return true
+    if (topic !== retryTopicOf(this.#config.consumerGroup)) return false
+    const brokersOf = (name: string): readonly BrokerData[] => this.#instance.routes.get(name)?.brokerDatas ?? []
+    const registered = new Set(brokersOf(topic).map(({ brokerName }) => brokerName))
+    return [...this.#queues.keys()]
+      .flatMap(brokersOf)
+      .some(({ brokerName, brokerAddrs }) => brokerAddrs.has(MASTER_ID) && !registered.has(brokerName))
   }
 
   async #rebalanceByTopic(topic: string, known: MembersByBroker): Promise<boolean> {

@@ -17,7 +17,7 @@ export class TopicSearch {
   readonly #pause = new Backoff(50, 1_000)
 
   /**
-   * @param missing the topics that have no route
+   * @param missing the topics that have no route, or only a part of it
    * @param look looks up a topic's route and notifies the clients that need it
    */
   constructor(missing: () => readonly string[], look: (topic: string) => Promise<unknown>, report: ErrorReporter) {
