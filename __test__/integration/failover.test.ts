@@ -52,6 +52,26 @@ test('no send fails and no message is lost when the master hands over, stops or 
   assert.match(await run('doctor'), /0 B behind its master.*all 3 replicas of broker broker-a are in sync/s)
 })
 
+test('Admin leaves a name server that is cut off from the cluster', async () => {
+  await using cluster = await startCluster()
+  let nameServer: string | undefined
+  const rpcHook = { doBeforeRequest: (address: string) => void (nameServer ??= address), doAfterResponse() {} }
+  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, rpcHook, onError })
+  await admin.start()
+  await admin.topics.create(topic)
+  await using producer = await startProducer(cluster, { sendMsgTimeout: 20_000, onError })
+  await producer.send({ topic, body: 'before' })
+  cluster.nodes.find(node => node.nameServerAddress === nameServer)!.isolate()
+  await producer.send({ topic, body: 'after' })
+  await cluster.ready()
+  await until('that name server names no master', async () => {
+    const view = (await admin.nameServers.brokers()).get(nameServer!)!
+    return 'length' in view && !view[0]!.brokerAddrs.has(0)
+  })
+  await admin.topics.update(topic, { writeQueueNums: 2 })
+  assert.equal((await admin.topics.config(topic, 'broker-a')).writeQueueNums, 2)
+})
+
 test('a list of peers that cannot form a cluster is refused', async () => {
   const peers = ['127.0.0.1:1', '127.0.0.1:2', '127.0.0.1:3']
   await assert.rejects(startServer({ peers: peers.slice(1) }), /at least 3/)

@@ -141,7 +141,10 @@ export class AdminRequests {
 
   /** All brokers, with the addresses of masters and slaves. */
   async allBrokers(options: AdminCallOptions): Promise<BrokerData[]> {
-    return parseClusterInfo((await this.invokeNameServer(RequestCode.GET_BROKER_CLUSTER_INFO, {}, options)).body)
+    const lookUp = async (): Promise<BrokerData[]> =>
+      parseClusterInfo((await this.invokeNameServer(RequestCode.GET_BROKER_CLUSTER_INFO, {}, options)).body)
+    const brokers = await lookUp()
+    return (await this.instance.masters.findBetterNameServer(brokers, this.limits(options))) ? lookUp() : brokers
   }
 
   /**
@@ -233,7 +236,12 @@ export class AdminRequests {
 
   /** @throws RouteError when no name server knows the topic */
   async route(topic: string, options: AdminCallOptions): Promise<TopicRouteData> {
-    const route = await this.instance.nameServerApi.getTopicRoute(topic, this.limits(options))
+    const { nameServerApi, masters } = this.instance
+    const limits = this.limits(options)
+    let route = await nameServerApi.getTopicRoute(topic, limits)
+    if (await masters.findBetterNameServer(route?.brokerDatas ?? [], limits)) {
+      route = await nameServerApi.getTopicRoute(topic, limits)
+    }
     if (route !== undefined) return route
     throw new RouteError(`topic ${topic} does not exist: the name servers have no route for it`, {
       clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION

@@ -2,6 +2,7 @@ import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { BrokerData, TopicRouteData } from '../route/topic-route-data.js'
 import { MASTER_ID, parseMemberGroup } from '../route/topic-route-data.js'
 import { timers } from '../timers.js'
+import type { WaitOptions } from './name-server-api.js'
 import type { NameServers } from './name-servers.js'
 import type { Remoting } from './remoting.js'
 
@@ -75,6 +76,23 @@ export class MasterWatch {
     }
   }
 
+  /**
+   * If one of these brokers has no master, turns to a name server that knows an elected one: the current server may be cut off from
+   * the cluster. Resolves with whether it did.
+   */
+  async findBetterNameServer(brokers: readonly BrokerData[], limits: WaitOptions): Promise<boolean> {
+    const { nameServers } = this.#context
+    const broker = brokers.find(each => masterOf(each) === undefined)
+    if (broker === undefined || nameServers.addresses.length < 2) return false
+    const claims = nameServers.addresses.map(async address =>
+      (await this.#fetch(address, broker, limits))?.epoch ? address : Promise.reject()
+    )
+    // The caller reports the missing master.
+    const better = await Promise.any(claims).catch(() => undefined)
+    if (better !== undefined) nameServers.prefer(better)
+    return better !== undefined
+  }
+
   stop(): void {
     this.#isStopped = true
     for (const { timer } of this.#groups.values()) timers.clearTimeout(timer)
@@ -128,10 +146,11 @@ export class MasterWatch {
     else if (!this.#isStopped) this.#update(group, address, view)
   }
 
-  async #fetch(address: string, { cluster, brokerName }: BrokerData): Promise<View | undefined> {
+  async #fetch(address: string, { cluster, brokerName }: BrokerData, limits?: WaitOptions): Promise<View | undefined> {
     const request = { code: RequestCode.GET_BROKER_MEMBER_GROUP, extFields: { clusterName: cluster, brokerName } }
     const { code, extFields, body } = await this.#context.remoting.invoke(address, request, {
-      timeoutMs: POLL_TIMEOUT_MS
+      timeoutMs: Math.min(POLL_TIMEOUT_MS, limits?.timeoutMs ?? Infinity),
+      signal: limits?.signal
     })
     if (code !== ResponseCode.SUCCESS) return undefined
     return { broker: parseMemberGroup(body), epoch: Number(extFields['masterEpoch']) || 0 }
