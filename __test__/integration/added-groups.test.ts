@@ -132,6 +132,10 @@ test('a group without a master catches up with creations and deletions, and dela
     PATIENT
   )
   await ready(0)
+  await until('the route names it', async () => {
+    const { brokerDatas } = await admin.topics.route('Kept')
+    return brokerDatas.some(({ brokerAddrs }) => brokerAddrs.get(0) === servers[2]!.brokerAddress)
+  })
   await assert.rejects(admin.topics.stats('Kept'), /broker-c has no master/)
 
   await admin.topics.delete('Deleted')
