@@ -11,6 +11,7 @@ import { numbered, startProducer } from './helpers/clients.js'
 import { DAY_MS, SHORT_LOG, bodiesOf, createTopic, filesIn, fillLogFile, sendNamed } from './helpers/retention.js'
 
 const onError = (): void => undefined
+const hasDeletedLog = ({ dataDir }: ClusterNode): boolean => Number(filesIn(dataDir, 'commitlog')[0]) > 0
 
 async function startAdmin(cluster: Cluster): Promise<Admin> {
   const admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
@@ -85,6 +86,33 @@ describe('retention in a cluster', { concurrency: true }, () => {
     assert.equal((await sendNamed(producer, 'Audit', ['d']))[0]!.queueOffset.toNumber(), 3)
   })
 
+  for (const role of ['slave', 'master']) {
+    it(`keeps the log of a ${role} that is cut off while a retention is raised`, async () => {
+      await using cluster = await startCluster({ config: SHORT_LOG })
+      await using producer = await startProducer(cluster, { onError, sendMsgTimeout: 20_000 })
+      await sendNamed(producer, 'Audit', ['a'])
+      await fillLogFile(producer)
+      const master = await cluster.master()
+      const away = cluster.nodes.find(node => (node === master) === (role === 'master'))!
+      away.isolate()
+      await fillLogFile(producer)
+      await cluster.ready()
+      await using admin = await startAdmin(cluster)
+      await until('it is raised', () => admin.topics.update('Audit', { retentionMs: DAY_MS }).then(() => true))
+      // This one deletes its first file later than the isolated node would.
+      const later = cluster.nodes.find(node => node !== away)!
+      await later.restart()
+      await until('retention has run', () => hasDeletedLog(later), { timeoutMs: 120_000, everyMs: 500 })
+      assert.equal(hasDeletedLog(away), false)
+      away.reconnect()
+      await cluster.ready()
+      await until('it deletes again', () => hasDeletedLog(away))
+      await admin.replicas.handOver(cluster.brokerNames[0]!, { to: away.brokerAddress })
+      assert.equal(await cluster.master(), away)
+      assert.deepEqual(await bodiesOf(admin, 'Audit'), ['a'])
+    })
+  }
+
   const skip = process.platform === 'win32' && 'needs a symbolic link'
   it('keeps a replica that missed a longer retention out of sync until it has the archive', { skip }, async () => {
     const events: string[] = []
@@ -94,8 +122,7 @@ describe('retention in a cluster', { concurrency: true }, () => {
     await createTopic(admin, 'Audit', DAY_MS)
     await sendNamed(producer, 'Audit', ['a'])
     await fillLogFile(producer)
-    const isArchived = (): boolean => cluster.nodes.every(node => Number(filesIn(node.dataDir, 'commitlog')[0]) > 0)
-    await until('retention has run', isArchived, { timeoutMs: 120_000, everyMs: 500 })
+    await until('retention has run', () => cluster.nodes.every(hasDeletedLog), { timeoutMs: 120_000, everyMs: 500 })
     const master = await cluster.master()
     const replica = cluster.nodes.find(node => node !== master)!
     const isInSync = async (): Promise<boolean> => {
@@ -117,6 +144,7 @@ describe('retention in a cluster', { concurrency: true }, () => {
     mkdirSync(target)
     await cluster.ready()
     await admin.replicas.handOver(cluster.brokerNames[0]!, { to: replica.brokerAddress })
+    assert.equal(await cluster.master(), replica)
     assert.deepEqual(await bodiesOf(admin, 'Audit'), ['a', 'b'])
   })
 })

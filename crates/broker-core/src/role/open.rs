@@ -186,6 +186,10 @@ fn guard_waiting_messages(writer: &Arc<Writer>, timers: Option<&Arc<Mutex<Timers
     let checkpoints = Arc::downgrade(checkpoints);
     writer.store.set_retention_guard(move |end| {
         let Some((writer, checkpoints)) = weak_writer.upgrade().zip(checkpoints.upgrade()) else { return Ok(true) };
+        // A retention may have been raised meanwhile, and the master can give records back only once it has archived them.
+        if writer.replicas.is_cut_off() && writer.store.writable().is_ok() && !writer.store.lacks_space()? {
+            return Ok(true);
+        }
         if writer.lite.needs_log_before(end)
             || change_log::is_unsaved_before(&writer.store, &writer.meta, end)?
             || delay_levels::waits_before(&writer, end)?

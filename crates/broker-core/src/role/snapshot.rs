@@ -105,8 +105,9 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Reads a master's progress.
-    pub fn of(Core { store, meta, .. }: &Core, with_queue_ends: bool) -> Self {
+    /// Reads a master's progress for a slave. On an idle link these requests are the most frequent contact.
+    pub fn of(Core { store, meta, writer, .. }: &Core, with_queue_ends: bool) -> Self {
+        writer.replicas.note_contact();
         // First: the slave replays the change log from their position over all of this.
         let offsets = meta.offsets.tables();
         let queues = if with_queue_ends { store.queues() } else { Vec::new() };

@@ -86,6 +86,11 @@ impl Leadership {
         self.acks_alone_at_first && self.set.as_ref().is_some_and(|set| set.agreed.awaits_first_copy)
     }
 
+    /// Whether another replica could be elected.
+    pub(super) fn may_be_replaced(&self) -> bool {
+        self.set.as_ref().is_some_and(|set| set.awaited().next().is_some() || !set.agreed.eligible.is_empty())
+    }
+
     /// Adds a link, which replaces those of the same broker id.
     pub fn open_link(&mut self, key: u64, mut link: Link, at: Moment) {
         link.lag(at.end, at.now);

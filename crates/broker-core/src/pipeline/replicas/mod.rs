@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
+use std::time::Instant;
 
 use parking_lot::{Mutex, MutexGuard};
 use rocketmq_codec::body::SyncStateSet;
@@ -62,6 +63,8 @@ pub struct Replicas {
     are_too_few: AtomicBool,
     /// Where the last write that failed would have ended.
     unreached_end: AtomicI64,
+    /// Real time, because a jump of a virtual clock starts retention and would also end the contact.
+    last_contact: Mutex<Option<Instant>>,
     state: Mutex<State>,
 }
 
@@ -85,7 +88,7 @@ impl Replicas {
         if config.controller_mode {
             waiters.set_confirmed(0);
         }
-        let (changed, review, upstream, term, are_too_few, unreached_end, state) = Default::default();
+        let (changed, review, upstream, term, are_too_few, unreached_end, last_contact, state) = Default::default();
         Self {
             changed,
             review,
@@ -99,6 +102,7 @@ impl Replicas {
             term,
             are_too_few,
             unreached_end,
+            last_contact,
             state,
         }
     }
@@ -112,6 +116,18 @@ impl Replicas {
 
     pub(crate) fn is_leading(&self) -> bool {
         self.state.lock().leadership.is_some()
+    }
+
+    /// Records that this master has heard from a slave, or this slave from the master whose tables it follows.
+    pub fn note_contact(&self) {
+        *self.last_contact.lock() = Some(Instant::now());
+    }
+
+    /// Whether it has had no contact for so long that the others may have confirmed changes without it.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.config.controller_mode
+            && self.state.lock().leadership.as_ref().is_none_or(Leadership::may_be_replaced)
+            && self.last_contact.lock().is_none_or(|at| at.elapsed() > self.config.max_lag)
     }
 
     /// See [`Leadership::acks_alone`].
@@ -281,6 +297,7 @@ impl LinkHandle {
     /// Records the slave's report that it has the log up to `position`.
     pub fn acked(&self, position: i64) -> Result<(), &'static str> {
         let replicas = &*self.replicas;
+        replicas.note_contact();
         if replicas.change(|leadership| leadership.acked(self.key, position, replicas.moment())).ok_or(REPLACED)?? {
             replicas.review.notify_one();
         }

@@ -66,6 +66,7 @@ async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>
     let log = async {
         loop {
             tables.follow(receiver.append()?).await?;
+            node.core.writer.replicas.note_contact();
             if lite.follow().await? & archive.allows_reports() && receiver.report()? {
                 retry.succeeded();
             }
