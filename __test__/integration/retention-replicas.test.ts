@@ -88,7 +88,8 @@ describe('retention in a cluster', { concurrency: true }, () => {
 
   for (const role of ['slave', 'master']) {
     it(`keeps the log of a ${role} that is cut off while a retention is raised`, async () => {
-      await using cluster = await startCluster({ config: SHORT_LOG })
+      // The silent link is still open when the first file is due.
+      await using cluster = await startCluster({ config: { ...SHORT_LOG, haHousekeepingInterval: 90_000 } })
       await using producer = await startProducer(cluster, { onError, sendMsgTimeout: 20_000 })
       await sendNamed(producer, 'Audit', ['a'])
       await fillLogFile(producer)
@@ -100,7 +101,7 @@ describe('retention in a cluster', { concurrency: true }, () => {
       await using admin = await startAdmin(cluster)
       await until('it is raised', () => admin.topics.update('Audit', { retentionMs: DAY_MS }).then(() => true))
       // This one deletes its first file later than the isolated node would.
-      const later = cluster.nodes.find(node => node !== away)!
+      const later = cluster.nodes.find(node => node !== away && node !== master)!
       await later.restart()
       await until('retention has run', () => hasDeletedLog(later), { timeoutMs: 120_000, everyMs: 500 })
       assert.equal(hasDeletedLog(away), false)

@@ -63,8 +63,9 @@ pub struct Replicas {
     are_too_few: AtomicBool,
     /// Where the last write that failed would have ended.
     unreached_end: AtomicI64,
-    /// Real time, because a jump of a virtual clock starts retention and would also end the contact.
-    last_contact: Mutex<Option<Instant>>,
+    /// When the contact with the others began, and when they were last heard. Real time, because a jump of a virtual clock starts
+    /// retention and would also end the contact.
+    contact: Mutex<Option<(Instant, Instant)>>,
     state: Mutex<State>,
 }
 
@@ -88,7 +89,7 @@ impl Replicas {
         if config.controller_mode {
             waiters.set_confirmed(0);
         }
-        let (changed, review, upstream, term, are_too_few, unreached_end, last_contact, state) = Default::default();
+        let (changed, review, upstream, term, are_too_few, unreached_end, contact, state) = Default::default();
         Self {
             changed,
             review,
@@ -102,7 +103,7 @@ impl Replicas {
             term,
             are_too_few,
             unreached_end,
-            last_contact,
+            contact,
             state,
         }
     }
@@ -120,14 +121,18 @@ impl Replicas {
 
     /// Records that this master has heard from a slave, or this slave from the master whose tables it follows.
     pub fn note_contact(&self) {
-        *self.last_contact.lock() = Some(Instant::now());
+        let (mut contact, now) = (self.contact.lock(), Instant::now());
+        let unbroken = contact.filter(|(_, last)| now - *last <= self.config.max_lag);
+        *contact = Some((unbroken.map_or(now, |(since, _)| since), now));
     }
 
-    /// Whether it has had no contact for so long that the others may have confirmed changes without it.
+    /// Whether it has had no contact for so long that the others may have confirmed changes without it. A new contact has to last
+    /// as long, because what arrives first after a partition may have been sent before it.
     pub(crate) fn is_cut_off(&self) -> bool {
+        let max_lag = self.config.max_lag;
         self.config.controller_mode
             && self.state.lock().leadership.as_ref().is_none_or(Leadership::may_be_replaced)
-            && self.last_contact.lock().is_none_or(|at| at.elapsed() > self.config.max_lag)
+            && self.contact.lock().is_none_or(|(since, last)| last.elapsed() > max_lag || last - since < max_lag)
     }
 
     /// See [`Leadership::acks_alone`].

@@ -156,7 +156,10 @@ impl<'a> TableCopy<'a> {
             let progress =
                 if api.has_change_log { api.snapshot("progress").await? } else { poll_progress(api).await? };
             note_upstream(self.node, &progress);
-            core.writer.replicas.note_contact();
+            // Changes come with the log, whose link can be silent while this port responds.
+            if progress.log_end <= core.store.max_physical_offset() {
+                core.writer.replicas.note_contact();
+            }
             // As far as the log goes, so that a slave that catches up serves nothing that was purged.
             progress.cutoffs.iter().try_for_each(|cutoffs| core.store.raise_cutoffs(cutoffs))?;
             // Keep an older snapshot, or a slave that always lags would never reach any.
