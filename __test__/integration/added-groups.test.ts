@@ -41,6 +41,17 @@ async function nodes(t: TestContext, replicaGroups: number, options: ServerOptio
   return { network, servers, admin, start, ready }
 }
 
+/** A new master registers with the name servers a moment after its election. */
+async function untilRouted(admin: Admin): Promise<void> {
+  await until('all name servers have the elected masters', async () => {
+    const groups = (await admin.replicas.list()).filter(({ master }) => master?.alive)
+    const views = [...(await admin.nameServers.brokers()).values()]
+    return groups.every(({ master }) =>
+      views.every(view => 'length' in view && view.some(({ brokerAddrs }) => brokerAddrs.get(0) === master!.address))
+    )
+  })
+}
+
 test('a rolling restart adds groups, which get the topics, consumer groups and users', async t => {
   const root = { accessKey: 'admin', secretKey: 'of the administrator' }
   const secured = { auth: { admin: root }, nameServerCredentials: { accessKey: 'nodes', secretKey: 'shared' } }
@@ -71,6 +82,7 @@ test('a rolling restart adds groups, which get the topics, consumer groups and u
     PATIENT
   )
   await until('the masters are spread', async () => (await admin.replicas.balance()).length === 0, PATIENT)
+  await untilRouted(admin)
 
   // One master after the other, as mqadmin does.
   for (const broker of GROUPS.toReversed())
@@ -105,6 +117,7 @@ test('a group without a master catches up with creations and deletions, and dela
   const { network, servers, admin, start, ready } = await nodes(t, 3)
   await until('the masters are spread', async () => (await admin.replicas.balance()).length === 0, PATIENT)
   await ready(0)
+  await untilRouted(admin)
   for (const topic of ['Deleted', 'Recreated', 'Kept']) {
     await admin.topics.create(topic, ONE_QUEUE)
     await using producer = await startProducer(network)
@@ -132,10 +145,7 @@ test('a group without a master catches up with creations and deletions, and dela
     PATIENT
   )
   await ready(0)
-  await until('the route names it', async () => {
-    const { brokerDatas } = await admin.topics.route('Kept')
-    return brokerDatas.some(({ brokerAddrs }) => brokerAddrs.get(0) === servers[2]!.brokerAddress)
-  })
+  await untilRouted(admin)
   await assert.rejects(admin.topics.stats('Kept'), /broker-c has no master/)
 
   await admin.topics.delete('Deleted')
