@@ -10,6 +10,8 @@ mod fault_fs;
 mod file_pool;
 mod fs;
 mod host;
+#[cfg(debug_assertions)]
+mod lateness;
 mod open_files;
 mod os_fs;
 #[cfg(target_os = "linux")]
@@ -35,6 +37,8 @@ pub use fault_fs::{Fault, FaultFs, Operation};
 pub use file_pool::FilePool;
 pub use fs::{DirEntry, DiskSpace, DriveId, File, Fs, Map, Metadata, OpenMode, WriteMap, is_out_of_space};
 pub use host::{host_name, physical_memory_bytes};
+#[cfg(debug_assertions)]
+pub use lateness::lateness;
 pub use open_files::{explain_open, open_file_limit, open_files_of_pool, takes_a_file};
 pub use os_fs::OsFs;
 pub use overlay_fs::OverlayFs;

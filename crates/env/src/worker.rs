@@ -33,12 +33,16 @@ impl Worker {
         let stop = Arc::clone(&stopping);
         let (mut rest_from, mut pause) = (parker.uptime(), first);
         let thread = thread::Builder::new().name(name.to_owned()).spawn(move || {
+            #[cfg(debug_assertions)]
+            let mut late = crate::lateness::LateWake::default();
             loop {
                 if pause == Duration::MAX {
                     parker.park();
                 } else {
                     parker.park_until(rest_from.saturating_add(pause));
                 }
+                #[cfg(debug_assertions)]
+                late.delay();
                 // Read before the work, so that the last run covers everything before the stop.
                 let is_last = stop.load(Ordering::Acquire);
                 rest_from = parker.uptime();
