@@ -34,7 +34,9 @@ function explanation(reasons) {
 }
 
 try {
-  module.exports = require('../native.js')
+  // Set by `npm test`. The variable of napi-rs would also replace the addons of other packages.
+  const testAddon = process.env.ROCKETMQ_TEST_ADDON
+  module.exports = testAddon ? module.require(testAddon) : require('../native.js')
 } catch (cause) {
   throw new Error(explanation(reasonsOf(cause)), { cause })
 }

@@ -51,9 +51,7 @@ jobs:
           node-version: ${{ matrix.node }}
           cache: npm
       - run: npm ci
-      - run: npm run build
-      - run: npm run build:test
-      - run: node scripts/test.mjs build/__test__/unit build/__test__/integration
+      - run: npm run test:ts
         env:
           REQUIRE_BROWSER: '1'
 

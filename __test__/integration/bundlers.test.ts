@@ -1,13 +1,14 @@
 /** An application that is bundled with this package. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { type BuildOptions, build } from 'esbuild'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { repositoryRoot } from '../interop/helpers/repository.js'
+import { USER_ENV, copyPackage } from './helpers/package-copy.js'
 
 const APPLICATION = `
 import { Producer, startServer } from 'rocketmq-native'
@@ -23,8 +24,9 @@ describe('an application bundled by esbuild', () => {
   const directory = new TemporaryDirectory()
 
   before(() => {
-    mkdirSync(join(directory.path, 'node_modules'))
-    symlinkSync(repositoryRoot, join(directory.path, 'node_modules', 'rocketmq-native'), 'junction')
+    const copy = join(directory.path, 'node_modules', 'rocketmq-native')
+    copyPackage(copy)
+    symlinkSync(join(repositoryRoot, 'node_modules'), join(copy, 'node_modules'), 'junction')
     writeFileSync(join(directory.path, 'app.mjs'), APPLICATION)
   })
   after(() => directory[Symbol.dispose]())
@@ -33,7 +35,7 @@ describe('an application bundled by esbuild', () => {
     const outfile = join(directory.path, 'out', options.format === 'esm' ? 'app.mjs' : 'app.cjs')
     const entryPoints = [join(directory.path, 'app.mjs')]
     await build({ entryPoints, outfile, bundle: true, platform: 'node', logLevel: 'silent', ...options })
-    return (await promisify(execFile)(process.execPath, [outfile])).stdout
+    return (await promisify(execFile)(process.execPath, [outfile], { env: USER_ENV })).stdout
   }
 
   it('names the bundler setting when the addon is left out, or emitted as an asset', async () => {

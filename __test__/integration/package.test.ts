@@ -1,12 +1,13 @@
 /** What users install: the packed package in a project of its own, for ES modules and for CommonJS, with its types. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { repositoryRoot } from '../interop/helpers/repository.js'
+import { USER_ENV, copyPackage } from './helpers/package-copy.js'
 
 const run = promisify(execFile)
 const tsc = join(repositoryRoot, 'node_modules', 'typescript', 'bin', 'tsc')
@@ -70,10 +71,14 @@ describe('the packed package', () => {
   const project = directory.path
   const manifest = JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')) as Manifest
   const node = async (...commandArguments: string[]): Promise<string> =>
-    (await run(process.execPath, commandArguments, { cwd: project })).stdout
+    (await run(process.execPath, commandArguments, { cwd: project, env: USER_ENV })).stdout
 
   before(async () => {
-    const options = { cwd: repositoryRoot, shell: process.platform === 'win32' }
+    using clone = new TemporaryDirectory()
+    copyPackage(clone.path)
+    // npm 10 runs `prepare` in spite of --ignore-scripts.
+    cpSync(join(repositoryRoot, 'scripts'), join(clone.path, 'scripts'), { recursive: true })
+    const options = { cwd: clone.path, shell: process.platform === 'win32' }
     await run('npm', ['pack', '--ignore-scripts', '--pack-destination', project], options)
     await installPackage(project, join(project, `rocketmq-native-${manifest.version}.tgz`), manifest)
     const names = '{ Producer, type SendResult, type Server, startServer }'

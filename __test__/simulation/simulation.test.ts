@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict'
-import { before, describe, it } from 'node:test'
+import { describe, it } from 'node:test'
 import * as fc from 'fast-check'
 import { explore, report } from './explore.js'
 import { Scenarios } from './generator.js'
 import { PULL_KINDS, PUSH_KINDS } from './model/subscriber.js'
 import { STEPS } from './steps/index.js'
-import { buildServer } from './system/server-process.js'
 import { MODES } from './world.js'
 
 const SEEDS = {
@@ -17,8 +16,6 @@ const SEEDS = {
 const SHRINK_MS = 90_000
 
 describe('the simulation', { concurrency: 4 }, () => {
-  before(() => void buildServer())
-
   for (const mode of MODES) {
     for (const seed of SEEDS[mode]) {
       it(`finds no violation with ${mode} seed ${seed}`, async () => {

@@ -6,7 +6,6 @@ import { Command, InvalidArgumentError, Option } from 'commander'
 import { explore, report } from './explore.js'
 import type { Outcome, Scenario } from './scenario.js'
 import { STEPS } from './steps/index.js'
-import { buildServer } from './system/server-process.js'
 import { MODES, type Mode } from './world.js'
 
 function number(text: string): number {
@@ -49,7 +48,6 @@ const failed: string[] = []
 let started = 0
 let finished = 0
 
-buildServer()
 const began = performance.now()
 const minutes = (): number => (performance.now() - began) / 60_000
 

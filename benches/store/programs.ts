@@ -36,7 +36,7 @@ async function lastLine<T>(command: string, args: readonly string[]): Promise<T>
 /** Builds what is measured. */
 export async function build(): Promise<void> {
   const manifest = ['--manifest-path', join(repositoryRoot, 'Cargo.toml')]
-  const programs = ['--bin', 'store_bench', '--bin', 'queues_bench']
+  const programs = ['--features', 'benches', '--bin', 'store_bench', '--bin', 'queues_bench']
   await run('cargo', ['build', '--release', '-q', ...manifest, '-p', 'rocketmq-testkit', ...programs])
 }
 

@@ -7,7 +7,7 @@ import { output, run, rustFor, zigTools } from './tools.mjs'
 import { windowsEnvironment } from './windows.mjs'
 
 const { napi } = JSON.parse(readFileSync('package.json', 'utf8'))
-const LIBRARY = { linux: 'librocketmq_node.so', darwin: 'librocketmq_node.dylib', win32: 'rocketmq_node.dll' }
+export const LIBRARY = { linux: 'librocketmq_node.so', darwin: 'librocketmq_node.dylib', win32: 'rocketmq_node.dll' }
 
 export const ADDONS = 'npm/addons'
 export const hostTarget = () => output('rustc', ['--print', 'host-tuple'])

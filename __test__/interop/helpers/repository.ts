@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 
 function findRoot(): string {
   for (let directory = __dirname; ; directory = dirname(directory)) {
@@ -10,3 +10,11 @@ function findRoot(): string {
 
 /** The root directory of this repository: the tests run from build/, their Java and XML files lie beside the sources. */
 export const repositoryRoot = findRoot()
+
+/** A program of `crates/testkit`, as `npm run build:debug` has built it. */
+export function testProgram(name: string): string {
+  const file = process.platform === 'win32' ? `${name}.exe` : name
+  const path = resolve(repositoryRoot, process.env['CARGO_TARGET_DIR'] ?? 'target', 'debug', file)
+  if (!existsSync(path)) throw new Error(`${path} is missing: run npm run build:debug`)
+  return path
+}

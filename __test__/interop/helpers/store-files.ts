@@ -11,7 +11,7 @@ import { promisify } from 'node:util'
 import { PEER_JVM_FLAGS, peerClassPath, QUICK_JVM_FLAGS } from './java-peer.js'
 import { type MatrixPart, casesOf } from './matrix.js'
 import { TemporaryDirectory } from './owned.js'
-import { repositoryRoot } from './repository.js'
+import { testProgram } from './repository.js'
 
 const run = promisify(execFile)
 const MAX_OUTPUT_BYTES = 256 * 1024 * 1024
@@ -161,15 +161,10 @@ export function storeFilesMatrix(part: MatrixPart): void {
 
   before(async () => {
     const classPath = await peerClassPath()
-    // The packages of `npm run test:rust`: another selection resolves other features and compiles everything again.
-    const build = 'test --workspace --exclude rocketmq-node --test kill --no-run --message-format json'.split(' ')
-    const { stdout } = await run('cargo', build, { cwd: repositoryRoot, maxBuffer: MAX_OUTPUT_BYTES })
-    const tool = /"executable":"([^"]*store_tool[^"]*)"/.exec(stdout)?.[1]
-    assert.ok(tool !== undefined, 'cargo names the executable that it built')
     const flags = [...PEER_JVM_FLAGS, ...QUICK_JVM_FLAGS, '-cp', classPath]
     stores = {
       apache: storeProgram('java', directory => [...flags, `-Duser.home=${directory}`, 'StorePeer']),
-      ours: storeProgram(tool, () => [])
+      ours: storeProgram(testProgram('store_tool'), () => [])
     }
   })
 

@@ -6,6 +6,7 @@ import { closeSync, openSync } from 'node:fs'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import type { NodePlan } from '../../../ts/cluster/network.js'
 import { main } from '../../integration/helpers/cli.js'
+import { USER_ENV } from '../../integration/helpers/package-copy.js'
 import { type BrokerProperties, writeProperties } from '../../interop/helpers/server-process.js'
 
 const SETTINGS = {
@@ -68,7 +69,12 @@ export class NodeProcess {
       ...this.flags
     ]
     const log = openSync(`${dataDir}.log`, 'a')
-    this.#child = spawn(process.execPath, [program, 'broker', ...flags.map(String)], { stdio: ['ignore', log, log] })
+    // Another release has its own addon.
+    const env = program === main ? process.env : USER_ENV
+    this.#child = spawn(process.execPath, [program, 'broker', ...flags.map(String)], {
+      env,
+      stdio: ['ignore', log, log]
+    })
     closeSync(log)
   }
 

@@ -1,6 +1,6 @@
-import { execFileSync, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
+import { testProgram } from '../../interop/helpers/repository.js'
 
 export interface DiskFault {
   readonly operation: 'open' | 'read' | 'write' | 'sync' | 'rename' | 'remove' | 'allocate'
@@ -32,20 +32,11 @@ export type ServerEvent =
 
 const REQUEST_TIMEOUT_MS = 120_000
 
-let executable = process.env['SIM_SERVER']
-
-/** Selects the same packages as `npm run test:rust`, so that cargo reuses that build. */
-export function buildServer(): string {
-  if (executable !== undefined) return executable
-  const build =
-    'build --workspace --exclude rocketmq-node --example sim_server --message-format json-render-diagnostics'
-  const output = execFileSync('cargo', build.split(' '), { cwd: repositoryRoot, encoding: 'utf8', maxBuffer: 2 ** 26 })
-  return (executable = JSON.parse(/"executable":("[^"]*sim_server[^"]*")/.exec(output)![1]!) as string)
-}
+const SERVER = process.env['SIM_SERVER'] ?? testProgram('examples/sim_server')
 
 /** The child process with the servers of one machine, their disk and their clock. */
 export class ServerProcess {
-  readonly #child = spawn(buildServer(), { stdio: ['pipe', 'pipe', 'inherit'] })
+  readonly #child = spawn(SERVER, { stdio: ['pipe', 'pipe', 'inherit'] })
   readonly #pending = new Map<number, (response: Response) => void>()
   #nextId = 0
   #ended: string | undefined

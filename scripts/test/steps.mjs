@@ -1,0 +1,72 @@
+/** Runs programs side by side, prints the output of each in one piece, and reports all failures at the end. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { constants, setPriority } from 'node:os'
+import { setTimeout as pause } from 'node:timers/promises'
+
+const PROGRESS_MS = 30_000
+/** How long a program gets to stop its own children, and those to close its output. */
+const GRACE_MS = 5_000
+
+export const secondsSince = startMs => Math.round((performance.now() - startMs) / 1000)
+
+export class Steps {
+  /** `{ name, passed, seconds, output }` of each step that has ended. */
+  results = []
+  #running = new Map()
+  #progress = setInterval(
+    () => console.log(`... running: ${[...this.#running.keys()].join(', ')}`),
+    PROGRESS_MS
+  ).unref()
+
+  constructor() {
+    for (const signal of ['SIGINT', 'SIGTERM']) {
+      process.once(signal, () => {
+        for (const child of this.#running.values()) child.kill(signal)
+        process.exit(128 + constants.signals[signal])
+      })
+    }
+  }
+
+  /**
+   * Resolves with whether the program succeeded. `live` prints its output as it comes, `background` leaves the CPU to the other steps,
+   * and `shorten` picks what is printed of the output.
+   */
+  async run(name, [program, ...words], { env, live, background, timeoutMs, shorten = output => output } = {}) {
+    const startMs = performance.now()
+    const stream = live ? 'inherit' : 'pipe'
+    const shell = process.platform === 'win32' && program === 'npm'
+    const child = spawn(program, words, { env: { ...process.env, ...env }, shell, stdio: ['ignore', stream, stream] })
+    if (background && child.pid !== undefined) setPriority(child.pid, constants.priority.PRIORITY_BELOW_NORMAL)
+    this.#running.set(name, child)
+    let output = ''
+    for (const pipe of [child.stdout, child.stderr]) pipe?.setEncoding('utf8').on('data', text => (output += text))
+    let failure
+    const stop = () => {
+      failure = `it did not end within ${timeoutMs / 1000} s`
+      child.kill()
+      setTimeout(() => child.kill('SIGKILL'), GRACE_MS).unref()
+    }
+    const timeout = timeoutMs === undefined ? undefined : setTimeout(stop, timeoutMs)
+    const closed = new Promise(resolve => child.once('close', resolve))
+    const [code, signal] = await once(child, 'exit').catch(error => [error.message])
+    clearTimeout(timeout)
+    await Promise.race([closed, pause(GRACE_MS, undefined, { ref: false })])
+    for (const pipe of [child.stdout, child.stderr]) pipe?.destroy()
+    this.#running.delete(name)
+    if (code !== 0) failure ??= `it ended with ${signal ?? code}`
+
+    const result = { name, passed: failure === undefined, seconds: secondsSince(startMs), output }
+    this.results.push(result)
+    console.log(`\n=== ${name}: ${result.passed ? 'passed' : `FAILED, ${failure}`} (${result.seconds} s)`)
+    if (output !== '') console.log(shorten(output).trimEnd())
+    this.#progress.refresh()
+    return result.passed
+  }
+
+  /** Records a step that could not run. */
+  fail(name, cause) {
+    this.results.push({ name, passed: false, seconds: 0, output: '' })
+    console.log(`\n=== ${name}: FAILED, ${cause}`)
+  }
+}

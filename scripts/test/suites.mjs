@@ -1,0 +1,31 @@
+/** Which test files a name on the command line stands for. A file is named as in `integration/kill-9`. */
+import { readdirSync } from 'node:fs'
+
+export const DEFAULT_SUITES = ['rust', 'unit', 'integration', 'simulation']
+
+/** Apache's broker in both directions, on the wire and on disk, and each SDK. */
+const INTEROP_CORE = ['native-on-apache', 'java-on-native', 'store-directory', 'sdks'].map(name => `interop/${name}`)
+
+/** They start first, so that none of them is left running alone at the end. */
+const SLOW = ['simulation/simulation']
+
+const allFiles = readdirSync('__test__', { recursive: true })
+  .flatMap(path => /^(.*)\.test\.ts$/.exec(path.replaceAll('\\', '/'))?.[1] ?? [])
+  .toSorted()
+
+/** @throws if the name matches nothing */
+function filesOf(given) {
+  if (given === 'interop-core') return INTEROP_CORE
+  const name = given.replaceAll('\\', '/').replaceAll(/^.*__test__\/|\.test\.[jt]s$|\/$/g, '')
+  const files = allFiles.filter(file => `${file}/`.startsWith(`${name}/`))
+  if (files.length > 0) return files
+  throw new Error(
+    `no tests match "${given}": name rust, interop-core, or a folder or file of __test__, such as integration/kill-9`
+  )
+}
+
+/** The files of these names, in the order in which to start them. */
+export function selectFiles(names) {
+  const files = new Set(names.flatMap(filesOf))
+  return [...new Set([...SLOW.filter(file => files.has(file)), ...files])]
+}
