@@ -8,7 +8,7 @@ import { RequestCode } from '../../ts/remoting/request-code.js'
 import { until } from '../interop/helpers/until.js'
 import { recordsAt } from '../unit/helpers/records.js'
 import { cli } from './helpers/cli.js'
-import { TestConsumer, gateway, numbered, queuesOf, sendTexts, startProducer } from './helpers/clients.js'
+import { TestConsumer, gateway, numbered, sendTexts, startProducer } from './helpers/clients.js'
 import { FakeCluster, FakeServer, knows, reply } from './helpers/fake-server.js'
 
 describe('steering a cluster', () => {
@@ -27,7 +27,6 @@ describe('steering a cluster', () => {
     admin = new Admin({ namesrvAddr: server.nameServerAddress })
     await admin.start()
     producer = await startProducer(server)
-    await until('both brokers are registered', async () => (await admin.brokers.list()).length === 2)
   })
 
   after(async () => {
@@ -41,7 +40,6 @@ describe('steering a cluster', () => {
   /** Creates a topic of two queues with so many messages. */
   async function fill(topic: string, count: number, broker = 'new'): Promise<void> {
     await admin.topics.create(topic, { readQueueNums: 2, writeQueueNums: 2 }, { brokers: [broker] })
-    await queuesOf(producer, topic)
     await sendTexts(producer, topic, numbered('m', count))
     await until('all are in their queues', async () => (await storedIn(topic)) === count)
   }
@@ -83,7 +81,7 @@ describe('steering a cluster', () => {
     await fill('Running', 4, 'old')
     await using member = await TestConsumer.start(server, { topic: 'Running', consumerGroup: 'Running' })
     await member.untilReceived(4)
-    const [queue] = await queuesOf(producer, 'Running')
+    const [queue] = await producer.fetchPublishMessageQueues('Running')
     await assert.rejects(admin.offsets.set('Running', queue!, 1), /stop group Running first/)
     await admin.groups.create('Resting', {}, { brokers: ['old'] })
     await admin.offsets.set('Resting', queue!, 1)
@@ -163,7 +161,6 @@ describe('steering a cluster', () => {
 
   it('has the doctor accept a static topic, and the same tags in another order', async () => {
     await admin.topics.putStatic('Static', 2, { brokers: ['new'] })
-    await queuesOf(producer, 'Static')
     const options = { topic: 'Static', consumerGroup: 'Static' }
     await using one = await TestConsumer.start(server, { ...options, instanceName: 'one', expression: 'A || B' })
     await using two = await TestConsumer.start(server, { ...options, instanceName: 'two', expression: 'B||A' })
@@ -202,7 +199,6 @@ describe('steering a cluster', () => {
 
   it('fails to remove read queues that still hold messages', async () => {
     await admin.topics.create('Held', { readQueueNums: 2, writeQueueNums: 2 }, { brokers: ['new'] })
-    await until('it has a route', () => admin.topics.route('Held'))
     await sendTexts(producer, 'Held', ['a', 'b'])
     await admin.topics.update('Held', { writeQueueNums: 1 })
     await assert.rejects(admin.topics.update('Held', { readQueueNums: 1 }), /keeps the 2 queues of topic Held/)
@@ -211,7 +207,7 @@ describe('steering a cluster', () => {
   it('sends copies to the queue of their ordering key', async () => {
     await fill('Keyed', 0)
     const { offsetMsgId } = await producer.send({ topic: 'Keyed', body: 'one', orderingKey: 'customer' })
-    const message = await until('it is found', () => admin.messages.find('Keyed', offsetMsgId))
+    const message = (await admin.messages.find('Keyed', offsetMsgId))!
     for (let i = 0; i < 2; i++) await admin.messages.resend(message)
     await assertStored('Keyed', 3)
     assert.equal((await admin.topics.stats('Keyed')).queues[message.queueId]!.maxOffset.toNumber(), 3)

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { type Server, startCluster, startServer } from '../../ts/index.js'
-import { TestConsumer, numbered, queuesOf, startProducer } from './helpers/clients.js'
+import { TestConsumer, numbered, startProducer } from './helpers/clients.js'
 
 describe('automatic batching through the embedded server', () => {
   let server: Server
@@ -34,7 +34,7 @@ describe('automatic batching through the embedded server', () => {
     const message = { topic: 'Outage', orderingKey: 'k', body: 'x' }
     await producer.send([message])
     // This lookup follows the one from which the client learns that the broker fails over.
-    await queuesOf(producer, message.topic)
+    await producer.fetchPublishMessageQueues(message.topic)
     await Promise.all(cluster.nodes.map(node => node.stop()))
     const sent = Promise.all([producer.send(message), producer.send([message]), producer.send(message)])
     await Promise.all(cluster.nodes.map(node => node.restart()))

@@ -41,7 +41,6 @@ describe('messages of other clients', () => {
   async function create(...topics: string[]): Promise<void> {
     for (const topic of topics) {
       await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1 })
-      await until('it has a route', () => admin.topics.route(topic))
     }
   }
 

@@ -134,7 +134,7 @@ async function withLetter() {
   for (let attempt = 0; attempt < 3; attempt++) await failing.nack(await next(failing))
   await setup.admin.groups.create('support', { retryMaxTimes: 1 })
   await setup.admin.groups.update('g', { retryMaxTimes: 1 })
-  await until('it has a route', async () => (await setup.admin.messages.countDeadLetters('g')) === 1)
+  await until('it is a dead letter', async () => (await setup.admin.messages.countDeadLetters('g')) === 1)
   return setup
 }
 

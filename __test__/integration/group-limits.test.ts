@@ -35,7 +35,6 @@ describe('the limits of a group', () => {
   async function create(name: string, limits: GroupLimitSettings, count: number): Promise<string> {
     await admin.topics.create(name, { readQueueNums: 1, writeQueueNums: 1 })
     await admin.groups.create(name, limits)
-    await until('it has a route', () => admin.topics.route(name))
     await sendTexts(producer, name, numbered('job', count))
     return name
   }
@@ -99,9 +98,7 @@ describe('the limits of a group', () => {
     await own.start()
     await own.groups.create('Grown', { maxInFlight: 2, rateLimit: 5 })
     await using added = await startServer({ nameServers: [first.nameServerAddress], config: { brokerName: 'new' } })
-    await until('both are registered', async () => (await own.brokers.list()).length === 2)
     await own.topics.create('Grown')
-    await until('both have the topic', async () => (await own.topics.route('Grown')).brokerDatas.length === 2)
     await using _ = await TestConsumer.start(first, {
       topic: 'Grown',
       consumerGroup: 'Grown',

@@ -51,7 +51,6 @@ describe('reports on a group', () => {
   async function create(name: string, queues = 1): Promise<string> {
     await admin.topics.create(name, { readQueueNums: queues, writeQueueNums: queues })
     await admin.groups.create(name)
-    await until('it has a route', () => admin.topics.route(name))
     return name
   }
 

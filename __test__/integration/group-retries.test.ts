@@ -114,7 +114,6 @@ describe('retries follow a group', { concurrency: true }, () => {
       await using failing = await setup.join('g', 'T', '*', { retry: { attempts: 1 } })
       await failing.nack(await next(failing))
     }
-    await until('the dead letters have a route', () => setup.admin.topics.route('%DLQ%g'))
     assert.equal(await setup.admin.messages.replay('g', { onlyGroup: true }), 1)
     assert.equal(await setup.lagOf('g'), 1)
     using client = new GrpcClient(setup.server.grpcAddress!)
@@ -142,7 +141,7 @@ it('retries have the permissions of their group and of their topic', async () =>
     await hr.nack(await next(hr), { delayMs: 0 })
     await hr.nack(await next(hr), { delayMs: 3_600_000 })
   }
-  const { brokerDatas } = await until('the retries have a route', () => admin.topics.route('%RETRY%hr_Payroll'))
+  const { brokerDatas } = await admin.topics.route('%RETRY%hr_Payroll')
   const queue = new MessageQueue('%RETRY%hr_Payroll', brokerDatas[0]!.brokerName, 0)
   const read = async () => {
     for await (const { body } of reader.messages.read(queue.topic)) return String(body)

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { Admin, type Server, startServer } from '../../ts/index.js'
 import { LITE_PARENT, createLiteGroup } from '../interop/helpers/lite.js'
-import { until } from '../interop/helpers/until.js'
 import { type Decoded, GrpcClient, message } from './helpers/grpc.js'
 
 const portOf = ({ brokerAddress }: Server) => Number(brokerAddress.split(':')[1])
@@ -117,7 +116,6 @@ describe('lite topics on the gRPC port', () => {
     const config = { brokerName: 'b', enableLmqQuota: true, maxLmqConsumeQueueNum: 1 }
     await using second = await startServer({ grpcPort: 0, nameServers: [server.nameServerAddress], config })
     await admin.topics.create('Remote', LITE_PARENT, { brokers: [second.brokerAddress] })
-    await until('the name server knows it', async () => (await admin.topics.list()).includes('Remote'))
     assert.ok((await client.route('Remote')).messageQueues[0].acceptMessageTypes.includes('LITE'))
     assert.equal(await send('Remote', 'r', 'first'), 'OK')
     assert.equal(await send('Remote', 'another'), 'LITE_TOPIC_QUOTA_EXCEEDED')

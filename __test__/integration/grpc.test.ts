@@ -156,7 +156,6 @@ describe('the gRPC port', () => {
     const { bodies, messages } = await client.receive('Crossing', 'crossing')
     assert.deepEqual(bodies, [text, text, text, text])
     assert.ok(messages.every(({ systemProperties }) => systemProperties.bodyEncoding === 'IDENTITY'))
-    await until('it has a route', () => admin.topics.route('Crossing'))
     const read = []
     for await (const { body } of admin.messages.read('Crossing')) read.push(String(body))
     assert.deepEqual(read, bodies)

@@ -28,7 +28,6 @@ describe('a consumer that makes no progress', { concurrency: true }, () => {
 
   async function start(topic: string, options: Omit<ConsumerOptions, 'topic'>): Promise<TestConsumer> {
     await admin.topics.create(topic, { readQueueNums: 2, writeQueueNums: 2 })
-    await until('it has a route', () => admin.topics.route(topic))
     await sendTexts(producer, topic, numbered('job', 8))
     return TestConsumer.start(server, { topic, consumerGroup: topic, onError() {}, ...options })
   }

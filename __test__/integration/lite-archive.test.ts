@@ -31,7 +31,6 @@ describe('a returned replica serves the lite messages of', { concurrency: true }
       const at = { topic: 'Parent', liteTopic: 'n' }
       const settings = { readQueueNums: 1, writeQueueNums: 1, retentionMs: DAY_MS }
       await admin.topics.create(at.topic, { ...settings, attributes: { 'message.type': 'LITE' } })
-      await until('the route', () => admin.topics.route(at.topic))
       for (const body of 'abc') await producer.send({ ...at, body })
       const lastExpired = (await take(expired, { ...client, ...at })).at(-1)!
       await fillLogFile(producer)

@@ -12,7 +12,7 @@ import {
 } from '../../ts/index.js'
 import { deleteTopic } from '../interop/helpers/topics.js'
 import { until } from '../interop/helpers/until.js'
-import { numbered, queuesOf, startProducer } from './helpers/clients.js'
+import { numbered, startProducer } from './helpers/clients.js'
 import { LONG_MS, newPullConsumer, poll, startPullConsumer, textsOf, topicWith, untilHeld } from './helpers/pulling.js'
 
 function portOf(address: string): number {
@@ -231,7 +231,7 @@ describe('a pull consumer', () => {
     await producer.createTopic('TBW102', topic, 4)
     await until('it is told', () => told.length > 0, { everyMs: 5 })
     assert.deepEqual(told, [4])
-    assert.deepEqual(await consumer.fetchMessageQueues(topic), await queuesOf(producer, topic))
+    assert.deepEqual(await consumer.fetchMessageQueues(topic), await producer.fetchPublishMessageQueues(topic))
   })
 
   it('tells which queues are its share, and keeps its offsets where the program wants them', async () => {

@@ -25,7 +25,6 @@ describe('the tools for lite topics', () => {
     second = await NativeServer.start({ nameServerPort, properties: { brokerName: 'second' } })
     admin = new Admin({ namesrvAddr: server.nameServerAddress })
     await admin.start()
-    await until('both brokers are registered', async () => (await admin.brokers.list()).length === 2)
     producer = await startProducer(server)
   })
   after(async () => {
@@ -121,7 +120,6 @@ describe('the tools for lite topics', () => {
 
   it('send to a lite topic and tail it', async () => {
     await admin.topics.create('Tailed', LITE, { brokers: ['second'] })
-    await until('it has a route', () => admin.topics.route('Tailed'))
     for (const name of ['a', 'b']) await run(`send -t Tailed --lite-topic ${name} ${name}.0`)
     await using tail = cli('lite', 'tail', '-t', 'Tailed', 'a', '--count', '2', '-n', server.nameServerAddress)
     await until('the stored message is printed', () => tail.lines.length === 1, { timeoutMs: 10_000 })

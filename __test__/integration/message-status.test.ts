@@ -33,7 +33,6 @@ describe('the status of a message', () => {
   async function create(topic: string): Promise<string> {
     await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1 })
     await admin.groups.create(topic)
-    await until('it has a route', () => admin.topics.route(topic))
     return topic
   }
 
@@ -193,9 +192,8 @@ describe('the status of a message', () => {
     const topic = 'RecreatedLite'
     async function sendToNewParent() {
       await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1, attributes: { 'message.type': 'LITE' } })
-      await until('it has a route', () => admin.topics.route(topic))
       const { msgId } = await producer.send({ topic, liteTopic: 's', body: 'x' })
-      return until('it is found', () => admin.messages.find(topic, msgId))
+      return (await admin.messages.find(topic, msgId))!
     }
     const message = await sendToNewParent()
     await admin.topics.delete(topic)
@@ -212,10 +210,9 @@ describe('the status of a message', () => {
   it('is unknown after its topic was recreated, although the group has passed its offset', async () => {
     const topic = await create('Recreated')
     const { msgId } = await producer.send({ topic, body: 'x' })
-    const message = await until('it is found', () => admin.messages.find(topic, msgId))
+    const message = (await admin.messages.find(topic, msgId))!
     await admin.topics.delete(topic)
     await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1 })
-    await until('it has a route', () => admin.topics.route(topic))
     await producer.send({ topic, body: 'x', keys: 'new' })
     await using _ = await startWorker(topic, { listener() {} })
     await reaches(topic, { key: 'new' }, 'done', 1)
@@ -374,7 +371,6 @@ it('Get on a topic and a group shows their delayed messages and retries, and no 
   const asRoot = { credentials: keyOf('root'), onError() {} }
   await using producer = await startProducer(setup.server, asRoot)
   for (const topic of ['Jobs', 'Other']) {
-    await until('it has a route', () => setup.admin.topics.route(topic))
     await producer.send({ topic, body: 'x', keys: 'later', delayMs: 600_000 })
     await producer.send({ topic, body: 'x', keys: 'failing' })
   }

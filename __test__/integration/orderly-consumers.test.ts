@@ -6,7 +6,7 @@ import { PushConsumer, startServer } from '../../ts/index.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
 import { rawCommand } from '../interop/helpers/raw-command.js'
 import { until } from '../interop/helpers/until.js'
-import { TestConsumer, numbered, queuesOf, sendTexts, startProducer } from './helpers/clients.js'
+import { TestConsumer, numbered, sendTexts, startProducer } from './helpers/clients.js'
 
 const FAST = { everyMs: 5 }
 
@@ -115,7 +115,7 @@ describe('an orderly consumer', () => {
     }
     const options = { orderly: 'orderingKey', suspendCurrentQueueTimeMillis: 10 } as const
     await using consumer = await startOrderly(server, topic, listener, options)
-    const [mq] = await queuesOf(producer, topic)
+    const [mq] = await producer.fetchPublishMessageQueues(topic)
     for (const body of ['0', '1']) {
       for (const orderingKey of ['one', 'two']) await producer.send({ topic, body, orderingKey }, mq!)
     }
@@ -138,7 +138,7 @@ describe('an orderly consumer', () => {
     const topic = 'Orphan'
     await producer.createTopic('TBW102', topic, 1)
     await sendTexts(producer, topic, ['left behind'])
-    const [mq] = await queuesOf(producer, topic)
+    const [mq] = await producer.fetchPublishMessageQueues(topic)
     const lock = { consumerGroup: topic, clientId: 'gone', mqSet: [mq] }
     const port = Number(server.brokerAddress.split(':').at(-1))
     await rawCommand(port, RequestCode.LOCK_BATCH_MQ, {}, Buffer.from(JSON.stringify(lock)))

@@ -37,7 +37,6 @@ describe('reports on a POP group', () => {
 
   async function create(topic: string, bodies: string[]): Promise<string> {
     await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1 })
-    await until('it has a route', () => admin.topics.route(topic))
     await sendTexts(producer, topic, bodies)
     return topic
   }

@@ -5,7 +5,7 @@ import type { MessageExt, MessageInit, Producer, ProducerOptions, Server } from 
 import { Admin, Message, PushConsumer, selectMessageQueueByHash, startServer } from '../../ts/index.js'
 import { until } from '../interop/helpers/until.js'
 import { Cli, cli } from './helpers/cli.js'
-import { TestConsumer, queuesOf, startProducer } from './helpers/clients.js'
+import { TestConsumer, startProducer } from './helpers/clients.js'
 import { FakeServer } from './helpers/fake-server.js'
 
 describe('a priority', () => {
@@ -27,7 +27,7 @@ describe('a priority', () => {
     await admin.topics.create(topic, { readQueueNums: 4, writeQueueNums: 4, attributes: { 'message.type': type } })
     const reports: string[] = []
     const producer = await startProducer(server, { onError: error => reports.push(error.message), ...options })
-    const queues = await queuesOf(producer, topic)
+    const queues = await producer.fetchPublishMessageQueues(topic)
     const job = (priority: unknown, more: object = {}): MessageInit => ({
       topic,
       body: `${priority}`,

@@ -12,7 +12,7 @@ import {
   startServer
 } from '../../ts/index.js'
 import { until } from '../interop/helpers/until.js'
-import { TestConsumer, gateway, numbered, queuesOf, sendTexts, startProducer } from './helpers/clients.js'
+import { TestConsumer, gateway, numbered, sendTexts, startProducer } from './helpers/clients.js'
 
 describe('a push consumer', () => {
   let server: Server
@@ -82,7 +82,7 @@ describe('a push consumer', () => {
     const topic = 'OwnOffsets'
     await using producer = await startProducer(server)
     await producer.createTopic('TBW102', topic, 2)
-    const [first, second] = await queuesOf(producer, topic)
+    const [first, second] = await producer.fetchPublishMessageQueues(topic)
     for (const mq of [first!, second!]) for (const body of ['0', '1', '2']) await producer.send({ topic, body }, mq)
     const kept = new Map<string, number>([[first!.key, 2]])
     const offsetStore = {
@@ -119,7 +119,7 @@ describe('a push consumer', () => {
     const topic = 'Configured'
     await using producer = await startProducer(server, { namespace: 'ns' })
     await producer.createTopic('TBW102', topic, 3)
-    const [, chosen] = await queuesOf(producer, topic)
+    const [, chosen] = await producer.fetchPublishMessageQueues(topic)
     await using consumer = await TestConsumer.start(server, {
       topic,
       consumerGroup: topic,
@@ -186,7 +186,7 @@ describe('a push consumer', () => {
     await using consumer = await TestConsumer.start(server, { topic, consumerGroup: topic, namespace: 'ns' })
     const { consumer: own } = consumer
     for (const id of [sent.msgId, sent.offsetMsgId!]) {
-      const found = await until('it is indexed', () => own.viewMessage(topic, id))
+      const found = (await own.viewMessage(topic, id))!
       assert.deepEqual([found.topic, found.body.toString(), found.msgId], [topic, body, sent.msgId])
     }
     const found = await until('both are indexed', async () => {
@@ -219,7 +219,7 @@ describe('a push consumer', () => {
     })
     assert.deepEqual([held.healthy, held.lag, held.missingTopics], [true, 3, ['NotThere']])
     assert.deepEqual(queueOf(held), {
-      messageQueue: (await queuesOf(producer, topic))[0],
+      messageQueue: (await producer.fetchPublishMessageQueues(topic))[0],
       consumedOffset: Long.ZERO,
       maxOffset: Long.fromNumber(3),
       lag: 3,

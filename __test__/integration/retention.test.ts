@@ -472,7 +472,6 @@ describe('the setting', () => {
     await admin.groups.create('billing', {}, { brokers: ['one', 'two'] })
     for (const topic of ['%DLQ%billing', '%RETRY%billing']) {
       await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1 }, { brokers: ['one'] })
-      await until('it has a route', () => admin.topics.route(topic))
       assert.match(await run(`topics update ${topic} --retention 60d`), /on broker one\n.*created .* broker two\n$/)
       await until('both have it', async () => (await admin.topics.storage(topic)).brokers.length === 2)
       assert.equal((await admin.topics.config(topic, 'two')).retentionMs, 60 * DAY_MS)

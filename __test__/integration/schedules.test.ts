@@ -271,9 +271,7 @@ describe('a schedule', () => {
       nameServers: [server.nameServerAddress],
       config: { brokerName: 'broker-b' }
     })
-    await until('both are registered', async () => (await admin.brokers.list()).length === 2)
     await admin.topics.create('Orders', {}, { brokers: ['broker-b'] })
-    await until('it has a route', () => admin.topics.route('Orders'))
     const changed = { ...periodic, message: { ...message, topic: 'Orders' } }
     await assert.rejects(
       schedules.set('tick', changed),

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { type Server, startServer } from '../../ts/index.js'
 import { tlsFixture } from '../interop/helpers/secured-flags.js'
-import { until } from '../interop/helpers/until.js'
 import { itManagesAccess } from './helpers/access-commands.js'
 import { Cli } from './helpers/cli.js'
 import { TestConsumer, startProducer } from './helpers/clients.js'
@@ -51,7 +50,6 @@ describe('commands on a secured broker', () => {
     })
     await failing.untilReceived(1)
     await failing.consumer.shutdown()
-    await until('the dead letters have a route', () => producer.fetchPublishMessageQueues('%DLQ%g'))
     for (const [line, expected] of Object.entries({
       cluster: /V5_5_0/,
       config: /brokerName/,

@@ -13,7 +13,7 @@ import { freePort } from '../interop/helpers/ports.js'
 import { repositoryRoot } from '../interop/helpers/repository.js'
 import { until } from '../interop/helpers/until.js'
 import { heldIn, onLinux } from './helpers/held-files.js'
-import { TestConsumer, numbered, sendTexts, startProducer, queuesOf } from './helpers/clients.js'
+import { TestConsumer, numbered, sendTexts, startProducer } from './helpers/clients.js'
 
 const portOf = (address: string): number => Number(address.slice(address.lastIndexOf(':') + 1))
 
@@ -196,7 +196,7 @@ describe('startServer', () => {
     await using producer = await startProducer(server, { defaultTopicQueueNums: 16 })
     const { messageQueue } = await producer.send({ topic: 'Conf', body: 'x' })
     assert.equal(messageQueue.brokerName, 'option-broker')
-    assert.equal((await queuesOf(producer, 'Conf')).length, 3)
+    assert.equal((await producer.fetchPublishMessageQueues('Conf')).length, 3)
   })
 
   it('refuses sends above the given use of the disk as Apache does, and takes them with 100', async () => {

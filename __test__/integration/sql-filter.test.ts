@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { MessageSelector, type Server, startServer } from '../../ts/index.js'
-import { TestConsumer, queuesOf, startProducer } from './helpers/clients.js'
+import { TestConsumer, startProducer } from './helpers/clients.js'
 
 describe('a consumer with an SQL92 expression', () => {
   let server: Server
@@ -29,7 +29,6 @@ describe('a consumer with an SQL92 expression', () => {
   it('does not start with a wrong one', async () => {
     await using producer = await startProducer(server)
     await producer.send({ topic: 'Wrong', body: 'x' })
-    await queuesOf(producer, 'Wrong')
     const expression = MessageSelector.bySql('amount >')
     const starting = TestConsumer.start(server, { topic: 'Wrong', consumerGroup: 'wrong', expression })
     await assert.rejects(starting, { name: 'BrokerError', responseCode: 23 })

@@ -5,12 +5,15 @@ import { MASTER_ID } from '../route/topic-route-data.js'
 import { timers } from '../timers.js'
 import { surveyControllers } from './controllers.js'
 import type { ControllerStatus, Replica, ReplicaGroup } from './failover-state.js'
+import { NameServerAdmin } from './name-servers.js'
 import { ResponseBody } from './response-body.js'
 import type { AdminCallOptions, AdminRequests, RequestParts } from './requests.js'
 import { hasResponseCode } from './requests.js'
 
 const HAND_OVER_TIMEOUT_MS = 30_000
 const POLL_MS = 50
+/** How long a hand-over waits for a name server to list the new master. One that is cut off from it never will. */
+const ROUTE_TIMEOUT_MS = 2_000
 
 /** Options of calls to the controller. */
 export interface ControllerCallOptions extends AdminCallOptions {
@@ -31,8 +34,10 @@ export interface Readiness {
  */
 export class ReplicaAdmin {
   readonly #requests: AdminRequests
+  readonly #nameServers: NameServerAdmin
 
   constructor(requests: AdminRequests) {
+    this.#nameServers = new NameServerAdmin(requests)
     this.#requests = requests
   }
 
@@ -109,7 +114,8 @@ export class ReplicaAdmin {
   }
 
   /**
-   * Moves the master role to an in-sync slave. Resolves once the former master is in sync with the new one.
+   * Moves the master role to an in-sync slave. Resolves once the former master is in sync with the new one, and the name servers
+   * list the new roles or have had 2 s to do so.
    *
    * @param options `to` is the id or address of the new master; by default any in-sync slave
    * @throws InvalidArgumentError if there is no such in-sync slave
@@ -139,8 +145,10 @@ export class ReplicaAdmin {
     )
     for (const deadlineMs = timers.now() + HAND_OVER_TIMEOUT_MS; timers.now() < deadlineMs;) {
       const group = await this.get(brokerName, options)
-      if (group.replicas.every(({ id, alive, inSync }) => inSync || !alive || !eligible.some(each => each.id === id)))
+      if (group.replicas.every(({ id, alive, inSync }) => inSync || !alive || !eligible.some(each => each.id === id))) {
+        await this.#untilRouted(group, options)
         return group
+      }
       await pause()
     }
     throw new TimeoutError(
@@ -205,6 +213,18 @@ export class ReplicaAdmin {
     return ResponseBody.parse('the in-sync sets', body)
       .entries('replicasInfoTable')
       .map(([name, info]) => parseGroup(name, info))
+  }
+
+  async #untilRouted({ brokerName, master, replicas }: ReplicaGroup, options: AdminCallOptions): Promise<void> {
+    const isCurrent = ({ brokerName: name, brokerAddrs }: BrokerData): boolean =>
+      name === brokerName &&
+      brokerAddrs.get(MASTER_ID) === master?.address &&
+      replicas.every(({ address, alive, inSync }) => !alive || !inSync || [...brokerAddrs.values()].includes(address))
+    const limit = AbortSignal.timeout(ROUTE_TIMEOUT_MS)
+    for (; !limit.aborted && !options.signal?.aborted; await pause()) {
+      const views = await this.#nameServers.brokers({ signal: limit })
+      if ([...views.values()].every(view => !('length' in view) || view.some(isCurrent))) return
+    }
   }
 
   async #lagOf({ brokerAddrs }: BrokerData, options: AdminCallOptions): Promise<[string, number][]> {

@@ -2,7 +2,6 @@
 import {
   type MessageExt,
   type MessageListenerConcurrently,
-  type MessageQueue,
   type MessageSelector,
   Producer,
   type ProducerOptions,
@@ -20,11 +19,6 @@ export async function startProducer(
   const producer = new Producer({ namesrvAddr: server.nameServerAddress, producerGroup: 'producers', ...options })
   await producer.start()
   return producer
-}
-
-/** The queues of a topic that was just made: brokers tell name servers of it a moment later. */
-export function queuesOf(producer: Producer, topic: string): Promise<MessageQueue[]> {
-  return until(`${topic} has a route`, () => producer.fetchPublishMessageQueues(topic))
 }
 
 /** What a consumer is to do. */

@@ -61,7 +61,6 @@ export async function setUp(topics: readonly string[], options: ServerOptions = 
         const { queues } = await admin.groups.lag(group)
         return queues.some(({ queue, lag }) => queue.topic === `%RETRY%${group}_${topic}` && lag.gt(0))
       })
-      await until('it has a route', () => admin.topics.route(`%RETRY%${group}_${topic}`))
     },
     async [Symbol.asyncDispose]() {
       for (const each of [producer, admin, server]) await each.shutdown()

@@ -8,7 +8,6 @@ import {
   type Server
 } from '../../../ts/index.js'
 import { until } from '../../interop/helpers/until.js'
-import { queuesOf } from './clients.js'
 
 /** Long enough that nothing is given only because time is over. */
 export const LONG_MS = 60_000
@@ -21,7 +20,7 @@ export async function topicWith(
   texts: readonly string[]
 ): Promise<MessageQueue[]> {
   await producer.createTopic('TBW102', topic, queueCount)
-  const queues = await queuesOf(producer, topic)
+  const queues = await producer.fetchPublishMessageQueues(topic)
   for (const [i, body] of texts.entries()) await producer.send({ topic, body }, queues[i % queueCount]!)
   return queues
 }

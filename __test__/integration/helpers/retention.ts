@@ -3,7 +3,6 @@ import { randomBytes } from 'node:crypto'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Admin, Producer, SendResult } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
 
 export const HOUR_MS = 3_600_000
 export const DAY_MS = 24 * HOUR_MS
@@ -21,7 +20,6 @@ export const SHORT_LOG = {
 /** Creates a topic with one queue on each broker. */
 export async function createTopic(admin: Admin, topic: string, retentionMs?: number): Promise<void> {
   await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1, retentionMs: retentionMs ?? null })
-  await until(`${topic} has a route`, () => admin.topics.route(topic))
 }
 
 /** Each message has its body as a key, a tag and the property `name`. */

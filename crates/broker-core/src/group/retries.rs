@@ -14,7 +14,7 @@ use rocketmq_codec::message::{RecordParts, RetryKind};
 
 use crate::meta::Meta;
 use crate::meta::attributes::POP_GROUPS;
-use crate::meta::topic::Topic;
+use crate::meta::topic::{Topic, TopicWait};
 use crate::names;
 use crate::services::runner::Attempt;
 
@@ -66,9 +66,9 @@ pub(crate) fn record_missing_owners(meta: &Meta) {
     }
 }
 
-/// The topic for a group's POP retries of `original`, once it is on disk with its owner: pops would not find the copies otherwise.
+/// The topic for a group's POP retries of `original`, once it has a route and is on disk with its owner: pops would not find the copies otherwise.
 /// `kind` is that of the topic from which the messages were read. Blocks.
-pub(super) fn claim(meta: &Meta, original: &Topic, group: &str, kind: RetryKind) -> Attempt<Arc<Topic>> {
+pub(super) fn claim(meta: &Arc<Meta>, original: &Topic, group: &str, kind: RetryKind) -> Attempt<Arc<Topic>> {
     let (topics, config) = (&meta.topics, meta.config());
     let kind = match kind {
         RetryKind::None if config.enable_retry_topic_v2 => RetryKind::V2,
@@ -79,7 +79,7 @@ pub(super) fn claim(meta: &Meta, original: &Topic, group: &str, kind: RetryKind)
     let queues = if config.use_separate_retry_queue { original.config().write_queue_nums.max(1) } else { 1 };
     let topic = topics.select(&name).map_or_else(|| topics.ensure(&name, queues, false, 0), Ok)?;
     let is_wide_enough = topic.config().read_queue_nums >= queues;
-    if is_wide_enough && topics.is_on_disk(&topic) && is_pop_owner(&topic, group) {
+    if is_wide_enough && topics.wait_of(&topic) == TopicWait::None && is_pop_owner(&topic, group) {
         return Ok(topic);
     }
     set_pop_owner(meta, &name, group, true);
@@ -92,7 +92,7 @@ pub(super) fn claim(meta: &Meta, original: &Topic, group: &str, kind: RetryKind)
         meta.offsets.commit(group, &name, queue_id, 0);
     }
     let (sender, written) = mpsc::channel();
-    topics.when_written(Box::new(move |outcome| drop(sender.send(outcome))));
+    topics.when_written(meta.after_routes(move |outcome| drop(sender.send(outcome))));
     let outcome = written.recv_timeout(TOPIC_WRITE_TIMEOUT).unwrap_or_else(|timeout| Err(timeout.to_string()));
     outcome.map_err(|cause| format!("the retry topic {name} is not on disk yet: {cause}"))?;
     Ok(topic)

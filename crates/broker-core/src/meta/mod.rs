@@ -23,6 +23,7 @@ pub mod static_topics;
 mod system_topics;
 pub mod topic;
 pub mod topics;
+pub mod unpublished;
 pub mod versions;
 
 use std::net::SocketAddr;
@@ -226,6 +227,18 @@ impl Meta {
     /// Whether this broker is the master of its replicas, or has none.
     pub fn is_master(&self) -> bool {
         self.broker_id() == Some(MASTER_ID)
+    }
+
+    /// Wraps `then`, so that a success reaches it only when the topics that exist now have their routes. The wait is limited, and never fails.
+    pub(crate) fn after_routes<E: Send + 'static>(
+        self: &Arc<Self>,
+        then: impl FnOnce(Result<(), E>) + Send + 'static,
+    ) -> Box<dyn FnOnce(Result<(), E>) + Send> {
+        let (meta, added) = (Arc::downgrade(self), self.topics.last_added());
+        Box::new(move |outcome| match meta.upgrade() {
+            Some(meta) if outcome.is_ok() => meta.topics.when_routed(added, Box::new(move || then(outcome))),
+            _ => then(outcome),
+        })
     }
 
     /// Registers under a new id. Name servers use the epoch to distinguish the master from a deposed one.

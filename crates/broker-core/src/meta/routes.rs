@@ -7,11 +7,37 @@ use crate::persist::Written;
 /// Called when the name servers have responded, or have taken too long.
 pub type Published = Box<dyn FnOnce() + Send>;
 /// The receiving end of [`RouteUpdates`].
-pub type RouteRequests = mpsc::UnboundedReceiver<Option<Published>>;
+pub type RouteRequests = mpsc::UnboundedReceiver<RouteRequest>;
+
+/// What the registering task is asked for.
+pub enum RouteRequest {
+    /// A new registration.
+    Publish(Waiter),
+    /// Routes for the topics that exist now. A registration in flight may bring them already.
+    Await(Waiter),
+}
+
+/// Continues when it is dropped, so a broker that stops registering leaves no response behind.
+pub struct Waiter(Option<Published>);
+
+impl Waiter {
+    /// One that calls `then`.
+    pub fn new(then: Published) -> Self {
+        Self(Some(then))
+    }
+}
+
+impl Drop for Waiter {
+    fn drop(&mut self) {
+        if let Some(then) = self.0.take() {
+            then();
+        }
+    }
+}
 
 /// Requests registrations.
 #[derive(Debug, Clone)]
-pub struct RouteUpdates(mpsc::UnboundedSender<Option<Published>>);
+pub struct RouteUpdates(mpsc::UnboundedSender<RouteRequest>);
 
 impl RouteUpdates {
     /// Both ends.
@@ -22,9 +48,12 @@ impl RouteUpdates {
 
     /// Requests a registration now. A stopping broker registers no more, and calls `then` at once.
     pub fn publish(&self, then: Option<Published>) {
-        if let Err(mpsc::error::SendError(Some(then))) = self.0.send(then) {
-            then();
-        }
+        drop(self.0.send(RouteRequest::Publish(Waiter(then))));
+    }
+
+    /// See [`RouteRequest::Await`].
+    pub(super) fn when_published(&self, then: Published) {
+        drop(self.0.send(RouteRequest::Await(Waiter::new(then))));
     }
 
     /// Wraps `then`, so that the topics are published before it runs.

@@ -19,6 +19,16 @@ const KEPT_QUEUES: usize = 1024;
 /// dependent load counts.
 const INLINE_QUEUES: usize = 4;
 
+/// What a new topic still lacks before a write to it may be acknowledged.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum TopicWait {
+    #[default]
+    None,
+    Route,
+    /// `TopicConfigManager#createTopicInSendMessageMethod` writes the table first, too.
+    DiskAndRoute,
+}
+
 /// One version of a topic's configuration with handles of its queues. A change of the configuration creates a new one.
 #[derive(Debug)]
 pub struct Topic {

@@ -15,9 +15,10 @@ use smol_str::SmolStr;
 use super::attributes;
 use super::journal::{Journal, Key};
 use super::retention::Rules;
-use super::routes::RouteUpdates;
+use super::routes::{Published, RouteUpdates};
 use super::system_topics::{auto_create_template, plain, system_topics};
-use super::topic::Topic;
+use super::topic::{Topic, TopicWait};
+use super::unpublished::{ChangeFeed, Unpublished};
 use crate::config::BrokerConfig;
 use crate::error::BrokerError;
 use crate::persist::config_file::ConfigFile;
@@ -38,8 +39,11 @@ pub struct TopicConfigManager {
     data_version: Mutex<DataVersion>,
     /// Held across check and update.
     changes: Mutex<()>,
-    /// Topics added or changed since the last registration; `None` if a full registration is needed.
-    unpublished: Mutex<Option<BTreeSet<SmolStr>>>,
+    unpublished: Unpublished,
+    /// The table version that added the newest topic.
+    last_added: AtomicU64,
+    /// The topics that were added up to this version have their routes, or the name servers took too long.
+    routed: AtomicU64,
     file: TableFile,
     auto_create_topic_enable: AtomicBool,
     /// With gRPC on, they let a topic that a send creates accept every type of message.
@@ -116,7 +120,9 @@ impl TopicConfigManager {
             epoch: AtomicI32::new(0),
             data_version: Mutex::new(data_version),
             changes: Mutex::new(()),
-            unpublished: Mutex::new(None),
+            unpublished: Unpublished::default(),
+            last_added: AtomicU64::new(0),
+            routed: AtomicU64::new(0),
             file,
             auto_create_topic_enable: AtomicBool::new(config.auto_create_topic_enable),
             auto_created_attributes: config.grpc_port.iter().map(|_| ("message.type".into(), "MIXED".into())).collect(),
@@ -202,12 +208,17 @@ impl TopicConfigManager {
         (configs(&topics), data_version)
     }
 
-    /// Takes the changes to register with the name servers.
-    pub fn take_changes(&self, everything: bool) -> TopicChanges {
+    /// Starts to collect the changes for a name server.
+    pub fn change_feed(&self) -> ChangeFeed {
+        self.unpublished.feed()
+    }
+
+    /// Takes the changes to register with a name server.
+    pub fn take_changes(&self, feed: &ChangeFeed, everything: bool) -> TopicChanges {
         let (changed, all, data_version) = {
             let _unchanged = self.changes.lock();
             let table = self.table.read();
-            let changed = self.unpublished.lock().replace(BTreeSet::new());
+            let changed = feed.take();
             let changed =
                 changed.map(|names| names.iter().filter_map(|name| table.get(name).cloned()).collect::<Vec<_>>());
             let all = (everything || changed.is_none()).then(|| table.values().cloned().collect::<Vec<_>>());
@@ -224,6 +235,34 @@ impl TopicConfigManager {
     /// Whether the topic would survive a restart.
     pub fn is_on_disk(&self, topic: &Topic) -> bool {
         self.file.is_written(topic.since)
+    }
+
+    /// What an acknowledgement that names this topic has to wait for.
+    pub(crate) fn wait_of(&self, topic: &Topic) -> TopicWait {
+        match (self.is_on_disk(topic), self.is_routed(topic.since)) {
+            (false, _) => TopicWait::DiskAndRoute,
+            (true, false) => TopicWait::Route,
+            (true, true) => TopicWait::None,
+        }
+    }
+
+    /// A number that grows with each new topic.
+    pub fn last_added(&self) -> u64 {
+        self.last_added.load(Ordering::Acquire)
+    }
+
+    /// Ends the wait for the routes of the topics up to a value of [`last_added`](Self::last_added).
+    pub fn set_routed(&self, added: u64) {
+        self.routed.fetch_max(added, Ordering::AcqRel);
+    }
+
+    fn is_routed(&self, added: u64) -> bool {
+        self.routed.load(Ordering::Acquire) >= added
+    }
+
+    /// Runs `then` when the topics up to `added` have their routes, or the name servers have taken too long.
+    pub(super) fn when_routed(&self, added: u64, then: Published) {
+        if self.is_routed(added) { then() } else { self.routes.when_published(then) }
     }
 
     /// Runs `then` when all changes so far are in the file or could not be written, see [`TableFile::when_written`].
@@ -405,7 +444,7 @@ impl TopicConfigManager {
     /// Registers all topics again under a new version, because the broker's permission has changed.
     pub fn republish_all(&self) {
         let _changing = self.changes.lock();
-        *self.unpublished.lock() = None;
+        self.unpublished.add_all();
         self.changed();
     }
 
@@ -499,7 +538,7 @@ impl TopicConfigManager {
         if let Some(removed) = removed {
             self.retention.lock().remove(topic);
             self.bytes.fetch_sub(json_bytes(&removed.config), Ordering::Relaxed);
-            *self.unpublished.lock() = None;
+            self.unpublished.add_all();
             self.file.changed(topic, false);
             self.journal.note(|| Key::Topic(topic.to_owned()));
             self.changed();
@@ -549,13 +588,12 @@ impl TopicConfigManager {
             Some(existing) => existing.with(config),
             None => {
                 let is_system = self.is_system_topic(&config.topic_name);
+                self.last_added.store(version, Ordering::Release);
                 Topic::new(config, version, is_system)
             }
         });
         self.table.write().insert(SmolStr::from(topic.name()), Arc::clone(&topic));
-        if let Some(unpublished) = &mut *self.unpublished.lock() {
-            unpublished.insert(SmolStr::from(topic.name()));
-        }
+        self.unpublished.add(topic.name());
         self.changed();
         topic
     }

@@ -5,10 +5,12 @@ use rocketmq_codec::header::UnregisterClientRequestHeader;
 use rocketmq_codec::{Refusal, response_code};
 
 use super::pull_check::refuse_unless_filtered_by;
+use super::tickets::Ticket;
 use crate::clients::channel::{ClientChannel, ClientChannelInfo};
 use crate::context::Core;
-use crate::limits;
+use crate::meta::topic::TopicWait;
 use crate::subscription::Subscription;
+use crate::{limits, names};
 
 /// Registers the producers and consumers of a heartbeat. Returns whether the client has to send its subscriptions with the next one.
 pub fn register(core: &Core, client: &ClientChannelInfo, heartbeat: &HeartbeatData) -> Result<bool, Refusal> {
@@ -35,6 +37,15 @@ pub fn register(core: &Core, client: &ClientChannelInfo, heartbeat: &HeartbeatDa
     }
     // A heartbeat without a fingerprint always has everything.
     Ok(fingerprint == 0 || sub_changed)
+}
+
+/// What the response to a heartbeat waits for: tools find a group by the route of its retry topic, which the first member creates.
+pub fn ticket(core: &Core, heartbeat: &HeartbeatData) -> Ticket {
+    let topics = &core.meta.topics;
+    let retry_topics =
+        heartbeat.consumer_data_set.iter().filter_map(|group| topics.select(&names::retry_topic(&group.group_name)));
+    // Not for the disk: a full one must not keep consumers out.
+    retry_topics.map(|topic| topics.wait_of(&topic).min(TopicWait::Route)).max().unwrap_or_default().into()
 }
 
 /// Removes a producer or consumer that is shutting down.

@@ -32,7 +32,6 @@ pub fn set(
     check(core, name, topic, &definition).map_err(refuse_invalid)?;
     let times = definition.timing.parse().map_err(refuse_invalid)?;
     definition.fires_on.take_if(|other| *other == broker);
-    let had_topic = core.meta.topics.contains(topic);
     change(core, name, |plans, now_ms| {
         let former = plans.get(name).map(|plan| &*plan.schedule);
         if let Some(former) = former.filter(|_| keeps_broker) {
@@ -63,7 +62,7 @@ pub fn set(
         }
         Ok(Some(schedule))
     })?;
-    let then = if had_topic { then } else { core.meta.routes.publish_before(then) };
+    let then = core.meta.after_routes(then);
     let (meta, then) = (Arc::clone(&core.meta), core.writer.confirming(then));
     core.meta.topics.when_written(Box::new(move |written| match written {
         Ok(()) => meta.schedules.when_written(then),

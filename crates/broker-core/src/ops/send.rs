@@ -15,7 +15,7 @@ use super::send_check::{check_lite, check_send, concerns_lite, dead_letter_topic
 pub use super::send_request::{SendOptions, SendRequest};
 use crate::context::Core;
 use crate::group::retries;
-use crate::meta::topic::Topic;
+use crate::meta::topic::{Topic, TopicWait};
 use crate::names;
 use crate::pipeline::batch::{Batch, make_fit};
 use crate::pipeline::deduplication::marks::{Marker, may_be_marked};
@@ -51,7 +51,7 @@ pub struct AddedSend {
     queue_id: i32,
     recall_handle: Option<String>,
     no_wait: bool,
-    awaits_topic: bool,
+    awaits_topic: TopicWait,
     messages: Range<usize>,
     uniq_key: Range<usize>,
 }
@@ -279,7 +279,7 @@ impl SendBatch {
         self.batch.puts.sent_to(topic.name(), queue_id, matches!(waits_in, Some((names::TRANS_HALF_TOPIC, _))));
         let recall_handle =
             parsed.is_timer.then(|| RecallHandle::text_for(&core.meta.config().broker_name, properties));
-        let (no_wait, awaits_topic) = (parsed.no_wait, !core.meta.topics.is_on_disk(topic));
+        let (no_wait, awaits_topic) = (parsed.no_wait, core.meta.topics.wait_of(topic));
         Ok(AddedSend {
             queue_id,
             recall_handle: recall_handle.flatten(),
@@ -369,7 +369,7 @@ impl SendBatch {
         let (messages, bytes) = (self.batch.records.len() - first, self.batch.records.byte_len() - stored_before);
         self.batch.puts.add(topic.stats(), &queue, messages, bytes);
         self.batch.puts.sent_to(topic.name(), queue_id, false);
-        let (no_wait, awaits_topic) = (parsed.no_wait, !core.meta.topics.is_on_disk(topic));
+        let (no_wait, awaits_topic) = (parsed.no_wait, core.meta.topics.wait_of(topic));
         Ok(AddedSend {
             queue_id,
             recall_handle: None,

@@ -105,8 +105,7 @@ fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Resul
         // Its properties may leave no room for more.
         delivery.add(InnerMessage { properties: message.properties.to_string(), ..copy(&dlq, 0, 0) })?;
     }
-    delivery.batch.has_new_topic = !meta.topics.is_on_disk(&topic);
-    let ticket = delivery.store()?;
+    let ticket = delivery.store()?.and(meta.topics.wait_of(&topic).into());
     count_send_back(core, &back.group, origin, if is_retried { level } else { 0 }, delivery.batch.records.byte_len());
     Ok(ticket)
 }

@@ -45,7 +45,9 @@ pub fn update(core: &Arc<Core>, mut configs: Vec<TopicConfig>, then: Written) ->
     }
     edit.changed();
     let then = creation.until(then);
-    topics.when_written(core.writer.confirming(if is_changed { core.meta.routes.publish_before(then) } else { then }));
+    // Another request may have just created the same topic.
+    let then = if is_changed { core.meta.routes.publish_before(then) } else { core.meta.after_routes(then) };
+    topics.when_written(core.writer.confirming(then));
     Ok(())
 }
 

@@ -27,7 +27,6 @@ pub(super) struct PendingAck {
     waits_for_slaves: AtomicBool,
     /// It has timed out, and counts in [`Total::overdue`] until the replicas drop it.
     is_overdue: AtomicBool,
-    bytes: usize,
     total: Arc<Total>,
 }
 
@@ -53,9 +52,6 @@ impl PendingAck {
     pub(super) fn complete(&self, outcome: Result<(), Refusal>) {
         let Some(then) = self.then.lock().take() else { return };
         then(outcome);
-        if self.total.bytes.fetch_sub(self.bytes, Ordering::AcqRel) == self.bytes {
-            self.total.emptied.notify_waiters();
-        }
     }
 }
 
@@ -165,11 +161,22 @@ impl PendingAcks {
         Ok(())
     }
 
-    pub(super) fn add(&self, now: Duration, bytes: usize, then: OnAck) -> Arc<PendingAck> {
-        self.total.bytes.fetch_add(bytes, Ordering::AcqRel);
+    /// Wraps `then`, so that its memory counts towards the limit until it has run.
+    pub(super) fn counted(&self, bytes: usize, then: OnAck) -> impl FnOnce(Result<(), Refusal>) + Send + use<> {
+        let total = Arc::clone(&self.total);
+        total.bytes.fetch_add(bytes, Ordering::AcqRel);
+        move |outcome| {
+            then(outcome);
+            if total.bytes.fetch_sub(bytes, Ordering::AcqRel) == bytes {
+                total.emptied.notify_waiters();
+            }
+        }
+    }
+
+    pub(super) fn add(&self, now: Duration, then: OnAck) -> Arc<PendingAck> {
         let (then, total) = (Mutex::new(Some(then)), Arc::clone(&self.total));
         let (deadline, (waits_for_slaves, is_overdue)) = (now + self.timeout(), Default::default());
-        let ack = Arc::new(PendingAck { then, began: now, deadline, waits_for_slaves, is_overdue, bytes, total });
+        let ack = Arc::new(PendingAck { then, began: now, deadline, waits_for_slaves, is_overdue, total });
         let mut pending = self.pending.lock();
         while pending.front().is_some_and(|ack| ack.is_complete()) {
             pending.pop_front();
@@ -227,7 +234,7 @@ mod tests {
     fn slaves_time_out_before_a_default_client_does_and_the_disk_keeps_its_longer_timeout() {
         let file = BrokerConfigFile::parse("brokerRole=SYNC_MASTER\nflushDiskType=SYNC_FLUSH").unwrap();
         let acks = PendingAcks::new(&file.config);
-        let add = || acks.add(Duration::ZERO, 1, Box::new(|outcome| assert!(outcome.is_err())));
+        let add = || acks.add(Duration::ZERO, Box::new(|outcome| assert!(outcome.is_err())));
         let (at_disk, at_slaves) = (add(), add().left_to_slaves());
         for (millis, expected) in
             [(2_499, [false, false]), (2_500, [true, false]), (4_999, [true, false]), (5_000, [true, true])]

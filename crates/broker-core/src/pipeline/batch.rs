@@ -102,8 +102,6 @@ impl<'a> InnerMessage<'a> {
 pub(crate) struct Batch {
     pub(crate) records: PutBatch,
     pub(crate) puts: Puts,
-    /// One of its topics is not on disk yet.
-    pub(crate) has_new_topic: bool,
     /// One of its topics is a parent of lite topics.
     pub(crate) has_lite: bool,
     pub(crate) checks: Checks,
@@ -185,6 +183,6 @@ impl Batch {
             self.records.clear();
         }
         self.puts.clear();
-        (self.has_new_topic, self.has_lite, self.checks, self.duplicates) = Default::default();
+        (self.has_lite, self.checks, self.duplicates) = Default::default();
     }
 }

@@ -20,25 +20,30 @@ use super::store_times::StoreTimes;
 use super::waiters::QueueWaiters;
 use crate::event::BrokerEvent;
 use crate::meta::Meta;
+use crate::meta::topic::TopicWait;
 use crate::stats::BrokerStats;
 
 /// Proof of a write, with what its acknowledgement still has to wait for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-
 pub struct Ticket {
     /// End of the write in the commit log.
     pub(super) end: i64,
     awaits_flush: bool,
     /// The term in which slaves have to confirm it, if they have to.
     pub(super) awaits_slaves: Option<u32>,
-    /// The topic is not on disk yet (`TopicConfigManager#createTopicInSendMessageMethod` writes it first).
-    awaits_topic: bool,
+    awaits_topic: TopicWait,
+}
+
+impl From<TopicWait> for Ticket {
+    fn from(awaits_topic: TopicWait) -> Self {
+        Self { awaits_topic, ..Self::default() }
+    }
 }
 
 impl Ticket {
     /// Whether it may be acknowledged now; if not, pass it to [`Writer::acknowledge`].
     pub fn is_ready(&self) -> bool {
-        !self.awaits_flush && !self.awaits_topic && self.awaits_slaves.is_none()
+        !self.awaits_flush && self.awaits_topic == TopicWait::None && self.awaits_slaves.is_none()
     }
 
     /// The ticket that waits for both writes.
@@ -47,14 +52,14 @@ impl Ticket {
             end: self.end.max(other.end),
             awaits_flush: self.awaits_flush || other.awaits_flush,
             awaits_slaves: self.awaits_slaves.or(other.awaits_slaves),
-            awaits_topic: self.awaits_topic || other.awaits_topic,
+            awaits_topic: self.awaits_topic.max(other.awaits_topic),
         }
     }
 
     /// The ticket of one request in a batch. `no_wait` is its property WAIT=false.
-    pub(crate) fn of_request(self, no_wait: bool, awaits_topic: bool) -> Self {
+    pub(crate) fn of_request(self, no_wait: bool, awaits_topic: TopicWait) -> Self {
         Self {
-            awaits_flush: self.awaits_flush && (!no_wait || awaits_topic),
+            awaits_flush: self.awaits_flush && (!no_wait || awaits_topic == TopicWait::DiskAndRoute),
             awaits_slaves: self.awaits_slaves.filter(|_| !no_wait),
             awaits_topic,
             ..self
@@ -167,7 +172,7 @@ impl Writer {
             .inspect_err(|error| self.replicas.write_failed(error, batch.records.byte_len()))
             .map_err(|error| self.store_refused(&error))?;
         // Under the lock, so that it cannot get a later term.
-        let ticket = Ticket { awaits_topic: batch.has_new_topic, ..self.ticket(stored.end) };
+        let ticket = self.ticket(stored.end);
         drop(writable);
         self.replicas.wake_links();
         if self.store_failed.load(Ordering::Relaxed) {
@@ -200,7 +205,7 @@ impl Writer {
             end,
             awaits_flush: self.meta.config().store.flush_disk_type == FlushDiskType::SyncFlush,
             awaits_slaves: self.replicas.awaited_term(),
-            awaits_topic: false,
+            awaits_topic: TopicWait::None,
         }
     }
 
@@ -209,7 +214,10 @@ impl Writer {
         if ticket.is_ready() {
             return then(Ok(()));
         }
-        let ack = self.acks.add(self.clock.uptime(), bytes, then);
+        let then = self.acks.counted(bytes, then);
+        // Outside of the timeout, which would fail the write.
+        let then = if ticket.awaits_topic == TopicWait::None { Box::new(then) } else { self.meta.after_routes(then) };
+        let ack = self.acks.add(self.clock.uptime(), then);
         let store = Arc::clone(&self.store);
         let unavailable = |remark| Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark);
         let slaves = ticket.awaits_slaves.map(|term| (Arc::clone(&self.replicas), term));
@@ -225,7 +233,11 @@ impl Writer {
                 Box::new(move |flushed| after_disk(flushed.map_err(|error| unavailable(error.to_string())))),
             ),
         };
-        if ticket.awaits_topic { self.meta.topics.when_written(Box::new(after_topic)) } else { after_topic(Ok(())) }
+        if ticket.awaits_topic == TopicWait::DiskAndRoute {
+            self.meta.topics.when_written(Box::new(after_topic))
+        } else {
+            after_topic(Ok(()))
+        }
     }
 
     /// The refusal for a failed put. The first of a series is also an event.

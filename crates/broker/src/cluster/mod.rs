@@ -6,6 +6,7 @@ mod master;
 pub(crate) mod master_location;
 pub(crate) mod node;
 pub(crate) mod registration;
+mod route_waiters;
 pub(crate) mod replication;
 mod slave;
 mod store_identity;

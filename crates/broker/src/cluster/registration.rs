@@ -1,51 +1,57 @@
 //! Registration with the name servers (`BrokerController#registerBrokerAll`, `broker/out/BrokerOuterAPI.java`).
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::iter;
+use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::meta::Meta;
-use rocketmq_broker_core::meta::routes::RouteRequests;
+use rocketmq_broker_core::meta::routes::{RouteRequest, RouteRequests, Waiter};
 use rocketmq_broker_core::meta::topics::TopicChanges;
+use rocketmq_broker_core::meta::unpublished::ChangeFeed;
 use rocketmq_codec::body::{DataVersion, KVTable, RegisterBrokerBody, TopicConfig, TopicConfigSerializeWrapper, perm};
 use rocketmq_codec::header::{
     QueryDataVersionRequestHeader, RegisterBrokerRequestHeader, UnRegisterBrokerRequestHeader,
 };
 use rocketmq_codec::message::body_crc;
 use rocketmq_codec::{EncodeHeader, json, request_code, response_code};
-use rocketmq_env::{Clock, sleep};
+use rocketmq_env::{Clock, sleep, sleep_until};
 use rocketmq_remoting::{Client, FailureKind, OwnedCommand};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// How long a response waits for the name servers to learn of a change. Clients time out after 3 s.
+use super::route_waiters::RouteWaiters;
+
+/// How long the acknowledgement of a message waits for the route of its new topic. Sends time out after 3 s by default.
+const SEND_PATIENCE: Duration = Duration::from_millis(750);
+/// How long an administrator's change waits for the name servers. Nothing waits for one whose registration has taken longer.
 const ROUND_PATIENCE: Duration = Duration::from_secs(2);
 /// How long a name server has to respond to the unregistration.
 const UNREGISTER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a broker in controller mode checks that each name server still knows it.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The contents of one round of registrations.
+/// A request to register with all name servers. One that is busy skips to the latest.
+#[derive(Clone, Copy, Default)]
 struct Round {
     number: u64,
-    data_version: DataVersion,
-    /// The body with all topics, built lazily.
-    whole: OnceLock<Vec<u8>>,
-    /// `None` after a topic deletion, because topics omitted from an increment stay registered. Also `None` when the
-    /// full table makes it unnecessary.
-    increment: Option<Increment>,
-    /// Always send the full table too. It follows the increment with the same version, so it changes no known topic.
-    everything: bool,
+    /// The number of the latest round that sends the full table.
+    last_full: u64,
 }
 
-/// The topics that changed since the round before. A name server overwrites every topic in a registration with a new
-/// version, so a full registration would undo `wipeWritePerm` for all of them
-/// (`BrokerController#registerIncrementBrokerData`, `RouteInfoManager#registerBroker`).
-struct Increment {
-    /// The previous round's version. A name server with any other version needs the full table.
-    since: DataVersion,
-    body: Vec<u8>,
+#[derive(Default)]
+struct Progress {
+    /// The last round that has completed or failed.
+    finished: u64,
+    /// The registration in flight has taken longer than [`ROUND_PATIENCE`].
+    is_overdue: bool,
+}
+
+/// The last round that all name servers have finished, except those that hang.
+fn finished_round(progress: &BTreeMap<String, Progress>) -> u64 {
+    progress.values().filter(|each| !each.is_overdue).map(|each| each.finished).min().unwrap_or(u64::MAX)
 }
 
 /// Registers the broker with every name server. Each has a task of its own, so that one that hangs delays no other.
@@ -56,8 +62,8 @@ pub(crate) struct Registrar {
     grpc_advertisement: Option<String>,
     client: Arc<Client>,
     clock: Arc<dyn Clock>,
-    /// For each name server, the number of the last round that it has completed or failed.
-    finished: watch::Sender<BTreeMap<String, u64>>,
+    /// By the address of the name server.
+    progress: watch::Sender<BTreeMap<String, Progress>>,
     /// A slave's master, as a name server named it last.
     pub(crate) master: watch::Sender<Option<String>>,
 }
@@ -69,86 +75,83 @@ impl Registrar {
         clock: Arc<dyn Clock>,
         grpc_advertisement: Option<String>,
     ) -> Arc<Self> {
-        let finished =
-            watch::Sender::new(meta.config().namesrv_addrs.iter().map(|address| (address.clone(), 0)).collect());
+        let progress = watch::Sender::new(
+            meta.config().namesrv_addrs.iter().map(|address| (address.clone(), Progress::default())).collect(),
+        );
         Arc::new(Self {
             broker_addr: meta.advertised().address(),
             grpc_advertisement,
             meta,
             client,
             clock,
-            finished,
+            progress,
             master: watch::Sender::new(None),
         })
     }
 
     /// Waits for the first round: for one name server as long as it takes, and for the others a little longer.
     pub(crate) async fn first_round(&self) {
-        self.until(|finished| finished.is_empty() || finished.values().any(|number| *number > 0)).await;
-        self.round_finished(1).await;
-    }
-
-    /// Waits a limited time for the name servers that are not still busy with an earlier round.
-    async fn round_finished(&self, number: u64) {
-        tokio::select! {
-            () = self.until(|finished| finished.values().all(|last| *last != number - 1)) => {}
-            () = sleep(&self.clock, ROUND_PATIENCE) => {}
-        }
-    }
-
-    async fn until(&self, condition: impl FnMut(&BTreeMap<String, u64>) -> bool) {
+        let is_over = |all: &BTreeMap<String, Progress>| {
+            finished_round(all) > 0 && (all.is_empty() || all.values().any(|each| each.finished > 0))
+        };
         // It cannot fail while `self` holds the sender.
-        let _ = self.finished.subscribe().wait_for(condition).await;
+        let _ = self.progress.subscribe().wait_for(is_over).await;
     }
 
     /// Sends the latest round to one name server in a loop. Only changes of the outcome are events.
-    async fn serve(self: Arc<Self>, address: String, mut rounds: watch::Receiver<Option<Arc<Round>>>) {
-        let mut worked = None;
+    async fn serve(self: Arc<Self>, address: String, mut rounds: watch::Receiver<Round>) {
+        let (feed, mut registered, mut finished, mut worked) = (self.meta.topics.change_feed(), None, 0, None);
         let probes = self.meta.config().replication.controller_mode;
         loop {
             tokio::select! {
                 changed = rounds.changed() => if changed.is_err() { return },
                 () = self.forgotten_by(&address), if probes => {}
             }
-            let Some(round) = rounds.borrow_and_update().clone() else { continue };
-            if self.meta.broker_id().is_none() {
-                // Taking a role starts another round.
-                self.finish(&address, &round);
-                continue;
+            #[cfg(debug_assertions)]
+            if let Some(delay) = rocketmq_env::lateness(100..300) {
+                sleep(&self.clock, delay).await;
             }
-            let outcome = self.publish(&address, &round).await;
-            if worked.replace(outcome.is_ok()) != Some(outcome.is_ok()) {
-                let namesrv_addr = address.clone();
-                self.meta.config().events.emit(match outcome {
-                    Ok(()) => BrokerEvent::Registered { namesrv_addr },
-                    Err(cause) => BrokerEvent::RegistrationFailed { namesrv_addr, cause },
-                });
+            let round = *rounds.borrow_and_update();
+            // Taking a role starts another round.
+            if self.meta.broker_id().is_some() {
+                let mut publishing = pin!(self.publish(&address, &feed, registered, round.last_full > finished));
+                let outcome = tokio::select! {
+                    outcome = &mut publishing => outcome,
+                    () = sleep(&self.clock, ROUND_PATIENCE) => {
+                        self.report(&address, Progress { finished, is_overdue: true });
+                        publishing.await
+                    }
+                };
+                registered = outcome.clone().ok();
+                if worked.replace(outcome.is_ok()) != Some(outcome.is_ok()) {
+                    let namesrv_addr = address.clone();
+                    self.meta.config().events.emit(match outcome {
+                        Ok(_) => BrokerEvent::Registered { namesrv_addr },
+                        Err(cause) => BrokerEvent::RegistrationFailed { namesrv_addr, cause },
+                    });
+                }
             }
-            self.finish(&address, &round);
+            finished = round.number;
+            self.report(&address, Progress { finished, is_overdue: false });
         }
     }
 
-    fn finish(&self, address: &str, round: &Round) {
-        self.finished.send_modify(|finished| {
-            if let Some(last) = finished.get_mut(address) {
-                *last = round.number;
+    fn report(&self, address: &str, progress: Progress) {
+        self.progress.send_modify(|all| {
+            if let Some(own) = all.get_mut(address) {
+                *own = progress;
             }
         });
     }
 
-    /// Starts and stops the tasks of the name servers that were added or removed before round `number`.
-    fn follow_name_servers(
-        self: &Arc<Self>,
-        tasks: &mut BTreeMap<String, JoinSet<()>>,
-        rounds: &watch::Sender<Option<Arc<Round>>>,
-        number: u64,
-    ) {
+    /// Starts and stops the tasks of the name servers that were added or removed.
+    fn follow_name_servers(self: &Arc<Self>, tasks: &mut BTreeMap<String, JoinSet<()>>, rounds: &watch::Sender<Round>) {
         let addresses = &Arc::clone(&self.meta.config()).namesrv_addrs;
         tasks.retain(|address, _| addresses.contains(address));
-        self.finished.send_modify(|finished| {
-            finished.retain(|address, _| addresses.contains(address));
+        self.progress.send_modify(|all| {
+            all.retain(|address, _| addresses.contains(address));
             for address in addresses {
-                finished.entry(address.clone()).or_insert(number - 1);
+                all.entry(address.clone()).or_default();
             }
         });
         for address in addresses {
@@ -175,51 +178,42 @@ impl Registrar {
     /// Sends a full registration immediately and every `registerNameServerPeriod`, regardless of requests in between,
     /// to restore anything a name server lost (`BrokerController#start`, `forceRegister`). Runs until dropped.
     pub(crate) async fn run(self: Arc<Self>, mut requests: RouteRequests) {
-        let (rounds, mut tasks) = (watch::Sender::new(None), BTreeMap::new());
-        let mut waiting = Vec::new();
-        let mut previous = None;
-        let mut everything_due = self.clock.uptime();
-        for number in 1.. {
+        let (rounds, mut tasks) = (watch::Sender::new(Round::default()), BTreeMap::new());
+        let (mut sends, mut changes) = (RouteWaiters::new(SEND_PATIENCE), RouteWaiters::new(ROUND_PATIENCE));
+        let (mut round, mut full_due, mut last_added) = (Round::default(), Duration::ZERO, 0);
+        let (mut progress, mut received) = (self.progress.subscribe(), None);
+        loop {
+            let (mut new_sends, mut new_changes) = (Vec::new(), Vec::new());
             // Changes requested meanwhile are already in the tables, so one round covers them all.
-            while let Ok(then) = requests.try_recv() {
-                waiting.extend(then);
-            }
-            let now = self.clock.uptime();
-            let everything = everything_due <= now;
-            if everything {
-                let period_ms = self.meta.config().register_name_server_period.clamp(10_000, 60_000);
-                everything_due = now + Duration::from_millis(period_ms);
-            }
-            self.follow_name_servers(&mut tasks, &rounds, number);
-            if !tasks.is_empty() {
-                let round = self.round(number, previous, everything);
-                previous = Some(round.data_version.clone());
-                rounds.send_replace(Some(Arc::new(round)));
-                // A slave that is promoted must not wait for the name server of the machine that failed.
-                if self.meta.is_master() || !waiting.is_empty() {
-                    self.round_finished(number).await;
+            for request in received.take().into_iter().chain(iter::from_fn(|| requests.try_recv().ok())) {
+                match request {
+                    RouteRequest::Await(waiter) => new_sends.push(waiter),
+                    RouteRequest::Publish(waiter) => new_changes.push(waiter),
                 }
             }
-            for then in waiting.drain(..) {
-                then();
+            let (now, added) = (self.clock.uptime(), self.meta.topics.last_added());
+            if full_due <= now || !new_changes.is_empty() || (!new_sends.is_empty() && added > last_added) {
+                round.number += 1;
+                if full_due <= now {
+                    let period_ms = self.meta.config().register_name_server_period.clamp(10_000, 60_000);
+                    (full_due, round.last_full) = (now + Duration::from_millis(period_ms), round.number);
+                }
+                self.follow_name_servers(&mut tasks, &rounds);
+                rounds.send_replace(round);
+                let meta = Arc::clone(&self.meta);
+                new_sends.insert(0, Waiter::new(Box::new(move || meta.topics.set_routed(added))));
+                last_added = added;
             }
+            sends.add(round.number, now, new_sends);
+            changes.add(round.number, now, new_changes);
+            let finished = finished_round(&progress.borrow_and_update());
+            let deadlines = [sends.release(finished, now), changes.release(finished, now)];
             tokio::select! {
-                () = sleep(&self.clock, everything_due.saturating_sub(self.clock.uptime())) => {}
-                asked = requests.recv() => match asked {
-                    Some(then) => waiting.extend(then),
-                    None => return,
-                },
+                () = sleep_until(&self.clock, deadlines.into_iter().flatten().fold(full_due, Duration::min)) => {}
+                _ = progress.changed() => {}
+                request = requests.recv() => if request.is_some() { received = request } else { return },
             }
         }
-    }
-
-    /// The next round; `previous` is the version of the one before.
-    fn round(&self, number: u64, previous: Option<DataVersion>, everything: bool) -> Round {
-        let TopicChanges { data_version, changed, all } = self.meta.topics.take_changes(everything);
-        let increment = previous.zip(changed.filter(|changed| !everything || !changed.is_empty()));
-        let increment = increment.map(|(since, changed)| Increment { since, body: self.body(&data_version, changed) });
-        let whole = all.map(|all| self.body(&data_version, all).into()).unwrap_or_default();
-        Round { number, data_version, whole, increment, everything }
     }
 
     fn body(&self, data_version: &DataVersion, mut topics: BTreeMap<String, TopicConfig>) -> Vec<u8> {
@@ -241,21 +235,31 @@ impl Registrar {
         })
     }
 
-    async fn publish(&self, address: &str, round: &Round) -> Result<(), String> {
-        if let Some(increment) = &round.increment
-            && self.has_version(address, &increment.since).await?
-        {
-            self.register(address, &increment.body, false).await?;
-            if !round.everything {
-                return Ok(());
-            }
-        }
-        // For a name server that missed the round before; the topics may be newer by now.
-        let whole = || {
-            let (topics, data_version) = self.meta.topics.snapshot();
-            self.body(&data_version, topics)
+    /// Brings a name server from the version `since` up to date, and returns the version that it has then.
+    ///
+    /// A name server overwrites every topic in a registration with a new version, so a full registration would undo `wipeWritePerm` for all
+    /// of them (`BrokerController#registerIncrementBrokerData`, `RouteInfoManager#registerBroker`). So the changed topics go first. With
+    /// `is_full` the whole table follows under the same version, which changes no known topic.
+    async fn publish(
+        &self,
+        address: &str,
+        feed: &ChangeFeed,
+        since: Option<DataVersion>,
+        is_full: bool,
+    ) -> Result<DataVersion, String> {
+        let takes_increment = match &since {
+            Some(since) => self.has_version(address, since).await?,
+            None => false,
         };
-        self.register(address, round.whole.get_or_init(whole), true).await
+        let TopicChanges { data_version, changed, all } =
+            self.meta.topics.take_changes(feed, is_full || !takes_increment);
+        if let Some(changed) = changed.filter(|changed| takes_increment && (all.is_none() || !changed.is_empty())) {
+            self.register(address, &self.body(&data_version, changed), false).await?;
+        }
+        if let Some(all) = all {
+            self.register(address, &self.body(&data_version, all), true).await?;
+        }
+        Ok(data_version)
     }
 
     /// Whether the name server has this version of the table; false if it missed a round, restarted or expired this

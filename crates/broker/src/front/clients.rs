@@ -9,16 +9,15 @@ use rocketmq_codec::body::{
 };
 use rocketmq_codec::header::{GetConsumerListByGroupRequestHeader, HeartbeatResponseHeader};
 use rocketmq_codec::{Refusal, json, response_code};
-use rocketmq_remoting::reply::{
-    Asker, Handled, header, json_body, succeed_empty, succeed_with_header, succeed_with_json,
-};
+use rocketmq_remoting::reply::{Asker, Handled, header, json_body, succeed_empty, succeed_with_json};
 
 use super::channel::RemotingChannel;
 use super::context::Call;
+use super::deferred::acknowledge;
 
 pub(super) fn heart_beat(mut call: Call<'_>) -> Handled {
     let connection = call.channel();
-    let Call { core, request, out, .. } = call;
+    let Call { core, request, .. } = call;
     let heartbeat: HeartbeatData = json_body(request)?;
     let client = ClientChannelInfo {
         connection,
@@ -28,7 +27,8 @@ pub(super) fn heart_beat(mut call: Call<'_>) -> Handled {
         last_update_ms: core.clock().now_ms(),
     };
     let sub_change = Some(ops::heartbeat::register(core, &client, &heartbeat)?);
-    succeed_with_header(request, out, &HeartbeatResponseHeader { support_heartbeat_v2: Some(true), sub_change })
+    let response = HeartbeatResponseHeader { support_heartbeat_v2: Some(true), sub_change };
+    acknowledge(call, ops::heartbeat::ticket(core, &heartbeat), |frame| frame.header(&response))
 }
 
 pub(super) fn unregister_client(Call { core, connection, request, out, .. }: Call<'_>) -> Handled {
