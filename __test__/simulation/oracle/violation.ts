@@ -1,6 +1,7 @@
 /** What the oracle checks. */
 const RULES = {
   stored: 'an acknowledged message is stored on time, or reported as dropped',
+  routed: 'the topic of an acknowledged message has a route at the name servers that respond',
   once: 'a message is stored at most once, and so is a deduplication id within its window',
   delivered: 'a stored message reaches each group, is a dead letter, or is reported as expired',
   intact: 'what arrives was sent, and is wanted',

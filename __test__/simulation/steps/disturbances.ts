@@ -8,6 +8,7 @@ import { LOG_FILE_BYTES, RETENTION_MS, SETTINGS, type Settings, delayOfLevel } f
 import type { World } from '../world.js'
 import { NO_ARGS, step } from './define.js'
 import { passTime, repairDisk, startBroker, stopBroker } from './recovery.js'
+import { sendToNewTopic } from './routes.js'
 import { track } from './sends.js'
 
 export const DOWN_MS = fc.constantFrom(0, 0, MINUTE, 3 * HOUR, 4 * DAY, 20 * DAY)
@@ -125,7 +126,11 @@ export const DISTURBANCES = {
   retention: step(3, NO_ARGS, expireLogFile),
 
   /** Lasts until the next `settle`. */
-  hangNameServer: step(1, NO_ARGS, ({ cluster }) => cluster.nameServers[1].hang(true)),
+  hangNameServer: step(1, NO_ARGS, async world => {
+    world.cluster.nameServers[1].hang(true)
+    // A master of replicas may be cut off from the other name server too.
+    if (world.mode === 'single') await sendToNewTopic(world)
+  }),
 
   dropConnections: step(2, fc.record({ sends: SENDS }), (world, { sends }) =>
     withSends(world, sends, () => world.cluster.master.link.dropConnections())
