@@ -4,6 +4,7 @@ import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import type { Readable, Writable } from 'node:stream'
+import { ownedUntilExit } from '../../interop/helpers/owned.js'
 import { repositoryRoot } from '../../interop/helpers/repository.js'
 import { until } from '../../interop/helpers/until.js'
 
@@ -14,7 +15,7 @@ export const main = join(repositoryRoot, 'dist', 'cli', 'main.js')
 const RELAYS_SIGNALS = process.platform === 'win32'
 const SIGNAL_RELAY = `data:text/javascript,process.on('message', name => process.emit(name, name)).channel.unref()`
 
-/** One run of `rocketmq-native`. It is killed when disposed. */
+/** One run of `rocketmq-native`. It is killed when disposed, or when this process ends. */
 export class Cli {
   stdout = ''
   stderr = ''
@@ -31,7 +32,7 @@ export class Cli {
       stdio: ['pipe', output, 'pipe', RELAYS_SIGNALS ? 'ipc' : 'ignore'],
       env: { ...process.env, ...env }
     }) as ChildProcessByStdio<Writable, Readable | null, Readable>
-    this.#closed = once(this.#child, 'close')
+    this.#closed = once(this.#child, 'close').finally(ownedUntilExit(() => this.#child.kill('SIGKILL')))
     this.#child.stdout?.setEncoding('utf8').on('data', (text: string) => (this.stdout += text))
     this.#child.stderr.setEncoding('utf8').on('data', (text: string) => (this.stderr += text))
   }

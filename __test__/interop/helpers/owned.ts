@@ -23,7 +23,7 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
 }
 
 /** Has `release` called when this process ends, by a signal too. Returns the way to take that back. */
-function ownedUntilExit(release: () => void): () => void {
+export function ownedUntilExit(release: () => void): () => void {
   releases.add(release)
   return () => releases.delete(release)
 }
