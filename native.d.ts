@@ -397,7 +397,7 @@ export declare function readBrokerConf(conf: string, file?: string | undefined |
 export declare function rebuildStore(directory: string, onProgress: (arg: Array<number>) => void): Promise<NativeVerifyReport>
 
 /**
- * Starts a broker from a configuration in the form of Apache's broker.conf, on the real time unless another clock is given. A
+ * Starts a broker from a configuration in the form of Apache's broker.conf. Its messages follow `clock`, if one is given. A
  * further replica group needs the broker of the `first`.
  */
 export declare function startBroker(conf: string, onEvent: (arg: string) => void, onRecovery: (arg: NativeRecoveryProgress) => void, clock?: NativeClock | undefined | null, ownNameServer?: NativeNameServer | undefined | null, placement?: NativePlacement | undefined | null, first?: NativeBroker | undefined | null): Promise<NativeBroker>
@@ -406,7 +406,7 @@ export declare function startBroker(conf: string, onEvent: (arg: string) => void
 export declare function startLogging(level: string, onLine: (arg: string) => void): void
 
 /**
- * Starts a name server, on the real time unless another clock is given. What administrators give it to keep lies in `data_dir`.
+ * Starts a name server. It has no messages, so it ignores `clock`. What administrators give it to keep lies in `data_dir`.
  * `conf` has its security settings, or with `is_embedded` all settings of the broker in this process.
  */
 export declare function startNameServer(host: string, port: number, dataDir: string | undefined | null, onEvent: (arg: string) => void, clock?: NativeClock | undefined | null, conf?: string | undefined | null, isEmbedded?: boolean | undefined | null, controller?: NativeControllerOptions | undefined | null): Promise<NativeNameServer>

@@ -5,7 +5,6 @@ import { test } from 'node:test'
 import { Admin, Broker, NameServer, VirtualClock } from '../../ts/index.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
-import { STAY_CONNECTED } from './helpers/clients.js'
 import { brokersWith, deleteTopic, messageCount, send } from './helpers/replica-groups.js'
 
 test('a late change discards only the messages that were there when it was made', async () => {
@@ -16,7 +15,7 @@ test('a late change discards only the messages that were there when it was made'
     const config = { brokerName, listenPort: 0, namesrvAddr: nameServer.address, timerWheelEnable: false }
     return Broker.startWith(
       {
-        config: { ...config, ...STAY_CONNECTED, storePathRootDir: join(directory.path, brokerName) },
+        config: { ...config, storePathRootDir: join(directory.path, brokerName) },
         clock,
         onEvent: line => events.push(line)
       },

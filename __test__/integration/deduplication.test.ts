@@ -7,7 +7,7 @@ import { describe, it } from 'node:test'
 import { Admin, InvalidArgumentError, TransactionProducer, startCluster } from '../../ts/index.js'
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
-import { STAY_CONNECTED, TestConsumer, numbered, startProducer } from './helpers/clients.js'
+import { TestConsumer, numbered, startProducer } from './helpers/clients.js'
 import { setUp } from './helpers/group-setup.js'
 import { GrpcClient, message as grpcMessage } from './helpers/grpc.js'
 import { StaleClient } from './helpers/stale-client.js'
@@ -60,7 +60,7 @@ describe('a message with a deduplication id', { concurrency: 3 }, () => {
   }
 
   it("is new again after its topic's window, and after the topic was deleted", async () => {
-    await using setup = await setUp([topic], { clock: 'virtual', config: STAY_CONNECTED })
+    await using setup = await setUp([topic], { clock: 'virtual' })
     const { admin, producer, server } = setup
     const isDuplicateAfter = async (ms: number) => {
       server.clock!.advance(ms)

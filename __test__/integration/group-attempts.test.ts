@@ -7,7 +7,7 @@ import { VirtualClock, startServer } from '../../ts/index.js'
 import { RequestCode, ResponseCode } from '../../ts/remoting/request-code.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
-import { STAY_CONNECTED, TestConsumer, gateway } from './helpers/clients.js'
+import { TestConsumer, gateway } from './helpers/clients.js'
 import { QUIET, next, setUp } from './helpers/group-setup.js'
 import { GrpcClient } from './helpers/grpc.js'
 import { LONG_MS, startPullConsumer, textsOf } from './helpers/pulling.js'
@@ -178,7 +178,7 @@ describe('an acknowledgement that comes too late', { concurrency: true }, () => 
   })
 
   it("resolves to false when only the broker's clock shows it", async () => {
-    await using setup = await setUp(['T'], { clock: 'virtual', config: STAY_CONNECTED })
+    await using setup = await setUp(['T'], { clock: 'virtual' })
     await setup.producer.send({ topic: 'T', body: 'a' })
     await using consumer = await setup.join('g', 'T', '*', { invisibleTimeMs: LONG_MS })
     const first = await next(consumer)
@@ -190,7 +190,7 @@ describe('an acknowledgement that comes too late', { concurrency: true }, () => 
 })
 
 it('a virtual clock does not take a job from a worker that still runs it', async () => {
-  await using setup = await setUp(['T'], { clock: 'virtual', config: STAY_CONNECTED })
+  await using setup = await setUp(['T'], { clock: 'virtual' })
   await setup.producer.send({ topic: 'T', body: 'job' })
   const finish = gateway()
   let runs = 0

@@ -17,7 +17,7 @@ import { RequestCode } from '../../ts/remoting/request-code.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
-import { STAY_CONNECTED, TestConsumer, startProducer } from './helpers/clients.js'
+import { TestConsumer, startProducer } from './helpers/clients.js'
 
 const QUICK = { persistConsumerOffsetInterval: 100, onError: () => undefined }
 
@@ -30,7 +30,7 @@ describe('reports on a group', () => {
   before(async () => {
     server = await startServer({
       clock,
-      config: { ...STAY_CONNECTED, fileReservedTime: 1, mappedFileSizeCommitLog: 1 << 20, maxMessageSize: 200_000 }
+      config: { fileReservedTime: 1, mappedFileSizeCommitLog: 1 << 20, maxMessageSize: 200_000 }
     })
     admin = new Admin({ namesrvAddr: server.nameServerAddress })
     await admin.start()

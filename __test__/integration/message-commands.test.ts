@@ -7,7 +7,7 @@ import { Admin, type Producer, type Server, VirtualClock, startServer } from '..
 import { describeMessageCommands } from '../interop/helpers/message-commands.js'
 import { until } from '../interop/helpers/until.js'
 import { cli, main } from './helpers/cli.js'
-import { STAY_CONNECTED, TestConsumer, sendTexts, startProducer } from './helpers/clients.js'
+import { TestConsumer, sendTexts, startProducer } from './helpers/clients.js'
 
 /** `script` of util-linux runs a command on a terminal. */
 const hasScript = process.platform === 'linux' && spawnSync('script', ['--version']).status === 0
@@ -19,7 +19,7 @@ describe('message commands', () => {
   let producer: Producer
 
   before(async () => {
-    server = await startServer({ clock, config: STAY_CONNECTED })
+    server = await startServer({ clock })
     admin = new Admin({ namesrvAddr: server.nameServerAddress })
     await admin.start()
     producer = await startProducer(server)

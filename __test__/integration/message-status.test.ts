@@ -7,7 +7,7 @@ import { ask, startConsole } from '../interop/helpers/console.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
-import { STAY_CONNECTED, TestConsumer, gateway, startProducer } from './helpers/clients.js'
+import { TestConsumer, gateway, startProducer } from './helpers/clients.js'
 import { GrpcClient } from './helpers/grpc.js'
 import { DAY_MS, SHORT_LOG, createTopic, fillLogFile } from './helpers/retention.js'
 import { keyOf, setUpSecured } from './helpers/secured-setup.js'
@@ -21,7 +21,7 @@ describe('the status of a message', () => {
   let producer: Producer
 
   before(async () => {
-    server = await startServer({ clock, grpcPort: 0, config: { ...STAY_CONNECTED, recallMessageEnable: true } })
+    server = await startServer({ clock, grpcPort: 0, config: { recallMessageEnable: true } })
     admin = new Admin({ namesrvAddr: server.nameServerAddress })
     await admin.start()
     producer = await startProducer(server)
@@ -333,7 +333,7 @@ const FAILING = {
 
 it('a job is unknown once its dead letter has left the log without a trace', async () => {
   const clock = new VirtualClock()
-  await using server = await startServer({ clock, config: { ...SHORT_LOG, ...STAY_CONNECTED } })
+  await using server = await startServer({ clock, config: SHORT_LOG })
   await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
   await admin.start()
   await using producer = await startProducer(server)

@@ -132,6 +132,23 @@ describe('an orderly consumer', () => {
     await next.shutdown()
   })
 
+  it('keeps its lock through a jump of a virtual clock', async () => {
+    await using server = await startServer({ clock: 'virtual' })
+    await using producer = await startProducer(server)
+    const topic = 'Kept'
+    await producer.createTopic('TBW102', topic, 1)
+    await sendTexts(producer, topic, ['first'])
+    let hasQueue = false
+    await using consumer = await startOrderly(server, topic, () => void (hasQueue = true))
+    await until('it has the queue', () => hasQueue, FAST)
+    server.clock.advance('2h')
+    const mqSet = consumer.assignedMessageQueues.filter(own => own.topic === topic)
+    const lock = Buffer.from(JSON.stringify({ consumerGroup: topic, clientId: 'rival', mqSet }))
+    const port = Number(server.brokerAddress.split(':').at(-1))
+    const { body } = await rawCommand(port, RequestCode.LOCK_BATCH_MQ, {}, lock)
+    assert.deepEqual([mqSet.length, JSON.parse(body.toString())], [1, { lockOKMQSet: [] }])
+  })
+
   it('waits for a queue whose owner has died, until its lock expires after a minute', async () => {
     await using server = await startServer({ clock: 'virtual' })
     await using producer = await startProducer(server)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import type { Server } from '../../ts/index.js'
-import { NameServer, SimpleConsumer, startServer } from '../../ts/index.js'
+import { SimpleConsumer, startServer } from '../../ts/index.js'
 import { failureReasons } from './helpers/failure-reasons.js'
 import { popConsumers } from './helpers/pop-consumers.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
@@ -39,20 +39,10 @@ it("a POP retry keeps its reason through a restart, and follows the broker's clo
     await using consumer = await start(server)
     await consumer.nack((await consumer.receive())[0]!, { error: new Error('"busy"'), delayMs: 3_600_000 })
   }
-  // On the system clock, so that the jump does not expire the broker's registration.
-  await using nameServer = await NameServer.start({ port: 0 })
-  await using server = await startServer({
-    dataDir: directory.path,
-    clock: 'virtual',
-    nameServers: [nameServer.address]
-  })
-  {
-    await using early = await start(server)
-    assert.deepEqual(await early.receive({ waitMs: 0 }), [])
-  }
-  // The jump closes existing connections, possibly with the response to a pop in them.
-  server.clock.advance(3_610_000)
+  await using server = await startServer({ dataDir: directory.path, clock: 'virtual' })
   await using consumer = await start(server)
+  assert.deepEqual(await consumer.receive({ waitMs: 0 }), [])
+  server.clock.advance(3_610_000)
   const [retry] = await consumer.receive({ waitMs: LONG_MS })
   assert.deepEqual([retry?.reconsumeTimes, retry?.failure?.message], [1, '"busy"'])
 })

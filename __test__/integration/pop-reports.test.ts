@@ -15,7 +15,7 @@ import {
 import { ask, startConsole } from '../interop/helpers/console.js'
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
-import { STAY_CONNECTED, TestConsumer, sendTexts, startProducer } from './helpers/clients.js'
+import { TestConsumer, sendTexts, startProducer } from './helpers/clients.js'
 
 const HOUR_MS = 3_600_000
 
@@ -26,7 +26,7 @@ describe('reports on a POP group', () => {
   let producer: Producer
 
   before(async () => {
-    server = await startServer({ clock, config: STAY_CONNECTED })
+    server = await startServer({ clock })
     admin = new Admin({ namesrvAddr: server.nameServerAddress })
     await admin.start()
     producer = await startProducer(server)

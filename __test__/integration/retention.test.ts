@@ -20,7 +20,7 @@ import { ask, startConsole } from '../interop/helpers/console.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
-import { STAY_CONNECTED, TestConsumer, startProducer } from './helpers/clients.js'
+import { TestConsumer, startProducer } from './helpers/clients.js'
 import { GrpcClient } from './helpers/grpc.js'
 import {
   DAY_MS,
@@ -50,7 +50,7 @@ async function start(config = brokerConfig): Promise<void> {
     clock,
     dataDir: directory.path,
     grpcPort: 0,
-    config: { ...config, ...STAY_CONNECTED, enablePropertyFilter: true },
+    config: { ...config, enablePropertyFilter: true },
     onEvent: line => events.push(line)
   })
   admin = new Admin({ namesrvAddr: server.nameServerAddress, onError })

@@ -11,7 +11,7 @@ import {
   startServer
 } from '../../ts/index.js'
 import { until } from '../interop/helpers/until.js'
-import { STAY_CONNECTED, TestConsumer, sendTexts, startProducer } from './helpers/clients.js'
+import { TestConsumer, sendTexts, startProducer } from './helpers/clients.js'
 import { LONG_MS, startPullConsumer, topicWith } from './helpers/pulling.js'
 import { RetryClock } from './helpers/retry-clock.js'
 
@@ -42,7 +42,7 @@ async function untilLater(server: Server, what: string, isSo: () => boolean): Pr
 
 describe('a message that the listener fails at', () => {
   it('comes as often as retry.attempts says, as late as retry.backoff says, and is a dead letter then', async () => {
-    await using server = await startServer({ clock: 'virtual', config: STAY_CONNECTED })
+    await using server = await startServer({ clock: 'virtual' })
     await using producer = await startProducer(server)
     await sendTexts(producer, 'Failing', ['x'])
     const storedMs: number[] = []
@@ -204,7 +204,7 @@ describe('a consumer with a deserializer', () => {
   })
 
   it('leaves out what cannot be read, or fails at it, as whenUnreadable says', async () => {
-    await using server = await startServer({ clock: 'virtual', config: STAY_CONNECTED })
+    await using server = await startServer({ clock: 'virtual' })
     await using producer = await startProducer(server)
     await sendTexts(producer, 'Mixed', ['no JSON', '{"id":1}'])
     const seen = { skip: [] as string[], fail: [] as string[] }

@@ -24,7 +24,6 @@ import { keyOf, setUpSecured } from './helpers/secured-setup.js'
 const START = Date.parse('2027-03-27T00:00Z')
 const HOUR = 3_600_000
 const message = { topic: 'Jobs', body: 'tick' }
-/** Short, because a long jump of the clock closes idle connections. */
 const PERIOD = 5_000
 const periodic = { everyMs: PERIOD, message }
 const onError = (): void => undefined

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { inspect } from 'node:util'
-import { Admin, InvalidArgumentError, startServer } from '../../ts/index.js'
-import { STAY_CONNECTED, TestConsumer, startProducer } from './helpers/clients.js'
+import { Admin, InvalidArgumentError, VirtualClock, startServer } from '../../ts/index.js'
+import { TestConsumer, startProducer } from './helpers/clients.js'
 import { RetryClock } from './helpers/retry-clock.js'
 
 describe('a server with a virtual clock', () => {
@@ -18,23 +18,21 @@ describe('a server with a virtual clock', () => {
     assert.ok(message!.storeTimestamp >= beganMs + 7_200_000)
   })
 
-  it('has a consumer back at once whose connection a jump has ended', async () => {
-    await using server = await startServer({ clock: 'virtual' })
+  it('disconnects a consumer whose heartbeat is late in real time, and has it back at once', async () => {
+    await using server = await startServer({ clock: 'virtual', config: { channelExpiredTimeout: 1_000 } })
     await using producer = await startProducer(server)
     await producer.createTopic('TBW102', 'Jump', 1)
     await using consumer = await TestConsumer.start(server, { topic: 'Jump', pullTimeDelayMillsWhenException: 600_000 })
     await producer.send({ topic: 'Jump', body: 'before' })
     await consumer.untilReceived(1)
     const events = consumer.consumer.status()
-    const time = setInterval(() => server.clock.advance('2h'), 200)
     for await (const event of events) if (event.type === 'disconnect' && event.peer === 'broker') break
-    clearInterval(time)
     await producer.send({ topic: 'Jump', body: 'after' })
     await consumer.untilReceived(2)
   })
 
-  it('keeps the connections to broker and name server through jumps within channelExpiredTimeout', async () => {
-    await using server = await startServer({ clock: 'virtual', config: STAY_CONNECTED })
+  it('keeps the connections to broker and name server through jumps', async () => {
+    await using server = await startServer({ clock: 'virtual' })
     await using producer = await startProducer(server)
     await producer.createTopic('TBW102', 'Jump', 1)
     await using consumer = await TestConsumer.start(server, { topic: 'Jump' })
@@ -50,8 +48,16 @@ describe('a server with a virtual clock', () => {
     }
   })
 
-  it('keeps its routes through jumps within channelExpiredTimeout', async () => {
-    await using server = await startServer({ clock: 'virtual', config: STAY_CONNECTED })
+  it('does not move the clock when it starts or stops', async () => {
+    const clock = new VirtualClock()
+    const before = clock.now
+    const server = await startServer({ clock })
+    await server.shutdown()
+    assert.deepEqual(clock.now, before)
+  })
+
+  it('keeps its routes through jumps', async () => {
+    await using server = await startServer({ clock: 'virtual' })
     await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
     await admin.start()
     for (let jump = 0; jump < 100; jump++) {

@@ -37,7 +37,7 @@ function directory(key: string, given: string): string {
 
 /** Options of a broker alone. */
 export const BROKER_OPTIONS = {
-  /** A virtual clock for tests. It drives delays, timeouts, expiry and retention. @default the system clock */
+  /** A virtual clock for tests. It drives delays, expiry and retention, but not connections. @default the system clock */
   clock,
   /**
    * Settings by their broker.conf names, such as `{ flushDiskType: 'SYNC_FLUSH' }`. They take precedence over all other
@@ -84,7 +84,7 @@ export type BrokerOptions = OptionsInput<typeof BROKER_OPTIONS>
 
 /** Options of a name server alone. */
 export const NAME_SERVER_OPTIONS = {
-  /** A virtual clock for tests. @default the system clock */
+  /** Has no effect: routes and connections use real time. @default the system clock */
   clock,
   /**
    * The directory for its settings and KV data (`mqadmin updateKvConfig`). Routes are not stored: brokers register
@@ -125,7 +125,7 @@ export const SERVER_OPTIONS = {
   ...BROKER_OPTIONS,
   /**
    * With `'virtual'`, the server's time advances only through `server.clock.advance('2h')`. It drives delays, retries,
-   * timeouts, expiry and retention. Several servers can share a `VirtualClock`.
+   * expiry and retention, but not connections. Several servers can share a `VirtualClock`.
    * @default 'system'
    */
   clock: custom<VirtualClock | undefined, VirtualClock | 'virtual' | 'system'>(undefined, (key, given) => {

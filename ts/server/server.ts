@@ -90,8 +90,7 @@ export class Server {
             peers,
             advertise,
             dataDir: join(storePathRootDir, 'namesrv'),
-            onEvent: line => onEvent?.(`name server: ${line}`),
-            clock
+            onEvent: line => onEvent?.(`name server: ${line}`)
           },
           plans.length
         )

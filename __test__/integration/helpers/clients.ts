@@ -108,6 +108,3 @@ export function gateway(): Gateway {
   const passed = new Promise<void>(resolve => (executor.resolve = resolve))
   return { passed, open: () => executor.resolve?.() }
 }
-
-/** Broker settings under which no jump of a virtual clock ends a connection or a route. */
-export const STAY_CONNECTED = { channelExpiredTimeout: Number.MAX_SAFE_INTEGER }

@@ -41,6 +41,7 @@ export const STALL_STEPS = {
     // No error reports a response that hangs.
     subscriber.popLostAt = model.next()
     if (args.expires) {
+      await cluster.ageConnections(EXPIRY_MS)
       await passTime(world, EXPIRY_MS, 6)
       await queuesAreConsumed(world, [subscriber])
     }

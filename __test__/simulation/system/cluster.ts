@@ -47,6 +47,11 @@ export abstract class Cluster {
     return this.#moveClocks({ command: 'advance', ms })
   }
 
+  /** Lets time pass for the connections that `advance` does not affect. */
+  async ageConnections(ms: number): Promise<void> {
+    await Promise.all(this.machines.map(({ process }) => process.request({ command: 'ageConnections', ms })))
+  }
+
   stepClock(ms: number): Promise<void> {
     this.time.step(ms)
     return this.#moveClocks({ command: 'setWallClock', ms: this.time.now.wall })

@@ -20,9 +20,14 @@ export class Machine {
     this.process = new ServerProcess(event => onEvent(name, event))
   }
 
-  async startBroker(settings: string): Promise<void> {
+  async startBroker(settings: string, { hasOneClock = false } = {}): Promise<void> {
     this.hadDiskFault = false
-    const { port } = await this.process.request({ command: 'startBroker', settings, advertisedPort: this.link.port })
+    const { port } = await this.process.request({
+      command: 'startBroker',
+      settings,
+      advertisedPort: this.link.port,
+      hasOneClock
+    })
     this.link.forwardTo(port)
     this.isRunning = true
   }

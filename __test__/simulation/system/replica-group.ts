@@ -86,7 +86,7 @@ export class ReplicaGroup extends Cluster {
 
   protected async startNameServers(): Promise<void> {
     const [first, second] = this.nameServers
-    const start = { command: 'startNameServer', isRealTime: true } as const
+    const start = { command: 'startNameServer' } as const
     const controller = { address: first.address, directory: this.directory }
     const { port } = await this.#controller.request({ ...start, controller })
     for (const link of [first, ...this.machines.map(each => each.controllerLink)]) link.forwardTo(port)
@@ -111,7 +111,7 @@ export class ReplicaGroup extends Cluster {
       cleanFileForciblyEnable: false
     })
     try {
-      await replica.startBroker(settings)
+      await replica.startBroker(settings, { hasOneClock: true })
     } catch (error) {
       if (String(error).includes(`127.0.0.1:${haListenPort}`)) return this.startBroker(replica)
       throw error

@@ -11,12 +11,12 @@ export interface DiskFault {
 /** Documented in `crates/testkit/examples/sim_server/protocol.rs`. */
 type Command =
   | { command: 'stopBroker' | 'killBroker' | 'fillDisk' | 'healDisk' | 'replaceDisk' | 'readLog' }
-  | { command: 'startNameServer'; isRealTime: boolean; controller?: { address: string; directory: string } }
-  | { command: 'startBroker'; settings: string; advertisedPort: number }
+  | { command: 'startNameServer'; controller?: { address: string; directory: string } }
+  | { command: 'startBroker'; settings: string; advertisedPort: number; hasOneClock: boolean }
   | { command: 'freezeDisk'; afterCalls: number }
   | { command: 'powerCut'; seed: number; syncCommitLog: boolean }
   | ({ command: 'failDisk' } & DiskFault)
-  | { command: 'advance' | 'setWallClock'; ms: number }
+  | { command: 'advance' | 'ageConnections' | 'setWallClock'; ms: number }
 
 /** Each command has one of these fields at most. */
 interface Result {

@@ -4,7 +4,10 @@ import { Machine } from './machine.js'
 import type { ServerEvent } from './server-process.js'
 import { type Settings, brokerConf } from './settings.js'
 
-/** One machine runs the broker and the name servers. Its clock stands still between steps. */
+/**
+ * One machine runs the broker and the name servers. As in an embedded server, the time of messages stands still between
+ * steps, and connections run on real time.
+ */
 export class SingleBroker extends Cluster {
   readonly master: Machine
   readonly machines: readonly Machine[]
@@ -18,11 +21,14 @@ export class SingleBroker extends Cluster {
 
   protected async startNameServers(): Promise<void> {
     for (const link of this.nameServers) {
-      link.forwardTo((await this.master.process.request({ command: 'startNameServer', isRealTime: false })).port)
+      link.forwardTo((await this.master.process.request({ command: 'startNameServer' })).port)
     }
   }
 
   startBroker(machine: Machine): Promise<void> {
-    return machine.startBroker(brokerConf(this.settings, { namesrvAddr: this.namesrvAddr }))
+    // The shortest period, because a name server that has hung waits for the next registration in real time.
+    return machine.startBroker(
+      brokerConf(this.settings, { namesrvAddr: this.namesrvAddr, registerNameServerPeriod: 10_000 })
+    )
   }
 }

@@ -27,7 +27,7 @@ use crate::stats::BrokerStats;
 /// What a front end passes to the functions of [`ops`](crate::ops). A front end can read only the time, the settings,
 /// the address and the role from it.
 pub struct Core {
-    /// The broker's time.
+    /// The time of messages.
     pub(crate) clock: Arc<dyn Clock>,
     /// For reading; every write goes through [`writer`](Self::writer).
     pub(crate) store: Arc<MessageStore>,
@@ -96,10 +96,16 @@ impl Core {
         }
     }
 
-    /// The broker's time.
+    /// The time of messages.
     #[inline]
     pub fn clock(&self) -> &Arc<dyn Clock> {
         &self.clock
+    }
+
+    /// The time of connections; see [`Clocks`](rocketmq_env::Clocks).
+    #[inline]
+    pub fn connection_clock(&self) -> &Arc<dyn Clock> {
+        &self.writer.connection_clock
     }
 
     /// The current settings.

@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use rocketmq_broker::{Broker, BrokerConfigFile, EventSink};
-use rocketmq_env::{OsFs, SystemClock};
+use rocketmq_env::{Clocks, OsFs, SystemClock};
 use rocketmq_namesrv::{NameServer, NameServerConfig};
 use rocketmq_remoting::EventLoops;
 
@@ -35,7 +35,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         println!("warning: {warning}");
     }
     file.config.events = EventSink::new(|event| println!("{event}"));
-    let broker = Broker::start(file.config, &loops, Arc::new(OsFs), clock)?;
+    let broker = Broker::start(file.config, &loops, Arc::new(OsFs), Clocks::same(clock))?;
     println!("name server {}, broker {}", name_server.local_addr(), broker.advertised_addr());
     std::io::stdin().read_to_end(&mut Vec::new())?;
     let (done, ended) = std::sync::mpsc::channel();

@@ -13,7 +13,7 @@ use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::meta::routes::{RouteRequests, RouteUpdates};
 use rocketmq_broker_core::role::Runtime;
 use rocketmq_broker_core::stats::history::Totals;
-use rocketmq_env::{Clock, Fs, sleep};
+use rocketmq_env::{Clocks, Fs, sleep};
 use rocketmq_remoting::{ChannelOptions, Client, EventLoops, Server, ServerOptions};
 
 use crate::cluster::master_location::MasterLocation;
@@ -73,9 +73,9 @@ impl Broker {
         config: BrokerConfig,
         loops: &Arc<EventLoops>,
         fs: Arc<dyn Fs>,
-        clock: Arc<dyn Clock>,
+        clocks: Clocks,
     ) -> Result<Broker, BrokerError> {
-        Self::start_beside(None, config, loops, fs, clock)
+        Self::start_beside(None, config, loops, fs, clocks)
     }
 
     /// As [`Broker::start`], for a further replica group in the process of `first`. It shares the topics, consumer groups and users
@@ -85,11 +85,11 @@ impl Broker {
         mut config: BrokerConfig,
         loops: &Arc<EventLoops>,
         fs: Arc<dyn Fs>,
-        clock: Arc<dyn Clock>,
+        clocks: Clocks,
     ) -> Result<Broker, BrokerError> {
-        let security = Security::load(&mut config, &fs, &clock)?;
+        let security = Security::load(&mut config, &fs, &clocks.messages)?;
         let (routes, route_requests) = RouteUpdates::channel();
-        let runtime = Arc::new(Runtime::open(config, &fs, &clock, routes)?);
+        let runtime = Arc::new(Runtime::open(config, &fs, &clocks, routes)?);
         Self::serve(Arc::clone(&runtime), first, route_requests, security, &fs, loops).inspect_err(|_error| {
             // The first error is the one to report; what the store cannot write now it recovers from its log.
             let _ = runtime.close();
@@ -105,7 +105,7 @@ impl Broker {
         loops: &Arc<EventLoops>,
     ) -> Result<Broker, BrokerError> {
         let (core, parts) = (runtime.core(), runtime.core_parts());
-        let (config, clock) = (core.config(), Arc::clone(core.clock()));
+        let (config, clock) = (core.config(), Arc::clone(core.connection_clock()));
         // Only now, because the store's lock guards the user file too.
         let SecurityConfig { acl, name_server_credentials, .. } = &config.security;
         let access = match first {
@@ -115,8 +115,7 @@ impl Broker {
         let credentials = name_server_credentials.as_ref().or(acl.inner_credentials.as_ref());
         let options = ChannelOptions { tls: outgoing_tls.clone(), ..Default::default() };
         let master = MasterLocation::new(runtime.core_parts());
-        // A jump of a virtual clock would time out a registration, and closing its connection removes the routes.
-        let client = Client::new(Arc::clone(loops), Arc::clone(&master.real_time), options);
+        let client = Client::new(Arc::clone(loops), Arc::clone(&clock), options);
         let client = Arc::new(client.with_credentials(credentials));
         let outgoing = Outgoing::new(outgoing_tls.clone(), acl.inner_credentials.as_ref());
         let front = Front::new(Arc::clone(core), access, Arc::clone(&audit), Arc::downgrade(&client), master, outgoing);
@@ -178,7 +177,7 @@ impl Broker {
         let counted = Arc::clone(&front);
         tasks.spawn("one-way reporting", async move {
             loop {
-                sleep(&clock, COUNTING).await;
+                sleep(counted.core.clock(), COUNTING).await;
                 counted.refused_oneways.report_counts();
             }
         });
@@ -254,20 +253,20 @@ impl Broker {
     /// The errors of [`Runtime::close`].
     pub async fn shutdown(&self) -> Result<ShutdownSummary, BrokerError> {
         let core = self.runtime.core_parts();
-        let began = core.clock.uptime();
+        let began = core.connection_clock.uptime();
         let resigned = self.withdraw(Replication::stop).await;
         let name_servers_told = self.registrar.unregister_all().await;
         let held_pulls_answered = self.runtime.end_held_requests();
         tokio::select! {
             _ = async { tokio::join!(self.runtime.drained(), self.front.master.drained()) } => {}
-            () = sleep(&core.clock, STOP_GRACE) => {}
+            () = sleep(&core.connection_clock, STOP_GRACE) => {}
         }
         let mut connections_closed = match &self.grpc {
             Some(grpc) => grpc.shutdown().await,
             None => 0,
         };
         for server in &self.servers {
-            connections_closed += server.shutdown(STOP_GRACE, &core.clock).await;
+            connections_closed += server.shutdown(STOP_GRACE, &core.connection_clock).await;
         }
         self.front.user_changes.drained().await;
         self.front.refused_oneways.report_counts();
@@ -281,7 +280,7 @@ impl Broker {
             connections_closed,
             name_servers_told,
             commit_log_end: core.store.max_physical_offset(),
-            took_ms: u64::try_from((core.clock.uptime() - began).as_millis()).unwrap_or(u64::MAX),
+            took_ms: u64::try_from((core.connection_clock.uptime() - began).as_millis()).unwrap_or(u64::MAX),
         })
     }
 
@@ -294,7 +293,7 @@ impl Broker {
         let resigned = self.withdraw(Replication::end).await;
         self.runtime.end_held_requests();
         for server in &self.servers {
-            server.shutdown(Duration::ZERO, self.runtime.core().clock()).await;
+            server.shutdown(Duration::ZERO, self.runtime.core().connection_clock()).await;
         }
         self.close().await.and(resigned)
     }

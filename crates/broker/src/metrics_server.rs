@@ -29,9 +29,9 @@ const MAX_REQUEST_BYTES: usize = 16 * 1024;
 pub(crate) async fn serve_metrics(listener: Listener, core: Arc<Core>, client: Weak<Client>) {
     let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {
-        let (socket, _) = listener.accept(core.clock()).await;
+        let (socket, _) = listener.accept(core.connection_clock()).await;
         let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else { continue };
-        let (timeout, core, client) = (sleep(core.clock(), TIMEOUT), Arc::clone(&core), client.clone());
+        let (timeout, core, client) = (sleep(core.connection_clock(), TIMEOUT), Arc::clone(&core), client.clone());
         let connection = http1::Builder::new()
             .keep_alive(false)
             .half_close(true)

@@ -34,6 +34,22 @@ pub trait Clock: Send + Sync + Debug {
     fn cancel(&self, timer: TimerId);
 }
 
+/// The two times of a broker. They differ only where a test advances messages while its clients run on real time.
+#[derive(Debug, Clone)]
+pub struct Clocks {
+    /// Timestamps, delays, retries, invisible times, long polling and retention.
+    pub messages: Arc<dyn Clock>,
+    /// Heartbeats, idle connections, and waits for clients and other servers.
+    pub connections: Arc<dyn Clock>,
+}
+
+impl Clocks {
+    /// One clock for both.
+    pub fn same(clock: Arc<dyn Clock>) -> Self {
+        Self { messages: Arc::clone(&clock), connections: clock }
+    }
+}
+
 /// A future that completes `duration` from now on `clock`. Needs no particular executor; the timer is cancelled when the
 /// future is dropped.
 pub fn sleep(clock: &Arc<dyn Clock>, duration: Duration) -> Sleep {

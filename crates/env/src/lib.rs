@@ -31,7 +31,7 @@ mod timers;
 mod virtual_clock;
 mod worker;
 
-pub use clock::{Clock, Sleep, sleep, sleep_until};
+pub use clock::{Clock, Clocks, Sleep, sleep, sleep_until};
 #[cfg(any(test, feature = "fault-fs"))]
 pub use fault_fs::{Fault, FaultFs, Operation};
 pub use file_pool::FilePool;

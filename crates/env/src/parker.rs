@@ -54,7 +54,7 @@ impl Parker {
     }
 
     /// Whether its clock is virtual.
-    pub fn is_virtual(&self) -> bool {
+    pub(crate) fn is_virtual(&self) -> bool {
         self.clock.instant_at(Duration::ZERO).is_none()
     }
 

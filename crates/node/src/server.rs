@@ -12,12 +12,12 @@ use napi::{Env, Error, Result, Status, Task};
 use napi_derive::napi;
 use parking_lot::Mutex;
 use rocketmq_auth::SecurityConfig;
-use rocketmq_broker::{Broker, BrokerConfigFile, BrokerError, EventSink, Placement, ShutdownSummary};
-use rocketmq_env::{Clock, OsFs, VirtualClock};
+use rocketmq_broker::{Broker, BrokerConfigFile, EventSink, Placement, ShutdownSummary};
+use rocketmq_env::{Clock, Clocks, OsFs};
 use rocketmq_namesrv::{ControllerConfig, EventListener, NameServer, NameServerConfig};
-use rocketmq_remoting::{EventLoops, SelfSigned, ServerOptions};
+use rocketmq_remoting::{EventLoops, SelfSigned};
 
-use crate::clock::{NativeClock, moving};
+use crate::clock::NativeClock;
 use crate::failure::failure;
 use crate::recovery::{NativeRecoveryProgress, OnRecovery};
 use crate::threads::SharedThreads;
@@ -33,15 +33,11 @@ type Running<S> = Arc<Mutex<Option<(S, Arc<EventLoops>)>>>;
 const ABANDON_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Stops and drops a server, if it still runs, while JavaScript waits. On another thread, because a disk may hang.
-fn abandon<S: Send + 'static>(
-    running: &Running<S>,
-    clock: &GivenClock,
-    stop: fn(&S, &EventLoops) -> Result<()>,
-) -> Result<()> {
-    let (running, clock, (done, outcome)) = (Arc::clone(running), clock.clone(), mpsc::channel());
+fn abandon<S: Send + 'static>(running: &Running<S>, stop: fn(&S, &EventLoops) -> Result<()>) -> Result<()> {
+    let (running, (done, outcome)) = (Arc::clone(running), mpsc::channel());
     let work = move || {
         let taken = running.lock().take();
-        let stopped = taken.map_or(Ok(()), |(server, loops)| moving(clock.as_ref(), || stop(&server, &loops)));
+        let stopped = taken.map_or(Ok(()), |(server, loops)| stop(&server, &loops));
         // Fails only after the timeout, which was reported.
         let _ = done.send(stopped);
     };
@@ -51,24 +47,10 @@ fn abandon<S: Send + 'static>(
         .map_err(|error| Error::from_reason(format!("a server did not stop: {error}")))?
 }
 
-/// The clock that a server was given, if it was.
-type GivenClock = Option<Arc<VirtualClock>>;
-
-fn given(clock: Option<ClassInstance<'_, NativeClock>>) -> GivenClock {
-    clock.map(|clock| Arc::clone(&clock.clock))
-}
-
-/// The event loops, and the time that servers on them go by.
-fn threads(clock: &GivenClock) -> Result<(Arc<EventLoops>, Arc<dyn Clock>)> {
-    let (loops, real) = THREADS.get(EventLoops::default_count())?;
-    Ok((loops, clock.as_ref().map_or(real, |clock| Arc::clone(clock) as Arc<dyn Clock>)))
-}
-
 /// A name server.
 #[napi]
 pub struct NativeNameServer {
     address: String,
-    clock: GivenClock,
     warnings: Vec<String>,
     running: Running<NameServer>,
 }
@@ -90,13 +72,13 @@ impl NativeNameServer {
     /// Ends it; resolves to the number of connections closed.
     #[napi(ts_return_type = "Promise<number>")]
     pub fn shutdown(&self) -> AsyncTask<StopNameServer> {
-        AsyncTask::new(StopNameServer { running: Arc::clone(&self.running), clock: self.clock.clone() })
+        AsyncTask::new(StopNameServer { running: Arc::clone(&self.running) })
     }
 
     /// Ends it and closes its files before this returns, for a process that exits. Throws after five seconds.
     #[napi]
     pub fn abandon(&self) -> Result<()> {
-        abandon(&self.running, &self.clock, |server, loops| {
+        abandon(&self.running, |server, loops| {
             loops.first().block_on(server.shutdown());
             Ok(())
         })
@@ -116,7 +98,7 @@ pub struct NativeControllerOptions {
     pub brokers: Option<u32>,
 }
 
-/// Starts a name server, on the real time unless another clock is given. What administrators give it to keep lies in `data_dir`.
+/// Starts a name server. It has no messages, so it ignores `clock`. What administrators give it to keep lies in `data_dir`.
 /// `conf` has its security settings, or with `is_embedded` all settings of the broker in this process.
 #[napi(ts_return_type = "Promise<NativeNameServer>")]
 #[allow(clippy::too_many_arguments, reason = "released positional arguments")]
@@ -130,15 +112,13 @@ pub fn start_name_server(
     is_embedded: Option<bool>,
     controller: Option<NativeControllerOptions>,
 ) -> Result<AsyncTask<StartNameServer>> {
+    let _ = clock;
     let (conf, mut warnings) = (conf.unwrap_or_default(), Vec::new());
-    let (mut security, server) = match is_embedded {
+    let mut security = match is_embedded {
         Some(true) => {
-            let broker = BrokerConfigFile::parse(&conf).map_err(|error| failure(&error))?.config;
-            // In real time, a setting for clients must not keep a hung broker in the routes.
-            let idle_ms = if clock.is_some() { broker.channel_expired_timeout } else { 0 };
-            (broker.security.for_own_name_server(), ServerOptions::with_idle_of_at_least(idle_ms))
+            BrokerConfigFile::parse(&conf).map_err(|error| failure(&error))?.config.security.for_own_name_server()
         }
-        _ => (SecurityConfig::parse(&conf, &mut warnings).map_err(Error::from_reason)?, ServerOptions::default()),
+        _ => SecurityConfig::parse(&conf, &mut warnings).map_err(Error::from_reason)?,
     };
     // Peers are on other machines, so their certificates have to be verified.
     security.has_own_name_server &= controller.is_none();
@@ -156,10 +136,8 @@ pub fn start_name_server(
         data_dir,
         controller,
         security,
-        server,
         warnings,
         events,
-        clock: given(clock),
     }))
 }
 
@@ -170,10 +148,8 @@ pub struct StartNameServer {
     controller: Option<ControllerConfig>,
     has_replica: bool,
     security: SecurityConfig,
-    server: ServerOptions,
     warnings: Vec<String>,
     events: Option<Events>,
-    clock: GivenClock,
 }
 
 impl Task for StartNameServer {
@@ -184,7 +160,7 @@ impl Task for StartNameServer {
         let ip: IpAddr = self.host.parse().map_err(|_error| {
             Error::new(Status::InvalidArg, format!("host {} is not an IP address to listen on", self.host))
         })?;
-        let (loops, clock) = threads(&self.clock)?;
+        let (loops, clock) = THREADS.get(EventLoops::default_count())?;
         let events = self.events.take().ok_or_else(stopped)?;
         let on_event = EventListener::new(move |line| {
             tracing::warn!(event = "name_server", "{line}");
@@ -199,18 +175,12 @@ impl Task for StartNameServer {
             controller: self.controller.take(),
             has_replica: self.has_replica,
             security: self.security.clone(),
-            server: self.server,
             ..NameServerConfig::default()
         };
         let server = NameServer::start(config, &loops, clock).map_err(|error| failure(&error))?;
         let address = server.local_addr().to_string();
         let warnings = [&self.warnings, server.warnings()].concat();
-        Ok(NativeNameServer {
-            address,
-            warnings,
-            clock: self.clock.take(),
-            running: Arc::new(Mutex::new(Some((server, loops)))),
-        })
+        Ok(NativeNameServer { address, warnings, running: Arc::new(Mutex::new(Some((server, loops)))) })
     }
 
     fn resolve(&mut self, _: Env, output: NativeNameServer) -> Result<NativeNameServer> {
@@ -220,7 +190,6 @@ impl Task for StartNameServer {
 
 pub struct StopNameServer {
     running: Running<NameServer>,
-    clock: GivenClock,
 }
 
 impl Task for StopNameServer {
@@ -230,7 +199,7 @@ impl Task for StopNameServer {
     fn compute(&mut self) -> Result<u32> {
         let mut running = self.running.lock();
         let (server, loops) = running.take().ok_or_else(stopped)?;
-        let closed = moving(self.clock.as_ref(), || loops.first().block_on(server.shutdown()));
+        let closed = loops.first().block_on(server.shutdown());
         Ok(u32::try_from(closed).unwrap_or(u32::MAX))
     }
 
@@ -249,7 +218,6 @@ pub struct NativeBroker {
     tls_mode: &'static str,
     requires_credentials: bool,
     warnings: Vec<String>,
-    clock: GivenClock,
     running: Running<Broker>,
 }
 
@@ -300,13 +268,13 @@ impl NativeBroker {
     /// Ends it in good order.
     #[napi(ts_return_type = "Promise<NativeShutdownSummary>")]
     pub fn shutdown(&self) -> AsyncTask<StopBroker> {
-        AsyncTask::new(StopBroker { running: Arc::clone(&self.running), clock: self.clock.clone() })
+        AsyncTask::new(StopBroker { running: Arc::clone(&self.running) })
     }
 
     /// Ends it and closes its files before this returns, for a process that exits. Throws after five seconds.
     #[napi]
     pub fn abandon(&self) -> Result<()> {
-        abandon(&self.running, &self.clock, |broker, loops| {
+        abandon(&self.running, |broker, loops| {
             loops.first().block_on(broker.abandon()).map_err(|error| failure(&error))
         })
     }
@@ -399,7 +367,7 @@ pub struct NativePlacement {
     pub is_preferred: bool,
 }
 
-/// Starts a broker from a configuration in the form of Apache's broker.conf, on the real time unless another clock is given. A
+/// Starts a broker from a configuration in the form of Apache's broker.conf. Its messages follow `clock`, if one is given. A
 /// further replica group needs the broker of the `first`.
 #[napi(ts_return_type = "Promise<NativeBroker>")]
 pub fn start_broker(
@@ -423,7 +391,7 @@ pub fn start_broker(
         first,
         events: Some(events),
         on_recovery,
-        clock: given(clock),
+        clock: clock.map(|given| Arc::clone(&given.clock) as _),
     }))
 }
 
@@ -434,7 +402,7 @@ pub struct StartBroker {
     first: Option<Running<Broker>>,
     events: Option<Events>,
     on_recovery: OnRecovery,
-    clock: GivenClock,
+    clock: Option<Arc<dyn Clock>>,
 }
 
 impl Task for StartBroker {
@@ -455,21 +423,19 @@ impl Task for StartBroker {
         config.security.has_own_name_server = self.own_name_server.is_some() && config.namesrv_addrs.len() == 1;
         let (cluster, broker_name) = (config.broker_cluster_name.clone(), config.broker_name.clone());
         config.store.on_recovery = Some(self.on_recovery.listener());
-        let (loops, clock) = threads(&self.clock)?;
-        let broker = moving(self.clock.as_ref(), || {
-            let first = self.first.as_ref().map(|first| first.lock());
-            let beside = first.as_ref().and_then(|running| running.as_ref()).map(|(broker, _)| broker);
-            let broker = Broker::start_beside(beside, config, &loops, Arc::new(OsFs), clock)?;
-            drop(first);
-            if let Some((running, claim)) = self.own_name_server.as_ref().zip(broker.store_claim())
-                && let Some((name_server, _)) = &*running.lock()
-            {
-                name_server.set_store(&broker_name, &claim);
-            }
-            loops.first().block_on(broker.registered());
-            Ok(broker)
-        })
-        .map_err(|error: BrokerError| failure(&error))?;
+        let (loops, connections) = THREADS.get(EventLoops::default_count())?;
+        let clocks = Clocks { messages: self.clock.take().unwrap_or_else(|| Arc::clone(&connections)), connections };
+        let first = self.first.as_ref().map(|first| first.lock());
+        let beside = first.as_ref().and_then(|running| running.as_ref()).map(|(broker, _)| broker);
+        let broker =
+            Broker::start_beside(beside, config, &loops, Arc::new(OsFs), clocks).map_err(|error| failure(&error))?;
+        drop(first);
+        if let Some((running, claim)) = self.own_name_server.as_ref().zip(broker.store_claim())
+            && let Some((name_server, _)) = &*running.lock()
+        {
+            name_server.set_store(&broker_name, &claim);
+        }
+        loops.first().block_on(broker.registered());
         if let Some(running) = &self.own_name_server
             && let Some((name_server, _)) = &*running.lock()
         {
@@ -484,7 +450,6 @@ impl Task for StartBroker {
             grpc_address: broker.grpc_addr().map(|address| address.to_string()),
             metrics_address: broker.metrics_addr().map(|address| address.to_string()),
             warnings,
-            clock: self.clock.take(),
             running: Arc::new(Mutex::new(Some((broker, loops)))),
         })
     }
@@ -496,7 +461,6 @@ impl Task for StartBroker {
 
 pub struct StopBroker {
     running: Running<Broker>,
-    clock: GivenClock,
 }
 
 impl Task for StopBroker {
@@ -506,7 +470,7 @@ impl Task for StopBroker {
     fn compute(&mut self) -> Result<ShutdownSummary> {
         let mut running = self.running.lock();
         let (broker, loops) = running.take().ok_or_else(stopped)?;
-        moving(self.clock.as_ref(), || loops.first().block_on(broker.shutdown())).map_err(|error| failure(&error))
+        loops.first().block_on(broker.shutdown()).map_err(|error| failure(&error))
     }
 
     #[expect(clippy::cast_precision_loss, reason = "counts and offsets are exact in a double up to 2^53")]

@@ -300,7 +300,7 @@ async fn close_idle<S: Service>(tracked: Arc<Tracked<S>>, max_idle: Duration, cl
         }
         let now = uptime_ms(&clock);
         for connection in shared.connections.lock().values() {
-            if now.saturating_sub(connection.last_active_ms()) >= max_idle_ms && !connection.is_kept_open() {
+            if now.saturating_sub(connection.last_active_ms()) >= max_idle_ms {
                 connection.close_as(CloseKind::Idle, "idle");
             }
         }

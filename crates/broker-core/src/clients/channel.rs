@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::AtomicBool;
 
 use rocketmq_auth::{Actions, Resource};
 use rocketmq_codec::body::MessageQueueKey;
@@ -24,6 +24,8 @@ pub trait ClientChannel: std::any::Any + Send + Sync + fmt::Debug {
     fn peer(&self) -> SocketAddr;
     /// False once it is closed.
     fn is_open(&self) -> bool;
+    /// Set once it is closed. Unlike a reference to the channel, it does not keep the socket open.
+    fn closed_flag(&self) -> Arc<AtomicBool>;
     /// Bytes that the client has not read yet.
     fn outbound_bytes(&self) -> usize;
     /// Closes it.
@@ -38,13 +40,6 @@ pub trait ClientChannel: std::any::Any + Send + Sync + fmt::Debug {
 
     /// Whether it acts on [`Notification::MembersChanged`].
     fn rebalances(&self) -> bool;
-
-    /// Keeps it from counting as idle for this much real time, which a virtual clock may overtake.
-    fn keep_open_for(&self, _time: Duration) {}
-    /// Whether that time still runs.
-    fn is_kept_open(&self) -> bool {
-        false
-    }
 
     /// Whether the client has so much unread data that it should be sent nothing more for now.
     fn is_congested(&self) -> bool {
@@ -83,7 +78,7 @@ pub struct ClientChannelInfo {
     pub language: u8,
     /// Protocol version.
     pub version: i32,
-    /// Wall clock ms of its last heartbeat.
+    /// Wall time of its last heartbeat on the connection clock, in milliseconds.
     pub last_update_ms: i64,
 }
 

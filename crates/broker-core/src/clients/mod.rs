@@ -4,6 +4,7 @@ pub mod channel;
 pub(crate) mod consumers;
 mod filters;
 pub(crate) mod producers;
+pub(crate) mod renewer;
 
 use std::collections::HashMap;
 

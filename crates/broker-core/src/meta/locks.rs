@@ -11,10 +11,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rocketmq_codec::body::MessageQueue;
 use rocketmq_codec::json;
-use rocketmq_env::Clock;
+use rocketmq_env::Clocks;
 use serde::{Deserialize, Serialize};
 
 use super::journal::{Journal, Key};
+use crate::clients::renewer::Renewer;
 use crate::persist::table_file::TableFile;
 use crate::persist::{Table, Written};
 
@@ -30,6 +31,8 @@ struct LockEntry {
     client_id: String,
     /// Uptime, so that a step of the wall clock frees no lock.
     expires: Duration,
+    /// `None` if the lock was restored or copied.
+    renewer: Option<Renewer>,
     /// The replicas may lack it, so its client has not been told yet.
     is_new: bool,
 }
@@ -56,7 +59,7 @@ struct LocksFile {
 /// Which client of a group holds which queue.
 #[derive(Debug)]
 pub struct RebalanceLockManager {
-    clock: Arc<dyn Clock>,
+    clocks: Clocks,
     groups: Mutex<HashMap<String, HashMap<MessageQueue, LockEntry>>>,
     renewed_ms: AtomicI64,
     file: TableFile,
@@ -65,17 +68,20 @@ pub struct RebalanceLockManager {
 
 impl RebalanceLockManager {
     /// Restores the locks for as long as their holders may still trust them.
-    pub(crate) fn load(clock: Arc<dyn Clock>, file: TableFile, journal: Arc<Journal>) -> Self {
+    pub(crate) fn load(clocks: Clocks, file: TableFile, journal: Arc<Journal>) -> Self {
         let LocksFile { renewed_ms, locks } = file.file().load_or_reset();
-        let left_ms = renewed_ms.saturating_add(RENEWAL_WRITE_MS + CLIENT_LEASE_MS - clock.now_ms());
+        let left_ms = renewed_ms.saturating_add(RENEWAL_WRITE_MS + CLIENT_LEASE_MS - clocks.messages.now_ms());
         let mut groups: HashMap<_, HashMap<_, _>> = HashMap::new();
         if let Ok(left_ms) = u64::try_from(left_ms.min(CLIENT_LEASE_MS)) {
-            let expires = clock.uptime() + Duration::from_millis(left_ms);
+            let expires = clocks.messages.uptime() + Duration::from_millis(left_ms);
             for (group, queue, client_id) in locks {
-                groups.entry(group).or_default().insert(queue, LockEntry { client_id, expires, is_new: false });
+                groups
+                    .entry(group)
+                    .or_default()
+                    .insert(queue, LockEntry { client_id, expires, renewer: None, is_new: false });
             }
         }
-        Self { clock, groups: Mutex::new(groups), renewed_ms: renewed_ms.into(), file: file.loaded(), journal }
+        Self { clocks, groups: Mutex::new(groups), renewed_ms: renewed_ms.into(), file: file.loaded(), journal }
     }
 
     /// Takes or renews the locks. Returns the queues that `client_id` now holds, in the order requested, and whether any is new, and
@@ -85,13 +91,19 @@ impl RebalanceLockManager {
         group: &str,
         mut queues: Vec<MessageQueue>,
         client_id: &str,
+        renewer: Option<&Renewer>,
     ) -> (Vec<MessageQueue>, bool) {
-        let (now, mut groups, mut has_new) = (self.clock.uptime(), self.groups.lock(), false);
+        let (now, mut groups, mut has_new) = (self.clocks.messages.uptime(), self.groups.lock(), false);
         let locks = groups.entry(group.to_owned()).or_default();
-        queues.retain(|queue| locks.get(queue).is_none_or(|lock| lock.client_id == client_id || lock.expires < now));
+        queues.retain(|queue| {
+            locks.get(queue).is_none_or(|lock| lock.client_id == client_id || self.time_left(lock, now).is_none())
+        });
         for queue in &queues {
-            let is_new = locks.get(queue).is_none_or(|lock| lock.is_new || lock.expires < now);
-            locks.insert(queue.clone(), LockEntry { client_id: client_id.to_owned(), expires: now + LEASE, is_new });
+            let is_new = locks.get(queue).is_none_or(|lock| lock.is_new || self.time_left(lock, now).is_none());
+            locks.insert(
+                queue.clone(),
+                LockEntry { client_id: client_id.to_owned(), expires: now + LEASE, renewer: renewer.cloned(), is_new },
+            );
             if is_new {
                 self.holder_changed(group, queue);
             }
@@ -125,17 +137,22 @@ impl RebalanceLockManager {
         queues
     }
 
+    /// `None` if the lock has expired.
+    fn time_left(&self, lock: &LockEntry, now: Duration) -> Option<Duration> {
+        lock.expires.checked_sub(now).or_else(|| lock.renewer.as_ref()?.time_left(LEASE, &*self.clocks.connections))
+    }
+
     fn holder_changed(&self, group: &str, queue: &MessageQueue) {
         self.journal.note(|| Key::Lock { group: group.to_owned(), queue: queue.clone() });
         self.write_file();
     }
 
     fn is_renewal_due(&self) -> bool {
-        !(0..RENEWAL_WRITE_MS).contains(&(self.clock.now_ms() - self.renewed_ms.load(Ordering::Relaxed)))
+        !(0..RENEWAL_WRITE_MS).contains(&(self.clocks.messages.now_ms() - self.renewed_ms.load(Ordering::Relaxed)))
     }
 
     fn write_file(&self) {
-        self.renewed_ms.store(self.clock.now_ms(), Ordering::Relaxed);
+        self.renewed_ms.store(self.clocks.messages.now_ms(), Ordering::Relaxed);
         self.file.changed("", false);
     }
 
@@ -166,10 +183,10 @@ impl RebalanceLockManager {
 
     /// All locks that have not expired.
     pub(crate) fn held(&self) -> Vec<HeldLock> {
-        let (now, groups, mut held) = (self.clock.uptime(), self.groups.lock(), Vec::new());
+        let (now, groups, mut held) = (self.clocks.messages.uptime(), self.groups.lock(), Vec::new());
         for (group, locks) in &*groups {
             held.extend(locks.iter().filter_map(|(queue, lock)| {
-                let left_ms = lock.expires.checked_sub(now)?.as_millis() as u32;
+                let left_ms = self.time_left(lock, now)?.as_millis() as u32;
                 Some(HeldLock {
                     group: group.clone(),
                     queue: queue.clone(),
@@ -183,10 +200,10 @@ impl RebalanceLockManager {
 
     /// Applies a record of the change log.
     pub(crate) fn adopt(&self, group: String, queue: MessageQueue, holder: Option<String>) {
-        let (expires, mut groups) = (self.clock.uptime() + LEASE, self.groups.lock());
+        let (expires, mut groups) = (self.clocks.messages.uptime() + LEASE, self.groups.lock());
         let locks = groups.entry(group).or_default();
         match holder {
-            Some(client_id) => locks.insert(queue, LockEntry { client_id, expires, is_new: false }),
+            Some(client_id) => locks.insert(queue, LockEntry { client_id, expires, renewer: None, is_new: false }),
             None => locks.remove(&queue),
         };
         self.write_file();
@@ -194,14 +211,17 @@ impl RebalanceLockManager {
 
     /// Makes the locks equal to the master's.
     pub(crate) fn replace(&self, master: Vec<HeldLock>) {
-        let (now, mut groups) = (self.clock.uptime(), self.groups.lock());
+        let (now, mut groups) = (self.clocks.messages.uptime(), self.groups.lock());
         let before = std::mem::take(&mut *groups);
         let mut is_changed = before.values().map(HashMap::len).sum::<usize>() != master.len();
         for HeldLock { group, queue, client_id, left_ms } in master {
             let known = before.get(&group).and_then(|locks| locks.get(&queue));
             is_changed |= known.is_none_or(|known| known.client_id != client_id) || self.is_renewal_due();
             let expires = now + Duration::from_millis(left_ms.into());
-            groups.entry(group).or_default().insert(queue, LockEntry { client_id, expires, is_new: false });
+            groups
+                .entry(group)
+                .or_default()
+                .insert(queue, LockEntry { client_id, expires, renewer: None, is_new: false });
         }
         if is_changed {
             self.write_file();
@@ -210,24 +230,27 @@ impl RebalanceLockManager {
 
     /// For a new master: the holders may renew their locks at the former one until their routes change.
     pub(crate) fn renew_all(&self) {
-        let (now, mut groups) = (self.clock.uptime(), self.groups.lock());
-        let held = groups.values_mut().flat_map(HashMap::values_mut).filter(|lock| lock.expires >= now);
+        let (now, mut groups) = (self.clocks.messages.uptime(), self.groups.lock());
+        let held = groups.values_mut().flat_map(HashMap::values_mut).filter(|lock| self.time_left(lock, now).is_some());
         held.for_each(|lock| lock.expires = now + LEASE);
     }
 
     /// Whether no member of the group holds a queue now (`RebalanceLockManager#isLockAllExpired`).
     pub fn is_lock_all_expired(&self, group: &str) -> bool {
-        let now = self.clock.uptime();
-        self.groups.lock().get(group).is_none_or(|locks| locks.values().all(|entry| entry.expires < now))
+        let now = self.clocks.messages.uptime();
+        self.groups
+            .lock()
+            .get(group)
+            .is_none_or(|locks| locks.values().all(|entry| self.time_left(entry, now).is_none()))
     }
 }
 
 impl Table for RebalanceLockManager {
     fn persist(&self) -> bool {
         self.file.write(|| {
-            let (now, mut groups, mut locks) = (self.clock.uptime(), self.groups.lock(), Vec::new());
+            let (now, mut groups, mut locks) = (self.clocks.messages.uptime(), self.groups.lock(), Vec::new());
             groups.retain(|group, held| {
-                held.retain(|_, lock| lock.expires >= now);
+                held.retain(|_, lock| self.time_left(lock, now).is_some());
                 locks.extend(held.iter().map(|(queue, lock)| (group.clone(), queue.clone(), lock.client_id.clone())));
                 !held.is_empty()
             });
@@ -244,7 +267,7 @@ impl Table for RebalanceLockManager {
 mod tests {
     use std::time::Duration;
 
-    use rocketmq_env::{FaultFs, Parker, VirtualClock};
+    use rocketmq_env::{Clock, FaultFs, Parker, VirtualClock};
 
     use super::*;
     use crate::persist::config_file::ConfigFile;
@@ -252,21 +275,25 @@ mod tests {
     fn load(fs: &FaultFs, clock: Arc<dyn Clock>) -> RebalanceLockManager {
         let file = ConfigFile::new(&fs.process(), &clock, &Default::default(), "/store".as_ref(), "queueLocks.json");
         let writer = Parker::new(&clock).unparker();
-        RebalanceLockManager::load(clock, TableFile::new(file, writer.clone()), Arc::new(Journal::new(writer)))
+        RebalanceLockManager::load(
+            Clocks::same(clock),
+            TableFile::new(file, writer.clone()),
+            Arc::new(Journal::new(writer)),
+        )
     }
 
     #[test]
     fn a_lock_survives_a_restart_and_a_clock_step_while_its_holder_trusts_it() {
         let (fs, clock) = (FaultFs::new(), Arc::new(VirtualClock::new(1_000_000)));
         let before = load(&fs, clock.clone());
-        before.try_lock_batch("G", vec![queue(0), queue(1)], "a");
+        before.try_lock_batch("G", vec![queue(0), queue(1)], "a", None);
         assert!(before.persist());
         let locks = load(&fs, clock.clone());
         clock.set_wall_ms(9_000_000);
-        assert!(locks.try_lock_batch("G", vec![queue(0), queue(1)], "b").0.is_empty());
-        assert_eq!(locks.try_lock_batch("G", vec![queue(0)], "a").0, [queue(0)]);
+        assert!(locks.try_lock_batch("G", vec![queue(0), queue(1)], "b", None).0.is_empty());
+        assert_eq!(locks.try_lock_batch("G", vec![queue(0)], "a", None).0, [queue(0)]);
         clock.advance(Duration::from_secs(31));
-        assert_eq!(locks.try_lock_batch("G", vec![queue(0), queue(1)], "b").0, [queue(1)]);
+        assert_eq!(locks.try_lock_batch("G", vec![queue(0), queue(1)], "b", None).0, [queue(1)]);
     }
 
     fn queue(id: i32) -> MessageQueue {
@@ -276,24 +303,24 @@ mod tests {
     #[test]
     fn a_queue_belongs_to_one_client_until_it_is_unlocked() {
         let locks = load(&FaultFs::new(), Arc::new(VirtualClock::new(1_000)));
-        assert_eq!(locks.try_lock_batch("G", vec![queue(0), queue(1)], "a").0, [queue(0), queue(1)]);
-        assert_eq!(locks.try_lock_batch("G", vec![queue(1), queue(2)], "b").0, [queue(2)]);
+        assert_eq!(locks.try_lock_batch("G", vec![queue(0), queue(1)], "a", None).0, [queue(0), queue(1)]);
+        assert_eq!(locks.try_lock_batch("G", vec![queue(1), queue(2)], "b", None).0, [queue(2)]);
         locks.unlock_batch("G", &[queue(1)], "b");
-        assert!(locks.try_lock_batch("G", vec![queue(1)], "b").0.is_empty(), "only the holder unlocks");
+        assert!(locks.try_lock_batch("G", vec![queue(1)], "b", None).0.is_empty(), "only the holder unlocks");
         locks.unlock_batch("G", &[queue(1)], "a");
-        assert_eq!(locks.try_lock_batch("G", vec![queue(1)], "b").0, [queue(1)]);
+        assert_eq!(locks.try_lock_batch("G", vec![queue(1)], "b", None).0, [queue(1)]);
     }
 
     #[test]
     fn a_lock_that_is_not_renewed_expires_after_a_minute() {
         let clock = Arc::new(VirtualClock::new(1_000));
         let locks = load(&FaultFs::new(), clock.clone());
-        locks.try_lock_batch("G", vec![queue(0)], "a");
+        locks.try_lock_batch("G", vec![queue(0)], "a", None);
         clock.advance(Duration::from_secs(60));
         assert!(!locks.is_lock_all_expired("G"));
-        assert!(locks.try_lock_batch("G", vec![queue(0)], "b").0.is_empty());
+        assert!(locks.try_lock_batch("G", vec![queue(0)], "b", None).0.is_empty());
         clock.advance(Duration::from_millis(1));
         assert!(locks.is_lock_all_expired("G"));
-        assert_eq!(locks.try_lock_batch("G", vec![queue(0)], "b").0, [queue(0)]);
+        assert_eq!(locks.try_lock_batch("G", vec![queue(0)], "b", None).0, [queue(0)]);
     }
 }

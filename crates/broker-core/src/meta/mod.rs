@@ -33,7 +33,7 @@ use std::sync::{Arc, OnceLock};
 use arc_swap::Guard;
 use parking_lot::Mutex;
 use rocketmq_codec::body::{MASTER_ID, MessageQueue, MessageQueueKey};
-use rocketmq_env::{Clock, Unparker};
+use rocketmq_env::{Clocks, Unparker};
 use rocketmq_store::MessageStore;
 
 use crate::config::BrokerConfig;
@@ -129,7 +129,7 @@ impl Meta {
     pub(crate) fn load(
         live_config: LiveConfig,
         store: &Arc<MessageStore>,
-        clock: &Arc<dyn Clock>,
+        clocks: &Clocks,
         file: impl Fn(&'static str) -> ConfigFile,
         writer: &Unparker,
         routes: RouteUpdates,
@@ -157,7 +157,7 @@ impl Meta {
             versions: Versions::load(table_file("versions.json"))?,
             schedules: Schedules::load(schedules, journal.clone())?,
             schedule_progress: ProgressFile::load(file("scheduleProgress.json").after_flush_of(store))?,
-            locks: RebalanceLockManager::load(Arc::clone(clock), table_file("queueLocks.json"), journal.clone()),
+            locks: RebalanceLockManager::load(clocks.clone(), table_file("queueLocks.json"), journal.clone()),
             offsets: ConsumerOffsetManager::load(&config, offsets, journal.clone())?,
             // Without the file, the only effect is that blocked queues open early.
             order_infos: Snapshot::new(batches.load().ok().flatten().unwrap_or_default(), batches, None),

@@ -95,7 +95,7 @@ pub fn ha_status(core: &Core) -> HaRuntimeInfo {
         in_sync,
         slave_ack_offset: link.acked,
         transfer_from_where: link.sent,
-        transferred_byte_in_second: link.bytes_per_second(core.clock.uptime()),
+        transferred_byte_in_second: link.bytes_per_second(core.connection_clock().uptime()),
     };
     HaRuntimeInfo {
         ha_client_runtime_info: (!master).then_some(HaClientInfo {

@@ -12,6 +12,7 @@ use serde::Deserialize;
 use smol_str::SmolStr;
 
 use crate::clients::channel::{ClientChannel, Notification};
+use crate::clients::renewer::Renewer;
 use crate::context::Core;
 use crate::group::Reader;
 use crate::meta::lite::{LiteGroup, new_group};
@@ -124,6 +125,7 @@ pub(super) fn touch<'g>(
     }
     let member = group.members.entry(client.into()).or_default();
     (member.seen, member.channel) = (core.clock.uptime(), Some(Arc::clone(channel)));
+    member.renewer = Some(Renewer::new(&**channel, &**core.connection_clock()));
     Ok(member)
 }
 

@@ -66,15 +66,13 @@ fn parents(core: &Core) -> Vec<SmolStr> {
 
 fn drop_silent_members(core: &Core, state: &mut State) {
     let timeout = Duration::from_millis(core.meta.config().lite_subscription_check_timeout_mills);
-    // Clients do not follow a virtual clock.
-    let (now, is_real_time, mut silent) =
-        (core.clock.uptime(), core.clock.instant_at(Duration::ZERO).is_some(), Vec::new());
+    let (now, mut silent) = (core.clock.uptime(), Vec::new());
     for (parent, Parent { groups, .. }) in &state.parents {
         for (group, client, member) in
             groups.iter().flat_map(|(group, of)| of.members.iter().map(move |(id, it)| (group, id, it)))
         {
-            let is_spared = !is_real_time && member.channel.as_ref().is_some_and(|channel| channel.is_open());
-            if now.saturating_sub(member.seen) > timeout && !is_spared {
+            let time_to_renew = || member.renewer.as_ref()?.time_left(timeout, &**core.connection_clock());
+            if now.saturating_sub(member.seen) > timeout && time_to_renew().is_none() {
                 silent.push([parent.clone(), group.clone(), client.clone()]);
             }
         }

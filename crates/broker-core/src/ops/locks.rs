@@ -5,6 +5,8 @@ use std::sync::Arc;
 use rocketmq_codec::Refusal;
 use rocketmq_codec::body::{LockBatchRequestBody, MessageQueue};
 
+use crate::clients::channel::ClientChannel;
+use crate::clients::renewer::Renewer;
 use crate::context::Core;
 
 /// Gets the queues that a client holds, or why it got none.
@@ -12,7 +14,12 @@ pub type OnLocked = Box<dyn FnOnce(Result<Vec<MessageQueue>, String>) + Send>;
 
 /// Takes or renews locks. A new holder is confirmed like any change. A renewal is not, so that members keep their queues while
 /// replicas are missing.
-pub fn lock(core: &Core, request: LockBatchRequestBody, then: OnLocked) -> Result<(), Refusal> {
+pub fn lock(
+    core: &Core,
+    channel: &dyn ClientChannel,
+    request: LockBatchRequestBody,
+    then: OnLocked,
+) -> Result<(), Refusal> {
     refuse_on_former_master(core)?;
     let LockBatchRequestBody { consumer_group: group, client_id, mut mq_set, .. } = request;
     if let Some(Err(refusal)) = core.meta.is_master().then(|| core.writer.check_confirmable()) {
@@ -21,7 +28,8 @@ pub fn lock(core: &Core, request: LockBatchRequestBody, then: OnLocked) -> Resul
             return Err(refusal);
         }
     }
-    let (held, has_new) = core.meta.locks.try_lock_batch(&group, mq_set, &client_id);
+    let renewer = Renewer::new(channel, &**core.connection_clock());
+    let (held, has_new) = core.meta.locks.try_lock_batch(&group, mq_set, &client_id, Some(&renewer));
     let meta = Arc::clone(&core.meta);
     let settle = Box::new(move |outcome: Result<(), String>| {
         let held = meta.locks.settle(&group, held, &client_id, outcome.is_ok());

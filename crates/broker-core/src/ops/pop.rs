@@ -120,9 +120,6 @@ pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>)
     check_amounts(request)?;
     let checked = check_pop(core, request)?;
     core.writer.acks.check_capacity()?;
-    if request.is_renewed {
-        core.groups.checkpoints.expect_renewals(&request.channel, request.invisible_time);
-    }
     let _exclusive = core.groups.pop_locks.lock(&request.group, request.topic());
     let allowance = checked.allowance(core, request);
     let mut reading = Reading::new(core, request, &checked, true, records);

@@ -47,7 +47,7 @@ pub struct PopRequest {
     pub attempt_id: Option<SmolStr>,
     /// The client renews the invisible time of its messages by itself.
     pub is_renewed: bool,
-    /// The uptime at which the client stops waiting for the response, if it says so.
+    /// The uptime of the connection clock at which the client stops waiting for the response, if it says so.
     pub gives_up_at: Option<Duration>,
 }
 

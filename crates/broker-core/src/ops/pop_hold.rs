@@ -159,7 +159,8 @@ fn deliver(
     let respond = move |durable: Result<(), Refusal>| {
         let Some(core) = weak.upgrade() else { return };
         let refusal = durable.err().filter(|_| core.writer.has_controller());
-        let is_awaited = request.channel.is_open() && request.gives_up_at.is_none_or(|at| core.clock.uptime() < at);
+        let is_awaited =
+            request.channel.is_open() && request.gives_up_at.is_none_or(|at| core.connection_clock().uptime() < at);
         if is_awaited && refusal.is_none() {
             return respond(Ok(popped), &records);
         }

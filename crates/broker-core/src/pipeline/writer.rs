@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 use rocketmq_codec::{Refusal, response_code};
-use rocketmq_env::Clock;
+use rocketmq_env::{Clock, Clocks};
 use rocketmq_log::with_causes;
 use rocketmq_store::{FlushDiskType, MessageStore, PutError, StoreError};
 
@@ -70,6 +70,7 @@ impl Ticket {
 /// Appends messages from any source to the store.
 pub struct Writer {
     pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) connection_clock: Arc<dyn Clock>,
     pub(crate) store: Arc<MessageStore>,
     pub(crate) meta: Arc<Meta>,
     pub(crate) stats: Arc<BrokerStats>,
@@ -91,7 +92,7 @@ pub struct Writer {
 
 impl Writer {
     pub(crate) fn new(
-        clock: Arc<dyn Clock>,
+        Clocks { messages: clock, connections: connection_clock }: Clocks,
         store: Arc<MessageStore>,
         meta: Arc<Meta>,
         stats: Arc<BrokerStats>,
@@ -100,9 +101,11 @@ impl Writer {
     ) -> Self {
         let acks = PendingAcks::new(&meta.config());
         let (store_times, congested_slots, writable, recording, store_failed) = Default::default();
-        let replicas = Arc::new(Replicas::new(&meta.config(), clock.clone(), store.clone(), waiters.clone()));
+        let replicas =
+            Arc::new(Replicas::new(&meta.config(), connection_clock.clone(), store.clone(), waiters.clone()));
         Self {
             clock,
+            connection_clock,
             store,
             meta,
             stats,
@@ -217,7 +220,7 @@ impl Writer {
         let then = self.acks.counted(bytes, then);
         // Outside of the timeout, which would fail the write.
         let then = if ticket.awaits_topic == TopicWait::None { Box::new(then) } else { self.meta.after_routes(then) };
-        let ack = self.acks.add(self.clock.uptime(), then);
+        let ack = self.acks.add(self.connection_clock.uptime(), then);
         let store = Arc::clone(&self.store);
         let unavailable = |remark| Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark);
         let slaves = ticket.awaits_slaves.map(|term| (Arc::clone(&self.replicas), term));

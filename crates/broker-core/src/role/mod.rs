@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rocketmq_env::{Clock, Fs, Parker, Worker};
+use rocketmq_env::{Clocks, Fs, Parker, Worker};
 
 use crate::config::BrokerConfig;
 use crate::context::Core;
@@ -50,17 +50,19 @@ impl Runtime {
     pub fn open(
         config: BrokerConfig,
         fs: &Arc<dyn Fs>,
-        clock: &Arc<dyn Clock>,
+        clocks: &Clocks,
         routes: RouteUpdates,
     ) -> Result<Self, BrokerError> {
+        let clock = &clocks.messages;
         let table_writer = Parker::new(clock);
-        let core = Arc::new(open_core(config, fs, clock, &table_writer.unparker(), routes)?);
+        let core = Arc::new(open_core(config, fs, clocks, &table_writer.unparker(), routes)?);
         let Core { meta, stats, writer, clients, .. } = &*core;
         let offsets = housekeeping::write_offsets(writer.clone(), clients.clone());
         let counters = housekeeping::sample_counters(clock.clone(), meta.clone(), stats.clone());
         let expiry = Parker::new(clock);
         core.waiters.set_alarm(expiry.unparker());
-        let expire = housekeeping::expire(writer.clone(), clients.clone());
+        let expire = housekeeping::expire(writer.clone());
+        let time_out = housekeeping::time_out(writer.clone(), clients.clone());
         let (neighbors, mut write_changes) = (Arc::clone(&core.neighbors), housekeeping::write_changes(writer.clone()));
         let (retainer, current_rules) = (Parker::new(clock), meta.topics.retention_source());
         let (wake_retainer, mut rules) = (retainer.unparker(), current_rules());
@@ -83,6 +85,7 @@ impl Runtime {
             start_service("deduplication", ids, stats, move |last| indexed.deduplication.round(last))?,
             start_service("lite index", follower, stats, move |last| lite.round(last))?,
             start_service("expiry", expiry, stats, expire)?,
+            start_service("timeouts", Parker::new(&clocks.connections), stats, time_out)?,
             start_service("stats", Parker::new(clock), stats, counters)?,
             start_service("offsets", Parker::new(clock), stats, offsets)?,
             start_service("retention", retainer, stats, retention::service(writer.clone()))?,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rocketmq_codec::message::message_id::UniqueIdGenerator;
-use rocketmq_env::{Clock, Fs, Unparker};
+use rocketmq_env::{Clocks, Fs, Unparker};
 use rocketmq_store::{EpochFile, MessageStore, RunFile};
 
 use super::change::save_runs;
@@ -46,7 +46,7 @@ const TIMER_LOCK_TIMEOUT: Duration = Duration::from_millis(100);
 pub(super) fn open_core(
     config: BrokerConfig,
     fs: &Arc<dyn Fs>,
-    clock: &Arc<dyn Clock>,
+    clocks: &Clocks,
     table_writer: &Unparker,
     routes: RouteUpdates,
 ) -> Result<Core, BrokerError> {
@@ -54,7 +54,7 @@ pub(super) fn open_core(
     if let Some(conflict) = config.replication.conflict(config.broker_id, !config.namesrv_addrs.is_empty()) {
         return Err(BrokerError::Replication(conflict.to_owned()));
     }
-    let (events, root) = (config.events.clone(), config.store.root.clone());
+    let (clock, events, root) = (&clocks.messages, config.events.clone(), config.store.root.clone());
     foreign::check(&**fs, &config)?;
     let file = |name| ConfigFile::new(fs, clock, &events, &root, name);
     let live_config = LiveConfig::load(config, TableFile::new(file("updatedSettings.json"), table_writer.clone()))?;
@@ -86,9 +86,9 @@ pub(super) fn open_core(
         events.emit(BrokerEvent::StrayFiles { files: store.stray_files().to_owned() });
     }
     let stats = BrokerStats::load(&live_config.get(), clock, file);
-    Meta::load(live_config, &store, clock, file, table_writer, routes)
+    Meta::load(live_config, &store, clocks, file, table_writer, routes)
         .and_then(|meta| foreign::adopt_light_offsets(&meta, file).map(|()| meta))
-        .and_then(|meta| assemble(fs, Arc::clone(clock), Arc::clone(&store), Arc::new(meta), Arc::new(stats), runs))
+        .and_then(|meta| assemble(fs, clocks, Arc::clone(&store), Arc::new(meta), Arc::new(stats), runs))
         .inspect_err(|_| {
             // The first error is the one to report; what the store cannot write now it recovers from its log.
             let _ = store.close();
@@ -97,12 +97,13 @@ pub(super) fn open_core(
 
 fn assemble(
     fs: &Arc<dyn Fs>,
-    clock: Arc<dyn Clock>,
+    clocks: &Clocks,
     store: Arc<MessageStore>,
     meta: Arc<Meta>,
     stats: Arc<BrokerStats>,
     runs: Option<RunFile>,
 ) -> Result<Core, BrokerError> {
+    let clock = Arc::clone(&clocks.messages);
     let (config, started_ms) = (meta.config(), clock.now_ms());
     let epochs = EpochFile::load(Arc::clone(fs), &config.store.root);
     let single_run = ConfigFile::new(fs, &clock, &config.events, &config.store.root, single_run::FILE);
@@ -123,7 +124,7 @@ fn assemble(
     let deduplication = Deduplication::open(fs, clock.clone(), store.clone(), &meta)?;
     let lite = Lite::open(fs, clock.clone(), store.clone(), meta.clone(), waiters.clone())?;
     let writer =
-        Writer::new(clock.clone(), store.clone(), meta.clone(), stats.clone(), waiters.clone(), (deduplication, lite));
+        Writer::new(clocks.clone(), store.clone(), meta.clone(), stats.clone(), waiters.clone(), (deduplication, lite));
     let writer = Arc::new(writer);
     runs.iter().for_each(|runs| waiters.set_confirmed(runs.confirmed_before().min(store.max_physical_offset())));
     writer.store_times.observe(&store, &*clock);

@@ -12,8 +12,8 @@ use crate::stats::BrokerStats;
 
 /// Access below [`ops`](crate::ops). Only the owner of the [`Runtime`](super::Runtime) can get it, so no front end can.
 pub struct CoreParts {
-    /// The broker's time.
-    pub clock: Arc<dyn Clock>,
+    /// The time of connections, which links to other servers run on.
+    pub connection_clock: Arc<dyn Clock>,
     /// For reading; every write goes through the runtime or [`writer`](Self::writer).
     pub store: Arc<MessageStore>,
     /// Which master wrote which part of the log; `None` unless in controller mode.
@@ -29,9 +29,9 @@ pub struct CoreParts {
 }
 
 impl CoreParts {
-    pub(super) fn of(Core { clock, store, epochs, runs, meta, stats, writer, .. }: &Core) -> Self {
+    pub(super) fn of(Core { store, epochs, runs, meta, stats, writer, .. }: &Core) -> Self {
         Self {
-            clock: Arc::clone(clock),
+            connection_clock: Arc::clone(&writer.connection_clock),
             store: Arc::clone(store),
             epochs: epochs.clone(),
             runs: runs.clone(),

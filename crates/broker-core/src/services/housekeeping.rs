@@ -18,27 +18,32 @@ const SECOND: Duration = Duration::from_secs(1);
 const CHANNEL_SCAN: Duration = Duration::from_secs(10);
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// Enforces the deadlines of held requests, acknowledgements, heartbeats and the other services.
-pub(crate) fn expire(writer: Arc<Writer>, clients: Arc<Clients>) -> impl FnMut(bool) -> Attempt<Duration> {
-    let mut next_scan = writer.clock.uptime() + CHANNEL_SCAN;
+/// Enforces the deadlines of held requests.
+pub(crate) fn expire(writer: Arc<Writer>) -> impl FnMut(bool) -> Attempt<Duration> {
     move |_| {
         let now = writer.clock.uptime();
         // For messages that the store dispatched by itself.
         writer.waiters.wake_arrived(&mut Vec::new());
         writer.waiters.wake_if(|interest| interest.deadline <= now || !interest.channel.is_open());
+        Ok(writer.waiters.recheck_lines(now, SECOND))
+    }
+}
+
+/// Enforces the deadlines of heartbeats, acknowledgements and the other services. Runs on the connection clock.
+pub(crate) fn time_out(writer: Arc<Writer>, clients: Arc<Clients>) -> impl FnMut(bool) -> Attempt<Duration> {
+    let mut next_scan = writer.connection_clock.uptime() + CHANNEL_SCAN;
+    move |_| {
+        let now = writer.connection_clock.uptime();
         if now >= next_scan {
             next_scan = now + CHANNEL_SCAN;
-            let oldest_ms = writer.clock.now_ms() - writer.meta.config().channel_expired_timeout;
+            let oldest_ms = writer.connection_clock.now_ms() - writer.meta.config().channel_expired_timeout;
             for channel in [clients.producers.remove_expired(oldest_ms), clients.consumers.expired(oldest_ms)].concat()
             {
-                if !channel.is_kept_open() {
-                    channel.close("no heartbeat for too long");
-                }
+                channel.close("no heartbeat for too long");
             }
         }
         writer.stats.health.report_hanging();
-        let is_virtual = writer.clock.instant_at(Duration::ZERO).is_none();
-        Ok(writer.waiters.recheck_lines(now, writer.acks.expire(now).min(SECOND), is_virtual))
+        Ok(writer.acks.expire(now).min(SECOND))
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use rocketmq_broker_core::role::CoreParts;
-use rocketmq_env::{Clock, Sleep, SystemClock, sleep};
+use rocketmq_env::{Clock, Sleep, sleep};
 use tokio::sync::watch;
 
 /// How long requests wait for a new master. Clients time out after 3 s, and need the rest to try another broker.
@@ -24,14 +24,12 @@ pub(crate) enum Place {
     Nowhere,
 }
 
-/// A real uptime in milliseconds, or 0.
+/// An uptime in milliseconds, or 0.
 #[derive(Default)]
 struct Deadline(AtomicU64);
 
 pub(crate) struct MasterLocation {
     core: CoreParts,
-    /// The time of clients, whose timeouts do not follow a virtual clock.
-    pub(crate) real_time: Arc<dyn Clock>,
     /// The master that this slave reaches.
     address: watch::Sender<Option<Arc<str>>>,
     /// Until then a master that is missing, or has too few slaves, is expected to be ready soon.
@@ -45,8 +43,11 @@ pub(crate) struct MasterLocation {
 impl MasterLocation {
     pub(crate) fn new(core: CoreParts) -> Arc<Self> {
         let (address, settles_by, yields_until, forwarded) = Default::default();
-        let real_time = Arc::new(SystemClock::new());
-        Arc::new(Self { core, real_time, address, settles_by, yields_until, forwarded })
+        Arc::new(Self { core, address, settles_by, yields_until, forwarded })
+    }
+
+    pub(crate) fn connection_clock(&self) -> &Arc<dyn Clock> {
+        &self.core.connection_clock
     }
 
     /// Where a client's request goes.
@@ -74,7 +75,7 @@ impl MasterLocation {
     }
 
     pub(crate) fn pause(&self) -> Sleep {
-        sleep(&self.real_time, POLL)
+        sleep(&self.core.connection_clock, POLL)
     }
 
     /// Resolves when this slave's master is no longer the one at `address`.
@@ -131,12 +132,12 @@ impl MasterLocation {
     }
 
     fn extend(&self, deadline: &Deadline) {
-        deadline.0.store((self.real_time.uptime() + PATIENCE).as_millis() as u64, Ordering::Release);
+        deadline.0.store((self.core.connection_clock.uptime() + PATIENCE).as_millis() as u64, Ordering::Release);
     }
 
     #[inline]
     fn is_before(&self, deadline: &Deadline) -> bool {
         let ms = deadline.0.load(Ordering::Acquire);
-        ms > 0 && self.real_time.uptime() < Duration::from_millis(ms)
+        ms > 0 && self.core.connection_clock.uptime() < Duration::from_millis(ms)
     }
 }

@@ -43,7 +43,8 @@ pub(crate) struct Node {
 impl Node {
     pub(super) fn client(&self, credentials: Option<&Credentials>) -> Client {
         let options = ChannelOptions { tls: self.outgoing_tls.clone(), ..ChannelOptions::default() };
-        Client::new(Arc::clone(&self.loops), Arc::clone(&self.core.clock), options).with_credentials(credentials)
+        Client::new(Arc::clone(&self.loops), Arc::clone(&self.core.connection_clock), options)
+            .with_credentials(credentials)
     }
 
     pub(super) fn is_sync_flush(&self) -> bool {
@@ -62,7 +63,7 @@ impl Node {
     pub(super) async fn in_time<T>(&self, work: impl Future<Output = Attempt<T>>) -> Attempt<T> {
         tokio::select! {
             outcome = work => outcome,
-            () = sleep(&self.core.clock, self.config.link_timeout) => Err(SILENT.into()),
+            () = sleep(&self.core.connection_clock, self.config.link_timeout) => Err(SILENT.into()),
         }
     }
 }
@@ -84,7 +85,7 @@ impl<'n> Retry<'n> {
     }
 
     pub(super) async fn failed(&mut self, failure: Failure) {
-        let (cause, service, now) = (with_causes(&*failure), self.service, self.node.core.clock.uptime());
+        let (cause, service, now) = (with_causes(&*failure), self.service, self.node.core.connection_clock.uptime());
         tracing::debug!(service, cause, "an attempt failed");
         let failing_for = now - *self.failing_since.get_or_insert(now);
         if failing_for >= REPORT_AFTER {
@@ -93,7 +94,7 @@ impl<'n> Retry<'n> {
                 self.node.core.meta.config().events.emit(BrokerEvent::ServiceStalled { service, cause });
             }
         }
-        sleep(&self.node.core.clock, (failing_for / 4).clamp(FIRST_RETRY, self.max_pause)).await;
+        sleep(&self.node.core.connection_clock, (failing_for / 4).clamp(FIRST_RETRY, self.max_pause)).await;
     }
 
     pub(super) fn succeeded(&mut self) {

@@ -62,7 +62,7 @@ impl Replication {
 
     /// Lets the slaves catch up, then [ends](Replication::end).
     pub(crate) async fn stop(self) -> Result<(), BrokerError> {
-        let (core, deadline) = (&self.node.core, self.node.core.clock.uptime() + STOP_GRACE);
+        let (core, deadline) = (&self.node.core, self.node.core.connection_clock.uptime() + STOP_GRACE);
         let is_behind = || {
             core.writer
                 .replicas
@@ -70,8 +70,8 @@ impl Replication {
                 .iter()
                 .any(|(link, is_in_sync)| *is_in_sync && link.acked < core.store.max_physical_offset())
         };
-        while is_behind() && core.clock.uptime() < deadline {
-            sleep(&core.clock, STOP_POLL).await;
+        while is_behind() && core.connection_clock.uptime() < deadline {
+            sleep(&core.connection_clock, STOP_POLL).await;
         }
         self.end().await
     }

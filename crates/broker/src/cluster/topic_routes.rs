@@ -12,7 +12,7 @@ use rocketmq_broker_core::context::Core;
 use rocketmq_codec::body::{MASTER_ID, TopicRouteData};
 use rocketmq_codec::header::GetRouteInfoRequestHeader;
 use rocketmq_codec::{json, request_code, response_code};
-use rocketmq_env::{Clock, sleep};
+use rocketmq_env::sleep;
 use rocketmq_remoting::Client;
 
 /// For each name server. A lookup may need two rounds, and clients wait for 3 s (`RebalanceImpl#QUERY_ASSIGNMENT_TIMEOUT`, and the
@@ -61,14 +61,13 @@ pub(crate) struct TopicRoutes {
     core: Arc<Core>,
     /// Weak, because it owns the event loops whose tasks own this.
     client: Weak<Client>,
-    real_time: Arc<dyn Clock>,
     /// The latest route of each topic, for when no name server responds.
     latest: Mutex<HashMap<String, Arc<TopicRouteData>>>,
 }
 
 impl TopicRoutes {
-    pub(crate) fn new(core: Arc<Core>, client: Weak<Client>, real_time: Arc<dyn Clock>) -> Self {
-        Self { core, client, real_time, latest: Mutex::default() }
+    pub(crate) fn new(core: Arc<Core>, client: Weak<Client>) -> Self {
+        Self { core, client, latest: Mutex::default() }
     }
 
     /// The route of a topic; `None` if it is unknown. All name servers are asked at once, and the route with the most masters wins,
@@ -90,7 +89,7 @@ impl TopicRoutes {
                 None => break,
                 Some(Response::Route(route)) => {
                     if masters(&route) == route.broker_datas.len() {
-                        patience.get_or_insert_with(|| sleep(&self.real_time, PATIENCE));
+                        patience.get_or_insert_with(|| sleep(self.core.connection_clock(), PATIENCE));
                     }
                     // Of equal ones this is the last, which came first.
                     found =

@@ -98,7 +98,7 @@ fn apply(call: &Call<'_>, change: Change) -> Handled {
     let respond = respond_when_written(connection, request);
     let run = move || match access.apply(&change, user.as_deref()) {
         Ok(name) => {
-            first.inspect(|first| first.shared_users.applied(&change, core.clock().uptime()));
+            first.inspect(|first| first.shared_users.applied(&change, core.connection_clock().uptime()));
             enforce_revocations(&core);
             audit.record(AuditKind::Change, || format!("{caller} {change}"));
             accepted.confirm(name, respond);
@@ -128,7 +128,7 @@ fn is_repeated(first: &Front, change: &Change, caller: Option<&User>) -> bool {
         Change::CreateUser(info) => {
             first.access.users().get(&info.username).is_some_and(|user| user.is_as_created(info, by_super_user))
         }
-        _ => first.shared_users.has_revoked(change, first.core.clock().uptime()),
+        _ => first.shared_users.has_revoked(change, first.core.connection_clock().uptime()),
     }
 }
 

@@ -118,7 +118,7 @@ fn call_consumer(
         return Err(Refusal::new(response_code::SYSTEM_ERROR, remark));
     };
     if let Some(client) = GrpcChannel::of(&*consumer.connection) {
-        let (asker, clock) = (Asker::of(connection, request), Arc::clone(core.clock()));
+        let (asker, clock) = (Asker::of(connection, request), Arc::clone(core.connection_clock()));
         let response = if request.code == request_code::CONSUME_MESSAGE_DIRECTLY {
             client.consume_directly(clock, body)
         } else {

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI32, Ordering};
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 
 use rocketmq_auth::{Actions, Resource};
 use rocketmq_broker_core::clients::channel::{ClientChannel, Notification};
@@ -74,12 +73,8 @@ impl ClientChannel for RemotingChannel {
         self.connection.close(reason);
     }
 
-    fn keep_open_for(&self, time: Duration) {
-        self.connection.keep_open_for(time);
-    }
-
-    fn is_kept_open(&self) -> bool {
-        self.connection.is_kept_open()
+    fn closed_flag(&self) -> Arc<AtomicBool> {
+        self.connection.closed_flag()
     }
 
     fn rebalances(&self) -> bool {

@@ -24,7 +24,7 @@ pub(super) fn heart_beat(mut call: Call<'_>) -> Handled {
         client_id: heartbeat.client_id.clone(),
         language: request.language,
         version: request.version,
-        last_update_ms: core.clock().now_ms(),
+        last_update_ms: core.connection_clock().now_ms(),
     };
     let sub_change = Some(ops::heartbeat::register(core, &client, &heartbeat)?);
     let response = HeartbeatResponseHeader { support_heartbeat_v2: Some(true), sub_change };
@@ -61,7 +61,7 @@ pub(super) fn lock_batch_mq(Call { core, connection, request, .. }: Call<'_>) ->
         })),
         Err(remark) => asker.refuse(&Refusal::system_error(remark)),
     };
-    ops::locks::lock(core, json_body(request)?, Box::new(respond))
+    ops::locks::lock(core, &*RemotingChannel::of(connection), json_body(request)?, Box::new(respond))
 }
 
 pub(super) fn unlock_batch_mq(Call { core, request, out, .. }: Call<'_>) -> Handled {

@@ -57,7 +57,7 @@ impl Front {
         master: Arc<MasterLocation>,
         outgoing: Outgoing,
     ) -> Arc<Self> {
-        let client_calls = Arc::new(ClientCalls::new(core.clock()));
+        let client_calls = Arc::new(ClientCalls::new(core.connection_clock()));
         let refused_oneways = Arc::new(RefusedOneways::new(core.config().events.clone()));
         Arc::new_cyclic(|this| Self {
             this: this.clone(),

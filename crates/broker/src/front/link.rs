@@ -140,7 +140,7 @@ impl Shared {
         let relayed = async {
             let mut stream = tokio::select! {
                 stream = self.connect(&outgoing) => stream?,
-                () = sleep(&self.master.real_time, PATIENCE) => return Err("it did not respond".into()),
+                () = sleep(self.master.connection_clock(), PATIENCE) => return Err("it did not respond".into()),
             };
             tokio::select! {
                 failed = self.relay(&mut stream, false) => return failed,
@@ -149,7 +149,7 @@ impl Shared {
             }
             tokio::select! {
                 settled = self.relay(&mut stream, true) => settled,
-                () = sleep(&self.master.real_time, CLOSE_GRACE) => Ok(()),
+                () = sleep(self.master.connection_clock(), CLOSE_GRACE) => Ok(()),
             }
         };
         let cause = relayed.await.err().map_or_else(|| "it is no longer the master".to_owned(), |why| why.to_string());
@@ -182,7 +182,7 @@ impl Shared {
 
     /// Moves requests and responses until that fails, or until none is due. Cancel safe.
     async fn relay(&self, stream: &mut ByteStream, ends_when_settled: bool) -> Attempt {
-        let (mut watchdog, mut is_silent) = (sleep(&self.master.real_time, MAX_SILENCE), false);
+        let (mut watchdog, mut is_silent) = (sleep(self.master.connection_clock(), MAX_SILENCE), false);
         loop {
             if !stream.is_sending() {
                 let mut state = self.state.lock();
@@ -203,7 +203,7 @@ impl Shared {
                         return Err(format!("it was silent for {} s", MAX_SILENCE.as_secs()).into());
                     }
                     is_silent = self.state.lock().due > 0 || stream.is_sending();
-                    watchdog = sleep(&self.master.real_time, MAX_SILENCE);
+                    watchdog = sleep(self.master.connection_clock(), MAX_SILENCE);
                 }
             }
             is_silent &= stream.input.is_empty();

@@ -33,10 +33,8 @@ pub(super) fn pop_message(mut call: Call<'_>) -> Handled {
         end_held_pops(core, &pop);
     }
     let response = Response::to(core, request, &asked.topic, response_code::POLLING_TIMEOUT);
-    // Clients do not follow a virtual clock.
-    let is_real_time = core.clock().instant_at(Duration::ZERO).is_some();
-    let late_ms = core.clock().now_ms().saturating_sub(asked.born_time.saturating_add(asked.poll_time));
-    if is_real_time && asked.born_time != 0 && late_ms > LATE_MS {
+    let late_ms = core.connection_clock().now_ms().saturating_sub(asked.born_time.saturating_add(asked.poll_time));
+    if asked.born_time != 0 && late_ms > LATE_MS {
         let remark =
             format!("the pop arrived {late_ms} ms after its poll time ended; check the clocks of client and broker");
         return response.write(Err(Refusal::new(response_code::POLLING_TIMEOUT, remark)), &[], out);
@@ -118,7 +116,7 @@ fn typed(
         is_renewed: asked.renews == Some(true),
         gives_up_at: asked
             .timeout
-            .map(|ms| core.clock().uptime().saturating_add(Duration::from_millis(ms.unsigned_abs()))),
+            .map(|ms| core.connection_clock().uptime().saturating_add(Duration::from_millis(ms.unsigned_abs()))),
     })
 }
 

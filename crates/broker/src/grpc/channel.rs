@@ -57,6 +57,10 @@ impl ClientChannel for GrpcChannel {
         !self.is_cancelled.load(Ordering::Acquire) && !self.client.is_gone.load(Ordering::Acquire)
     }
 
+    fn closed_flag(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.client.is_gone)
+    }
+
     fn outbound_bytes(&self) -> usize {
         self.client.queued_bytes.load(Ordering::Relaxed)
     }

@@ -33,7 +33,7 @@ pub(super) struct Client {
     pub(super) number: u64,
     /// When the broker first saw it, in ms since the epoch.
     pub(super) started_ms: i64,
-    pub(super) is_gone: AtomicBool,
+    pub(super) is_gone: Arc<AtomicBool>,
     /// Never held during a call to the core, which may call back.
     pub(super) state: Mutex<ClientState>,
     pub(super) leases: Mutex<Leases>,
@@ -140,7 +140,7 @@ impl Clients {
                 key: key.clone(),
                 number: NUMBERS.fetch_add(1, Ordering::Relaxed),
                 started_ms: clock.now_ms(),
-                is_gone: AtomicBool::new(false),
+                is_gone: Arc::default(),
                 state: Mutex::new(ClientState { last_seen: clock.uptime(), ..ClientState::default() }),
                 leases: Mutex::default(),
                 subscribing: Default::default(),

@@ -42,8 +42,7 @@ pub(crate) struct Grpc {
     pub(super) directory: Arc<Directory>,
     pub(super) master: Arc<MasterLocation>,
     pub(super) dialer: Dialer,
-    /// The time of clients, whose deadlines and heartbeats do not follow a virtual clock.
-    pub(super) real_time: Arc<dyn Clock>,
+    pub(super) connection_clock: Arc<dyn Clock>,
     /// Round-robin counters for the brokers and the queues of topics, by a hash of the topic.
     pub(super) next_brokers: [AtomicU32; 32],
     pub(super) next_queues: [AtomicU32; 32],
@@ -65,14 +64,14 @@ impl Grpc {
         advertisement: String,
     ) -> Arc<Self> {
         let broker_name = SmolStr::from(&core.config().broker_name);
-        let routes =
-            TopicRoutes::new(Arc::clone(core), Arc::downgrade(name_server_client), Arc::clone(&master.real_time));
-        let (directory, real_time) = (Directory::new(routes, broker_name.clone()), Arc::clone(&master.real_time));
+        let routes = TopicRoutes::new(Arc::clone(core), Arc::downgrade(name_server_client));
+        let (directory, connection_clock) =
+            (Directory::new(routes, broker_name.clone()), Arc::clone(core.connection_clock()));
         Arc::new(Self {
             dialer: Dialer {
                 directory: Arc::clone(&directory),
                 outgoing: Arc::clone(outgoing),
-                real_time: Arc::clone(&real_time),
+                connection_clock: Arc::clone(&connection_clock),
             },
             core: Arc::clone(core),
             access: Arc::clone(access),
@@ -82,7 +81,7 @@ impl Grpc {
             broker_name,
             address: advertisement.trim_start_matches(SCHEME).into(),
             master: Arc::clone(master),
-            real_time,
+            connection_clock,
             next_brokers: Default::default(),
             next_queues: Default::default(),
             requests: Pool::for_requests(),
@@ -168,7 +167,7 @@ pub(super) struct Call {
 
 impl Call {
     pub(super) fn time_left(&self) -> Option<Duration> {
-        self.deadline.map(|deadline| deadline.saturating_sub(self.grpc.real_time.uptime()))
+        self.deadline.map(|deadline| deadline.saturating_sub(self.grpc.connection_clock.uptime()))
     }
 
     /// Counts a request that waits for another broker as an incomplete one.

@@ -36,7 +36,7 @@ pub(super) struct Links(Mutex<HashMap<SmolStr, (SmolStr, Connecting)>>);
 pub(super) struct Dialer {
     pub(super) directory: Arc<Directory>,
     pub(super) outgoing: Arc<Outgoing>,
-    pub(super) real_time: Arc<dyn Clock>,
+    pub(super) connection_clock: Arc<dyn Clock>,
 }
 
 impl Links {
@@ -59,7 +59,7 @@ impl Links {
 async fn connect(dialer: Dialer, broker: SmolStr, address: SmolStr) -> Result<SendRequest<Body>, String> {
     let stream = tokio::select! {
         stream = Http2Stream::connect(&address, dialer.outgoing.tls.as_ref()) => stream.map_err(|error| error.to_string())?,
-        () = sleep(&dialer.real_time, CONNECT_TIMEOUT) => return Err(format!("no connection within {CONNECT_TIMEOUT:?}")),
+        () = sleep(&dialer.connection_clock, CONNECT_TIMEOUT) => return Err(format!("no connection within {CONNECT_TIMEOUT:?}")),
     };
     let (closing, tasks) = watch::channel(false);
     let handshake = Builder::new(LinkTasks(tasks.clone())).handshake(TokioIo::new(stream));
@@ -96,7 +96,7 @@ impl<F: Future + Send + 'static> Executor<F> for LinkTasks {
 async fn replaced(dialer: &Dialer, broker: &str, address: &str) {
     let mut was_replaced = false;
     loop {
-        sleep(&dialer.real_time, CHECK_INTERVAL).await;
+        sleep(&dialer.connection_clock, CHECK_INTERVAL).await;
         let master = dialer.directory.master_of(broker, Some(CHECK_INTERVAL)).await;
         let is_replaced = master.is_some_and(|master| master != address);
         if is_replaced && was_replaced {

@@ -30,8 +30,8 @@ pub(super) const MAX_TOPICS: usize = 4_096;
 
 /// The caller's client, which has just shown that it is alive.
 pub(super) fn touch(call: &Call) -> Outcome<Arc<Client>> {
-    let now = call.grpc.real_time.uptime();
-    let client = call.grpc.clients.get_or_add(&call.client, &*call.grpc.real_time)?;
+    let now = call.grpc.connection_clock.uptime();
+    let client = call.grpc.clients.get_or_add(&call.client, &*call.grpc.connection_clock)?;
     let mut state = client.state.lock();
     (state.last_seen, state.is_disconnected) = (now, Arc::clone(&call.connection.is_closed));
     drop(state);
@@ -52,7 +52,7 @@ pub(super) fn register_client(call: &Call, client: &Arc<Client>) -> Outcome<()> 
         // Its metadata says HTTP.
         language: if is_node { language_code::NODE_JS } else { call.language },
         version: VERSION,
-        last_update_ms: core.clock().now_ms(),
+        last_update_ms: core.connection_clock().now_ms(),
     };
     register(core, &info, &heartbeat)?;
     if client.is_gone.load(Ordering::Acquire) {
@@ -136,10 +136,10 @@ fn remove(grpc: &Grpc, client: &Arc<Client>, has_shut_down: bool) {
 pub(super) async fn supervise(grpc: Arc<Grpc>) {
     loop {
         tokio::select! {
-            () = sleep(&grpc.real_time, SCAN_INTERVAL) => {}
+            () = sleep(&grpc.connection_clock, SCAN_INTERVAL) => {}
             () = sleep(grpc.core.clock(), SCAN_INTERVAL) => {}
         }
-        let now = grpc.real_time.uptime();
+        let now = grpc.connection_clock.uptime();
         for client in grpc.clients.all() {
             let (is_gone, is_expired) = {
                 let mut state = client.state.lock();
@@ -151,7 +151,7 @@ pub(super) async fn supervise(grpc: Arc<Grpc>) {
                 continue;
             }
             if is_expired {
-                // By the broker's clock only. Its next heartbeat registers it again.
+                // By `channelExpiredTimeout` only. Its next heartbeat registers it again.
                 forget_clients(&grpc.core, &GrpcChannel::anonymous(&client));
             }
             client.leases.lock().renew(&grpc.core);

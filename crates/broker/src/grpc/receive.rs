@@ -34,7 +34,7 @@ use super::status::{Outcome, ensure};
 pub(super) const MAX_WAIT: Duration = Duration::from_secs(20);
 /// The time that a response gets to reach the client before its deadline.
 const DEADLINE_MARGIN: Duration = Duration::from_secs(1);
-/// How much later than the core's timer the one in real time fires, which ends a wait while a virtual clock stands still.
+/// How much later than the core's timer the one on the connection clock fires, which ends a wait while the message clock stands still.
 const TIMER_SLACK: Duration = Duration::from_millis(100);
 /// How long a receive that does not wait for messages waits for earlier responses to be read.
 const MIN_WAIT_FOR_ROOM: Duration = Duration::from_secs(1);
@@ -95,12 +95,12 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
         popped: Arc::clone(&call.connection.popped),
         renewed_for: request.auto_renew.then(|| Arc::clone(&channel.0)),
     });
-    let ends_at = call.grpc.real_time.uptime() + wait;
+    let ends_at = call.grpc.connection_clock.uptime() + wait;
     loop {
         if call.connection.is_congested() && !wait_for_room(call, ends_at).await? {
             return Ok(respond(call, not_found(), None));
         }
-        let wait = ends_at.saturating_sub(call.grpc.real_time.uptime());
+        let wait = ends_at.saturating_sub(call.grpc.connection_clock.uptime());
         let pop = PopRequest {
             channel: channel.0.clone(),
             group: receiver.group.clone(),
@@ -153,7 +153,7 @@ fn status_is_of_role(call: &Call, status: &Status) -> bool {
 /// # Errors
 /// If the client has read nothing meanwhile.
 async fn wait_for_room(call: &Call, ends_at: Duration) -> Outcome<bool> {
-    let (connection, clock) = (&call.connection, &call.grpc.real_time);
+    let (connection, clock) = (&call.connection, &call.grpc.connection_clock);
     let (read_before, patience) = (connection.responses.frames(), ends_at.saturating_sub(clock.uptime()));
     let room = async {
         while connection.is_congested() {
@@ -242,7 +242,7 @@ async fn pop_batch(
         biased;
         // The core drops the callback of a client that has left.
         result = held => Ok(result.unwrap_or(Ok(None))?),
-        () = sleep(&call.grpc.real_time, limit) => Ok(None),
+        () = sleep(&call.grpc.connection_clock, limit) => Ok(None),
     }
 }
 

@@ -81,7 +81,7 @@ async fn accept(
     connections: watch::Sender<()>,
 ) {
     loop {
-        let (socket, peer) = listener.accept(&grpc.real_time).await;
+        let (socket, peer) = listener.accept(&grpc.connection_clock).await;
         let is_full = connections.receiver_count() >= MAX_CONNECTIONS;
         let cause = is_full.then(|| format!("{MAX_CONNECTIONS} are open, which is the limit"));
         if let Some(cause) = cause.or_else(|| takes_a_file(&socket)) {
@@ -116,7 +116,8 @@ async fn run_connection(socket: TcpStream, peer: SocketAddr, grpc: Arc<Grpc>, ad
     let mut is_idle = false;
     let ending = watch::Sender::new(false);
     let serve = |stream| serve_http2(stream, &grpc, &connection, ending.subscribe());
-    let served = Http2Stream::admit(socket, admission, grpc.core.clock(), &connection.is_authenticated, serve);
+    let served =
+        Http2Stream::admit(socket, admission, grpc.core.connection_clock(), &connection.is_authenticated, serve);
     let cut_off = async {
         let mut closing = grpc.closing.subscribe();
         is_idle = tokio::select! {
@@ -125,7 +126,7 @@ async fn run_connection(socket: TcpStream, peer: SocketAddr, grpc: Arc<Grpc>, ad
             _ = closing.wait_for(|closing| *closing) => false,
         };
         ending.send_replace(true);
-        sleep(&grpc.real_time, CLOSE_GRACE).await;
+        sleep(&grpc.connection_clock, CLOSE_GRACE).await;
     };
     let error = tokio::select! {
         biased;
@@ -138,7 +139,7 @@ async fn run_connection(socket: TcpStream, peer: SocketAddr, grpc: Arc<Grpc>, ad
 }
 
 async fn stalled(grpc: &Grpc, connection: &Connection) {
-    let (Connection { requests, popped, responses, .. }, clock) = (connection, &grpc.real_time);
+    let (Connection { requests, popped, responses, .. }, clock) = (connection, &grpc.connection_clock);
     let cause = tokio::select! {
         () = requests.stalled(requests, clock) => "does not complete its requests",
         () = popped.stalled(responses, clock) => "does not read its messages",
@@ -149,7 +150,7 @@ async fn stalled(grpc: &Grpc, connection: &Connection) {
 
 async fn idle(grpc: &Grpc, connection: &Connection) {
     loop {
-        sleep(&grpc.real_time, MAX_IDLE).await;
+        sleep(&grpc.connection_clock, MAX_IDLE).await;
         if !connection.is_active.swap(false, Ordering::Relaxed) {
             return;
         }

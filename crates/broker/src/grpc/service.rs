@@ -157,7 +157,7 @@ fn admit(
         client: ClientKey { user: user.map_or("", |user| user.name()).into(), id: id.into() },
         language: language_code::from_name(header("x-mq-language").unwrap_or_default()),
         version: header("x-mq-client-version").and_then(parse_version),
-        deadline: timeout.map(|timeout| grpc.real_time.uptime().saturating_add(timeout)),
+        deadline: timeout.map(|timeout| grpc.connection_clock.uptime().saturating_add(timeout)),
         identity,
         headers,
     })

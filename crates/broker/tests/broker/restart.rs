@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::support::{Peer, TestBroker};
 use rocketmq_codec::{request_code, response_code};
-use rocketmq_env::{OsFs, SystemClock};
+use rocketmq_env::{Clocks, OsFs, SystemClock};
 use rocketmq_store::FlushDiskType;
 
 const ASKED: [(&str, &str); 3] = [("consumerGroup", "CG"), ("topic", "T"), ("queueId", "0")];
@@ -102,7 +102,12 @@ fn a_synchronous_send_is_answered_when_it_is_on_disk() {
 fn a_stopped_store_directory_can_be_opened_by_one_broker_only() {
     let server = TestBroker::start();
     let config = crate::support::config(server.directory.path());
-    let error = rocketmq_broker::Broker::start(config, &server.loops, Arc::new(OsFs), Arc::new(SystemClock::new()));
+    let error = rocketmq_broker::Broker::start(
+        config,
+        &server.loops,
+        Arc::new(OsFs),
+        Clocks::same(Arc::new(SystemClock::new())),
+    );
     let error = error.err().expect("the directory is in use").to_string();
     assert!(error.contains("is in use"), "{error}");
 }

@@ -12,7 +12,7 @@ use rocketmq_codec::message::{MessageRecord, decode_record};
 use rocketmq_codec::{
     Command, FLAG_ONEWAY, FrameWriter, Head, MAX_FRAME_BYTES, SerializeType, Signer, frame_length, json, request_code,
 };
-use rocketmq_env::{Clock, Fs, OsFs, SystemClock};
+use rocketmq_env::{Clock, Clocks, Fs, OsFs, SystemClock};
 use rocketmq_remoting::EventLoops;
 use tempfile::TempDir;
 
@@ -44,7 +44,7 @@ impl TestBroker {
         let mut config = config(directory.path());
         settings(&mut config);
         let loops = EventLoops::new(2, "test-loop").unwrap();
-        let broker = Broker::start(config, &loops, fs, clock).unwrap();
+        let broker = Broker::start(config, &loops, fs, Clocks::same(clock)).unwrap();
         Self { broker, loops, directory }
     }
 

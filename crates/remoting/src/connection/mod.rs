@@ -8,7 +8,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use rocketmq_codec::MAX_FRAME_BYTES;
@@ -120,14 +120,13 @@ pub struct Connection {
     outbound_bytes: AtomicUsize,
     /// There are outbound bytes for the loop to write, or the connection is to be closed.
     changed: Notify,
-    closed: AtomicBool,
+    closed: Arc<AtomicBool>,
     /// Close once the queued bytes are written.
     finishing: AtomicBool,
     close_reason: Mutex<Option<CloseReason>>,
     clock: Arc<dyn Clock>,
     last_read_ms: AtomicU64,
     last_write_ms: AtomicU64,
-    kept_until: Mutex<Option<Instant>>,
 }
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
@@ -148,13 +147,12 @@ impl Connection {
             outbound: Mutex::new(Outbound { tls: tls.map(Box::new), ..Outbound::default() }),
             outbound_bytes: AtomicUsize::new(0),
             changed: Notify::new(),
-            closed: AtomicBool::new(false),
+            closed: Arc::default(),
             finishing: AtomicBool::new(false),
             close_reason: Mutex::new(None),
             clock,
             last_read_ms: AtomicU64::new(now),
             last_write_ms: AtomicU64::new(now),
-            kept_until: Mutex::new(None),
         }))
     }
 
@@ -212,15 +210,9 @@ impl Connection {
         self.last_read_ms().max(self.last_write_ms.load(Ordering::Relaxed))
     }
 
-    /// Keeps it from counting as idle for this much real time, which a virtual clock may overtake.
-    pub fn keep_open_for(&self, time: Duration) {
-        let mut until = self.kept_until.lock();
-        *until = until.max(Instant::now().checked_add(time));
-    }
-
-    /// Whether that time still runs.
-    pub fn is_kept_open(&self) -> bool {
-        self.kept_until.lock().is_some_and(|until| Instant::now() < until)
+    /// Set once it is closed. Unlike a reference to the connection, it does not keep the socket open.
+    pub fn closed_flag(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.closed)
     }
 
     /// Sends complete frames: directly if the socket accepts them, otherwise queued in order. On a closed connection

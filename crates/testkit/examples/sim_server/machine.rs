@@ -1,4 +1,4 @@
-//! A simulated machine: its disk and its clock outlive the brokers that run on it.
+//! A simulated machine: its disk and its clocks outlive the brokers that run on it.
 
 use std::error::Error;
 use std::net::SocketAddr;
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use rocketmq_broker::{Broker, BrokerConfigFile, EventSink};
 use rocketmq_codec::message::{MAGIC_V1, MAGIC_V2, body_crc};
-use rocketmq_env::{Clock, DiskSpace, Fault, FaultFs, Fs, OpenMode, SystemClock, VirtualClock};
+use rocketmq_env::{Clock, Clocks, DiskSpace, Fault, FaultFs, Fs, OpenMode, SystemClock, VirtualClock};
 use rocketmq_namesrv::{ControllerConfig, EventListener, NameServer, NameServerConfig};
 use rocketmq_remoting::EventLoops;
 
@@ -20,10 +20,13 @@ pub type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 const STORE: &str = "/store";
 const COMMIT_LOG: &str = "/store/commitlog";
+const FLOW_STEP: Duration = Duration::from_millis(10);
 
 pub struct Machine {
     disk: FaultFs,
     clock: Arc<VirtualClock>,
+    /// Follows real time, as in an embedded server, and jumps only to expire connections.
+    connection_clock: Arc<VirtualClock>,
     name_server_loops: Arc<EventLoops>,
     name_servers: Vec<NameServer>,
     broker: Option<BrokerProcess>,
@@ -42,18 +45,25 @@ impl Machine {
         let clock = Arc::new(VirtualClock::new(0));
         let disk = empty_disk(&clock);
         let name_server_loops = EventLoops::new(1, "namesrv")?;
-        Ok(Self { disk, clock, name_server_loops, name_servers: Vec::new(), broker: None })
+        Ok(Self {
+            disk,
+            clock,
+            connection_clock: flowing_clock(),
+            name_server_loops,
+            name_servers: Vec::new(),
+            broker: None,
+        })
     }
 
     /// Executes a command and sends its response, unless it returns an error.
     pub fn execute(&mut self, id: u64, command: Command) -> Result<()> {
         let mut port = None;
         match command {
-            Command::StartNameServer { is_real_time, controller } => {
-                port = Some(self.start_name_server(is_real_time, controller)?);
+            Command::StartNameServer { controller } => {
+                port = Some(self.start_name_server(controller)?);
             }
-            Command::StartBroker { settings, advertised_port } => {
-                port = Some(self.start_broker(&settings, advertised_port)?);
+            Command::StartBroker { settings, advertised_port, has_one_clock } => {
+                port = Some(self.start_broker(&settings, advertised_port, has_one_clock)?);
             }
             Command::StopBroker => return self.end_broker(id, BrokerProcess::stop),
             Command::FreezeDisk { after_calls } => self.disk.power_off_at(self.disk.calls() + after_calls),
@@ -94,26 +104,26 @@ impl Machine {
                 return Ok(());
             }
             Command::Advance { ms } => self.clock.advance(Duration::from_millis(ms)),
+            Command::AgeConnections { ms } => self.connection_clock.advance(Duration::from_millis(ms)),
             Command::SetWallClock { ms } => self.clock.set_wall_ms(ms),
         }
         Output::Done { id, port }.send();
         Ok(())
     }
 
-    fn start_name_server(&mut self, is_real_time: bool, controller: Option<Controller>) -> Result<u16> {
+    fn start_name_server(&mut self, controller: Option<Controller>) -> Result<u16> {
         let mut config = NameServerConfig { listen: SocketAddr::from(([127, 0, 0, 1], 0)), ..Default::default() };
         if let Some(Controller { address, directory }) = controller {
             config.controller = Some(ControllerConfig { peers: vec![address], index: 0, directory, brokers: 0 });
             config.on_event = EventListener::new(|text| Output::Event { text }.send());
         }
-        let clock: Arc<dyn Clock> = if is_real_time { Arc::new(SystemClock::new()) } else { self.clock.clone() };
-        let server = NameServer::start(config, &self.name_server_loops, clock)?;
+        let server = NameServer::start(config, &self.name_server_loops, Arc::new(SystemClock::new()))?;
         let port = server.local_addr().port();
         self.name_servers.push(server);
         Ok(port)
     }
 
-    fn start_broker(&mut self, settings: &str, advertised_port: u16) -> Result<u16> {
+    fn start_broker(&mut self, settings: &str, advertised_port: u16, has_one_clock: bool) -> Result<u16> {
         let mut file = BrokerConfigFile::parse(&format!("listenPort=0\nstorePathRootDir={STORE}\n{settings}"))?;
         let killed = Arc::new(AtomicBool::new(false));
         let muted = Arc::clone(&killed);
@@ -124,7 +134,9 @@ impl Machine {
             }
         });
         let loops = EventLoops::new(2, "broker")?;
-        let broker = Broker::start(file.config, &loops, self.disk.process(), self.clock.clone())?;
+        let connections = if has_one_clock { &self.clock } else { &self.connection_clock };
+        let clocks = Clocks { messages: self.clock.clone(), connections: connections.clone() };
+        let broker = Broker::start(file.config, &loops, self.disk.process(), clocks)?;
         let port = broker.local_addr().port();
         self.broker = Some(BrokerProcess { broker, loops, killed });
         Ok(port)
@@ -171,6 +183,21 @@ fn first_record(bytes: &[u8]) -> Option<&[u8]> {
     let field = |at: usize| Some(i32::from_be_bytes(*bytes.get(at..)?.first_chunk()?));
     let size = usize::try_from(field(0)?).ok().filter(|size| *size > 0)?;
     bytes.get(..size).filter(|_| matches!(field(4), Some(MAGIC_V1 | MAGIC_V2)))
+}
+
+fn flowing_clock() -> Arc<VirtualClock> {
+    let real = SystemClock::new();
+    let clock = Arc::new(VirtualClock::new(real.now_ms()));
+    let (flowing, mut last) = (Arc::clone(&clock), Duration::ZERO);
+    thread::spawn(move || {
+        loop {
+            thread::sleep(FLOW_STEP);
+            let now = real.uptime();
+            flowing.advance(now - last);
+            last = now;
+        }
+    });
+    clock
 }
 
 fn empty_disk(clock: &Arc<VirtualClock>) -> FaultFs {

@@ -18,13 +18,14 @@ pub struct Request {
 #[serde(tag = "command", rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Command {
     /// Responds with the port.
-    StartNameServer {
-        /// Uses the system's clock, as a controller does, instead of the machine's.
-        is_real_time: bool,
-        controller: Option<Controller>,
-    },
+    StartNameServer { controller: Option<Controller> },
     /// Takes the text of a broker.conf, and responds with the port.
-    StartBroker { settings: String, advertised_port: u16 },
+    StartBroker {
+        settings: String,
+        advertised_port: u16,
+        /// Its connections run on the clock of its messages, so that a jump is a pause of the machine.
+        has_one_clock: bool,
+    },
     /// A clean shutdown. It may wait for the clock, so later requests can overtake it.
     StopBroker,
     /// The disk takes so many more modifying calls, which places the next kill in the middle of an operation.
@@ -50,6 +51,8 @@ pub enum Command {
     ReadLog,
     /// Lets time pass.
     Advance { ms: u64 },
+    /// Lets time pass for the connections of a broker with two clocks.
+    AgeConnections { ms: u64 },
     /// Steps the wall clock, while no time passes.
     SetWallClock { ms: i64 },
 }

@@ -7,7 +7,7 @@ use bytes::{BufMut, Bytes};
 use h2::client::SendRequest;
 use hyper::Request;
 use rocketmq_broker::{Broker, BrokerConfigFile};
-use rocketmq_env::{FaultFs, SystemClock};
+use rocketmq_env::{Clocks, FaultFs, SystemClock};
 use rocketmq_remoting::EventLoops;
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
@@ -42,7 +42,9 @@ struct Server {
 impl Server {
     fn start() -> Self {
         let (config, loops) = (BrokerConfigFile::parse(SETTINGS).unwrap().config, EventLoops::new(1, "fuzz").unwrap());
-        let broker = Broker::start(config, &loops, FaultFs::new().process(), Arc::new(SystemClock::new())).unwrap();
+        let broker =
+            Broker::start(config, &loops, FaultFs::new().process(), Clocks::same(Arc::new(SystemClock::new())))
+                .unwrap();
         let runtime = Builder::new_current_thread().enable_io().build().unwrap();
         let (connection, driver) = runtime.block_on(async {
             let socket = TcpStream::connect(broker.grpc_addr().unwrap()).await.unwrap();

@@ -8,11 +8,12 @@ use std::hash::BuildHasher;
 use std::num::NonZeroI64;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use rocketmq_env::Clock;
 use smol_str::SmolStr;
 
-use crate::clients::channel::ClientChannel;
+use crate::clients::renewer::Renewer;
 
 const BLOCK_CHECKPOINTS: usize = 128;
 /// The memory for the reasons of failures. Beyond it, messages are retried without their reason.
@@ -57,7 +58,7 @@ pub(super) struct Checkpoint {
     details: Option<Box<Details>>,
 }
 
-/// What few checkpoints need.
+/// What only some checkpoints need.
 #[derive(Debug, Clone, Default)]
 struct Details {
     /// Each message's distance from the start offset; empty if they are consecutive.
@@ -66,23 +67,8 @@ struct Details {
     has_failed: bool,
     timer_copy: Option<NonZeroI64>,
     failure: Option<Box<str>>,
-    renewer: Option<Box<Renewer>>,
-}
-
-/// Under a virtual clock: the client that renews a checkpoint, and until when it may do so in real time.
-#[derive(Debug, Clone)]
-pub(super) struct Renewer {
-    channel: Arc<dyn ClientChannel>,
-    until: Instant,
-}
-
-impl Renewer {
-    pub(super) fn new(channel: &Arc<dyn ClientChannel>, invisible_time: i64) -> Option<Self> {
-        let time = Duration::from_millis(invisible_time.unsigned_abs());
-        channel.keep_open_for(time);
-        let until = Instant::now().checked_add(time)?;
-        Some(Self { channel: Arc::clone(channel), until })
-    }
+    /// With the invisible time.
+    renewer: Option<Box<(Renewer, i64)>>,
 }
 
 impl Checkpoint {
@@ -154,17 +140,17 @@ impl Checkpoint {
         }
     }
 
-    pub(super) fn renewed_by(mut self, renewer: Option<Renewer>) -> Self {
+    pub(super) fn renewed_by(mut self, renewer: Option<Renewer>, invisible_time: i64) -> Self {
         if let Some(renewer) = renewer {
-            self.details.get_or_insert_default().renewer = Some(Box::new(renewer));
+            self.details.get_or_insert_default().renewer = Some(Box::new((renewer, invisible_time)));
         }
         self
     }
 
-    /// Whether it has a [`Renewer`] that is connected and has time left.
-    pub(super) fn is_being_renewed(&self) -> bool {
-        let renewer = self.details.as_ref().and_then(|details| details.renewer.as_deref());
-        renewer.is_some_and(|Renewer { channel, until }| channel.is_open() && Instant::now() < *until)
+    /// See [`Renewer::time_left`].
+    pub(super) fn time_to_renew(&self, connection_clock: &dyn Clock) -> Option<Duration> {
+        let (renewer, invisible_time) = self.details.as_ref()?.renewer.as_deref()?;
+        renewer.time_left(Duration::from_millis(invisible_time.unsigned_abs()), connection_clock)
     }
 
     pub(super) fn failure(&self) -> Option<&str> {
@@ -394,6 +380,15 @@ impl InFlight {
             let block = &mut self.blocks[id as usize];
             block.checkpoints[at].due_ms = due_ms;
             block.earliest_ms = block.earliest_ms.min(due_ms);
+        }
+    }
+
+    /// Lets a checkpoint be revived when it is due, even if its consumer has time left.
+    pub(super) fn forget_renewer(&mut self, checkpoint: &Checkpoint) {
+        if let Some((id, at)) = self.locate(&checkpoint.source.name, checkpoint.start_offset, checkpoint.pop_time)
+            && let Some(details) = &mut self.blocks[id as usize].checkpoints[at].details
+        {
+            details.renewer = None;
         }
     }
 

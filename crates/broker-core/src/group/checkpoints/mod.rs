@@ -16,7 +16,6 @@ mod revive;
 mod revive_log;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use rocketmq_codec::message::ReceiptHandle;
@@ -25,11 +24,12 @@ use rocketmq_env::Unparker;
 use rocketmq_store::StoreError;
 
 use crate::clients::channel::ClientChannel;
+use crate::clients::renewer::Renewer;
 use crate::limits;
 use crate::pipeline::writer::{Ticket, Writer};
 use crate::services::runner::Attempt;
 pub(crate) use in_flight::SourceName;
-use in_flight::{Checkpoint, InFlight, Renewer};
+use in_flight::{Checkpoint, InFlight};
 pub(crate) use replay::replay_pops_before;
 pub(crate) use revive::Reviver;
 use revive_log::{Records, ReviveLog};
@@ -180,7 +180,7 @@ impl Checkpoints {
         let (mut records, mut added) = (Records::new(writer), Vec::with_capacity(taken.len()));
         for Taken { source, offsets, next_offset } in taken {
             let checkpoint = Checkpoint::new(state.in_flight.source(source), offsets, pop_time, due_ms)
-                .renewed_by(self.renewer(renewed_by, invisible_time));
+                .renewed_by(self.renewer(renewed_by), invisible_time);
             records.checkpoint(&state.log, lane, &checkpoint, invisible_time, Some(*next_offset))?;
             added.push(checkpoint);
         }
@@ -194,18 +194,8 @@ impl Checkpoints {
         Ok(Receipt { pop_time, revive_queue_id: state.log.queue_id(lane), ticket: stored.ticket })
     }
 
-    /// Clients renew by real time, which a virtual clock may overtake.
-    fn renewer(&self, channel: Option<&Arc<dyn ClientChannel>>, invisible_time: i64) -> Option<Renewer> {
-        channel.filter(|_| self.is_virtual()).and_then(|channel| Renewer::new(channel, invisible_time))
-    }
-
-    fn is_virtual(&self) -> bool {
-        self.writer.clock.instant_at(Duration::ZERO).is_none()
-    }
-
-    /// A pop has arrived. A jump of a virtual clock that brings its message must not close its connection at the same moment.
-    pub(crate) fn expect_renewals(&self, channel: &Arc<dyn ClientChannel>, invisible_time: i64) {
-        self.renewer(Some(channel), invisible_time);
+    fn renewer(&self, channel: Option<&Arc<dyn ClientChannel>>) -> Option<Renewer> {
+        channel.map(|channel| Renewer::new(&**channel, &*self.writer.connection_clock))
     }
 
     /// Whether the message of a handle is still in flight under it.
@@ -241,7 +231,7 @@ impl Checkpoints {
         let (lane, due_ms) = (state.log.lane_for(invisible_time), uptime_ms(writer).saturating_add(invisible_time));
         let checkpoint = Checkpoint::new(state.in_flight.source(&source), &[handle.queue_offset], pop_time, due_ms)
             .suspended(redelivery.is_suspended)
-            .renewed_by(self.renewer(redelivery.renewed_by, invisible_time))
+            .renewed_by(self.renewer(redelivery.renewed_by), invisible_time)
             .failed(redelivery.has_failed, redelivery.failure.filter(|_| state.in_flight.has_room_for_failures()));
         let mut records = Records::new(writer);
         // First, so that a crash between the two records duplicates the message instead of losing it.

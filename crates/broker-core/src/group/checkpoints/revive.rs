@@ -28,8 +28,6 @@ use crate::services::runner::Attempt;
 const INTERVAL_MS: i64 = 1_000;
 /// Revivals that are due within this time share a round.
 const MIN_PAUSE_MS: i64 = 5;
-/// Covers the rounding between a real wall clock, on which timers run, and the uptime.
-const TIMER_MARGIN_MS: i64 = 2;
 /// How long retention waits for messages in flight before they are revived early.
 const RETENTION_GRACE_MS: i64 = 3_600_000;
 
@@ -60,8 +58,8 @@ impl Reviver {
         // Read before the topic: an ack that the timers have delivered by now is then applied before its checkpoint is due.
         let replayed_ms = if has_timers(writer) {
             let delivered_ms = writer.stats.timers.progress.lock().delivered_ms;
-            let margin_ms = writer.clock.instant_at(Duration::ZERO).map_or(0, |_| TIMER_MARGIN_MS);
-            now_ms - (writer.clock.now_ms() - delivered_ms).max(0) - margin_ms
+            // Wall time and uptime may be rounded a millisecond apart, but an ack's slot starts at least that much before its time.
+            now_ms - (writer.clock.now_ms() - delivered_ms).max(0)
         } else {
             now_ms
         };
@@ -71,9 +69,11 @@ impl Reviver {
             let is_read = read_log(writer, log, in_flight, Scope::Foreign)?;
             let replayed_ms = if is_read { replayed_ms } else { i64::MIN };
             let mut due = in_flight.due(|is_replayed| if is_replayed { replayed_ms } else { now_ms }, CHUNK / 8);
-            for renewed in due.extract_if(.., |checkpoint| checkpoint.is_being_renewed()) {
-                in_flight.reschedule(&renewed, now_ms + INTERVAL_MS);
-            }
+            due.retain(|checkpoint| {
+                let Some(left) = checkpoint.time_to_renew(&*writer.connection_clock) else { return true };
+                in_flight.reschedule(checkpoint, now_ms + (left.as_millis() as i64).clamp(1, INTERVAL_MS));
+                false
+            });
             due
         };
         let revived = revive(&checkpoints, &due);
@@ -107,6 +107,7 @@ impl Reviver {
         {
             for checkpoint in with_messages_before(store, in_flight, wanted, 64 * CHUNK)? {
                 in_flight.reschedule(&checkpoint, now_ms.min(checkpoint.due_ms));
+                in_flight.forget_renewer(&checkpoint);
             }
         }
         Ok(())

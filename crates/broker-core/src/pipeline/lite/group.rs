@@ -8,6 +8,7 @@ use smol_str::SmolStr;
 
 use super::topic::LiteTopic;
 use crate::clients::channel::ClientChannel;
+use crate::clients::renewer::Renewer;
 use crate::meta::order_info::OrderInfo;
 
 /// Above this many ready names, a wildcard group finds the others by a pass over all.
@@ -62,6 +63,7 @@ pub(crate) struct Member {
     pub(crate) inbox: Inbox,
     /// The uptime of its last subscription or pop.
     pub(crate) seen: Duration,
+    pub(crate) renewer: Option<Renewer>,
     /// When it last got a message, in milliseconds since the epoch.
     pub(crate) consumed_ms: i64,
     pub(crate) channel: Option<Arc<dyn ClientChannel>>,

@@ -55,6 +55,7 @@ pub struct Replicas {
     broker_name: String,
     config: ReplicationConfig,
     rule: AckRule,
+    /// That of connections.
     clock: Arc<dyn Clock>,
     store: Arc<MessageStore>,
     waiters: Arc<QueueWaiters>,

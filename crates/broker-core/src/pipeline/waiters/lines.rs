@@ -13,8 +13,10 @@ use smol_str::SmolStr;
 use super::{Interest, QueueWaiters, Waiter};
 use crate::names;
 
-/// Deadlines within this time share a round of the expiry service.
-const MIN_PAUSE: Duration = Duration::from_millis(10);
+/// A round of the expiry service looks at every waiter, so deadlines share a round: those within a millisecond for each so many
+/// waiters, up to [`MAX_SHARED_MS`].
+const WAITERS_PER_MS: usize = 256;
+const MAX_SHARED_MS: usize = 10;
 
 /// Identifies the waiters that compete with each other.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -229,8 +231,7 @@ impl QueueWaiters {
     }
 
     /// Serves the lines whose time has come. Returns when to call again, and to wake expired waiters: after at most `longest`.
-    /// A virtual clock may stop exactly at that time, so it is not rounded up then.
-    pub(crate) fn recheck_lines(&self, now: Duration, longest: Duration, is_virtual: bool) -> Duration {
+    pub(crate) fn recheck_lines(&self, now: Duration, longest: Duration) -> Duration {
         let keys = self.lines.lock().keys_in_turn(|line| line.recheck.at.is_some_and(|at| at <= now));
         self.serve(keys, &mut Vec::new());
         let mut lines = self.lines.lock();
@@ -238,10 +239,10 @@ impl QueueWaiters {
             let deadlines = line.waiters.iter().map(|waiter| waiter.interest().deadline);
             deadlines.chain(line.recheck.at)
         });
+        let shared_ms = (self.count.load(Ordering::SeqCst) / WAITERS_PER_MS).clamp(1, MAX_SHARED_MS);
         let pause = match times.chain(self.numbered.first_deadline()).min() {
             Some(next) if next <= now => Duration::ZERO,
-            Some(next) if is_virtual => (next - now).min(longest),
-            Some(next) => (next - now).max(MIN_PAUSE).min(longest),
+            Some(next) => (next - now).max(Duration::from_millis(shared_ms as u64)).min(longest),
             None => longest,
         };
         lines.alarm_at = now + pause;

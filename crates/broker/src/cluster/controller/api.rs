@@ -59,12 +59,12 @@ impl ControllerApi {
             config.security.name_server_credentials.as_ref().or(config.security.acl.inner_credentials.as_ref()),
         ));
         let timeout = (node.config.heartbeat_timeout / 2).clamp(Duration::from_millis(500), Duration::from_secs(3));
-        let standing = Mutex::new(Standing::new(&node.config, node.core.clock.uptime()));
+        let standing = Mutex::new(Standing::new(&node.config, node.core.connection_clock.uptime()));
         let topics = &node.core.meta.topics;
         let had_topics = topics.all().iter().any(|topic| !topics.is_system_topic(topic.name()));
         Ok(Self {
             had_topics,
-            instance: RandomState::new().hash_one(node.core.clock.now_ms()).cast_signed(),
+            instance: RandomState::new().hash_one(node.core.connection_clock.now_ms()).cast_signed(),
             node,
             config,
             id: OnceLock::new(),
@@ -193,7 +193,7 @@ impl ControllerApi {
     pub(crate) async fn keep_alive(self: Arc<Self>) {
         loop {
             self.heartbeat();
-            sleep(&self.node.core.clock, self.node.config.heartbeat_interval).await;
+            sleep(&self.node.core.connection_clock, self.node.config.heartbeat_interval).await;
         }
     }
 
@@ -221,7 +221,7 @@ impl ControllerApi {
             election_priority: Some(config.election_priority),
             min_in_sync_replicas: standing.min_in_sync(),
             idle_epoch: Some(standing.idle_epoch()),
-            impairment: standing.impairment(core.writer.replicas.can_write(), core.clock.uptime()),
+            impairment: standing.impairment(core.writer.replicas.can_write(), core.connection_clock.uptime()),
             is_preferred: self.config.placement.is_preferred.then_some(true),
         };
         let header = Claimed(&header, self.claim());

@@ -38,7 +38,7 @@ async fn try_once(api: &ControllerApi) -> Attempt<Option<i64>> {
             let core = &api.node.core;
             // The third part tells the controller that this replica's store has the cluster's id.
             let cluster = core.meta.cluster_id.lock().as_ref().map(|id| format!(";{id}")).unwrap_or_default();
-            let code = format!("{};{}{cluster}", core.meta.advertised().address(), core.clock.now_ms());
+            let code = format!("{};{}{cluster}", core.meta.advertised().address(), core.connection_clock.now_ms());
             application.persist(format!("{prefix}{id}#{code}").as_bytes())?;
             (id, code)
         }

@@ -73,7 +73,7 @@ impl Member<'_> {
             let interruption = async {
                 hint.notified().await;
                 is_hinted = true;
-                sleep(&core.clock, HINT_PATIENCE).await;
+                sleep(&core.connection_clock, HINT_PATIENCE).await;
             };
             let outcome = tokio::select! {
                 outcome = self.round() => Some(outcome),
@@ -87,7 +87,7 @@ impl Member<'_> {
                     tokio::select! {
                         () = hint.notified() => {}
                         () = core.writer.replicas.review.notified() => continue,
-                        () = sleep(&core.clock, config.lag_check_interval.min(config.role_poll_interval)) => continue,
+                        () = sleep(&core.connection_clock, config.lag_check_interval.min(config.role_poll_interval)) => continue,
                     }
                 }
                 _ => {}
@@ -106,14 +106,14 @@ impl Member<'_> {
             Some(id) if self.api.standing.lock().is_registered(self.run_id()) => *id,
             _ => self.register().await?,
         };
-        if core.clock.uptime() >= self.poll_due {
+        if core.connection_clock.uptime() >= self.poll_due {
             if !self.poll(id).await? {
                 let refusal = self.elect(id).await?.remark.unwrap_or_default();
                 if !self.poll(id).await? {
                     return Err(format!("there is no master; start a member of the in-sync set ({refusal})").into());
                 }
             }
-            self.poll_due = core.clock.uptime() + config.role_poll_interval;
+            self.poll_due = core.connection_clock.uptime() + config.role_poll_interval;
         }
         while let Some(proposal) = core.writer.replicas.propose() {
             self.alter_set(id, &proposal).await?;
@@ -129,8 +129,8 @@ impl Member<'_> {
             self.upstream.send_replace(None);
             runtime.demote(id, none.epoch)?;
             self.api.node.master.role_changed();
-            standing.lock().adopt(id, &none, core.clock.uptime());
-            standing.lock().registered(None, core.clock.uptime());
+            standing.lock().adopt(id, &none, core.connection_clock.uptime());
+            standing.lock().registered(None, core.connection_clock.uptime());
         }
         Ok(())
     }
@@ -143,7 +143,7 @@ impl Member<'_> {
             broker_name,
             broker_id,
             broker_address: core.meta.advertised().address().into(),
-            invoke_time: core.clock.now_ms(),
+            invoke_time: core.connection_clock.now_ms(),
             runs: Some(runs.iter().map(u64::to_string).collect::<Vec<_>>().join(";").into()),
             max_offset: Some(core.store.max_physical_offset()),
         };
@@ -153,7 +153,7 @@ impl Member<'_> {
         if master_in(&response).is_none() {
             self.elect(broker_id).await?;
         }
-        self.api.standing.lock().registered(runs.last().copied(), core.clock.uptime());
+        self.api.standing.lock().registered(runs.last().copied(), core.connection_clock.uptime());
         self.poll_due = Duration::ZERO;
         Ok(broker_id)
     }
@@ -182,7 +182,7 @@ impl Member<'_> {
     async fn poll(&mut self, id: i64) -> Attempt<bool> {
         let response = self.api.call(CONTROLLER_GET_REPLICA_INFO, &self.api.group(), &[]).await?;
         if response.code == response_code::CONTROLLER_BROKER_METADATA_NOT_EXIST {
-            self.api.standing.lock().registered(None, self.api.node.core.clock.uptime());
+            self.api.standing.lock().registered(None, self.api.node.core.connection_clock.uptime());
         }
         let response = successful(CONTROLLER_GET_REPLICA_INFO, response)?;
         let (epoch, master) = (parsed(&response, "masterEpoch").unwrap_or(0), master_in(&response));
@@ -195,7 +195,7 @@ impl Member<'_> {
             RoleChange::Lead => {
                 self.upstream.send_replace(None);
                 let promoted = runtime.promote(id, epoch, assigned.set.clone());
-                promoted.inspect_err(|_| standing.lock().failed_to_lead(core.clock.uptime()))?;
+                promoted.inspect_err(|_| standing.lock().failed_to_lead(core.connection_clock.uptime()))?;
                 self.api.node.master.role_changed();
                 if core.writer.replicas.acks_alone() {
                     self.api.node.warn(ACKS_ALONE.to_owned());
@@ -208,7 +208,7 @@ impl Member<'_> {
                 self.upstream.send_replace(address.map(|address| (id, address)));
             }
         }
-        standing.lock().adopt(id, &assigned, core.clock.uptime());
+        standing.lock().adopt(id, &assigned, core.connection_clock.uptime());
         if assigned.master.is_none() {
             // The election may be waiting for the final position of this log.
             self.api.heartbeat();
@@ -236,7 +236,7 @@ impl Member<'_> {
             self.api.node.core.writer.replicas.proposal_refused();
         }
         let agreed = json::from_slice(&successful(CONTROLLER_ALTER_SYNC_STATE_SET, response)?.body)?;
-        self.api.standing.lock().observe_set(master_broker_id, &agreed, self.api.node.core.clock.uptime());
+        self.api.standing.lock().observe_set(master_broker_id, &agreed, self.api.node.core.connection_clock.uptime());
         if self.update_set(&agreed, true) {
             Ok(())
         } else {

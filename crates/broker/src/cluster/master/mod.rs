@@ -35,7 +35,7 @@ pub(super) async fn serve_slaves(node: Arc<Node>, listener: TcpListener) {
                 Err(error) => retry.failed(error.into()).await,
             },
             Some(ended) = links.join_next() => {
-                let (problem, now) = (ended.unwrap_or_else(|panic| Some(panic.to_string())), node.core.clock.uptime());
+                let (problem, now) = (ended.unwrap_or_else(|panic| Some(panic.to_string())), node.core.connection_clock.uptime());
                 recent.retain(|(_, at)| now - *at < REPEAT_AFTER);
                 let is_new = |text: &String| recent.iter().all(|(reported, _)| reported != text);
                 if let Some(text) = problem.filter(|text| recent.len() < MAX_CONNECTIONS && is_new(text)) {

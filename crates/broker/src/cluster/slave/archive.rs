@@ -52,7 +52,7 @@ impl<'a> ArchiveCopy<'a> {
                 }
             }
             tokio::select! {
-                () = sleep(&self.node.core.clock, INTERVAL) => {}
+                () = sleep(&self.node.core.connection_clock, INTERVAL) => {}
                 () = self.is_needed.notified() => {}
             }
         }

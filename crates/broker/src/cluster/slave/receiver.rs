@@ -61,8 +61,8 @@ impl<'n> Receiver<'n> {
             confirm_offset: None,
             first_end: core.store.max_physical_offset(),
             heartbeats: 0,
-            heard: core.clock.uptime(),
-            tick: sleep(&core.clock, Duration::ZERO),
+            heard: core.connection_clock.uptime(),
+            tick: sleep(&core.connection_clock, Duration::ZERO),
         })
     }
 
@@ -96,18 +96,19 @@ impl<'n> Receiver<'n> {
             tokio::select! {
                 biased;
                 () = &mut self.tick => {
-                    if core.clock.uptime() - self.heard > config.link_timeout {
+                    if core.connection_clock.uptime() - self.heard > config.link_timeout {
                         return Err(SILENT.into());
                     }
-                    self.tick = sleep(&core.clock, config.link_heartbeat_interval);
+                    self.tick = sleep(&core.connection_clock, config.link_heartbeat_interval);
                     self.write_report();
                 }
                 exchanged = self.stream.exchange() => exchanged?,
             }
         }
-        self.heard = core.clock.uptime();
+        self.heard = core.connection_clock.uptime();
         let mut upstream = core.writer.replicas.upstream.lock();
-        (upstream.last_read_ms, upstream.log_end) = (core.clock.now_ms(), upstream.log_end.max(self.position));
+        (upstream.last_read_ms, upstream.log_end) =
+            (core.connection_clock.now_ms(), upstream.log_end.max(self.position));
         Ok(())
     }
 
@@ -174,7 +175,7 @@ impl<'n> Receiver<'n> {
 
     fn write_report(&mut self) {
         write_report(self.reported, self.node.config.controller_mode, &mut self.stream.output);
-        self.node.core.writer.replicas.upstream.lock().last_write_ms = self.node.core.clock.now_ms();
+        self.node.core.writer.replicas.upstream.lock().last_write_ms = self.node.core.connection_clock.now_ms();
     }
 
     fn consume(&mut self, bytes: usize) {

@@ -136,7 +136,8 @@ impl<'a> TableCopy<'a> {
 
     /// Polls the master until it is dropped. A failure does not end the link.
     pub(super) async fn keep_current(&self) -> ! {
-        let (clock, mut retry) = (&self.node.core.clock, Retry::new(self.node, "table replication", APACHE_INTERVAL));
+        let (clock, mut retry) =
+            (&self.node.core.connection_clock, Retry::new(self.node, "table replication", APACHE_INTERVAL));
         let mut progress_due = Duration::ZERO;
         loop {
             sleep(clock, if self.api.is_ok_and(|api| !api.is_native) { APACHE_INTERVAL } else { NATIVE_INTERVAL })
@@ -151,8 +152,8 @@ impl<'a> TableCopy<'a> {
     async fn round(&self, progress_due: &mut Duration) -> Attempt {
         let (api, core) = (self.api?, &self.node.core);
         self.refresh(api).await?;
-        if core.clock.uptime() >= *progress_due {
-            *progress_due = core.clock.uptime() + PROGRESS_INTERVAL;
+        if core.connection_clock.uptime() >= *progress_due {
+            *progress_due = core.connection_clock.uptime() + PROGRESS_INTERVAL;
             let progress =
                 if api.has_change_log { api.snapshot("progress").await? } else { poll_progress(api).await? };
             note_upstream(self.node, &progress);

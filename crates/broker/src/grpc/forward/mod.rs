@@ -95,12 +95,12 @@ async fn reach(call: &Call, brokers: &[SmolStr], request: &impl prost::Message) 
             may_pass |= place.is_some() || grpc.directory.has(broker).await;
             cause = format!("broker {broker} cannot serve the call now: {missed}");
         }
-        let now = grpc.real_time.uptime();
+        let now = grpc.connection_clock.uptime();
         let patience = call.time_left().map_or(PATIENCE, |left| PATIENCE.min(left * 2 / 3));
         if !may_pass || now >= *gives_up_at.get_or_insert(now + patience) {
             return Err(Status::new(Code::HaNotAvailable, cause));
         }
-        sleep(&grpc.real_time, RETRY).await;
+        sleep(&grpc.connection_clock, RETRY).await;
     }
 }
 

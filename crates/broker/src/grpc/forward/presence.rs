@@ -70,7 +70,7 @@ pub(in crate::grpc) async fn repeat(call: &Call, client: &Client, request: &impl
     });
     tokio::select! {
         _ = join_all(calls) => {}
-        () = sleep(&call.grpc.real_time, TIMEOUT) => {}
+        () = sleep(&call.grpc.connection_clock, TIMEOUT) => {}
     }
 }
 
