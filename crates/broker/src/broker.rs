@@ -174,10 +174,10 @@ impl Broker {
         };
         let replication = Mutex::new(config.replication.is_enabled().then(replicate).transpose()?);
         tasks.spawn("registration", Arc::clone(&registrar).run(route_requests));
-        let counted = Arc::clone(&front);
+        let (counted, message_clock) = (Arc::clone(&front), Arc::clone(core.clock()));
         tasks.spawn("one-way reporting", async move {
             loop {
-                sleep(counted.core.clock(), COUNTING).await;
+                sleep(&message_clock, COUNTING).await;
                 counted.refused_oneways.report_counts();
             }
         });

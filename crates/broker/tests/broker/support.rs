@@ -41,10 +41,19 @@ impl TestBroker {
         clock: Arc<dyn Clock>,
         settings: impl FnOnce(&mut BrokerConfig),
     ) -> Self {
+        Self::start_on(directory, fs, Clocks::same(clock), settings)
+    }
+
+    pub fn start_on(
+        directory: Arc<TempDir>,
+        fs: Arc<dyn Fs>,
+        clocks: Clocks,
+        settings: impl FnOnce(&mut BrokerConfig),
+    ) -> Self {
         let mut config = config(directory.path());
         settings(&mut config);
         let loops = EventLoops::new(2, "test-loop").unwrap();
-        let broker = Broker::start(config, &loops, fs, Clocks::same(clock)).unwrap();
+        let broker = Broker::start(config, &loops, fs, clocks).unwrap();
         Self { broker, loops, directory }
     }
 

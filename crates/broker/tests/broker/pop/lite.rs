@@ -70,8 +70,6 @@ impl Scene {
             self.advance(MINUTE);
             self.expired_unread() == unread
         });
-        // The broker has closed the idle connection.
-        self.peer = self.server.connect();
         assert_eq!(self.names(), [""; 0]);
     }
 

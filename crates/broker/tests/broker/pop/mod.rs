@@ -7,6 +7,7 @@ mod limits;
 mod lite;
 mod orderly;
 mod polling;
+mod renewal;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use rocketmq_codec::response_code::{
     INVALID_PARAMETER, MESSAGE_ILLEGAL, NO_MESSAGE, POLLING_FULL, POLLING_TIMEOUT, PULL_NOT_FOUND,
     SERVICE_NOT_AVAILABLE, SUBSCRIPTION_PARSE_FAILED, SUCCESS, TOPIC_NOT_EXIST,
 };
-use rocketmq_env::{Clock, FaultFs, VirtualClock};
+use rocketmq_env::{Clock, Clocks, FaultFs, VirtualClock};
 
 use crate::support::{Peer, TestBroker, listen, until};
 use client::{Fields, Job, bodies, jobs, pop_fields};
@@ -30,6 +31,7 @@ const COMMON: &str = "brokerName=broker listenPort=0 storePathRootDir=/store map
 struct Scene {
     server: TestBroker,
     clock: Arc<VirtualClock>,
+    connection_clock: Arc<VirtualClock>,
     fs: Arc<FaultFs>,
     events: Arc<Mutex<Vec<BrokerEvent>>>,
     peer: Peer,
@@ -44,11 +46,13 @@ impl Scene {
     fn open(fs: Arc<FaultFs>, clock: Arc<VirtualClock>, settings: &str) -> Self {
         let (directory, mut events) = (Arc::new(tempfile::TempDir::new().unwrap()), Arc::default());
         fs.set_clock(clock.clone());
-        let server = TestBroker::start_in(directory, fs.process(), clock.clone(), |config| {
+        let connection_clock = Arc::new(VirtualClock::new(START_MS));
+        let clocks = Clocks { messages: clock.clone(), connections: connection_clock.clone() };
+        let server = TestBroker::start_on(directory, fs.process(), clocks, |config| {
             *config = BrokerConfigFile::parse(&format!("{COMMON} {settings}").replace(' ', "\n")).unwrap().config;
             events = listen(config);
         });
-        Self { peer: server.connect(), server, clock, fs, events }
+        Self { peer: server.connect(), server, clock, connection_clock, fs, events }
     }
 
     fn restart(self, settings: &str) -> Self {
@@ -73,8 +77,6 @@ impl Scene {
     /// Moves the clock, and pops what was revived once only `in_flight` messages are left invisible.
     fn revived_after(&mut self, ms: u64, in_flight: i64) -> Vec<Job> {
         self.advance(ms);
-        // A long jump makes the broker close the connection as idle.
-        self.peer = self.server.connect();
         until("the messages are revived", || self.peer.backlog().1 == in_flight);
         self.peer.pop(&[])
     }

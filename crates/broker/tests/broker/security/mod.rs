@@ -13,7 +13,7 @@ use rocketmq_codec::Signer;
 use rocketmq_codec::message::message_id::decode_offset_id;
 use rocketmq_codec::request_code::*;
 use rocketmq_codec::response_code::{NO_PERMISSION, SUCCESS};
-use rocketmq_env::{FaultFs, VirtualClock};
+use rocketmq_env::{Clocks, FaultFs, SystemClock, VirtualClock};
 use serde_json::json;
 
 use crate::support::{Peer, Received, TestBroker, listen, pull_fields, send_fields, until};
@@ -35,7 +35,8 @@ impl Secured {
         );
         let (clock, mut events) = (Arc::new(VirtualClock::new(1_700_000_000_000)), Arc::default());
         let directory = Arc::new(tempfile::TempDir::new().unwrap());
-        let broker = TestBroker::start_in(directory, FaultFs::new().process(), clock.clone(), |config| {
+        let clocks = Clocks { messages: clock.clone(), connections: Arc::new(SystemClock::new()) };
+        let broker = TestBroker::start_on(directory, FaultFs::new().process(), clocks, |config| {
             config.security = SecurityConfig::parse(&settings, &mut Vec::new()).unwrap();
             (config.metrics_exporter_type, config.metrics_prom_exporter_port) = (MetricsExporterType::Prom, 0);
             config.recall_message_enable = true;
