@@ -25,6 +25,8 @@ export declare class NativeBroker {
   get requiresCredentials(): boolean
   /** What in its configuration is unknown or has no effect. */
   get warnings(): Array<string>
+  /** Calls `report` if it panics. `shutdown` then stops it at once, and rejects. */
+  onPanic(report: (arg: string) => void): void
   /** Ends it in good order. */
   shutdown(): Promise<NativeShutdownSummary>
   /** Ends it and closes its files before this returns, for a process that exits. Throws after five seconds. */
@@ -115,6 +117,8 @@ export declare class NativeNameServer {
   get address(): string
   /** Settings without effect, and what is left unprotected. */
   get warnings(): Array<string>
+  /** Calls `report` if it panics. `shutdown` then stops it at once, and rejects. */
+  onPanic(report: (arg: string) => void): void
   /** Ends it; resolves to the number of connections closed. */
   shutdown(): Promise<number>
   /** Ends it and closes its files before this returns, for a process that exits. Throws after five seconds. */

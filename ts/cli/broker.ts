@@ -134,8 +134,8 @@ async function run(options: Options): Promise<void> {
   log.warn([...server.warnings, ...ignoredNameServer(server, nameServer)])
   printBanner(server, nameServer, page, secure)
   log.show()
-  await untilStopped(stop)
-  print(`stopping (${stop.reason}): finishing the requests in flight, flushing`)
+  await Promise.race([untilStopped(stop), server.panicked])
+  if (stop.aborted) print(`stopping (${stop.reason}): finishing the requests in flight, flushing`)
   await page?.close()
   for (const line of shutdownLines(await server.shutdown())) print(line)
 }

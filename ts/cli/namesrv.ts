@@ -65,6 +65,6 @@ async function run({ host, port: listenPort, data, config, ...flags }: Options):
   print(`  name server   ${nameServer.address}`)
   print()
   print(`ready in ${Math.round(performance.now())} ms, Ctrl-C stops`)
-  await untilStopped(stop)
+  await Promise.race([untilStopped(stop), nameServer.panicked])
   print(`stopped: ${counted(await nameServer.shutdown(), 'connection')} closed`)
 }

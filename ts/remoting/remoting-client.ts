@@ -87,7 +87,10 @@ class Channel {
  * no JavaScript timers: the addon tracks their deadlines.
  */
 export class RemotingClient {
-  readonly #native: NativeChannels
+  readonly #openNative: () => NativeChannels
+  #native: NativeChannels
+  /** The native channels have panicked, and are about to be replaced. */
+  #hasPanicked = false
   readonly #reader: CompletionReader
   readonly #channels = new Map<string, Channel>()
   readonly #byIndex: Channel[] = []
@@ -118,18 +121,20 @@ export class RemotingClient {
     if (credentials !== undefined) this.#credentialsVersion = credentialsVersion(credentials)
     this.#namespaceV2 = namespaceV2
     this.#commonFields = namespaceV2 === undefined ? undefined : { nsd: true, ns: namespaceV2 }
-    this.#native = new NativeChannels(
-      {
-        connectTimeoutMs: options.connectTimeoutMs ?? 3000,
-        jsonHeaders: options.serializeType === 'JSON',
-        maxFrameBytes: options.maxFrameBytes ?? 16 * 1024 * 1024,
-        maxPendingRequests: options.maxPendingRequests ?? 65535,
-        maxPendingBytes: options.maxPendingBytes ?? 128 * 1024 * 1024,
-        ...(tls === undefined ? {} : { tls: revealTls(tls) }),
-        ...(credentials === undefined ? {} : { credentials: revealCredentials(credentials) })
-      },
-      () => this.#drain()
-    )
+    this.#openNative = () =>
+      new NativeChannels(
+        {
+          connectTimeoutMs: options.connectTimeoutMs ?? 3000,
+          jsonHeaders: options.serializeType === 'JSON',
+          maxFrameBytes: options.maxFrameBytes ?? 16 * 1024 * 1024,
+          maxPendingRequests: options.maxPendingRequests ?? 65535,
+          maxPendingBytes: options.maxPendingBytes ?? 128 * 1024 * 1024,
+          ...(tls === undefined ? {} : { tls: revealTls(tls) }),
+          ...(credentials === undefined ? {} : { credentials: revealCredentials(credentials) })
+        },
+        () => this.#drain()
+      )
+    this.#native = this.#openNative()
     this.#reader = new CompletionReader(this.#sink(), index => this.#native.takeBody(index))
     this.#reader.use(this.#completions)
   }
@@ -328,7 +333,11 @@ export class RemotingClient {
     const { writer } = channel
     if (writer.used === 0) return
     if (this.#credentials !== undefined) this.#renewCredentials(this.#credentials)
-    this.#native.submit(channel.index, writer.bytes, writer.used)
+    try {
+      if (!this.#hasPanicked) this.#native.submit(channel.index, writer.bytes, writer.used)
+    } catch (error) {
+      this.#onPanic(error)
+    }
     writer.reset()
   }
 
@@ -352,7 +361,7 @@ export class RemotingClient {
   #drain(): void {
     let into = this.#part
     for (;;) {
-      const bytes = this.#native.fetch(into)
+      const bytes = this.#fetch(into)
       if (bytes === 0) return
       if (bytes > into.length) {
         if (bytes > this.#completions.length) {
@@ -374,6 +383,46 @@ export class RemotingClient {
     }
   }
 
+  #fetch(into: Buffer): number {
+    try {
+      return this.#native.fetch(into)
+    } catch (error) {
+      this.#onPanic(error)
+      return 0
+    }
+  }
+
+  #onPanic(error: unknown): void {
+    if (this.#hasPanicked) return
+    this.#hasPanicked = true
+    // Later, because outcomes are never synchronous, and completions of the old channels may be half read.
+    timers.setImmediate(() => this.#replaceNative(toError(error)))
+  }
+
+  /** A panic may have lost any request or the timer of all, so it counts as the loss of every connection. */
+  #replaceNative(panic: Error): void {
+    const lost = this.#calls.map((_, token) => this.#take(token))
+    const reason = `the client's I/O failed: ${panic.message}`
+    if (!this.#closed) {
+      this.#native.close()
+      this.#native = this.#openNative()
+      this.#hasPanicked = false
+      // In the same order, so that they keep their numbers.
+      this.#templates.forEach(fields => this.sendTemplate(fields))
+      for (const { address, writer } of this.#byIndex) {
+        this.#native.channel(address)
+        writer.reset()
+      }
+      this.#byIndex.forEach(({ address }) => this.#onClosed(address, reason))
+    }
+    for (const pending of lost) pending?.onFailed(new ConnectionError(reason, '', { cause: panic }))
+  }
+
+  #onClosed(address: string, reason: string): void {
+    if (connectionClosed.hasSubscribers) connectionClosed.publish({ address, reason } satisfies ConnectionClosedEvent)
+    this.#closeHandler(address, reason)
+  }
+
   #sink(): CompletionSink {
     return {
       sent: (token, code, queueId, low, high, offsetMsgId, traceOn, regionId, recallHandle) =>
@@ -392,11 +441,7 @@ export class RemotingClient {
       },
       failed: (token, kind, message) => this.#take(token)?.onFailed(failure(kind, message)),
       requested: (index, opaque, oneway, request) => void this.#respond(index, opaque, oneway, request),
-      closed: (address, reason) => {
-        if (connectionClosed.hasSubscribers)
-          connectionClosed.publish({ address, reason } satisfies ConnectionClosedEvent)
-        this.#closeHandler(address, reason)
-      }
+      closed: (address, reason) => this.#onClosed(address, reason)
     }
   }
 

@@ -12,6 +12,7 @@ import { holdProcess } from './hold-process.js'
 import { BROKER_OPTIONS, type BrokerOptions, type ConfigValue } from './options.js'
 import { serverError } from './server-error.js'
 import { directoryDefaults } from './small-files.js'
+import { stopOnPanic } from './stop-on-panic.js'
 
 /** Statistics of a broker's run, returned by `shutdown()`. */
 export type ShutdownSummary = NativeShutdownSummary
@@ -26,12 +27,15 @@ export interface ServerSecurity {
 
 /** A broker with its message store, in this process. */
 export class Broker {
+  /** Resolves if a panic stops it. @internal */
+  readonly panicked: Promise<void>
   readonly #native: NativeBroker
   readonly #running = holdProcess(this)
   #stopped: Promise<ShutdownSummary> | undefined
 
-  private constructor(native: NativeBroker) {
+  private constructor(native: NativeBroker, onEvent: BrokerOptions['onEvent']) {
     this.#native = native
+    this.panicked = stopOnPanic(this, onEvent)
   }
 
   /**
@@ -71,7 +75,8 @@ export class Broker {
           ownNameServer,
           group?.placement,
           group?.first
-        )
+        ),
+        onEvent
       )
     } catch (error) {
       throw error instanceof ConfigError ? error : serverError(error)

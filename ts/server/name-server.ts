@@ -7,15 +7,19 @@ import { holdProcess } from './hold-process.js'
 import { NAME_SERVER_OPTIONS, type NameServerOptions } from './options.js'
 import { findSelf } from './peers.js'
 import { serverError } from './server-error.js'
+import { stopOnPanic } from './stop-on-panic.js'
 
 /** A name server in this process. */
 export class NameServer {
+  /** Resolves if a panic stops it. @internal */
+  readonly panicked: Promise<void>
   readonly #native: NativeNameServer
   readonly #running = holdProcess(this)
   #stopped: Promise<number> | undefined
 
-  private constructor(native: NativeNameServer) {
+  private constructor(native: NativeNameServer, onEvent: NameServerOptions['onEvent']) {
     this.#native = native
+    this.panicked = stopOnPanic(this, onEvent)
   }
 
   /**
@@ -45,7 +49,17 @@ export class NameServer {
     }
     try {
       return new NameServer(
-        await startNameServer(host, port, dataDir, line => onEvent?.(line), clock?.native, conf, isEmbedded, controller)
+        await startNameServer(
+          host,
+          port,
+          dataDir,
+          line => onEvent?.(line),
+          clock?.native,
+          conf,
+          isEmbedded,
+          controller
+        ),
+        onEvent
       )
     } catch (error) {
       throw serverError(error)
@@ -69,7 +83,12 @@ export class NameServer {
 
   /** Sends pending responses and closes all connections. Resolves with the number of connections closed. Idempotent. */
   shutdown(): Promise<number> {
-    this.#stopped ??= this.#native.shutdown().finally(() => clearInterval(this.#running))
+    this.#stopped ??= this.#native
+      .shutdown()
+      .catch((error: unknown) => {
+        throw serverError(error)
+      })
+      .finally(() => clearInterval(this.#running))
     return this.#stopped
   }
 

@@ -106,7 +106,8 @@ export class Server {
       )
       return new Server(brokers, nameServer, namesrvAddr, storePathRootDir, temporary, clock)
     } catch (error) {
-      await nameServer?.shutdown()
+      // It rejects only after a panic, which is printed, and usually is `error` too.
+      await nameServer?.shutdown().catch(() => undefined)
       if (temporary) await removeTemporaryDirectory(temporaryDir)
       throw error
     }
@@ -118,6 +119,11 @@ export class Server {
     throw new ClientStateError("the server uses the system clock: start it with clock: 'virtual' to advance it")
   }
 
+  /** Resolves if a panic stops it. Its brokers and its name server stop together. @internal */
+  get panicked(): Promise<void> {
+    return this.#brokers.first.panicked
+  }
+
   /** Whether the server started a name server itself. */
   get hasNameServer(): boolean {
     return this.#nameServer !== undefined
@@ -127,7 +133,7 @@ export class Server {
    * Stops the broker, then the name server, and removes the data directory if it is temporary. Idempotent. With
    * `replicaGroups`, the summary adds up those of all groups.
    *
-   * @throws ServerError if the store could not be flushed
+   * @throws ServerError if the store could not be flushed, or a panic has stopped the server
    */
   shutdown(): Promise<ShutdownSummary> {
     this.#stopped ??= this.#shutdown()
@@ -143,8 +149,11 @@ export class Server {
     try {
       return await this.#brokers.shutdown()
     } finally {
-      await this.#nameServer?.shutdown()
-      if (this.#temporary) await removeTemporaryDirectory(this.dataDir)
+      try {
+        await this.#nameServer?.shutdown()
+      } finally {
+        if (this.#temporary) await removeTemporaryDirectory(this.dataDir)
+      }
     }
   }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use rocketmq_broker_core::stats::BrokerStats;
+use rocketmq_env::panics::injection_point;
 use rocketmq_remoting::EventLoops;
 use tokio::sync::watch;
 
@@ -21,6 +22,7 @@ impl Tasks {
     pub(crate) fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let (mut stopped, stats) = (self.stop.subscribe(), Arc::clone(&self.stats));
         self.loops.spawn(async move {
+            injection_point(name);
             let mut task = tokio::spawn(task);
             tokio::select! {
                 Err(panic) = &mut task => stats.health.round_ended(name, Some(format!("{panic}; restart the broker"))),

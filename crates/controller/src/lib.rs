@@ -29,6 +29,7 @@ use parking_lot::Mutex;
 use rocketmq_codec::header::{BrokerHeartbeatRequestHeader, Header, StoreClaim};
 use rocketmq_codec::{Command, response_code};
 use rocketmq_env::Fs;
+use rocketmq_env::panics::{FaultDomain, injection_point};
 use rocketmq_remoting::reply::{Asker, Handled, Refusal};
 use rocketmq_remoting::{Client, Connection};
 use tokio::runtime::{Builder, Handle};
@@ -103,11 +104,13 @@ impl Controller {
             .try_lock(&config.directory.join("lock"))?
             .ok_or_else(|| io::Error::other("another controller uses this directory"))?;
         let storage = Storage::open(fs, &config.directory, (&config).into(), &on_event)?;
-        let runtime = Builder::new_current_thread().enable_time().build()?;
+        let runtime = Builder::new_current_thread().enable_time().on_thread_start(FaultDomain::inherit()).build()?;
         let brokers = config.brokers;
         let node = runtime.block_on(Node::start(config, storage, client, on_event))?;
         let (handle, (stop, stopped)) = (runtime.handle().clone(), oneshot::channel());
+        let join_domain = FaultDomain::inherit();
         let thread = std::thread::Builder::new().name("rocketmq-controller".to_owned()).spawn(move || {
+            join_domain();
             let _ = runtime.block_on(stopped);
             // Dropping the runtime waits for a write in progress, which the lock has to outlive.
             drop(runtime);
@@ -164,6 +167,7 @@ impl Controller {
         })?;
         let (consensus, applicant) = (Arc::clone(&self.node.consensus), self.applicant(request));
         self.runtime.spawn(async move {
+            injection_point("controller request");
             let admitted = async {
                 if let Some(applicant) = &applicant {
                     applicant.admit(&consensus).await?;
@@ -238,7 +242,7 @@ impl Controller {
         self.in_flight.close();
         if let Some((stop, thread)) = self.thread.lock().take() {
             drop(stop);
-            // A panic has been printed already.
+            // The fault domain reports a panic.
             let _ = thread.join();
             self.node.consensus.peers.client.close();
         }

@@ -22,6 +22,7 @@ mod os_macos;
 #[cfg(windows)]
 mod os_windows;
 mod overlay_fs;
+pub mod panics;
 mod parker;
 mod prefetch;
 mod priority;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use crate::panics::{FaultDomain, injection_point};
 use crate::{Parker, Unparker};
 
 /// A thread that runs when it is woken or its timer expires. It stops when this is dropped.
@@ -32,9 +33,11 @@ impl Worker {
         let stopping = Arc::new(AtomicBool::new(false));
         let stop = Arc::clone(&stopping);
         let (mut rest_from, mut pause) = (parker.uptime(), first);
+        let (join_domain, place) = (FaultDomain::inherit(), name.to_owned());
         let thread = thread::Builder::new().name(name.to_owned()).spawn(move || {
             #[cfg(debug_assertions)]
             let mut late = crate::lateness::LateWake::default();
+            join_domain();
             loop {
                 if pause == Duration::MAX {
                     parker.park();
@@ -46,6 +49,7 @@ impl Worker {
                 // Read before the work, so that the last run covers everything before the stop.
                 let is_last = stop.load(Ordering::Acquire);
                 rest_from = parker.uptime();
+                injection_point(&place);
                 pause = work(is_last);
                 if is_last {
                     return;

@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rocketmq_env::panics::{catch, injection_point};
 use rocketmq_env::{Clock, Parker, Worker};
 
 use crate::{LogReader, with_causes};
@@ -161,10 +162,7 @@ impl Flusher {
 
     /// Flushes what is published, notifies the waiters, and stops the thread. Idempotent.
     pub fn stop(&self) -> Result<(), FlushError> {
-        if !self.worker.stop() {
-            // If a callback panicked, the flushed position is unknown.
-            return Err(FlushError::Failed("the flush thread panicked".into()));
-        }
+        self.worker.stop();
         self.shared.failure.get().map_or(Ok(()), |failure| Err(FlushError::Failed(Arc::clone(failure))))
     }
 }
@@ -179,7 +177,7 @@ impl Shared {
 
     fn work(&self, options: &FlusherOptions, is_last: bool) {
         let waiting = mem::take(&mut self.waiting.lock().list);
-        self.flush(options);
+        self.fail_on_panic(|| self.flush(options));
         self.notify(waiting);
         if is_last {
             let late = {
@@ -191,6 +189,13 @@ impl Shared {
         }
     }
 
+    /// The thread has to outlive a panic, or the waiters would never be notified.
+    fn fail_on_panic(&self, step: impl FnOnce()) {
+        if let Err(panic) = catch(step) {
+            self.failure.get_or_init(|| panic.into());
+        }
+    }
+
     fn flush(&self, options: &FlusherOptions) {
         let _flushing = self.flushing.lock();
         let before = (options.before_flush)();
@@ -199,6 +204,7 @@ impl Shared {
         if from >= to || self.failure.get().is_some() {
             return;
         }
+        injection_point("flush");
         let (files, began) = (self.log.files(), options.clock.uptime());
         match files.sync(from, to) {
             Ok(()) => {
@@ -220,7 +226,7 @@ impl Shared {
 
     fn notify(&self, waiting: Vec<(u64, FlushDone)>) {
         for (position, done) in waiting {
-            done(self.outcome(position).unwrap_or(Err(FlushError::Closed)));
+            self.fail_on_panic(|| done(self.outcome(position).unwrap_or(Err(FlushError::Closed))));
         }
     }
 }

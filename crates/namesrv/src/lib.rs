@@ -25,6 +25,7 @@ use rocketmq_auth::{AccessControl, AuditLog, SecurityConfig, SecurityError};
 use rocketmq_codec::header::StoreClaim;
 pub use rocketmq_controller::ControllerConfig;
 use rocketmq_controller::{Controller, ControllerError};
+use rocketmq_env::panics::injection_point;
 use rocketmq_env::{Clock, Fs, OsFs, sleep};
 use rocketmq_remoting::{Admission, ChannelOptions, Client, EventLoops, Server, ServerOptions, TlsClient};
 use tokio::sync::watch;
@@ -181,6 +182,7 @@ impl NameServer {
                     // An error means that the name server was dropped, which is a stop as well.
                     _ = stopped.changed() => return,
                 }
+                injection_point("broker scan");
             }
         });
         Ok(NameServer { server, service, warnings, clock, stop })

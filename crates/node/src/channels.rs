@@ -1,8 +1,8 @@
 //! The client's channels as JavaScript drives them: submissions in, completions out, one wake-up a batch.
 
 use std::fmt::Write as _;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use napi::bindgen_prelude::{Buffer, Function, Uint8Array};
@@ -16,6 +16,7 @@ use rocketmq_codec::{
     Command, FLAG_ONEWAY, FLAG_RESPONSE, FrameError, FrameWriter, Head, SerializeType, Signer, language_code,
     request_code, response_code,
 };
+use rocketmq_env::panics::injection_point;
 use rocketmq_remoting::{
     Channel, ChannelHandler, ChannelOptions, Channels, Connection, Failure, Limits, Submission, TlsClient,
     TlsClientOptions, Verification,
@@ -23,6 +24,7 @@ use rocketmq_remoting::{
 
 use crate::completions::{Completions, Pulled};
 use crate::failure::invalid;
+use crate::guard::guard_finalizer;
 use crate::submission::{NONE, Record, Records, SendRecord};
 use crate::threads::SharedThreads;
 
@@ -110,12 +112,15 @@ struct Handler {
     wake: Mutex<Option<Wake>>,
     /// JavaScript was woken and has not fetched everything yet.
     awake: AtomicBool,
+    /// Thrown by `fetch`, upon which JavaScript replaces the channels.
+    panic: OnceLock<String>,
 }
 
 impl ChannelHandler for Handler {
     type Pending = Pending;
 
     fn completed(&self, pending: Pending, response: &Command<'_>) {
+        injection_point("response");
         match pending {
             Pending::Send(token, id) => self.completed_send(token, id, response),
             Pending::Invoke(token) => self.completions.lock().response(token, response),
@@ -150,6 +155,13 @@ impl ChannelHandler for Handler {
 
     fn closed(&self, address: &str, reason: &str) {
         self.completions.lock().closed(address, reason);
+    }
+
+    fn panicked(&self, reason: String) {
+        self.panic.get_or_init(|| reason);
+        if let Some(wake) = &*self.wake.lock() {
+            wake.call((), ThreadsafeFunctionCallMode::NonBlocking);
+        }
     }
 
     fn batch_ended(&self) {
@@ -227,7 +239,7 @@ impl Handler {
 }
 
 /// The channels of one client.
-#[napi]
+#[napi(custom_finalize)]
 pub struct NativeChannels {
     handler: Arc<Handler>,
     /// `None` once they are closed, so that the threads end with the last client, and not when this is collected.
@@ -237,21 +249,25 @@ pub struct NativeChannels {
     signer: Mutex<Option<Signer>>,
 }
 
+guard_finalizer!(NativeChannels);
+
 /// The I/O thread of all clients of this process.
 static IO: SharedThreads = SharedThreads::new("rocketmq-client");
 
 #[napi]
 impl NativeChannels {
     /// `wake` is called, on the main thread, when completions wait and none did since the last `fetch` that emptied them.
-    #[napi(constructor)]
+    #[napi(catch_unwind, constructor)]
     pub fn new(options: NativeChannelOptions, wake: Function<'_, (), ()>) -> Result<Self> {
         let wake = wake.build_threadsafe_function::<()>().weak::<true>().build()?;
+        injection_point("constructor");
         let (loops, clock) = IO.get(1)?;
         let handler = Arc::new(Handler {
             completions: Mutex::default(),
             channels: Mutex::default(),
             wake: Mutex::new(Some(wake)),
             awake: AtomicBool::new(false),
+            panic: OnceLock::new(),
         });
         let limits = Limits { max_frame_bytes: options.max_frame_bytes as usize, ..Limits::default() };
         let channel_options = ChannelOptions {
@@ -268,13 +284,13 @@ impl NativeChannels {
     }
 
     /// Signs what is submitted from now on for another user, or the same with another key.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn set_credentials(&self, credentials: NativeCredentials) {
         *self.signer.lock() = Some(signer(&credentials));
     }
 
     /// The number of the channel to `address`, for `submit`. Connects when first used.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn channel(&self, address: String) -> Result<u32> {
         let channel = self.channels.lock().as_ref().map(|channels| channels.channel(&address));
         let channel = channel.ok_or_else(|| Error::new(Status::GenericFailure, "the channels are closed"))?;
@@ -287,7 +303,7 @@ impl NativeChannels {
     }
 
     /// Closes the connection of the channel when it has answered what was submitted; it connects again when it is used again.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn leave(&self, channel: u32) {
         let channel = self.handler.channels.lock().get(channel as usize).cloned();
         if let Some(channel) = channel {
@@ -296,7 +312,7 @@ impl NativeChannels {
     }
 
     /// Closes the connection of the channel at once; requests in flight fail with `reason`.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn disconnect(&self, channel: u32, reason: String) {
         let channel = self.handler.channels.lock().get(channel as usize).cloned();
         if let Some(channel) = channel {
@@ -305,7 +321,7 @@ impl NativeChannels {
     }
 
     /// Registers the constant part of send headers; returns its number.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn send_template(&self, template: NativeSendTemplate) -> u32 {
         let mut templates = self.templates.lock();
         templates.push(template);
@@ -313,7 +329,7 @@ impl NativeChannels {
     }
 
     /// Sends what the first `used` bytes of `records` describe, in one write as a rule.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn submit(&self, channel: u32, records: &[u8], used: u32) -> Result<()> {
         let channel = self.handler.channels.lock().get(channel as usize).cloned();
         let channel = channel.ok_or_else(|| Error::new(Status::InvalidArg, "unknown channel"))?;
@@ -323,6 +339,7 @@ impl NativeChannels {
         let signer = self.signer.lock();
         let mut result = Ok(());
         channel.submit(|submission| {
+            injection_point("submit");
             let mut records = Records::new(records);
             loop {
                 match records.next_record() {
@@ -340,28 +357,31 @@ impl NativeChannels {
 
     /// Copies completions into `into`; returns their bytes, 0 when there are none. More than `into` has: the first needs
     /// that much room.
-    #[napi]
-    pub fn fetch(&self, mut into: Uint8Array) -> u32 {
+    #[napi(catch_unwind)]
+    pub fn fetch(&self, mut into: Uint8Array) -> Result<u32> {
         let handler = &self.handler;
         let mut completions = handler.completions.lock();
+        if let Some(panic) = handler.panic.get() {
+            return Err(Error::from_reason(panic.clone()));
+        }
         if completions.is_empty() {
             handler.awake.store(false, Ordering::Release);
-            return 0;
+            return Ok(0);
         }
         // SAFETY: the array belongs to the caller, who is blocked in this very call on the only thread that may touch it.
         let into = unsafe { into.as_mut() };
-        u32::try_from(completions.fetch(into)).unwrap_or(NONE)
+        Ok(u32::try_from(completions.fetch(into)).unwrap_or(NONE))
     }
 
     /// The body that a completion named; `null` when it was taken already.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn take_body(&self, index: u32) -> Option<Buffer> {
         self.handler.completions.lock().take_body(index).map(Buffer::from)
     }
 
     /// Fails what waits and closes every connection; the failures can be fetched afterwards. `wake` is not called any more
     /// and can be collected.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn close(&self) {
         if let Some(channels) = self.channels.lock().take() {
             channels.close();

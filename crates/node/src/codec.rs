@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 
-use napi::bindgen_prelude::{AsyncTask, BigInt, Buffer};
+use napi::bindgen_prelude::{BigInt, Buffer};
 use napi::{Env, Error, Result, Status, Task};
 use napi_derive::napi;
 use rocketmq_codec::compression::{self, CompressionType};
@@ -11,6 +11,8 @@ use rocketmq_codec::message::{
     HostAddr, PullLimits, RecordFields, body_crc, decode_pulled, decode_record, encode_record, patch_record,
 };
 use rocketmq_codec::{Command, FrameWriter, Head, SerializeType};
+
+use crate::guard::{Promised, promise};
 
 fn invalid(error: impl std::fmt::Display) -> Error {
     Error::new(Status::InvalidArg, error.to_string())
@@ -57,7 +59,7 @@ pub struct NativeRecord {
 }
 
 /// Encodes one frame.
-#[napi]
+#[napi(catch_unwind)]
 pub fn encode_frame(frame: NativeFrame) -> Result<Buffer> {
     let serialize_type = match frame.serialize_type.as_str() {
         "JSON" => SerializeType::Json,
@@ -85,7 +87,7 @@ pub fn encode_frame(frame: NativeFrame) -> Result<Buffer> {
 }
 
 /// Decodes exactly one frame.
-#[napi]
+#[napi(catch_unwind)]
 pub fn decode_frame(bytes: &[u8]) -> Result<NativeFrame> {
     let command = Command::decode(bytes).map_err(invalid)?;
     Ok(NativeFrame {
@@ -105,7 +107,7 @@ pub fn decode_frame(bytes: &[u8]) -> Result<NativeFrame> {
 }
 
 /// Encodes a message record as the commit log has it.
-#[napi]
+#[napi(catch_unwind)]
 pub fn encode_record_bytes(record: NativeRecord) -> Result<Buffer> {
     let fields = RecordFields {
         topic: &record.topic,
@@ -129,7 +131,7 @@ pub fn encode_record_bytes(record: NativeRecord) -> Result<Buffer> {
 }
 
 /// Decodes the message record at the start of `bytes`, checking its body's CRC.
-#[napi]
+#[napi(catch_unwind)]
 pub fn decode_record_bytes(bytes: &[u8]) -> Result<NativeRecord> {
     let (record, _) = decode_record(bytes, true).map_err(invalid)?;
     #[expect(clippy::cast_precision_loss, reason = "milliseconds since 1970 are exact in a double for 285,000 years")]
@@ -155,7 +157,7 @@ pub fn decode_record_bytes(bytes: &[u8]) -> Result<NativeRecord> {
 
 /// Makes the body of a pull's answer ready to be read: the records one after the other with bodies inflated, those whose tag is
 /// not in `tags` (if given) left out.
-#[napi]
+#[napi(catch_unwind)]
 pub fn decode_pulled_body(body: &[u8], tags: Option<Vec<String>>, max_body_bytes: u32) -> Result<Buffer> {
     let limits = PullLimits { max_body_bytes: max_body_bytes as usize, max_total_bytes: u32::MAX as usize };
     let tags = tags.map(|tags| tags.into_iter().collect());
@@ -165,17 +167,17 @@ pub fn decode_pulled_body(body: &[u8], tags: Option<Vec<String>>, max_body_bytes
 }
 
 /// Compresses a body; `kind` is `ZLIB`, `LZ4` or `ZSTD`.
-#[napi]
+#[napi(catch_unwind)]
 pub fn compress(kind: String, level: i32, body: &[u8]) -> Result<Buffer> {
     compression::compress(compression_type(&kind)?, level, body).map(Buffer::from).map_err(invalid)
 }
 
 /// The same for several bodies, on one thread of the pool.
-#[napi(ts_return_type = "Promise<Array<Buffer>>")]
-pub fn compress_async(kind: String, level: i32, bodies: Vec<Buffer>) -> Result<AsyncTask<Compress>> {
+#[napi(catch_unwind, ts_return_type = "Promise<Array<Buffer>>")]
+pub fn compress_async(kind: String, level: i32, bodies: Vec<Buffer>) -> Result<Promised<Compress>> {
     // Copied, because a send can be aborted meanwhile, and its caller may then detach and free the buffer.
     let bodies = bodies.iter().map(|body| body.to_vec()).collect();
-    Ok(AsyncTask::new(Compress { kind: compression_type(&kind)?, level, bodies }))
+    Ok(promise(Compress { kind: compression_type(&kind)?, level, bodies }))
 }
 
 pub struct Compress {
@@ -198,13 +200,13 @@ impl Task for Compress {
 }
 
 /// Inflates a body; fails beyond `max_bytes`.
-#[napi]
+#[napi(catch_unwind)]
 pub fn decompress(kind: String, body: &[u8], max_bytes: u32) -> Result<Buffer> {
     compression::decompress(compression_type(&kind)?, body, max_bytes as usize).map(Buffer::from).map_err(invalid)
 }
 
 /// The CRC of a message body: CRC-32 without its top bit.
-#[napi]
+#[napi(catch_unwind)]
 pub fn crc32(bytes: &[u8]) -> i32 {
     rocketmq_codec::message::body_crc(bytes)
 }

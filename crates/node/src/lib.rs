@@ -5,6 +5,7 @@ mod clock;
 mod codec;
 mod completions;
 mod failure;
+mod guard;
 mod logging;
 mod reader;
 mod recovery;

@@ -30,7 +30,7 @@ impl io::Write for &Lines {
 }
 
 /// Passes what the servers of this process log at `level` or above to `on_line`, as JSON objects. Can be called once.
-#[napi]
+#[napi(catch_unwind)]
 pub fn start_logging(level: String, on_line: Function<'_, String, ()>) -> Result<()> {
     let level: LevelFilter = level.parse().map_err(|error| failure(&error))?;
     let lines = on_line.build_threadsafe_function().weak::<true>().max_queue_size::<MAX_QUEUED_LINES>().build()?;

@@ -6,38 +6,57 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
-use napi::bindgen_prelude::{AsyncTask, ClassInstance, Function};
+use napi::bindgen_prelude::{ClassInstance, Function};
 use napi::threadsafe_function::{ThreadsafeFunction, ThreadsafeFunctionCallMode};
 use napi::{Env, Error, Result, Status, Task};
 use napi_derive::napi;
 use parking_lot::Mutex;
 use rocketmq_auth::SecurityConfig;
 use rocketmq_broker::{Broker, BrokerConfigFile, EventSink, Placement, ShutdownSummary};
+use rocketmq_env::panics::{catch, injection_point};
 use rocketmq_env::{Clock, Clocks, OsFs};
 use rocketmq_namesrv::{ControllerConfig, EventListener, NameServer, NameServerConfig};
 use rocketmq_remoting::{EventLoops, SelfSigned};
 
 use crate::clock::NativeClock;
 use crate::failure::failure;
+use crate::guard::{Promised, guard_finalizer, promise};
 use crate::recovery::{NativeRecoveryProgress, OnRecovery};
-use crate::threads::SharedThreads;
-
-/// The event loops of all servers of this process.
-static THREADS: SharedThreads = SharedThreads::new("rocketmq-server");
+use crate::threads::ServerThreads;
 
 /// A server and the threads that it runs on; both go when it is shut down, however long JavaScript keeps its object.
 /// It stays locked during a shutdown, so that [`abandon`] waits for one that has begun.
-type Running<S> = Arc<Mutex<Option<(S, Arc<EventLoops>)>>>;
+type Running<S> = Arc<Mutex<Option<(S, ServerThreads)>>>;
 
-/// The longest that one server delays the exit of the process.
+/// The longest that one server delays the exit of the process, or the report of a panic.
 const ABANDON_TIMEOUT: Duration = Duration::from_secs(5);
 
+trait Abandon: Send + 'static {
+    /// Stops the server without waiting for its peers.
+    fn stop_now(&self, loops: &EventLoops) -> Result<()>;
+}
+
+impl Abandon for NameServer {
+    fn stop_now(&self, loops: &EventLoops) -> Result<()> {
+        loops.first().block_on(self.shutdown());
+        Ok(())
+    }
+}
+
+impl Abandon for Broker {
+    fn stop_now(&self, loops: &EventLoops) -> Result<()> {
+        loops.first().block_on(self.abandon()).map_err(|error| failure(&error))
+    }
+}
+
 /// Stops and drops a server, if it still runs, while JavaScript waits. On another thread, because a disk may hang.
-fn abandon<S: Send + 'static>(running: &Running<S>, stop: fn(&S, &EventLoops) -> Result<()>) -> Result<()> {
+fn abandon(running: &Running<impl Abandon>) -> Result<()> {
     let (running, (done, outcome)) = (Arc::clone(running), mpsc::channel());
     let work = move || {
         let taken = running.lock().take();
-        let stopped = taken.map_or(Ok(()), |(server, loops)| stop(&server, &loops));
+        let stopped = taken.map_or(Ok(()), |(server, threads)| {
+            catch(|| server.stop_now(&threads.loops)).map_err(Error::from_reason)?
+        });
         // Fails only after the timeout, which was reported.
         let _ = done.send(stopped);
     };
@@ -47,41 +66,68 @@ fn abandon<S: Send + 'static>(running: &Running<S>, stop: fn(&S, &EventLoops) ->
         .map_err(|error| Error::from_reason(format!("a server did not stop: {error}")))?
 }
 
+/// Returns the server. If it has panicked, abandons it and fails with the panic.
+fn unless_panicked<S: Abandon>(server: S, threads: &ServerThreads) -> Result<S> {
+    let Some(panic) = threads.domain.failure() else { return Ok(server) };
+    Err(Error::from_reason(match abandon(&Arc::new(Mutex::new(Some((server, threads.clone()))))) {
+        Err(error) if !error.reason.contains(panic) => format!("{panic}; then {}", error.reason),
+        _ => panic.to_owned(),
+    }))
+}
+
+fn on_panic<S>(running: &Running<S>, report: &Function<'_, String, ()>) -> Result<()> {
+    let report: Events = report.build_threadsafe_function::<String>().weak::<true>().build()?;
+    threads_of(running).ok_or_else(stopped)?.on_panic(move |reason| {
+        report.call(reason, ThreadsafeFunctionCallMode::NonBlocking);
+    });
+    Ok(())
+}
+
+fn threads_of<S>(running: &Running<S>) -> Option<ServerThreads> {
+    running.lock().as_ref().map(|(_, threads)| threads.clone())
+}
+
 /// A name server.
-#[napi]
+#[napi(custom_finalize)]
 pub struct NativeNameServer {
     address: String,
     warnings: Vec<String>,
     running: Running<NameServer>,
 }
 
+guard_finalizer!(NativeNameServer);
+
 #[napi]
 impl NativeNameServer {
     /// `host:port` it listens on.
-    #[napi(getter)]
+    #[napi(catch_unwind, getter)]
     pub fn address(&self) -> String {
+        injection_point("getter");
         self.address.clone()
     }
 
     /// Settings without effect, and what is left unprotected.
-    #[napi(getter)]
+    #[napi(catch_unwind, getter)]
     pub fn warnings(&self) -> Vec<String> {
         self.warnings.clone()
     }
 
+    /// Calls `report` if it panics. `shutdown` then stops it at once, and rejects.
+    #[napi(catch_unwind)]
+    pub fn on_panic(&self, report: Function<'_, String, ()>) -> Result<()> {
+        on_panic(&self.running, &report)
+    }
+
     /// Ends it; resolves to the number of connections closed.
-    #[napi(ts_return_type = "Promise<number>")]
-    pub fn shutdown(&self) -> AsyncTask<StopNameServer> {
-        AsyncTask::new(StopNameServer { running: Arc::clone(&self.running) })
+    #[napi(catch_unwind, ts_return_type = "Promise<number>")]
+    pub fn shutdown(&self) -> Promised<StopNameServer> {
+        promise(StopNameServer { running: Arc::clone(&self.running) })
     }
 
     /// Ends it and closes its files before this returns, for a process that exits. Throws after five seconds.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn abandon(&self) -> Result<()> {
-        abandon(&self.running, |server, loops| {
-            loops.first().block_on(server.shutdown());
-            Ok(())
-        })
+        abandon(&self.running)
     }
 }
 
@@ -100,7 +146,7 @@ pub struct NativeControllerOptions {
 
 /// Starts a name server. It has no messages, so it ignores `clock`. What administrators give it to keep lies in `data_dir`.
 /// `conf` has its security settings, or with `is_embedded` all settings of the broker in this process.
-#[napi(ts_return_type = "Promise<NativeNameServer>")]
+#[napi(catch_unwind, ts_return_type = "Promise<NativeNameServer>")]
 #[allow(clippy::too_many_arguments, reason = "released positional arguments")]
 pub fn start_name_server(
     host: String,
@@ -111,7 +157,7 @@ pub fn start_name_server(
     conf: Option<String>,
     is_embedded: Option<bool>,
     controller: Option<NativeControllerOptions>,
-) -> Result<AsyncTask<StartNameServer>> {
+) -> Result<Promised<StartNameServer>> {
     let _ = clock;
     let (conf, mut warnings) = (conf.unwrap_or_default(), Vec::new());
     let mut security = match is_embedded {
@@ -129,7 +175,7 @@ pub fn start_name_server(
         brokers: brokers.unwrap_or(1) as usize,
     });
     let events = Some(on_event.build_threadsafe_function::<String>().weak::<true>().build()?);
-    Ok(AsyncTask::new(StartNameServer {
+    Ok(promise(StartNameServer {
         has_replica: is_embedded == Some(true),
         host,
         port,
@@ -160,7 +206,8 @@ impl Task for StartNameServer {
         let ip: IpAddr = self.host.parse().map_err(|_error| {
             Error::new(Status::InvalidArg, format!("host {} is not an IP address to listen on", self.host))
         })?;
-        let (loops, clock) = THREADS.get(EventLoops::default_count())?;
+        let threads = ServerThreads::start()?;
+        let clock = Arc::clone(&threads.real_time);
         let events = self.events.take().ok_or_else(stopped)?;
         let on_event = EventListener::new(move |line| {
             tracing::warn!(event = "name_server", "{line}");
@@ -177,10 +224,11 @@ impl Task for StartNameServer {
             security: self.security.clone(),
             ..NameServerConfig::default()
         };
-        let server = NameServer::start(config, &loops, clock).map_err(|error| failure(&error))?;
+        let server =
+            threads.domain.run(|| NameServer::start(config, &threads.loops, clock)).map_err(|error| failure(&error))?;
         let address = server.local_addr().to_string();
         let warnings = [&self.warnings, server.warnings()].concat();
-        Ok(NativeNameServer { address, warnings, running: Arc::new(Mutex::new(Some((server, loops)))) })
+        Ok(NativeNameServer { address, warnings, running: Arc::new(Mutex::new(Some((server, threads)))) })
     }
 
     fn resolve(&mut self, _: Env, output: NativeNameServer) -> Result<NativeNameServer> {
@@ -198,9 +246,10 @@ impl Task for StopNameServer {
 
     fn compute(&mut self) -> Result<u32> {
         let mut running = self.running.lock();
-        let (server, loops) = running.take().ok_or_else(stopped)?;
-        let closed = loops.first().block_on(server.shutdown());
-        Ok(u32::try_from(closed).unwrap_or(u32::MAX))
+        let (server, threads) = running.take().ok_or_else(stopped)?;
+        let closed = threads.wait_for(server.shutdown());
+        unless_panicked(server, &threads)?;
+        Ok(u32::try_from(closed?).unwrap_or(u32::MAX))
     }
 
     fn resolve(&mut self, _: Env, output: u32) -> Result<u32> {
@@ -209,7 +258,7 @@ impl Task for StopNameServer {
 }
 
 /// A broker.
-#[napi]
+#[napi(custom_finalize)]
 pub struct NativeBroker {
     address: String,
     advertised_address: String,
@@ -221,62 +270,68 @@ pub struct NativeBroker {
     running: Running<Broker>,
 }
 
+guard_finalizer!(NativeBroker);
+
 #[napi]
 impl NativeBroker {
     /// `host:port` it listens on.
-    #[napi(getter)]
+    #[napi(catch_unwind, getter)]
     pub fn address(&self) -> String {
         self.address.clone()
     }
 
     /// What clients are told to connect to, `host:port`.
-    #[napi(getter)]
+    #[napi(catch_unwind, getter)]
     pub fn advertised_address(&self) -> String {
         self.advertised_address.clone()
     }
 
     /// `host:port` where Prometheus finds its metrics, if they are served.
-    #[napi(getter)]
+    #[napi(catch_unwind, getter)]
     pub fn metrics_address(&self) -> Option<String> {
         self.metrics_address.clone()
     }
 
     /// `host:port` of its gRPC port, if it has one.
-    #[napi(getter)]
+    #[napi(catch_unwind, getter)]
     pub fn grpc_address(&self) -> Option<String> {
         self.grpc_address.clone()
     }
 
     /// Which connections it accepts.
-    #[napi(getter, ts_return_type = "'disabled' | 'permissive' | 'enforcing'")]
+    #[napi(catch_unwind, getter, ts_return_type = "'disabled' | 'permissive' | 'enforcing'")]
     pub fn tls_mode(&self) -> &'static str {
         self.tls_mode
     }
 
     /// Whether authentication is enabled.
-    #[napi(getter)]
+    #[napi(catch_unwind, getter)]
     pub fn requires_credentials(&self) -> bool {
         self.requires_credentials
     }
 
     /// What in its configuration is unknown or has no effect.
-    #[napi(getter)]
+    #[napi(catch_unwind, getter)]
     pub fn warnings(&self) -> Vec<String> {
         self.warnings.clone()
     }
 
+    /// Calls `report` if it panics. `shutdown` then stops it at once, and rejects.
+    #[napi(catch_unwind)]
+    pub fn on_panic(&self, report: Function<'_, String, ()>) -> Result<()> {
+        on_panic(&self.running, &report)
+    }
+
     /// Ends it in good order.
-    #[napi(ts_return_type = "Promise<NativeShutdownSummary>")]
-    pub fn shutdown(&self) -> AsyncTask<StopBroker> {
-        AsyncTask::new(StopBroker { running: Arc::clone(&self.running) })
+    #[napi(catch_unwind, ts_return_type = "Promise<NativeShutdownSummary>")]
+    pub fn shutdown(&self) -> Promised<StopBroker> {
+        promise(StopBroker { running: Arc::clone(&self.running) })
     }
 
     /// Ends it and closes its files before this returns, for a process that exits. Throws after five seconds.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn abandon(&self) -> Result<()> {
-        abandon(&self.running, |broker, loops| {
-            loops.first().block_on(broker.abandon()).map_err(|error| failure(&error))
-        })
+        abandon(&self.running)
     }
 }
 
@@ -309,7 +364,7 @@ pub struct NativeBrokerConf {
 
 /// Reads a configuration in the form of Apache's broker.conf; starts nothing. An error names the line if `file` says what it is
 /// a line of.
-#[napi]
+#[napi(catch_unwind)]
 pub fn read_broker_conf(conf: String, file: Option<String>) -> Result<NativeBrokerConf> {
     let parsed = BrokerConfigFile::parse(&conf).map_err(|error| match file {
         Some(file) => Error::new(Status::InvalidArg, format!("{file}, line {}: {error}", error.line())),
@@ -350,7 +405,7 @@ pub struct NativeCertificate {
 }
 
 /// Creates a self-signed certificate for these host names and IP addresses.
-#[napi]
+#[napi(catch_unwind)]
 pub fn create_self_signed(names: Vec<String>) -> Result<NativeCertificate> {
     let SelfSigned { certificate, key } = SelfSigned::new(names).map_err(|error| failure(&error))?;
     Ok(NativeCertificate { certificate, key })
@@ -369,7 +424,7 @@ pub struct NativePlacement {
 
 /// Starts a broker from a configuration in the form of Apache's broker.conf. Its messages follow `clock`, if one is given. A
 /// further replica group needs the broker of the `first`.
-#[napi(ts_return_type = "Promise<NativeBroker>")]
+#[napi(catch_unwind, ts_return_type = "Promise<NativeBroker>")]
 pub fn start_broker(
     conf: String,
     on_event: Function<'_, String, ()>,
@@ -378,13 +433,13 @@ pub fn start_broker(
     own_name_server: Option<ClassInstance<'_, NativeNameServer>>,
     placement: Option<NativePlacement>,
     first: Option<ClassInstance<'_, NativeBroker>>,
-) -> Result<AsyncTask<StartBroker>> {
+) -> Result<Promised<StartBroker>> {
     let placement = placement.map(|NativePlacement { groups, is_preferred }| Placement { groups, is_preferred });
     let first = first.map(|broker| Arc::clone(&broker.running));
     let own_name_server = own_name_server.map(|server| Arc::clone(&server.running));
     let events: Events = on_event.build_threadsafe_function::<String>().weak::<true>().build()?;
     let on_recovery = OnRecovery::new(&on_recovery)?;
-    Ok(AsyncTask::new(StartBroker {
+    Ok(promise(StartBroker {
         conf,
         own_name_server,
         placement,
@@ -423,19 +478,25 @@ impl Task for StartBroker {
         config.security.has_own_name_server = self.own_name_server.is_some() && config.namesrv_addrs.len() == 1;
         let (cluster, broker_name) = (config.broker_cluster_name.clone(), config.broker_name.clone());
         config.store.on_recovery = Some(self.on_recovery.listener());
-        let (loops, connections) = THREADS.get(EventLoops::default_count())?;
+        let shared = self.first.as_ref().map(threads_of).or_else(|| self.own_name_server.as_ref().map(threads_of));
+        let threads = shared.map_or_else(ServerThreads::start, |threads| threads.ok_or_else(stopped))?;
+        let connections = Arc::clone(&threads.real_time);
         let clocks = Clocks { messages: self.clock.take().unwrap_or_else(|| Arc::clone(&connections)), connections };
         let first = self.first.as_ref().map(|first| first.lock());
         let beside = first.as_ref().and_then(|running| running.as_ref()).map(|(broker, _)| broker);
-        let broker =
-            Broker::start_beside(beside, config, &loops, Arc::new(OsFs), clocks).map_err(|error| failure(&error))?;
+        let broker = threads
+            .domain
+            .run(|| Broker::start_beside(beside, config, &threads.loops, Arc::new(OsFs), clocks))
+            .map_err(|error| failure(&error))?;
         drop(first);
         if let Some((running, claim)) = self.own_name_server.as_ref().zip(broker.store_claim())
             && let Some((name_server, _)) = &*running.lock()
         {
             name_server.set_store(&broker_name, &claim);
         }
-        loops.first().block_on(broker.registered());
+        let registered = threads.wait_for(broker.registered());
+        let broker = unless_panicked(broker, &threads)?;
+        registered?;
         if let Some(running) = &self.own_name_server
             && let Some((name_server, _)) = &*running.lock()
         {
@@ -450,7 +511,7 @@ impl Task for StartBroker {
             grpc_address: broker.grpc_addr().map(|address| address.to_string()),
             metrics_address: broker.metrics_addr().map(|address| address.to_string()),
             warnings,
-            running: Arc::new(Mutex::new(Some((broker, loops)))),
+            running: Arc::new(Mutex::new(Some((broker, threads)))),
         })
     }
 
@@ -469,8 +530,10 @@ impl Task for StopBroker {
 
     fn compute(&mut self) -> Result<ShutdownSummary> {
         let mut running = self.running.lock();
-        let (broker, loops) = running.take().ok_or_else(stopped)?;
-        loops.first().block_on(broker.shutdown()).map_err(|error| failure(&error))
+        let (broker, threads) = running.take().ok_or_else(stopped)?;
+        let summary = threads.wait_for(broker.shutdown());
+        unless_panicked(broker, &threads)?;
+        summary?.map_err(|error| failure(&error))
     }
 
     #[expect(clippy::cast_precision_loss, reason = "counts and offsets are exact in a double up to 2^53")]

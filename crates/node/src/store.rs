@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use napi::bindgen_prelude::{AsyncTask, BigInt, Buffer, BufferSlice, Function};
+use napi::bindgen_prelude::{BigInt, Buffer, BufferSlice, Function};
 use napi::{Env, Error, Result, Status, Task};
 use napi_derive::napi;
 use parking_lot::Mutex;
@@ -16,6 +16,7 @@ use rocketmq_store::{
 };
 
 use crate::failure::{failure, invalid};
+use crate::guard::{Promised, guard_finalizer, promise};
 use crate::recovery::{NativeRecoveryProgress, OnRecovery};
 use crate::store_put::{push_all, write_outcomes};
 use crate::store_topics::Topics;
@@ -73,7 +74,7 @@ pub struct NativeQuery {
 }
 
 /// An open store.
-#[napi]
+#[napi(custom_finalize)]
 pub struct NativeMessageStore {
     store: Arc<MessageStore>,
     host: HostAddr,
@@ -81,6 +82,8 @@ pub struct NativeMessageStore {
     batch: Mutex<PutBatch>,
     answer: Mutex<Answer>,
 }
+
+guard_finalizer!(NativeMessageStore);
 
 /// What a read found, until JavaScript has room for it.
 #[derive(Default)]
@@ -110,21 +113,21 @@ fn join(low: i32, high: i32) -> i64 {
 #[napi]
 impl NativeMessageStore {
     /// The number of a topic for `put` and reads; the queue is made if there is none yet.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn topic(&self, topic: String, queue_id: i32) -> Result<u32> {
         self.store.queue(&topic, queue_id).map_err(|error| store_failure(&error))?;
         Ok(self.topics.lock().add(&topic))
     }
 
     /// The number of a topic that has this queue; 2^32 - 1 if there is no such queue.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn find_topic(&self, topic: String, queue_id: i32) -> Result<u32> {
         let found = self.store.find_queue(&topic, queue_id).map_err(|error| store_failure(&error))?;
         Ok(found.map_or(NONE, |_there| self.topics.lock().add(&topic)))
     }
 
     /// Stores the messages in the first `used` bytes, all or none, and writes over them where they went.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn put(&self, mut messages: BufferSlice<'_>, used: u32) -> Result<()> {
         let mut batch = self.batch.lock();
         batch.clear();
@@ -136,7 +139,7 @@ impl NativeMessageStore {
 
     /// Writes a head and messages of a queue to `into` from `at` on, if there is room; returns how many bytes they are. What
     /// found no room is fetched by `take`.
-    #[napi]
+    #[napi(catch_unwind)]
     #[allow(clippy::too_many_arguments, reason = "an object would cost more than the read")]
     pub fn get(
         &self,
@@ -187,7 +190,7 @@ impl NativeMessageStore {
     }
 
     /// The same for records of the commit log from a position on; the head has the log's bounds.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn read_log(
         &self,
         low: i32,
@@ -215,13 +218,13 @@ impl NativeMessageStore {
     }
 
     /// What the last read found no room for.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn take(&self, into: BufferSlice<'_>, at: u32) -> Result<u32> {
         self.answer.lock().write(into, at)
     }
 
     /// The record that begins at a position of the commit log, its body inflated.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn record_at(&self, low: i32, high: i32) -> Result<Option<Buffer>> {
         let (mut stored, mut record) = (Vec::new(), Vec::new());
         if !self.store.record_at(join(low, high), &mut stored).map_err(|error| store_failure(&error))? {
@@ -232,7 +235,7 @@ impl NativeMessageStore {
     }
 
     /// Places of the newest messages by key or unique key, stored between two times.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn query(&self, topic: String, key: String, max_count: u32, begin: f64, end: f64) -> Result<NativeQuery> {
         #[expect(clippy::cast_possible_truncation, reason = "a time beyond i64 is as good as its end")]
         let (begin, end) = (begin as i64, end as i64);
@@ -248,7 +251,7 @@ impl NativeMessageStore {
     }
 
     /// The offset of a queue that a time stands for.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn offset_by_time(&self, topic: u32, queue_id: i32, timestamp_ms: f64, upper: bool) -> Result<BigInt> {
         let topics = self.topics.lock();
         let topic = known(&topics, topic)?;
@@ -260,20 +263,20 @@ impl NativeMessageStore {
     }
 
     /// Offsets of one queue; null if there is no such queue.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn offsets(&self, topic: u32, queue_id: i32) -> Result<Option<NativeStoredQueue>> {
         let found = self.store.find_queue(known(&self.topics.lock(), topic)?, queue_id);
         Ok(found.map_err(|error| store_failure(&error))?.map(|queue| self.stored_queue(&queue)))
     }
 
     /// All queues, by topic and number.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn queues(&self) -> Vec<NativeStoredQueue> {
         self.store.queues().iter().map(|queue| self.stored_queue(queue)).collect()
     }
 
     /// The commit log's bounds.
-    #[napi]
+    #[napi(catch_unwind)]
     pub fn positions(&self) -> NativeLogPositions {
         NativeLogPositions {
             min: self.store.min_physical_offset().into(),
@@ -284,16 +287,16 @@ impl NativeMessageStore {
 
     /// Resolves once an fdatasync covers everything below a position of the commit log: to true, or to false when that is not so
     /// in time.
-    #[napi(ts_return_type = "Promise<boolean>")]
-    pub fn wait_flushed(&self, low: i32, high: i32, timeout_ms: u32) -> AsyncTask<WaitFlushed> {
+    #[napi(catch_unwind, ts_return_type = "Promise<boolean>")]
+    pub fn wait_flushed(&self, low: i32, high: i32, timeout_ms: u32) -> Promised<WaitFlushed> {
         let timeout = Duration::from_millis(u64::from(timeout_ms));
-        AsyncTask::new(WaitFlushed { store: Arc::clone(&self.store), position: join(low, high), timeout })
+        promise(WaitFlushed { store: Arc::clone(&self.store), position: join(low, high), timeout })
     }
 
     /// Flushes everything and ends the store.
-    #[napi(ts_return_type = "Promise<void>")]
-    pub fn close(&self) -> AsyncTask<CloseStore> {
-        AsyncTask::new(CloseStore { store: Arc::clone(&self.store) })
+    #[napi(catch_unwind, ts_return_type = "Promise<void>")]
+    pub fn close(&self) -> Promised<CloseStore> {
+        promise(CloseStore { store: Arc::clone(&self.store) })
     }
 
     fn stored_queue(&self, queue: &QueueHandle) -> NativeStoredQueue {
@@ -389,12 +392,12 @@ impl Answer {
 }
 
 /// Opens a store; recovery runs off the main thread.
-#[napi(ts_return_type = "Promise<NativeMessageStore>")]
+#[napi(catch_unwind, ts_return_type = "Promise<NativeMessageStore>")]
 pub fn open_message_store(
     options: NativeStoreOptions,
     on_recovery: Function<'_, NativeRecoveryProgress, ()>,
-) -> Result<AsyncTask<OpenStore>> {
-    Ok(AsyncTask::new(OpenStore { options, on_recovery: OnRecovery::new(&on_recovery)? }))
+) -> Result<Promised<OpenStore>> {
+    Ok(promise(OpenStore { options, on_recovery: OnRecovery::new(&on_recovery)? }))
 }
 
 pub struct OpenStore {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use napi::bindgen_prelude::{AsyncTask, Function};
+use napi::bindgen_prelude::Function;
 use napi::threadsafe_function::{ThreadsafeFunction, ThreadsafeFunctionCallMode};
 use napi::{Env, Result, Status, Task};
 use napi_derive::napi;
@@ -12,6 +12,7 @@ use rocketmq_env::{Clock, Fs, OsFs, SystemClock};
 use rocketmq_store::{StoreConfig, VerifyReport, rebuild, verify};
 
 use crate::failure::failure;
+use crate::guard::{Promised, promise};
 
 /// Something wrong at a place of a file.
 #[napi(object)]
@@ -46,24 +47,20 @@ pub struct Inspect {
     progress: Progress,
 }
 
-fn inspect(
-    directory: String,
-    is_rebuild: bool,
-    on_progress: &Function<'_, Vec<f64>, ()>,
-) -> Result<AsyncTask<Inspect>> {
+fn inspect(directory: String, is_rebuild: bool, on_progress: &Function<'_, Vec<f64>, ()>) -> Result<Promised<Inspect>> {
     let progress = on_progress.build_threadsafe_function::<Vec<f64>>().weak::<true>().build()?;
-    Ok(AsyncTask::new(Inspect { directory, is_rebuild, progress }))
+    Ok(promise(Inspect { directory, is_rebuild, progress }))
 }
 
 /// Checks a stopped store; `on_progress` hears of the bytes done and of all bytes.
-#[napi(ts_return_type = "Promise<NativeVerifyReport>")]
-pub fn verify_store(directory: String, on_progress: Function<'_, Vec<f64>, ()>) -> Result<AsyncTask<Inspect>> {
+#[napi(catch_unwind, ts_return_type = "Promise<NativeVerifyReport>")]
+pub fn verify_store(directory: String, on_progress: Function<'_, Vec<f64>, ()>) -> Result<Promised<Inspect>> {
     inspect(directory, false, &on_progress)
 }
 
 /// Makes the queues of a stopped store anew.
-#[napi(ts_return_type = "Promise<NativeVerifyReport>")]
-pub fn rebuild_store(directory: String, on_progress: Function<'_, Vec<f64>, ()>) -> Result<AsyncTask<Inspect>> {
+#[napi(catch_unwind, ts_return_type = "Promise<NativeVerifyReport>")]
+pub fn rebuild_store(directory: String, on_progress: Function<'_, Vec<f64>, ()>) -> Result<Promised<Inspect>> {
     inspect(directory, true, &on_progress)
 }
 
@@ -114,10 +111,10 @@ pub struct ExportLite {
 }
 
 /// Writes the files that Apache's broker needs for the lite topics of a stopped store, and returns how many lite topics those are.
-#[napi(ts_return_type = "Promise<number>")]
-pub fn write_lite_queues(directory: String, on_progress: Function<'_, Vec<f64>, ()>) -> Result<AsyncTask<ExportLite>> {
+#[napi(catch_unwind, ts_return_type = "Promise<number>")]
+pub fn write_lite_queues(directory: String, on_progress: Function<'_, Vec<f64>, ()>) -> Result<Promised<ExportLite>> {
     let progress = on_progress.build_threadsafe_function::<Vec<f64>>().weak::<true>().build()?;
-    Ok(AsyncTask::new(ExportLite { directory, progress }))
+    Ok(promise(ExportLite { directory, progress }))
 }
 
 #[expect(clippy::cast_precision_loss, reason = "counts and positions are exact in a double up to 2^53")]

@@ -11,6 +11,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rocketmq_codec::FrameError;
 use rocketmq_codec::response_code::GO_AWAY;
+use rocketmq_env::panics::injection_point;
 use rocketmq_env::sleep;
 use tokio::net::TcpStream;
 
@@ -202,7 +203,7 @@ impl<H: ChannelHandler> Channel<H> {
             Phase::Idle => {
                 state.phase = Phase::Connecting { backlog: frames.clone() };
                 let channel = Arc::clone(self);
-                self.shared.loops.next().spawn(async move { channel.connect().await });
+                self.shared.loops.next().spawn(self.shared.supervised(channel.connect()));
                 None
             }
         };
@@ -262,6 +263,7 @@ impl<H: ChannelHandler> Channel<H> {
 
     /// Connects, including the TLS handshake if enabled. The error text follows "cannot connect to address: ".
     async fn dial(&self) -> Result<Arc<Connection>, String> {
+        injection_point("connect");
         let stream = TcpStream::connect(self.address.as_str()).await.map_err(|error| error.to_string())?;
         let tls = match &self.shared.options.tls {
             Some(client) => Some(TlsSession::connect(client, &self.address, &stream).await?),

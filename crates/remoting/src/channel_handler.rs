@@ -34,6 +34,9 @@ pub trait ChannelHandler: Send + Sync + 'static {
     fn closed(&self, address: &str, reason: &str);
     /// Marks the end of a batch of completions.
     fn batch_ended(&self) {}
+    /// A task of the channels panicked, so requests may never complete and the owner has to replace the channels. A server need
+    /// not, because its fault domain has failed.
+    fn panicked(&self, _reason: String) {}
 }
 
 /// Why a request ended without a response.

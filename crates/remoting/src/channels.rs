@@ -1,11 +1,13 @@
 //! The channels of one client, and the one timer that times out their requests.
 
 use std::collections::HashMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rocketmq_env::panics::{catch_async, injection_point};
 use rocketmq_env::{Clock, sleep};
 use tokio::sync::Notify;
 
@@ -50,7 +52,7 @@ impl<H: ChannelHandler> Channels<H> {
             sweep_at_ms: AtomicU64::new(u64::MAX),
             sweep_earlier: Notify::new(),
         });
-        shared.loops.spawn(sweep(Arc::clone(&shared)));
+        shared.loops.spawn(shared.supervised(sweep(Arc::clone(&shared))));
         Self { shared }
     }
 
@@ -89,6 +91,16 @@ impl<H: ChannelHandler> Drop for Channels<H> {
 }
 
 impl<H: ChannelHandler> Shared<H> {
+    /// Reports a panic of `task` to the handler.
+    pub(crate) fn supervised<F: Future<Output = ()>>(&self, task: F) -> impl Future<Output = ()> + use<H, F> {
+        let handler = Arc::clone(&self.handler);
+        async move {
+            if let Err(panic) = catch_async(pin!(task)).await {
+                handler.panicked(panic);
+            }
+        }
+    }
+
     /// Resolves once the client is closed.
     pub(crate) async fn ended(&self) {
         let closing = self.closing.notified();
@@ -114,6 +126,7 @@ async fn sweep<H: ChannelHandler>(shared: Arc<Shared<H>>) {
         let now = uptime_ms(&shared.clock);
         let at = shared.sweep_at_ms.load(Ordering::Acquire);
         if at <= now {
+            injection_point("timeouts");
             shared.sweep_at_ms.store(u64::MAX, Ordering::Release);
             let channels: Vec<_> = shared.channels.lock().values().cloned().collect();
             let next = channels.iter().filter_map(|channel| channel.expire(now)).min();

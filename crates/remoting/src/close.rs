@@ -11,7 +11,7 @@ pub enum CloseKind {
     IoError,
     /// The peer sent something that is not a frame.
     MalformedFrame,
-    /// TLS failed or did not match the server's mode, or a limit before authentication was exceeded.
+    /// TLS failed or did not match the server's mode, a limit before authentication was exceeded, or serving it panicked.
     Refused,
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 
+use rocketmq_env::panics::FaultDomain;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::watch;
 
@@ -20,15 +21,17 @@ pub struct EventLoops {
 }
 
 impl EventLoops {
-    /// Starts `count` loops (at least one) in threads called `name-0`, `name-1`, ...
+    /// Starts `count` loops (at least one) in threads called `name-0`, `name-1`, ... They join the caller's [`FaultDomain`].
     pub fn new(count: usize, name: &str) -> io::Result<Arc<Self>> {
         let (stop, _) = watch::channel(false);
         let mut loops = Self { handles: Vec::new(), threads: Vec::new(), stop, next: AtomicUsize::new(0) };
         for index in 0..count.max(1) {
-            let runtime = Builder::new_current_thread().enable_io().build()?;
+            let runtime = Builder::new_current_thread().enable_io().on_thread_start(FaultDomain::inherit()).build()?;
+            let join_domain = FaultDomain::inherit();
             let mut stopped = loops.stop.subscribe();
             loops.handles.push(runtime.handle().clone());
             loops.threads.push(std::thread::Builder::new().name(format!("{name}-{index}")).spawn(move || {
+                join_domain();
                 runtime.block_on(async move {
                     // An error means that the set is gone, which is a stop as well.
                     let _ = stopped.wait_for(|stop| *stop).await;

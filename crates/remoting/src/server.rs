@@ -3,11 +3,13 @@
 use std::collections::HashMap;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rocketmq_env::panics::{catch_async, injection_point};
 use rocketmq_env::{Clock, explain_open, sleep, takes_a_file};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
@@ -77,6 +79,29 @@ struct Shared {
     admission: Option<Arc<Admission>>,
 }
 
+/// Keeps a connection in the list until its task ends, even by a panic.
+struct Listed {
+    shared: Arc<Shared>,
+    id: u64,
+}
+
+impl Listed {
+    fn new(shared: &Arc<Shared>, connection: &Arc<Connection>) -> Self {
+        shared.connections.lock().insert(connection.id(), Arc::clone(connection));
+        Self { shared: Arc::clone(shared), id: connection.id() }
+    }
+}
+
+impl Drop for Listed {
+    fn drop(&mut self) {
+        let mut connections = self.shared.connections.lock();
+        connections.remove(&self.id);
+        if connections.is_empty() {
+            self.shared.emptied.notify_waiters();
+        }
+    }
+}
+
 /// The user's service, with the list of connections kept beside it.
 struct Tracked<S> {
     service: Arc<S>,
@@ -96,6 +121,7 @@ impl<S: Service> Service for Tracked<S> {
     type Session = S::Session;
 
     fn serve(&self, connection: &Arc<Connection>, session: &mut S::Session, burst: &mut Burst<'_>) {
+        injection_point("request");
         self.service.serve(connection, session, burst);
     }
 
@@ -109,11 +135,6 @@ impl<S: Service> Service for Tracked<S> {
 
     fn disconnected(&self, connection: &Arc<Connection>, reason: &str) {
         self.service.disconnected(connection, reason);
-        let mut connections = self.shared.connections.lock();
-        connections.remove(&connection.id());
-        if connections.is_empty() {
-            self.shared.emptied.notify_waiters();
-        }
     }
 }
 
@@ -165,7 +186,8 @@ impl Server {
             TcpListener::from_std(listener)?
         };
         loops.spawn(async move {
-            accept(listener, options, tracked, &accept_loops, accept_clock).await;
+            // The fault domain reports a panic, and the shutdown that follows must not wait for this task.
+            let _ = catch_async(pin!(accept(listener, options, tracked, &accept_loops, accept_clock))).await;
             accepting.accept_ended.store(true, Ordering::Release);
             accepting.emptied.notify_waiters();
         });
@@ -256,6 +278,7 @@ async fn accept<S: Service>(
                 continue;
             }
         };
+        injection_point("accept");
         let is_full = shared.connections.lock().len() >= options.max_connections;
         let cause = is_full.then(|| format!("{} are open, which is the limit", options.max_connections));
         if let Some(cause) = cause.or_else(|| takes_a_file(&stream)) {
@@ -274,7 +297,7 @@ async fn accept<S: Service>(
             let connection = TcpStream::from_std(stream).and_then(|stream| Connection::new(stream, None, clock));
             // An error here means that the peer is gone already.
             let Ok(connection) = connection else { return };
-            tracked.shared.connections.lock().insert(connection.id(), Arc::clone(&connection));
+            let _listed = Listed::new(&tracked.shared, &connection);
             if *tracked.shared.stopping.borrow() {
                 connection.close("the server is shutting down");
             }

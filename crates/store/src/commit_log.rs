@@ -81,6 +81,7 @@ impl CommitLog {
     /// Runs `work` with the end of the log, and of its queues, while nothing is appended.
     pub(crate) fn exclusively<R>(&self, work: impl FnOnce(i64, &mut NextOffsets) -> R) -> R {
         let mut state = self.append.lock();
+        let _critical = self.health.domain.critical_section();
         work(self.log.end() as i64, &mut state.offsets)
     }
 
@@ -91,6 +92,7 @@ impl CommitLog {
         dispatcher: &'d Dispatcher,
     ) -> Result<(PutTicket, Option<Claim<'d>>), StoreError> {
         let mut state = self.append.lock();
+        let _critical = self.health.domain.critical_section();
         let state = &mut *state;
         self.check_writable(batch.uses_disk_reserve)?;
         if let Some(deleted) = batch.entries.iter().position(|entry| !state.offsets.is_open(entry.arrival.slot)) {
@@ -130,6 +132,7 @@ impl CommitLog {
         dispatcher: &Dispatcher,
     ) -> Result<(), StoreError> {
         let mut state = self.append.lock();
+        let _critical = self.health.domain.critical_section();
         self.check_writable(uses_disk_reserve)?;
         if let Err(error) = state.log.append(bytes) {
             self.discard(&mut state.log);

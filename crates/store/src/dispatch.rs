@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering, fence};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
+use rocketmq_env::panics::injection_point;
 
 use crate::message::Arrival;
 use crate::queue::{Queue, TAIL_FULL_BYTES, TAIL_LIMIT_BYTES};
@@ -180,6 +181,12 @@ impl Dispatcher {
     }
 
     fn dispatch<'a>(&self, running: MutexGuard<'_, Running>, arrivals: impl Iterator<Item = &'a Arrival> + Clone) {
+        let domain = &self.queues.health.domain;
+        // A panic may have dropped earlier units. Recovery dispatches them again, and must find no gap.
+        if domain.failure().is_some() {
+            return;
+        }
+        let _critical = domain.critical_section();
         let slots = self.queues.slots();
         // A queue has its slot until it has all its units.
         let with_queues = arrivals.clone().filter_map(|arrival| Some((slots.get(arrival.slot)?, arrival)));
@@ -189,6 +196,7 @@ impl Dispatcher {
         let mut rest = with_queues.clone();
         let mut next = rest.next();
         while let Some((queue, first)) = next {
+            injection_point("dispatch");
             // Consecutive messages for one queue, as in a batch send, take its lock once.
             let mut appends = queue.appends();
             while let Some((_, arrival)) = next.filter(|(_, next)| next.slot == first.slot) {

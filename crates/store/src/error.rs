@@ -104,6 +104,12 @@ pub enum StoreError {
         /// The failure.
         reason: String,
     },
+    /// A thread of the store or of its server panicked. Writes fail, and the next start recovers from the log.
+    #[error("writes are refused until restart: {reason}")]
+    Panicked {
+        /// The panic.
+        reason: String,
+    },
     /// Consume queues cannot be written at the moment (disk full, say); retried every second, after which writes
     /// resume.
     #[error("consume queues cannot be written: {reason}")]

@@ -4,6 +4,7 @@ use std::error::Error;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
+use rocketmq_env::panics::FaultDomain;
 use rocketmq_log::with_causes;
 
 use crate::StoreError;
@@ -22,8 +23,10 @@ pub(crate) enum End {
 }
 
 /// Of a running store.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Health {
+    /// That of the thread that opened the store.
+    pub(crate) domain: FaultDomain,
     /// Whether puts must be rejected; the writers' fast path.
     refuses: AtomicBool,
     reasons: Mutex<Reasons>,
@@ -44,11 +47,22 @@ pub(crate) struct Reasons {
     needs_recovery: Option<String>,
 }
 
+impl Default for Health {
+    fn default() -> Self {
+        Self { domain: FaultDomain::current(), refuses: AtomicBool::default(), reasons: Mutex::default() }
+    }
+}
+
 impl Health {
+    /// Fails after a panic, which may have left the state in memory half changed.
+    pub(crate) fn ensure_no_panic(&self) -> Result<(), StoreError> {
+        self.domain.failure().map_or(Ok(()), |reason| Err(StoreError::Panicked { reason: reason.to_owned() }))
+    }
+
     /// Fails with the first reason to reject a put.
     pub(crate) fn writable(&self) -> Result<(), StoreError> {
         if !self.refuses.load(Ordering::Acquire) {
-            return Ok(());
+            return self.ensure_no_panic();
         }
         self.ensure_running()?;
         let reasons = self.reasons.lock();
@@ -64,6 +78,7 @@ impl Health {
 
     /// Fails if puts are rejected until the next start. Topics can be deleted as long as this succeeds.
     pub(crate) fn ensure_running(&self) -> Result<(), StoreError> {
+        self.ensure_no_panic()?;
         match self.reasons.lock().end.clone() {
             None => Ok(()),
             Some(End::Closed) => Err(StoreError::Closed),
@@ -108,6 +123,7 @@ impl Health {
 
     /// Fails if the next start has to recover: the checkpoint must not indicate otherwise.
     pub(crate) fn trusted(&self) -> Result<(), StoreError> {
+        self.ensure_no_panic()?;
         let needs_recovery = self.reasons.lock().needs_recovery.clone();
         needs_recovery.map_or(Ok(()), |reason| Err(StoreError::Poisoned { reason }))
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use rocketmq_env::panics::FaultDomain;
 use rocketmq_log::with_causes;
 
 use crate::context::Core;
@@ -18,7 +19,11 @@ pub(super) fn in_background(core: &Arc<Core>, work: impl FnOnce(&Core) -> Attemp
         }
     };
     let in_thread = finish.clone();
-    let run = move || in_thread(work(&core).map_err(|error| with_causes(&*error)));
+    let join_domain = FaultDomain::inherit();
+    let run = move || {
+        join_domain();
+        in_thread(work(&core).map_err(|error| with_causes(&*error)));
+    };
     if let Err(error) = std::thread::Builder::new().name("rocketmq-admin".to_owned()).spawn(run) {
         finish(Err(format!("cannot start a thread: {error}")));
     }

@@ -1,11 +1,11 @@
 //! Threads that read old messages, so that a wait for the disk does not hold up an event loop and its live traffic.
 
 use std::collections::VecDeque;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
+use rocketmq_env::panics::contain;
 
 use crate::clients::channel::ClientChannel;
 
@@ -62,8 +62,8 @@ impl BacklogReaders {
         let mut buffer = Vec::new();
         while let Some(read) = self.next() {
             // A thread killed by a panic would still be counted, and losing the last one would strand all jobs.
-            if catch_unwind(AssertUnwindSafe(|| read(&mut buffer))).is_err() {
-                tracing::error!("reading a backlog panicked; the request gets no response");
+            if let Err(panic) = contain(|| read(&mut buffer)) {
+                tracing::error!("a read of a backlog gets no response: {panic}");
             }
         }
     }

@@ -1,10 +1,10 @@
 //! Runs a service, and reports its failures and panics.
 
 use std::error::Error;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rocketmq_env::panics::contain;
 use rocketmq_env::{Parker, Worker};
 use rocketmq_log::with_causes;
 
@@ -27,10 +27,7 @@ pub(crate) fn start_service(
     let stats = Arc::clone(stats);
     let work = move |is_last| {
         stats.health.round_started(name);
-        let outcome = catch_unwind(AssertUnwindSafe(|| round(is_last))).unwrap_or_else(|panic| {
-            let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
-            Err(format!("it panicked, please report this bug: {}", text.unwrap_or_default()).into())
-        });
+        let outcome = contain(|| round(is_last)).unwrap_or_else(|panic| Err(panic.into()));
         stats.health.round_ended(name, outcome.as_ref().err().map(|error| with_causes(&**error)));
         outcome.unwrap_or(RETRY_AFTER)
     };

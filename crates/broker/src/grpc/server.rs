@@ -10,9 +10,10 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::TokioIo;
 use rocketmq_auth::AuditKind;
 use rocketmq_broker_core::ops::traffic;
+use rocketmq_env::panics::{contain_async, injection_point};
 use rocketmq_env::{sleep, takes_a_file};
 use rocketmq_remoting::{Admission, EventLoops, Http2Stream};
 use tokio::net::TcpStream;
@@ -117,7 +118,7 @@ async fn run_connection(socket: TcpStream, peer: SocketAddr, grpc: Arc<Grpc>, ad
     let ending = watch::Sender::new(false);
     let serve = |stream| serve_http2(stream, &grpc, &connection, ending.subscribe());
     let served =
-        Http2Stream::admit(socket, admission, grpc.core.connection_clock(), &connection.is_authenticated, serve);
+        pin!(Http2Stream::admit(socket, admission, grpc.core.connection_clock(), &connection.is_authenticated, serve));
     let cut_off = async {
         let mut closing = grpc.closing.subscribe();
         is_idle = tokio::select! {
@@ -130,7 +131,13 @@ async fn run_connection(socket: TcpStream, peer: SocketAddr, grpc: Arc<Grpc>, ad
     };
     let error = tokio::select! {
         biased;
-        served = served => served.and_then(Result::err),
+        served = contain_async(served) => match served {
+            Ok(served) => served.and_then(Result::err),
+            Err(panic) => {
+                grpc.audit.record(AuditKind::Refusal, || format!("closed the gRPC connection from {peer}: {panic}"));
+                None
+            }
+        },
         () = cut_off => None,
     };
     tracing::debug!(%peer, ?error, is_idle, "gRPC connection closed");
@@ -157,6 +164,20 @@ async fn idle(grpc: &Grpc, connection: &Connection) {
     }
 }
 
+/// Runs each call as a task. One that panics is dropped, which resets its stream.
+#[derive(Clone)]
+struct Calls;
+
+impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Calls {
+    fn execute(&self, call: F) {
+        tokio::spawn(async move {
+            if let Err(panic) = contain_async(pin!(call)).await {
+                tracing::error!("a gRPC call was reset: {panic}");
+            }
+        });
+    }
+}
+
 async fn serve_http2(
     stream: Http2Stream,
     grpc: &Arc<Grpc>,
@@ -165,11 +186,12 @@ async fn serve_http2(
 ) -> hyper::Result<()> {
     let (grpc, connection) = (Arc::clone(grpc), Arc::clone(connection));
     let service = service_fn(move |request| {
+        injection_point("gRPC connection");
         connection.is_active.store(true, Ordering::Relaxed);
-        service::serve(&grpc, &connection, request).map(Ok::<_, Infallible>)
+        service::serve(&grpc, &connection, request).inspect(|_| injection_point("gRPC call")).map(Ok::<_, Infallible>)
     });
     let mut http2 = pin!(
-        http2::Builder::new(TokioExecutor::new())
+        http2::Builder::new(Calls)
             .max_concurrent_streams(MAX_STREAMS)
             // A client that shuts down cancels all its calls at once.
             .max_pending_accept_reset_streams(MAX_STREAMS as usize)

@@ -1,9 +1,11 @@
 //! The start of a connection that a server accepted: plain or TLS, and the deadlines until the peer has authenticated.
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use rocketmq_env::panics::contain_async;
 use rocketmq_env::sleep_until;
 
 use super::{CloseKind, Connection, Limits, Service};
@@ -41,18 +43,22 @@ impl Connection {
         service.connected(&self);
         let pre_auth = reservation
             .map(|reservation| PreAuth { reservation, ends_with_handshake: !admission.requires_authentication });
-        let serve = async {
+        let serve = pin!(async {
             self.detect_tls(admission).await;
             tokio::select! {
                 biased;
                 never = self.handshake_deadline(admission) => match never {},
                 reason = self.serve(&*service, limits, pre_auth) => reason,
             }
-        };
+        });
         let reason = tokio::select! {
             biased;
             never = self.authentication_deadline(admission) => match never {},
-            reason = serve => reason,
+            // Contained, or a request that hits a bug would stop each server that its client retries it on.
+            served = contain_async(serve) => served.unwrap_or_else(|panic| {
+                self.close_as(CloseKind::Refused, &panic);
+                panic
+            }),
         };
         if self.close_kind() == CloseKind::Refused {
             admission.log_refusal(self.peer, &reason);

@@ -163,12 +163,11 @@ impl Index {
     }
 
     /// Stops the indexer.
-    pub(crate) fn stop(&self) -> Result<(), StoreError> {
+    pub(crate) fn stop(&self) {
         self.stopping.store(true, Ordering::Release);
-        if self.worker.get().is_none_or(Worker::stop) {
-            return Ok(());
+        if let Some(worker) = self.worker.get() {
+            worker.stop();
         }
-        Err(StoreError::Poisoned { reason: "the index thread panicked".to_owned() })
     }
 
     /// Indexes what is left, and makes all files durable.

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
+use rocketmq_env::panics::{FaultDomain, catch};
 use rocketmq_env::{Clock, File, FilePool, Fs, OverlayFs, Parker, Worker, open_files_of_pool};
 use rocketmq_log::{Appender, Flusher, FlusherOptions, Segments, Space, sync_failed, with_causes};
 
@@ -41,7 +42,15 @@ impl MessageStore {
     /// [`StoreError::Locked`] if another process or another store has it open, [`StoreError::DamagedLog`] if recovering
     /// would truncate acknowledged messages, [`StoreError::Log`] for files that are not those of a store with this
     /// configuration.
-    pub fn open(mut config: StoreConfig, fs: Arc<dyn Fs>, clock: Arc<dyn Clock>) -> Result<Arc<Self>, StoreError> {
+    pub fn open(config: StoreConfig, fs: Arc<dyn Fs>, clock: Arc<dyn Clock>) -> Result<Arc<Self>, StoreError> {
+        FaultDomain::current().run(|| Self::open_in_domain(config, fs, clock))
+    }
+
+    fn open_in_domain(
+        mut config: StoreConfig,
+        fs: Arc<dyn Fs>,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Arc<Self>, StoreError> {
         config.check()?;
         let root = config.root.as_path();
         make_root(&*fs, &config)?;
@@ -86,7 +95,7 @@ impl MessageStore {
         let store = Self::open(config, Arc::new(OverlayFs::new(fs)), clock)?;
         store.queues.health.end(End::ReadOnly);
         store.background.keeps_files.store(true, Ordering::Release);
-        store.background.index.stop()?;
+        store.background.index.stop();
         Ok(store)
     }
 
@@ -205,7 +214,8 @@ impl MessageStore {
         self.commit_log.close();
         self.closed.store(true, Ordering::Release);
         let deletion_ended = self.deleting.lock();
-        self.dispatcher.drain();
+        // A panic must not unlock the directory while the threads run. `stop_threads` reports it.
+        let _ = catch(|| self.dispatcher.drain());
         let flushed = self.stop_threads();
         let outcome = flushed.and_then(|()| self.finish());
         drop(deletion_ended);
@@ -224,12 +234,12 @@ impl MessageStore {
 
     fn stop_threads(&self) -> Result<(), StoreError> {
         self.ahead.stop();
-        if !self.housekeeper.stop() {
-            return Err(StoreError::Poisoned { reason: "the housekeeping thread panicked".to_owned() });
-        }
+        self.housekeeper.stop();
         self.background.syncer.stop();
-        self.background.index.stop()?;
-        self.background.flusher.stop().map_err(|error| StoreError::Poisoned { reason: error.to_string() })
+        self.background.index.stop();
+        let flushed = self.background.flusher.stop();
+        self.queues.health.ensure_no_panic()?;
+        flushed.map_err(|error| StoreError::Poisoned { reason: error.to_string() })
     }
 
     fn finish(&self) -> Result<(), StoreError> {

@@ -4,10 +4,12 @@ mod admit;
 mod sender;
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rocketmq_auth::AuditKind;
+use rocketmq_env::panics::contain_async;
 use rocketmq_log::with_causes;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -30,7 +32,8 @@ pub(super) async fn serve_slaves(node: Arc<Node>, listener: TcpListener) {
             accepted = listener.accept(), if links.len() < MAX_CONNECTIONS => match accepted {
                 Ok((socket, peer)) => {
                     retry.succeeded();
-                    links.spawn(serve(Arc::clone(&node), socket, peer));
+                    let link = serve(Arc::clone(&node), socket, peer);
+                    links.spawn(async move { contain_async(pin!(link)).await.unwrap_or_else(Some) });
                 }
                 Err(error) => retry.failed(error.into()).await,
             },

@@ -1,0 +1,81 @@
+//! Keeps panics from unwinding into Node.js, which would abort the process.
+//!
+//! Every exported function has `catch_unwind`, every promise comes from [`promise`], and every class has [`guard_finalizer`].
+//! `__test__/unit/addon-guards.test.ts` checks that.
+
+use napi::bindgen_prelude::AsyncTask;
+use napi::{Env, Error, Result, Task};
+use rocketmq_env::panics::{catch, injection_point};
+
+/// A promise that a panic of its task rejects.
+pub type Promised<T> = AsyncTask<Guarded<T>>;
+
+/// Runs `task` on the thread pool.
+pub fn promise<T: Task>(task: T) -> Promised<T> {
+    AsyncTask::new(Guarded(Some(task)))
+}
+
+/// `None` only while it is dropped.
+pub struct Guarded<T>(Option<T>);
+
+impl<T> Guarded<T> {
+    fn step<R>(&mut self, name: &str, step: impl FnOnce(&mut T) -> Result<R>) -> Result<R> {
+        let task = self.0.as_mut().ok_or_else(|| Error::from_reason("the task was dropped"))?;
+        let outcome = catch(|| {
+            injection_point(name);
+            step(task)
+        });
+        outcome.map_err(Error::from_reason)?
+    }
+}
+
+impl<T: Task> Task for Guarded<T> {
+    type Output = T::Output;
+    type JsValue = T::JsValue;
+
+    fn compute(&mut self) -> Result<T::Output> {
+        self.step("compute", T::compute)
+    }
+
+    fn resolve(&mut self, env: Env, output: T::Output) -> Result<T::JsValue> {
+        self.step("resolve", |task| task.resolve(env, output))
+    }
+}
+
+impl<T> Drop for Guarded<T> {
+    fn drop(&mut self) {
+        discard(self.0.take());
+    }
+}
+
+/// Drops a value for which no caller waits. A panic is only printed: throwing it would be an uncaught exception.
+pub fn discard<T>(value: T) {
+    let _printed = catch(|| {
+        injection_point("drop");
+        drop(value);
+    });
+}
+
+/// The finalizer of a class with `custom_finalize`.
+macro_rules! guard_finalizer {
+    ($class:ty) => {
+        impl napi::bindgen_prelude::ObjectFinalize for $class {
+            fn finalize(self, _: napi::Env) -> napi::Result<()> {
+                $crate::guard::discard(self);
+                Ok(())
+            }
+        }
+    };
+}
+pub(crate) use guard_finalizer;
+
+#[cfg(debug_assertions)]
+mod injection {
+    use napi_derive::napi;
+
+    /// For tests. `skip_typescript` keeps it out of `native.d.ts` and `native.js`.
+    #[napi(catch_unwind, skip_typescript)]
+    pub fn inject_panic(place: String) {
+        rocketmq_env::panics::inject(place);
+    }
+}
