@@ -332,12 +332,13 @@ describe('the identity of clusters and directories', { concurrency: 3 }, () => {
       )
     )
     const addresses = network.nameServerAddress
-    const config = { ...FAILOVER_DEFAULTS, brokerName: 'b', enableControllerMode: true, listenPort: 0 }
+    const config = { ...FAILOVER_DEFAULTS, brokerName: 'b', enableControllerMode: true }
     const brokers = await Promise.all(
-      network.nodes.slice(1).map(({ dataDir }) =>
+      network.nodes.slice(1).map(({ dataDir, port }) =>
         Broker.start({
           config: {
             ...config,
+            listenPort: port,
             controllerAddr: addresses,
             namesrvAddr: addresses,
             storePathRootDir: join(dataDir, 'store')

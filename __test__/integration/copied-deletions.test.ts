@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { Admin, Broker, NameServer, VirtualClock } from '../../ts/index.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
+import { freePort } from '../interop/helpers/ports.js'
 import { until } from '../interop/helpers/until.js'
 import { brokersWith, deleteTopic, messageCount, send } from './helpers/replica-groups.js'
 
@@ -11,8 +12,13 @@ test('a late change discards only the messages that were there when it was made'
   using directory = new TemporaryDirectory()
   await using nameServer = await NameServer.start({ port: 0 })
   const [clock, events] = [new VirtualClock(), [] as string[]]
-  const start = (brokerName: string, first?: Broker): Promise<Broker> => {
-    const config = { brokerName, listenPort: 0, namesrvAddr: nameServer.address, timerWheelEnable: false }
+  const start = async (brokerName: string, first?: Broker): Promise<Broker> => {
+    const config = {
+      brokerName,
+      listenPort: await freePort(),
+      namesrvAddr: nameServer.address,
+      timerWheelEnable: false
+    }
     return Broker.startWith(
       {
         config: { ...config, storePathRootDir: join(directory.path, brokerName) },

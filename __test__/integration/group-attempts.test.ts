@@ -6,6 +6,7 @@ import { describe, it } from 'node:test'
 import { VirtualClock, startServer } from '../../ts/index.js'
 import { RequestCode, ResponseCode } from '../../ts/remoting/request-code.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
+import { freePorts } from '../interop/helpers/ports.js'
 import { until } from '../interop/helpers/until.js'
 import { TestConsumer, gateway } from './helpers/clients.js'
 import { QUIET, next, setUp } from './helpers/group-setup.js'
@@ -31,7 +32,7 @@ describe('the filter of a POP group', { concurrency: true }, () => {
     using directory = new TemporaryDirectory()
     const dataDir = directory.path
     {
-      await using setup = await setUp(['T'], { dataDir })
+      await using setup = await setUp(['T'], { dataDir, ...(await freePorts()) })
       await using older = await setup.join('g', 'T', 'a')
       await using newer = await setup.join('g', 'T', 'c')
       newer.subscribe('T', 'b')

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Admin, type Server, startCluster, startServer } from '../../ts/index.js'
+import { freePort } from '../interop/helpers/ports.js'
 import { tlsFixture } from '../interop/helpers/secured-flags.js'
 import { until } from '../interop/helpers/until.js'
 import { type Decoded, GrpcClient, message } from './helpers/grpc.js'
@@ -33,7 +34,12 @@ describe('the gRPC port of one of two brokers', () => {
   before(async () => {
     const config = { recallMessageEnable: true, transactionCheckInterval: 200, transactionTimeOut: 200 }
     a = await startServer({ grpcPort: 0, config: { ...config, brokerName: 'a' } })
-    b = await startServer({ grpcPort: 0, nameServers: [a.nameServerAddress], config: { ...config, brokerName: 'b' } })
+    b = await startServer({
+      port: await freePort(),
+      grpcPort: await freePort(),
+      nameServers: [a.nameServerAddress],
+      config: { ...config, brokerName: 'b' }
+    })
     admin = new Admin({ namesrvAddr: a.nameServerAddress })
     await admin.start()
     client = new GrpcClient(a.grpcAddress!)

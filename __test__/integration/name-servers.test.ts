@@ -12,6 +12,7 @@ import {
   type Server,
   startServer
 } from '../../ts/index.js'
+import { freePorts } from '../interop/helpers/ports.js'
 
 async function sendOne(options: Omit<ProducerOptions, 'producerGroup'>): Promise<string> {
   await using producer = new Producer({ producerGroup: 'finding', ...options })
@@ -53,7 +54,7 @@ describe('a client finds its name servers', () => {
 
 describe('the status of a producer', () => {
   it('tells of connections, routes and the end of a server, to readers and to the logger', async () => {
-    const server = await startServer()
+    const server = await startServer(await freePorts())
     const lines: string[] = []
     const log = (_fields: object, text: string): void => void lines.push(text)
     const logger: Logger = { debug: log, info: log, warn: log, error: log }

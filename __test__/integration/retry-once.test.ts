@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Admin, type ServerOptions, TransactionProducer, startCluster, startServer } from '../../ts/index.js'
-import { freePort } from '../interop/helpers/ports.js'
+import { freePorts } from '../interop/helpers/ports.js'
 import { until } from '../interop/helpers/until.js'
 import { numbered, startProducer } from './helpers/clients.js'
 import { LossyProxy } from './helpers/lossy-proxy.js'
@@ -22,10 +22,10 @@ async function setUp(options: ServerOptions = {}) {
   const proxy = await LossyProxy.open()
   const dataDir = mkdtempSync(join(tmpdir(), 'rocketmq-retry-'))
   const config = { ...SMALL_FILES, advertisedPort: proxy.port, recallMessageEnable: true, ...options.config }
-  proxy.target = await freePort()
-  const start = (nameServerPort: number) =>
-    startServer({ ...options, dataDir, port: proxy.target, nameServerPort, config })
-  let server = await start(0)
+  const ports = await freePorts()
+  proxy.target = ports.port
+  const start = () => startServer({ ...options, ...ports, dataDir, config })
+  let server = await start()
   const namesrvAddr = server.nameServerAddress
   const admin = new Admin({ namesrvAddr, instanceName: `admin-${proxy.port}`, onError })
   await admin.start()
@@ -36,7 +36,7 @@ async function setUp(options: ServerOptions = {}) {
     server,
     async restart() {
       await server.shutdown()
-      server = await start(Number(namesrvAddr.split(':')[1]))
+      server = await start()
     },
     async [Symbol.asyncDispose]() {
       for (const each of [admin, server]) await each.shutdown()

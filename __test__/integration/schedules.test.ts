@@ -15,6 +15,7 @@ import {
 } from '../../ts/index.js'
 import { ask, startConsole, tokenOf } from '../interop/helpers/console.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
+import { freePort } from '../interop/helpers/ports.js'
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
 import { TestConsumer } from './helpers/clients.js'
@@ -242,6 +243,7 @@ describe('a schedule', () => {
     const { admin, schedules, server } = setup
     await using second = await startServer({
       clock,
+      port: await freePort(),
       nameServers: [server.nameServerAddress],
       config: { brokerName: 'broker-b' }
     })
@@ -267,6 +269,7 @@ describe('a schedule', () => {
     await schedules.set('tick', periodic)
     await using _ = await startServer({
       clock,
+      port: await freePort(),
       nameServers: [server.nameServerAddress],
       config: { brokerName: 'broker-b' }
     })

@@ -9,7 +9,7 @@ import { inspect, promisify } from 'node:util'
 import { Broker, NameServer, startServer } from '../../ts/index.js'
 import { NativeServer } from '../interop/helpers/native-server.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
-import { freePort } from '../interop/helpers/ports.js'
+import { freePorts } from '../interop/helpers/ports.js'
 import { repositoryRoot } from '../interop/helpers/repository.js'
 import { until } from '../interop/helpers/until.js'
 import { heldIn, onLinux } from './helpers/held-files.js'
@@ -175,7 +175,7 @@ describe('startServer', () => {
 
   it('frees its ports and its directory when an `await using` block ends', async () => {
     using directory = new TemporaryDirectory()
-    const ports = { port: await freePort(), nameServerPort: await freePort() }
+    const ports = await freePorts()
     {
       await using server = await startServer({ dataDir: directory.path, ...ports })
       assert.deepEqual([server.brokerAddress, server.nameServerAddress].map(portOf), [ports.port, ports.nameServerPort])
@@ -272,7 +272,7 @@ describe('a server that is restarted under its clients', () => {
   it('is used again by the producer and the consumer that were there before', async () => {
     using directory = new TemporaryDirectory()
     const topic = 'Restart'
-    const options = { dataDir: directory.path, port: await freePort(), nameServerPort: await freePort() }
+    const options = { dataDir: directory.path, ...(await freePorts()) }
     let server = await startServer(options)
     try {
       const quiet = { onError: () => undefined }

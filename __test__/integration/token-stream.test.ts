@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { it } from 'node:test'
 import { chromium } from 'playwright-core'
 import { startServer } from '../../ts/index.js'
+import { freePort } from '../interop/helpers/ports.js'
 import { repositoryRoot } from '../interop/helpers/repository.js'
 import { findChromium } from './helpers/browser.js'
 import { startProducer } from './helpers/clients.js'
@@ -31,7 +32,7 @@ it(
     const send = (from: number, to: number) =>
       producer.sendBatch(tokens.slice(from, to).map(body => ({ ...chat, body })))
 
-    const { web, url } = await startWeb('0')
+    const { web, url } = await startWeb(String(await freePort()))
     const browser = await chromium.launch({ executablePath: executablePath!, args: ['--no-sandbox'] })
     t.after(() => browser.close())
     const page = await browser.newPage()

@@ -5,6 +5,7 @@ import { describe, it } from 'node:test'
 import type { ConsumerHealth } from '../../ts/index.js'
 import { Admin, MessageQueue, PushConsumer, SimpleConsumer, startServer } from '../../ts/index.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
+import { freePort } from '../interop/helpers/ports.js'
 import { until } from '../interop/helpers/until.js'
 import { gateway, startProducer } from './helpers/clients.js'
 
@@ -19,7 +20,9 @@ async function twoBrokers(t: TestContext) {
   })
   const server = own(await startServer({ config: { brokerName: 'new' } }))
   const namesrvAddr = server.nameServerAddress
-  const old = own(await startServer({ nameServers: [namesrvAddr], config: { brokerName: 'old' } }))
+  const old = own(
+    await startServer({ port: await freePort(), nameServers: [namesrvAddr], config: { brokerName: 'old' } })
+  )
   const admin = own(new Admin({ namesrvAddr }))
   await admin.start()
   await until('both brokers are registered', () =>

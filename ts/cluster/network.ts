@@ -1,18 +1,9 @@
-import { randomInt } from 'node:crypto'
-import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
-import { type Server, createServer } from 'node:net'
 import { join } from 'node:path'
-import { PORT_STRIDE, groupDirectory } from '../server/replica-groups.js'
+import { groupDirectory } from '../server/replica-groups.js'
+import { PORT_BLOCK, type PortReservation, reservePorts } from './ports.js'
 import { type Blockage, LOOPBACK, Relay } from './relay.js'
 
-/** Below the ephemeral range, so that no outgoing connection takes the port of a stopped node. */
-const PORT_RANGE = [12_000, 31_000] as const
-/**
- * A node has one block for each replica group, in a row. A block has its reservation, then the name server (+1, only in the first), the
- * VIP channel (+2), the broker (+4), replication (+5), gRPC (+6) and the relay for replication (+7).
- */
-const PORT_BLOCK = PORT_STRIDE
 /** A slave's handshake ends with its id. */
 const HANDSHAKE_BYTES = 16
 
@@ -30,7 +21,7 @@ export interface NodePlan {
 export class Network {
   readonly nodes: NodePlan[] = []
   readonly #relays: Relay[] = []
-  readonly #reservations: Server[] = []
+  readonly #reservations: PortReservation[] = []
   #isCut: (from: number, to: number) => boolean = () => false
 
   static async open(size: number, directory: string, groups = 1): Promise<Network> {
@@ -59,9 +50,13 @@ export class Network {
     for (const server of [...this.#relays, ...this.#reservations]) server.close()
   }
 
+  /**
+   * A node has one block of ports for each replica group, in a row. A block has its lock, then the name server (+1, only in the first), the
+   * VIP channel (+2), the broker (+4), replication (+5), gRPC (+6) and the relay for replication (+7).
+   */
   async #plan(size: number, groups: number, directory: string): Promise<void> {
-    const blocks: number[] = []
-    while (blocks.length < size) blocks.push(await this.#reserveBlocks(groups))
+    while (this.#reservations.length < size) this.#reservations.push(await reservePorts(groups))
+    const blocks = this.#reservations.map(({ first }) => first)
     for (const [self, block] of blocks.entries()) {
       const peers: string[] = []
       for (const [other, theirs] of blocks.entries()) {
@@ -101,27 +96,5 @@ export class Network {
     const relay = await Relay.open(port, target, classify)
     this.#relays.push(relay)
     return relay.port
-  }
-
-  /** Keeps listening on the first port of each of `count` free blocks, so that clusters in other processes choose another. */
-  async #reserveBlocks(count: number): Promise<number> {
-    for (;;) {
-      const first = PORT_BLOCK * randomInt(PORT_RANGE[0] / PORT_BLOCK, PORT_RANGE[1] / PORT_BLOCK)
-      const servers: Server[] = []
-      try {
-        for (let port = first; port < first + count * PORT_BLOCK; port++) {
-          const server = createServer(socket => socket.destroy())
-          await once(server.listen(port, LOOPBACK), 'listening')
-          servers.push(server)
-        }
-        for (let block = count - 1; block >= 0; block--)
-          this.#reservations.push(...servers.splice(block * PORT_BLOCK, 1))
-        return first
-      } catch (error) {
-        if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error
-      } finally {
-        for (const server of servers) server.close()
-      }
-    }
   }
 }

@@ -1,8 +1,9 @@
 /** Name server and brokers that do with each request what the test says: raw sockets on ports of 127.0.0.1. */
 import { once } from 'node:events'
-import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net'
+import { type AddressInfo, type Server, type Socket, createServer } from 'node:net'
 import { type NativeFrame, decodeFrame, encodeFrame } from '../../../ts/native.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { freePort } from '../../interop/helpers/ports.js'
 
 /** What a server does with a request. */
 export type Script = (request: NativeFrame, socket: Socket) => void
@@ -20,8 +21,7 @@ export class FakeServer {
   /** @param port a free one by default */
   static async start(script: Script, port = 0): Promise<FakeServer> {
     const server = createServer()
-    await once(server.listen(port, '127.0.0.1'), 'listening')
-    if (port === 0) await reservePort(server)
+    await once(server.listen(port || (await freePort()), '127.0.0.1'), 'listening')
     const fake = new FakeServer(server)
     server.on('connection', socket => {
       fake.connections++
@@ -51,15 +51,6 @@ export class FakeServer {
     for (const socket of this.sockets) socket.destroy()
     await new Promise(resolve => this.#server.close(resolve))
   }
-}
-
-/**
- * Leaves a connection in TIME_WAIT on the server's port, so that for a minute Linux gives that port to no other test. Otherwise a
- * client that reconnects to a stopped server may reach that test's server.
- */
-async function reservePort(server: Server): Promise<void> {
-  server.once('connection', socket => socket.destroy())
-  await once(connect((server.address() as AddressInfo).port, '127.0.0.1').resume(), 'close')
 }
 
 /** The answer to a request. */

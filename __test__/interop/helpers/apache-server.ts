@@ -117,7 +117,7 @@ export class ApacheBroker implements ServerProcess {
     const home = new TemporaryDirectory()
     const storeDirectory = options.storeDirectory ?? join(home.path, 'store')
     mkdirSync(storeDirectory, { recursive: true })
-    const port = options.port ?? (await freePort([-2, 1]))
+    const port = options.port ?? (await freePort())
     const config = writeProperties(join(home.path, 'broker.conf'), {
       brokerClusterName: 'DefaultCluster',
       brokerName: 'broker-apache',

@@ -1,5 +1,4 @@
-import { once } from 'node:events'
-import { type AddressInfo, createServer } from 'node:net'
+import { type PortReservation, reservePorts } from '../../../ts/cluster/ports.js'
 import { FAILOVER_DEFAULTS } from '../../../ts/server/peers.js'
 import { DAY, type Timeline } from '../model/time.js'
 import { Cluster } from './cluster.js'
@@ -39,6 +38,8 @@ export class ReplicaGroup extends Cluster {
   readonly #create: (name: string) => Replica
   /** Their links keep their ports. */
   readonly #removed: Replica[] = []
+  /** Released with the group, because a soak would use up the ports. */
+  readonly #reservations: PortReservation[] = []
   #controllerPort = 0
   #added = 0
   #flow: NodeJS.Timeout | undefined
@@ -97,7 +98,9 @@ export class ReplicaGroup extends Cluster {
   async startBroker(replica: Replica): Promise<void> {
     const { controllerLink, replicationLink } = replica
     // A broker does not report its replication port if it advertises another.
-    const haListenPort = await freePort()
+    const reservation = await reservePorts()
+    this.#reservations.push(reservation)
+    const haListenPort = reservation.first + 1
     const settings = brokerConf(this.settings, {
       ...FAILOVER_DEFAULTS,
       enableControllerMode: true,
@@ -110,12 +113,7 @@ export class ReplicaGroup extends Cluster {
       // The model expects a message to stay until it expires, also on a full disk.
       cleanFileForciblyEnable: false
     })
-    try {
-      await replica.startBroker(settings, { hasOneClock: true })
-    } catch (error) {
-      if (String(error).includes(`127.0.0.1:${haListenPort}`)) return this.startBroker(replica)
-      throw error
-    }
+    await replica.startBroker(settings, { hasOneClock: true })
     replicationLink.forwardTo(haListenPort)
   }
 
@@ -154,6 +152,7 @@ export class ReplicaGroup extends Cluster {
     for (const link of this.#removed.flatMap(linksOf)) link.close()
     for (const { process } of this.#removed) process.kill()
     this.#controller.kill()
+    for (const reservation of this.#reservations) reservation.close()
   }
 
   #isCut(replica: string, other: string, isIncoming: boolean): boolean {
@@ -164,12 +163,4 @@ export class ReplicaGroup extends Cluster {
 
 function linksOf({ link, replicationLink, controllerLink }: Replica): Link[] {
   return [link, replicationLink, controllerLink]
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer()
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  const { port } = server.address() as AddressInfo
-  await once(server.close(), 'close')
-  return port
 }

@@ -39,7 +39,7 @@ export async function installKafka(): Promise<KafkaInstallation> {
 /** Starts a node with default settings, and resolves once it listens. */
 export async function startKafka({ classPath }: KafkaInstallation) {
   const home = new TemporaryDirectory()
-  const port = await freePort([1])
+  const port = await freePort()
   const [address, controller] = [`127.0.0.1:${port}`, `127.0.0.1:${port + 1}`]
   const config = writeProperties(join(home.path, 'server.properties'), {
     'process.roles': 'broker,controller',

@@ -17,6 +17,8 @@ mod needed_fields;
 mod old_clients;
 mod oneways;
 mod pop;
+#[path = "../../../testkit/shared/ports.rs"]
+mod ports;
 mod query;
 mod read_only;
 mod registration;

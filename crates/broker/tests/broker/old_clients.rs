@@ -3,26 +3,15 @@
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
+use crate::ports::free_address;
 use crate::support::{Peer, TestBroker, listen, pull_fields};
 use rocketmq_broker::BrokerEvent;
 use rocketmq_codec::{SerializeType, language_code, request_code, response_code};
 use rocketmq_env::SystemClock;
 
-/// A free port, and a listener that holds the one two below.
-fn port_above_a_taken_one() -> (u16, TcpListener) {
-    loop {
-        let below = TcpListener::bind("127.0.0.1:0").unwrap();
-        let port = below.local_addr().unwrap().port() + 2;
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return (port, below);
-        }
-    }
-}
-
 #[test]
 fn clients_that_use_the_port_two_below_send_and_commit_there() {
-    let (port, below) = port_above_a_taken_one();
-    drop(below);
+    let port = free_address().port();
     let server = TestBroker::start_with(Arc::new(SystemClock::new()), |config| config.listen_port = port);
     let vip_address = SocketAddr::from(([127, 0, 0, 1], port - 2));
     let mut vip = Peer::connect(vip_address);
@@ -37,7 +26,8 @@ fn clients_that_use_the_port_two_below_send_and_commit_there() {
 
 #[test]
 fn a_broker_starts_though_the_port_two_below_is_taken_and_says_so() {
-    let (port, _below) = port_above_a_taken_one();
+    let port = free_address().port();
+    let _below = TcpListener::bind(("127.0.0.1", port - 2)).unwrap();
     let mut events = Arc::default();
     let server = TestBroker::start_with(Arc::new(SystemClock::new()), |config| {
         config.listen_port = port;

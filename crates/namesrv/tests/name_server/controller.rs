@@ -1,7 +1,5 @@
 //! Three name servers with controllers, and brokers that are only sockets.
 
-use std::net::TcpListener;
-
 use rocketmq_auth::SecurityConfig;
 use rocketmq_env::SystemClock;
 use rocketmq_namesrv::ControllerConfig;
@@ -36,8 +34,7 @@ fn call(peer: &mut Peer, code: i32, fields: &[(&str, &str)], body: &str) -> Answ
 
 impl Cluster {
     fn new() -> Self {
-        let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-        let peers = listeners.map(|listener| listener.local_addr().unwrap().to_string()).to_vec();
+        let peers = (0..3).map(|_| ports::free_address().to_string()).collect();
         let loops = EventLoops::new(1, "test-loop").unwrap();
         let mut cluster = Self { nodes: Default::default(), peers, directory: tempfile::tempdir().unwrap(), loops };
         (0..3).for_each(|index| cluster.start(index));

@@ -2,6 +2,8 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod controller;
+#[path = "../../../testkit/shared/ports.rs"]
+mod ports;
 mod protection;
 
 use std::io::{Read, Write};

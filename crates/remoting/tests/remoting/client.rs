@@ -272,8 +272,7 @@ fn an_answer_that_is_no_frame_ends_the_connection() {
 #[test]
 fn nobody_listening_fails_at_once() {
     let mut fixture = started();
-    let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    fixture.address = free.to_string();
+    fixture.address = crate::ports::free_address().to_string();
     let start = Instant::now();
     assert_eq!(fixture.invoke(1, LONG), Err(FailureKind::ConnectFailed));
     assert!(start.elapsed() < LONG);

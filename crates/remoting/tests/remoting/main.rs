@@ -2,6 +2,8 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap is how these tests fail")]
 
 mod client;
+#[path = "../../../testkit/shared/ports.rs"]
+mod ports;
 mod pre_auth;
 mod server;
 mod tls;

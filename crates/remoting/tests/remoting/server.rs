@@ -1,7 +1,7 @@
 //! What the server promises its peers, over raw sockets.
 
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::TcpStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -84,7 +84,7 @@ impl Secured {
 fn start_with(options: ServerOptions, admission: Option<Arc<Admission>>, clock: Arc<dyn Clock>) -> Fixture {
     let loops = EventLoops::new(2, "test").unwrap();
     let echo = Arc::new(Echo::default());
-    let address = SocketAddr::from(([127, 0, 0, 1], 0));
+    let address = crate::ports::free_address();
     let server = Server::bind_with(address, options, admission, Arc::clone(&echo), &loops, Arc::clone(&clock)).unwrap();
     Fixture { server, echo, loops, clock }
 }

@@ -24,9 +24,10 @@ use rocketmq_namesrv::{NameServer, NameServerConfig};
 use rocketmq_remoting::EventLoops;
 use serde_json::{Value, json};
 
+use crate::ports::free_address;
 use crate::support::{Peer, Received, TestBroker, listen, parse, pull_fields, send_fields, until};
 
-const COMMON: &str = "brokerName=b listenPort=0 storePathRootDir=/store mappedFileSizeCommitLog=65536 \
+const COMMON: &str = "brokerName=b storePathRootDir=/store mappedFileSizeCommitLog=65536 \
     mappedFileSizeConsumeQueue=2000 mappedFileSizeTimerLog=65536 maxHashSlotNum=100 maxIndexNum=1000 \
     slaveTimeout=15000 haSendHeartbeatInterval=100";
 const SLAVE: &str = "brokerRole=SLAVE brokerId=1";
@@ -43,6 +44,8 @@ impl Replica {
         let (directory, mut events) = (Arc::new(tempfile::TempDir::new().unwrap()), Arc::default());
         let server = TestBroker::start_in(directory, fs.process(), Arc::new(SystemClock::new()), |config| {
             *config = BrokerConfigFile::parse(&format!("{COMMON} {settings}").replace(' ', "\n")).unwrap().config;
+            // Slaves keep connecting to a stopped master.
+            config.listen_port = free_address().port();
             events = listen(config);
         });
         Self { server, fs, events }
