@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect } from 'node:http2'
+import type { Readable } from 'node:stream'
 import { describe, it } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import { until } from '../interop/helpers/until.js'
@@ -10,6 +11,8 @@ import { setUp } from './helpers/group-setup.js'
 import { GrpcClient, framed, message } from './helpers/grpc.js'
 
 const MIB = 1024 * 1024
+/** After this time the broker ends a receive without messages, also one that waits for room. */
+const MAX_WAIT_MS = 20_000
 const WAIT = { longPollingTimeout: { seconds: 15 } }
 
 /** A connection that sends calls and reads no response. */
@@ -35,22 +38,33 @@ function stalledConnection(address: string) {
   return { session, receive, [Symbol.dispose]: () => session.destroy() }
 }
 
+const hasMessage = async (call: Readable) => Buffer.concat(await call.toArray()).length > 3 * MIB
+
 describe('unread responses', () => {
   it('of one connection stop its receives at 64 MiB, until it reads them', async () => {
     await using setup = await setUp(['T'], { grpcPort: 0 })
     using other = new GrpcClient(setup.server.grpcAddress!)
     await other.send(message('T', Buffer.alloc(3 * MIB)))
     using stalled = stalledConnection(setup.server.grpcAddress!)
-    let answered = 0
-    const calls = Array.from({ length: 60 }, (_, index) =>
-      stalled.receive(`g${index}`).on('response', () => answered++)
+    const startedAt = performance.now()
+    /** By group: whether its response came so late that the receive may have expired, as it does on a slow machine. */
+    const isLate = new Map<string, boolean>()
+    const groups = Array.from({ length: 60 }, (_, index) => `g${index}`)
+    const calls = groups.map(group =>
+      stalled.receive(group).on('response', () => isLate.set(group, performance.now() - startedAt >= MAX_WAIT_MS))
     )
-    await until('the limit is reached', () => answered >= 10)
+    await until('the limit is reached', () => isLate.size >= 10)
     await until('the last has arrived', () => setup.admin.groups.members('g59'))
     assert.equal((await other.receive('T', 'other')).messages.length, 1)
-    assert.ok(answered <= 23, `${answered} responses of 3 MiB are unread`)
-    const sizes = await Promise.all(calls.map(async call => Buffer.concat(await call.toArray()).length))
-    assert.equal(sizes.filter(size => size > 3 * MIB).length, 60)
+    const unread = [...isLate.values()].filter(late => !late).length
+    assert.ok(unread <= 23, `${unread} responses of 3 MiB are unread`)
+    const isSlow = performance.now() - startedAt > MAX_WAIT_MS / 2
+    const received = await Promise.all(calls.map(hasMessage))
+    for (const group of groups.filter((_, index) => !received[index])) {
+      assert.ok(isLate.get(group), `the receive of ${group} ended early`)
+      assert.ok(await hasMessage(stalled.receive(group)), `${group} lost its message`)
+    }
+    assert.ok(received.filter(Boolean).length > 23 || isSlow, 'no waiting receive resumed')
   })
 
   it('of all connections are limited too, and those that read nothing are closed for the others', async () => {

@@ -15,7 +15,8 @@ import { bodiesIn, storedIn } from './helpers/stored.js'
 
 const topic = 'Orders'
 const onError = (): void => undefined
-const PATIENT = { sendMsgTimeout: 30_000, onError }
+/** A heartbeat that times out would close the silent connection before the proxy does. */
+const PATIENT = { sendMsgTimeout: 30_000, mqClientApiTimeout: 30_000, onError }
 const SMALL_FILES = { mappedFileSizeCommitLog: 8 << 20, maxHashSlotNum: 100, maxIndexNum: 1_000 }
 
 async function setUp(options: ServerOptions = {}) {

@@ -19,8 +19,6 @@ const SENDERS = 8
 /** Between the sends of one sender: a light load will do. */
 const PAUSE_MS = 5
 const GO_AWAY = 1500
-/** On a slow machine it would say that it is busy (TIMEOUT_CLEAN_QUEUE). */
-const PATIENT = { waitTimeMillsInSendQueue: 10_000 }
 
 /** What was sent to whom, and how it ended. */
 class Load {
@@ -71,7 +69,6 @@ describe("a producer whose broker of Apache's shuts down gracefully", () => {
       nameServerPort: nameServer.port,
       storeDirectory: directory.path,
       properties: {
-        ...PATIENT,
         brokerName: 'leaving',
         enableShutdownGracefully: true,
         // The test must see GO_AWAY and make a request of its own within this time.
@@ -80,7 +77,7 @@ describe("a producer whose broker of Apache's shuts down gracefully", () => {
     }
     ;[leaving, staying] = await Promise.all([
       ApacheBroker.start(leavingOptions),
-      ApacheBroker.start({ nameServerPort: nameServer.port, properties: { ...PATIENT, brokerName: 'staying' } })
+      ApacheBroker.start({ nameServerPort: nameServer.port, properties: { brokerName: 'staying' } })
     ])
     for (const { port } of [leaving, staying]) {
       // One of them may still be starting: the first to register lets both pass.
@@ -95,6 +92,8 @@ describe("a producer whose broker of Apache's shuts down gracefully", () => {
       namesrvAddr: nameServer.address,
       producerGroup: 'going_away',
       sendMsgTimeout: 10_000,
+      // A heartbeat that times out on a slow JVM would close the connection before GO_AWAY does.
+      mqClientApiTimeout: 30_000,
       onError: () => undefined,
       rpcHook: {
         doBeforeRequest: () => undefined,

@@ -135,6 +135,8 @@ export class ApacheBroker implements ServerProcess {
       autoCreateTopicEnable: true,
       // It refuses sends that waited longer than this: by default 200 ms, which pass quickly beside many other processes.
       waitTimeMillsInSendQueue: 10_000,
+      // It also refuses them while one append takes longer than this: by default 1 s.
+      osPageCacheBusyTimeOutMills: 10_000,
       ...(options.benchmark === true ? {} : LOW_IDLE_CPU),
       ...options.properties
     })
