@@ -1,4 +1,5 @@
 # A tag v1.2.3 publishes version 1.2.3. Started by hand, it does all but publish.
+# npm trusts this file by its name and the environment `npm`: see "The first publication" in CONTRIBUTING.md.
 name: Release
 
 on:
@@ -29,7 +30,7 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: 24
-          cache: npm
+          package-manager-cache: false
       - run: npm ci
       - run: rustup target add ${{ matrix.target }}
       - run: node scripts/release-addon.mjs ${{ matrix.target }}
@@ -48,7 +49,7 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: 24
-          cache: npm
+          package-manager-cache: false
       - run: npm ci
       - uses: actions/download-artifact@v7
         with:
@@ -102,20 +103,18 @@ jobs:
     environment: npm
     permissions:
       contents: write # the release on GitHub
-      id-token: write # the provenance of the packages
+      id-token: write # npm's trusted publishing, which also adds the provenance
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 24 # trusted publishing needs npm 11.5.1 or later
           registry-url: https://registry.npmjs.org
       - uses: actions/download-artifact@v7
         with:
           name: packages
           path: packages
-      - run: node scripts/publish.mjs --provenance --access public
-        env:
-          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
+      - run: node scripts/publish.mjs
       - run: gh release create "$GITHUB_REF_NAME" packages/* --verify-tag --generate-notes
         env:
           GH_TOKEN: ${{ github.token }}
