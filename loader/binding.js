@@ -4,7 +4,7 @@
 
 const BUILD =
   'To build it with Rust, run `npm run build` in a clone, or ' +
-  '`npm install git+https://github.com/rocketmq-native/rocketmq-native.git` in your project'
+  '`npm install --allow-git=root git+https://github.com/rocketmq-native/rocketmq-native.git` in your project'
 
 const BUNDLED =
   'rocketmq-native was bundled without its native addon. Mark the package as external, and deploy it in node_modules. ' +

@@ -9,6 +9,8 @@ import { Project, manifest, pathWithoutRust, root } from './project.mjs'
 
 const dependencies = { [manifest.name]: `git+${pathToFileURL(root)}` }
 
+const ALLOW_GIT = ['--allow-git=root']
+
 const ofRelease = directory => !/[/\\](cross|debug|zig)$/.test(directory)
 
 describe('a dependency on the git repository', () => {
@@ -16,7 +18,7 @@ describe('a dependency on the git repository', () => {
     const project = new Project({ dependencies })
     try {
       const needed = /^npm error rocketmq-native is built from source here and needs Rust .*: cargo does not run$/m
-      await assert.rejects(project.install({ PATH: pathWithoutRust }), needed)
+      await assert.rejects(project.install({ PATH: pathWithoutRust }, ALLOW_GIT), needed)
     } finally {
       project.remove()
     }
@@ -28,7 +30,7 @@ describe('a dependency on the git repository', () => {
     const target = mkdtempSync(join(tmpdir(), 'rocketmq-native-target-'))
     try {
       cpSync(join(root, 'target'), target, { recursive: true, preserveTimestamps: true, filter: ofRelease })
-      await project.install({ CARGO_TARGET_DIR: target })
+      await project.install({ CARGO_TARGET_DIR: target }, ALLOW_GIT)
       await project.runExample()
     } finally {
       project.remove()
