@@ -3,12 +3,9 @@
 //! It is written in steps while the state changes. So it has everything before the position in its first line, and some of what precedes
 //! the one in its last. The records in between make it exact.
 
-use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::io::{self, BufRead, Write};
 
 use parking_lot::Mutex;
-use rocketmq_env::{File, Fs, OpenMode};
 use rocketmq_store::MessageStore;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
@@ -17,10 +14,8 @@ use super::entry::Entry;
 use super::state::{Parent, State};
 use super::topic::Span;
 
-pub(super) const FILE: &str = "config/liteTopics.jsonl";
 /// Lite topics that are read under the lock at a time.
 const STEP: usize = 1_024;
-const BUFFER_BYTES: usize = 1 << 20;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
@@ -113,73 +108,4 @@ pub(super) fn read(text: impl BufRead) -> io::Result<(State, Reach)> {
         }
     }
     Err(io::Error::other("it is incomplete"))
-}
-
-#[derive(Debug)]
-pub(super) struct CheckpointFile {
-    fs: Arc<dyn Fs>,
-    path: PathBuf,
-    /// `None` without a usable file.
-    pub(super) reach: Option<Reach>,
-    pub(super) bytes: u64,
-}
-
-impl CheckpointFile {
-    pub(super) fn new(fs: &Arc<dyn Fs>, root: &Path) -> Self {
-        Self { fs: Arc::clone(fs), path: root.join(FILE), reach: None, bytes: 0 }
-    }
-
-    /// `None` if there is no file.
-    pub(super) fn load(&mut self) -> io::Result<Option<State>> {
-        if !self.fs.exists(&self.path)? {
-            return Ok(None);
-        }
-        let mut stream = Stream { file: self.fs.open(&self.path, OpenMode::Read)?, position: 0 };
-        let (state, reach) = read(BufReader::with_capacity(BUFFER_BYTES, &mut stream))?;
-        (self.reach, self.bytes) = (Some(reach), stream.position);
-        Ok(Some(state))
-    }
-
-    pub(super) fn save(&mut self, state: &Mutex<State>, store: &MessageStore) -> io::Result<()> {
-        let (temporary, directory) = (self.path.with_extension("tmp"), self.path.parent().unwrap_or(&self.path));
-        self.fs.create_dir_all_durably(directory)?;
-        let mut stream = Stream { file: self.fs.open(&temporary, OpenMode::CreateTruncate)?, position: 0 };
-        let mut out = BufWriter::with_capacity(BUFFER_BYTES, &mut stream);
-        let written = write(state, store, 0, &mut out).and_then(|reach| out.flush().map(|()| reach));
-        drop(out);
-        let Stream { file, position } = stream;
-        let written = written.and_then(|reach| file.sync_all().map(|()| reach));
-        drop(file);
-        // On a full disk its space is needed. If this fails too, the next attempt reuses the name.
-        let reach = written.inspect_err(|_| drop(self.fs.remove_file(&temporary)))?;
-        // What a power cut takes from the log is replaced by other records.
-        store.flush().map_err(io::Error::other)?;
-        // If one of the next two calls fails, either file may be the one that a start finds.
-        self.reach = self.reach.map(|old| Reach { from: old.from.min(reach.from), to: old.to.max(reach.to), ..old });
-        self.fs.rename(&temporary, &self.path)?;
-        self.fs.sync_dir(directory)?;
-        (self.reach, self.bytes) = (Some(reach), position);
-        Ok(())
-    }
-}
-
-struct Stream {
-    file: Arc<dyn File>,
-    position: u64,
-}
-
-impl Read for Stream {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.file.read_at(buffer, self.position).inspect(|count| self.position += *count as u64)
-    }
-}
-
-impl Write for Stream {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.file.write_at(bytes, self.position).inspect(|count| self.position += *count as u64)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
 }

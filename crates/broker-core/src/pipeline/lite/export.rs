@@ -8,7 +8,7 @@ use rocketmq_codec::message::lite;
 use rocketmq_env::Fs;
 use rocketmq_store::{LitePlace, MessageStore};
 
-use super::checkpoint::{CheckpointFile, FILE};
+use super::checkpoint_file::{CheckpointFile, FILE};
 
 /// Offsets by `queue@group`.
 pub(crate) type Offsets = BTreeMap<String, i64>;

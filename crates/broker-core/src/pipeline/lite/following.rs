@@ -11,7 +11,8 @@ use rocketmq_env::{Clock, Fs, Unparker};
 use rocketmq_store::{LitePlace, MessageStore, Reads, StoreError};
 
 use super::Lite;
-use super::checkpoint::{self, CheckpointFile, Reach};
+use super::checkpoint::{self, Reach};
+use super::checkpoint_file::{CheckpointFile, FILE};
 use super::reading::{horizon, index_entry};
 use super::state::State;
 use crate::event::BrokerEvent;
@@ -69,13 +70,16 @@ impl Lite {
         waiters: Arc<QueueWaiters>,
     ) -> Result<Arc<Self>, StoreError> {
         let mut file = CheckpointFile::new(fs, &meta.config().store.root);
-        let repaired = |cause| meta.config().events.emit(BrokerEvent::Repaired { files: checkpoint::FILE, cause });
+        let repaired = |cause| meta.config().events.emit(BrokerEvent::Repaired { files: FILE, cause });
         let loaded = file.load().unwrap_or_else(|error| {
             repaired(format!(
                 "{error}; lite topics are read from the log again, and groups may get old messages again"
             ));
             None
         });
+        if let Some(cause) = &file.fallback {
+            repaired(format!("{cause}; its copy {FILE}.bak is used, and a damaged file is kept as {FILE}.damaged"));
+        }
         let is_ahead = file.reach.take_if(|reach| reach.to > store.max_physical_offset()).is_some();
         if is_ahead {
             repaired("the commit log has lost its end; lite topics are read from it again".to_owned());
@@ -352,7 +356,7 @@ impl Lite {
         let saved = file.save(&self.state, &self.store);
         self.cannot_save.store(saved.is_err(), Ordering::Release);
         self.saved.store(file.reach.map_or(0, |reach| reach.from), Ordering::Release);
-        Ok(saved.map_err(|error| format!("{} cannot be written: {error}", checkpoint::FILE))?)
+        Ok(saved.map_err(|error| format!("{} cannot be written: {error}", FILE))?)
     }
 
     /// One round of the service: follows the log, and writes the files.
@@ -368,7 +372,7 @@ impl Lite {
             let step = if is_last { 1 } else { CHECKPOINT_BYTES.max(8 * file.bytes as i64) };
             let wanted = self.store.wanted_log_start();
             let is_due = |Reach { from, .. }| position - from >= step || (from + 1..=position).contains(&wanted);
-            if file.reach.is_none_or(is_due) { self.save(file) } else { Ok(()) }
+            if file.reach.is_none_or(is_due) || (file.lacks_copy && is_done) { self.save(file) } else { Ok(()) }
         };
         // The index's files cover only what is flushed, which the checkpoint has seen to.
         self.write_index(is_last).and(saved)?;
@@ -391,7 +395,7 @@ impl Lite {
         let file = &mut *self.checkpoint.lock();
         self.take_back(end)?;
         files.rewind(&self.index, end)?;
-        if file.reach.is_some_and(|reach| reach.to > end) {
+        if file.lacks_copy || file.reach.is_some_and(|reach| reach.to > end) {
             self.save(file)?;
         }
         shorten()?;

@@ -6,6 +6,7 @@
 
 mod appending;
 mod checkpoint;
+mod checkpoint_file;
 pub(super) mod entry;
 pub(crate) mod export;
 mod following;
@@ -18,7 +19,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use checkpoint::CheckpointFile;
+use checkpoint_file::CheckpointFile;
 pub use following::LiteSnapshot;
 use parking_lot::{Mutex, RwLock};
 use rocketmq_codec::{Refusal, response_code};
