@@ -108,8 +108,8 @@ async function run(line: string): Promise<string> {
   return command.stdout + command.stderr
 }
 
-async function runOnStore(name: string): Promise<string> {
-  await using command = cli('store', name, directory.path)
+async function runOnStore(name: string, ...flags: string[]): Promise<string> {
+  await using command = cli('store', name, directory.path, ...flags)
   assert.equal(await command.exited(), 0, command.stdout + command.stderr)
   return command.stdout
 }
@@ -279,6 +279,11 @@ describe('a retention that is longer than that of the log', () => {
   it('finds them by key, id and time after a rebuild, until they expire', async () => {
     await stop()
     assert.match(await runOnStore('verify'), /^archive +3 records$/m)
+    const printed = (await runOnStore('cat', '--topic', 'Audit')).trim().split('\n')
+    assert.deepEqual(
+      printed.map(line => JSON.parse(line).body),
+      NAMES
+    )
     await runOnStore('rebuild')
     await start()
     clock.advance(89 * DAY_MS)

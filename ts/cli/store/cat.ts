@@ -15,6 +15,8 @@ interface Options {
   readonly body: 'text' | 'json' | 'hex' | 'base64' | 'none'
 }
 
+type Scope = { readonly [Name in 'topic' | 'from' | 'to']?: Options[Name] | undefined }
+
 /** The limit of an index lookup. For more matches, scanning the log is faster. */
 const MOST_BY_KEY = 10_000
 
@@ -35,7 +37,7 @@ export async function cat(directory: string, options: Options): Promise<void> {
     // Progress is shown only during long stretches without output.
     if (++looked % SILENT_MESSAGES === 0) {
       const { minOffset, maxOffset } = (log ??= (await store.stats()).commitLog)
-      bar.update(message.commitLogOffset.sub(minOffset).toNumber(), maxOffset.sub(minOffset).toNumber())
+      bar.update(Math.max(0, message.commitLogOffset.sub(minOffset).toNumber()), maxOffset.sub(minOffset).toNumber())
     }
     if (topic !== undefined && message.topic !== topic) continue
     if (queue !== undefined && message.queueId !== queue) continue
@@ -55,13 +57,28 @@ function messagesOf(store: MessageStore, { topic, queue, from, to, key }: Option
   const isRange = from !== undefined || to !== undefined
   if (topic !== undefined && key !== undefined && !isRange) return withKey(store, topic, key)
   if (topic !== undefined && queue !== undefined) return store.queue(topic, queue, { from, to })
-  return store.log({ from, to })
+  return stored(store, { topic, from, to })
+}
+
+/** The archived messages queue by queue, then those of the log in its order. The range is one of commit log offsets. */
+async function* stored(store: MessageStore, { topic, from, to }: Scope): AsyncGenerator<MessageExt> {
+  const logStart = (await store.stats()).commitLog.minOffset.toBigInt()
+  const [first, end] = [from ?? 0n, to !== undefined && to < logStart ? to : logStart]
+  for (const queue of first < end ? store.queues() : []) {
+    if (topic !== undefined && queue.topic !== topic) continue
+    for await (const message of store.queue(queue.topic, queue.queueId)) {
+      const position = message.commitLogOffset.toBigInt()
+      if (position >= end) break
+      if (position >= first) yield message
+    }
+  }
+  yield* store.log({ from, to })
 }
 
 /** The matches in the index, then every message that is not indexed yet. */
 async function* withKey(store: MessageStore, topic: string, key: string): AsyncGenerator<MessageExt> {
   const { messages, indexLastUpdatePhyOffset: end } = store.query({ topic, key, maxCount: MOST_BY_KEY })
-  if (messages.length === MOST_BY_KEY) return yield* store.log()
+  if (messages.length === MOST_BY_KEY) return yield* stored(store, { topic })
   yield* messages
   const last = messages.at(-1)?.commitLogOffset
   for await (const message of store.log({ from: end })) {
