@@ -82,6 +82,11 @@ pub(super) fn open_core(
     if let Some(cause) = store.cutoffs_fallback() {
         events.emit(BrokerEvent::PreviousVersionLoaded { file: "topicCutoffs.json", cause: cause.to_owned() });
     }
+    for topic in store.rescued_topics() {
+        let cause =
+            format!("a manifest was missing or outdated; the files of topic {topic} are intact, and are listed again");
+        events.emit(BrokerEvent::Repaired { files: "archive/", cause });
+    }
     if !store.stray_files().is_empty() {
         events.emit(BrokerEvent::StrayFiles { files: store.stray_files().to_owned() });
     }

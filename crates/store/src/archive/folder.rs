@@ -104,6 +104,11 @@ impl Folder {
         self.fs.sync_dir(&self.directory).map_err(io_at("sync", &self.directory))
     }
 
+    pub(super) fn sync_file(&self, name: Name) -> Result<(), StoreError> {
+        let path = self.path(name);
+        self.fs.open(&path, OpenMode::ReadWrite).and_then(|file| file.sync_all()).map_err(io_at("sync", &path))
+    }
+
     pub(super) fn remove(&self, path: &Path) -> Result<(), StoreError> {
         match self.fs.remove_file(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

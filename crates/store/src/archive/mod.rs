@@ -1,8 +1,8 @@
 //! The archive: records that outlive their commit log file, in `archive/`. Apache's store ignores it.
 //!
 //! An object holds the records that one topic had in one log file, byte for byte, with their index. It is written once, from start
-//! to end, and read by ranges. A log file's manifest lists its objects. It is written after them and replaced as a whole, and an
-//! object that it does not list does not exist. So object storage could hold these files.
+//! to end, and read by ranges. A log file's manifest lists its objects. It is written after them and replaced as a whole.
+//! So object storage could hold these files.
 
 mod catalog;
 mod copy;
@@ -10,6 +10,7 @@ mod folder;
 mod format;
 mod get;
 mod object;
+mod unlisted;
 mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +21,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use rocketmq_codec::message::RecordParts;
 use rocketmq_env::{FilePool, Fs, OpenMode, open_files_of_pool};
+use rocketmq_log::LogReader;
 
 use crate::StoreError;
 use crate::directory::io_at;
@@ -65,11 +67,13 @@ pub(crate) struct Findings {
     pub(crate) strays: Vec<PathBuf>,
     /// Objects that a manifest lists and the directory lacks.
     pub(crate) missing: Vec<Description>,
+    /// Objects that are in the catalog although no manifest listed them.
+    pub(crate) rescued: Vec<Description>,
 }
 
 impl Archive {
     /// Reads the manifests, and writes nothing.
-    pub(crate) fn load(fs: &Arc<dyn Fs>, root: &Path) -> Result<(Self, Findings), StoreError> {
+    pub(crate) fn load(fs: &Arc<dyn Fs>, root: &Path, log: &LogReader) -> Result<(Self, Findings), StoreError> {
         let folder = Folder::of(fs, root);
         let mut listing = folder.list()?;
         let numbers = listing.names.iter().map(|name| if let Name::Object { number, .. } = name { *number } else { 0 });
@@ -82,7 +86,7 @@ impl Archive {
             backlog: Mutex::default(),
             folder,
         };
-        let (mut backlog, mut missing) = (Backlog::default(), Vec::new());
+        let mut findings = Findings { strays: std::mem::take(&mut listing.strays), ..Findings::default() };
         for log_file in listing.manifests().collect::<Vec<_>>() {
             let name = Name::Manifest { log_file };
             listing.names.remove(&name);
@@ -92,19 +96,22 @@ impl Archive {
                 if listing.names.remove(&Name::Object { log_file, number: listed.number }) {
                     archive.catalog.write().insert(archive.open(listed)?);
                 } else {
-                    backlog.manifests.insert(log_file);
-                    missing.push(listed.description);
+                    archive.backlog.lock().manifests.insert(log_file);
+                    findings.missing.push(listed.description);
                 }
             }
         }
-        backlog.garbage = listing.names.iter().map(|name| (archive.folder.path(*name), None)).collect();
+        // A new replica gets all objects from its master.
+        if !listing.is_incomplete {
+            archive.rescue(&mut listing.names, log, &mut findings)?;
+        }
+        archive.backlog.lock().garbage = listing.names.iter().map(|name| (archive.folder.path(*name), None)).collect();
         archive.has_objects.store(archive.catalog().bytes > 0, Ordering::Release);
         if !listing.names.is_empty() || archive.has_objects() {
             // A process that was killed may have left its last manifest only in the page cache.
             archive.folder.sync()?;
         }
-        *archive.backlog.lock() = backlog;
-        Ok((archive, Findings { strays: listing.strays, missing }))
+        Ok((archive, findings))
     }
 
     fn open(&self, Listed { number, description }: Listed) -> Result<Arc<Object>, StoreError> {
@@ -122,9 +129,13 @@ impl Archive {
         self.has_objects.load(Ordering::Acquire)
     }
 
-    /// The first log file of which the directory may list records.
+    /// The first log file of which the directory may hold records.
     pub(crate) fn start(&self) -> Option<i64> {
-        let outdated = self.backlog.lock().manifests.first().copied();
+        let outdated = {
+            let Backlog { manifests, garbage } = &*self.backlog.lock();
+            let removed = garbage.values().flatten().map(|object| object.description.log_file);
+            removed.chain(manifests.first().copied()).min()
+        };
         self.catalog().by_log_file.keys().next().copied().into_iter().chain(outdated).min()
     }
 
@@ -235,9 +246,11 @@ impl Archive {
         let is_unread = |object: &Option<Arc<Object>>| object.as_ref().is_none_or(|held| Arc::strong_count(held) == 1);
         let unread: Vec<_> =
             garbage.iter().filter(|(_, object)| is_unread(object)).map(|(path, _)| path.clone()).collect();
-        for path in unread {
-            self.folder.remove(&path)?;
-            garbage.remove(&path);
+        if !unread.is_empty() {
+            unread.iter().try_for_each(|path| self.folder.remove(path))?;
+            // An object that a power cut brought back would be rescued.
+            self.folder.sync()?;
+            unread.iter().for_each(|path| drop(garbage.remove(path)));
         }
         write_manifests()
     }

@@ -13,6 +13,7 @@ use crate::record::begins_at;
 
 /// Pairs of a lookup table that one read takes.
 const BLOCK_PAIRS: u64 = 512;
+const CHUNK_BYTES: u64 = 1024 * 1024;
 
 /// The records that one topic had in one log file.
 #[derive(Debug)]
@@ -38,6 +39,16 @@ impl Object {
             }
         }
         Ok(())
+    }
+
+    /// Whether all its bytes are those that were written. Reads the whole file.
+    pub(crate) fn has_its_crc(&self) -> Result<bool, StoreError> {
+        let (description, mut crc, mut bytes) = (&self.description, crc32fast::Hasher::new(), Vec::new());
+        for position in (0..description.bytes).step_by(CHUNK_BYTES as usize) {
+            self.read(position, CHUNK_BYTES.min(description.bytes - position) as usize, &mut bytes)?;
+            crc.update(&bytes);
+        }
+        Ok(crc.finalize() == description.crc)
     }
 
     /// At most `max_count` entries of a run, from a queue offset in it.

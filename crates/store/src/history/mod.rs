@@ -4,7 +4,7 @@ mod archiving;
 mod expiry;
 mod read;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,6 +79,8 @@ pub(crate) struct History {
     pub(crate) rules: RwLock<Option<RuleSource>>,
     /// Counts that the store's owner has not taken yet.
     pub(crate) removals: Mutex<BTreeMap<(String, RemovalCause), i64>>,
+    /// The topics with objects that no manifest listed at the start.
+    pub(crate) rescued: BTreeSet<String>,
 }
 
 #[derive(Debug, Default)]
@@ -108,9 +110,9 @@ impl History {
         strays: &mut Vec<PathBuf>,
     ) -> Result<Self, StoreError> {
         let cutoffs = Arc::new(Cutoffs::load(Arc::clone(fs), root, log.end() as i64)?);
-        let (archive, mut findings) = Archive::load(fs, root)?;
-        let (state, rules, removals) = Default::default();
-        let history = Self { log, queues, deleted_topics, archive, cutoffs, state, rules, removals };
+        let (archive, mut findings) = Archive::load(fs, root, &log)?;
+        let (state, rules, removals, rescued) = Default::default();
+        let mut history = Self { log, queues, deleted_topics, archive, cutoffs, state, rules, removals, rescued };
         strays.append(&mut findings.strays);
         for description in findings.missing.iter().filter(|description| !history.is_obsolete(description)) {
             let count = description.runs.iter().map(|run| i64::from(run.count)).sum();
@@ -122,6 +124,8 @@ impl History {
                 strays.append(&mut history.archive.detach(&topic)?);
             }
         }
+        findings.rescued.retain(|it| history.archive.catalog().object(&it.topic, it.log_file).is_some());
+        history.rescued = findings.rescued.into_iter().map(|description| description.topic).collect();
         history.refresh_all()?;
         Ok(history)
     }

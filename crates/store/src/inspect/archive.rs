@@ -1,7 +1,7 @@
 //! Checks the archive of a stopped store, and restores its manifests.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use rocketmq_codec::message::decode_record;
@@ -12,16 +12,10 @@ use crate::StoreError;
 use crate::archive::{Folder, Listed, Name, Object, is_intact};
 use crate::directory::io_at;
 
-const CHUNK_BYTES: u64 = 1024 * 1024;
 const CHUNK_ENTRIES: usize = 1024;
 
-/// Checks every manifest, and every byte and record of the objects that they list. Returns the number of intact records and the
-/// foreign files.
-pub(super) fn verify_archive(
-    fs: &Arc<dyn Fs>,
-    root: &Path,
-    mut report: impl FnMut(Fault),
-) -> Result<(u64, Vec<PathBuf>), StoreError> {
+/// Checks every manifest, and every byte and record of the objects that they list. Returns the number of intact records.
+pub(super) fn verify_archive(fs: &Arc<dyn Fs>, root: &Path, mut report: impl FnMut(Fault)) -> Result<u64, StoreError> {
     let folder = Folder::of(fs, root);
     let (listing, mut records) = (folder.list()?, 0);
     let mut fault = |file: &Path, offset, what: String| report(Fault { file: file.to_owned(), offset, what });
@@ -46,7 +40,7 @@ pub(super) fn verify_archive(
             records += verify_object(&object, |offset, what| fault(&object.path, offset, what))?;
         }
     }
-    Ok((records, listing.strays))
+    Ok(records)
 }
 
 fn verify_object(object: &Object, mut fault: impl FnMut(u64, String)) -> Result<u64, StoreError> {
@@ -68,12 +62,7 @@ fn verify_object(object: &Object, mut fault: impl FnMut(u64, String)) -> Result<
             }
         }
     }
-    let mut crc = crc32fast::Hasher::new();
-    for position in (0..description.bytes).step_by(CHUNK_BYTES as usize) {
-        object.read(position, CHUNK_BYTES.min(description.bytes - position) as usize, &mut bytes)?;
-        crc.update(&bytes);
-    }
-    if crc.finalize() != description.crc && !has_faults {
+    if !has_faults && !object.has_its_crc()? {
         fault(0, format!("its index is damaged, so reads may miss messages of topic {}", description.topic));
     }
     Ok(intact)

@@ -11,8 +11,10 @@ use rocketmq_log::{ListedFiles, LogError, LogReader, Segments, with_causes};
 use super::archive::verify_archive;
 use super::queue_units::QueueUnits;
 use super::walk::{WalkEvent, walk};
+use crate::archive::Archive;
 use crate::batch::has_queue_offset;
 use crate::checkpoint::Checkpoint;
+use crate::cutoffs::Cutoffs;
 use crate::deletion::DeletedTopics;
 use crate::directory::{check_stopped, subdirectories, was_clean};
 use crate::index::{CheckContext, IndexCheck, IndexFault};
@@ -90,9 +92,7 @@ pub fn verify(
     let recovered = verifier.recover();
     verifier.run(progress)?;
     let archive = verify_archive(fs, &config.root, |Fault { file, offset, what }| verifier.fault(file, offset, what));
-    let (archived_records, mut strays) = archive?;
-    verifier.report.archived_records = archived_records;
-    verifier.report.strays.append(&mut strays);
+    verifier.report.archived_records = archive?;
     if let Err(error) = recovered {
         verifier.refused(&error);
     }
@@ -196,8 +196,11 @@ impl<'a> Verifier<'a> {
         let overlay: Arc<dyn Fs> = Arc::new(OverlayFs::new(Arc::clone(self.fs)));
         let mut config = self.config.clone();
         config.check()?;
-        Parts::recover(&config, &overlay, &SystemClock::new(), self.report.was_clean)?;
-        self.recovered = Some(overlay).filter(|_| !self.report.was_clean);
+        let parts = Parts::recover(&config, &overlay, &SystemClock::new(), self.report.was_clean)?;
+        self.recovered = Some(Arc::clone(&overlay)).filter(|_| !self.report.was_clean);
+        let log = parts.log.reader();
+        self.report.strays.append(&mut Archive::load(&overlay, &config.root, log)?.1.strays);
+        Cutoffs::load(overlay, &config.root, log.end() as i64)?;
         Ok(())
     }
 

@@ -86,6 +86,11 @@ impl MessageStore {
         self.history.cutoffs.fallback.as_deref()
     }
 
+    /// The topics with archived messages that no manifest listed when this store was opened. They are served.
+    pub fn rescued_topics(&self) -> impl Iterator<Item = &str> {
+        self.history.rescued.iter().map(String::as_str)
+    }
+
     /// How many messages of which topic were removed before their own retention had ended, since the last call.
     pub fn take_removals(&self) -> BTreeMap<(String, RemovalCause), i64> {
         std::mem::take(&mut self.history.removals.lock())

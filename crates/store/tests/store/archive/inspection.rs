@@ -97,3 +97,51 @@ fn the_messages_of_a_missing_object_are_reported() {
     let lost = 20 - world.numbers().len() as i64;
     assert_eq!(world.store().take_removals(), [(("Audit".to_owned(), RemovalCause::FileMissing), lost)].into());
 }
+
+#[test]
+fn a_missing_manifest_is_written_again_from_its_objects() {
+    let (fs, _, manifest) = closed();
+    fs.remove_file(&manifest).unwrap();
+    let world = World::open(&fs);
+    world.clean();
+    assert_eq!(world.numbers(), range(0..20));
+    assert_eq!(Vec::from_iter(world.store().rescued_topics()), ["Audit"]);
+    assert!(fs.exists(&manifest).unwrap());
+}
+
+#[test]
+fn a_damaged_object_without_its_manifest_is_kept_and_reported() {
+    let (fs, object, manifest) = closed();
+    fs.remove_file(&manifest).unwrap();
+    fs.corrupt(&object, 20, 1).unwrap();
+    assert_eq!(verified(&fs).strays, [&*object]);
+    let world = World::open(&fs);
+    world.clean();
+    assert_eq!(world.store().stray_files(), [&*object]);
+    assert!(fs.exists(&object).unwrap());
+}
+
+#[test]
+fn an_object_that_a_purge_left_behind_brings_no_message_back() {
+    let (world, positions) = archived();
+    world.fs.inject(failing(Operation::Remove, 5));
+    world.store().purge("Audit", positions[19]).unwrap();
+    world.store().close().unwrap();
+    let fs = world.fs.fork();
+    for manifest in world.files().iter().filter(|name| name.ends_with(".manifest")) {
+        fs.remove_file(&Path::new("/store/archive").join(manifest)).unwrap();
+    }
+    assert!(world.files().iter().any(|name| name.ends_with(".records")));
+    assert_eq!(World::open(&fs).numbers(), range(19..20));
+}
+
+#[test]
+fn verify_reports_cutoffs_that_would_stop_the_start() {
+    let (fs, ..) = closed();
+    fs.create_dir_all_durably(Path::new("/store/config")).unwrap();
+    for name in ["/store/config/topicCutoffs.json", "/store/config/topicCutoffs.json.bak"] {
+        fs.open(Path::new(name), rocketmq_env::OpenMode::CreateTruncate).unwrap().write_all_at(b"{\"topic", 0).unwrap();
+    }
+    assert!(verified(&fs).faults[0].what.contains("topicCutoffs.json"));
+    assert!(Lockstep::open(config(), &fs, START_MS).is_err());
+}
