@@ -72,7 +72,7 @@ async function* stored(store: MessageStore, { topic, from, to }: Scope): AsyncGe
       if (position >= first) yield message
     }
   }
-  yield* store.log({ from, to })
+  yield* store.log({ from: first > logStart ? from : undefined, to })
 }
 
 /** The matches in the index, then every message that is not indexed yet. */

@@ -273,7 +273,7 @@ impl Drop for MessageStore {
 /// The parts of a store that recovery makes consistent.
 #[derive(Debug)]
 pub(crate) struct Parts {
-    log: Appender,
+    pub(crate) log: Appender,
     queues: Arc<Queues>,
     deleted_topics: Arc<DeletedTopics>,
     checkpoint: Checkpoint,
