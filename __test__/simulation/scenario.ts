@@ -62,6 +62,7 @@ export async function run(scenario: Scenario, patienceMs = PATIENCE_MS): Promise
     await finish(world)
     return outcome
   } catch (error) {
+    world.trace.log(String(error))
     return { ...outcome, error: error as Error }
   } finally {
     world.trace.log('end of the run')

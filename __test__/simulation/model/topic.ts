@@ -44,6 +44,8 @@ export class QueueLog {
 export class Topic {
   /** How many entries expired before the audit could read them. */
   unread = 0
+  /** Each replica applies retention itself, so another master may have these again, behind a group that has passed them. */
+  readonly onceExpired = new Set<SentMessage>()
   readonly retention: Retention
   readonly #queues: QueueLog[] = []
 

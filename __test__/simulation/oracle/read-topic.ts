@@ -28,6 +28,7 @@ function expire(world: World, topic: Topic, log: QueueLog, entries: Entry[], rea
       throw new Violation('stored', `${entry.message} left ${log} before it expired`)
     }
     world.trace.count('expired', `${entry.message.id} in ${log}`)
+    topic.onceExpired.add(entry.message)
     for (const reader of readers) reader.expire(log, entry)
   }
 }

@@ -66,7 +66,9 @@ export async function drainWorker(world: World): Promise<void> {
   await wait.until('delivered', SECOND, async () => {
     for (const job of await worker.receive(32, 30 * SECOND)) await worker.ack(job)
     await audit(world)
-    const live = [...model.topics.values()].flatMap(topic => topic.queues.flatMap(queue => queue.live))
+    const live = [...model.topics.values()].flatMap(({ queues, onceExpired }) =>
+      queues.flatMap(queue => queue.live).filter(({ message }) => !onceExpired.has(message))
+    )
     const missing = live.find(
       ({ message }) => !worker.acked.has(message) && !model.lostRetries.get(WORKERS)?.has(message)
     )
