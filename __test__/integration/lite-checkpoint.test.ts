@@ -1,6 +1,6 @@
 /** The offsets of lite groups outlive their records in the log, so their checkpoint has a second copy. */
 import assert from 'node:assert/strict'
-import { readFileSync, rmSync, statSync, truncateSync } from 'node:fs'
+import { readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { Admin, LiteTopicConsumer, type Server, VirtualClock, startServer } from '../../ts/index.js'
@@ -27,33 +27,40 @@ async function consumeUpTo(server: Server, body: string): Promise<string[]> {
 }
 
 const DAMAGE = {
+  altered: (path: string) => writeFileSync(path, readFileSync(path, 'utf8').replace('["session",1]', '["session",0]')),
   missing: (path: string) => rmSync(path),
   cut: (path: string) => truncateSync(path, statSync(path).size >> 1)
+}
+
+/** A stopped broker whose log no longer has the record of its group's offset. */
+async function setUp(dataDir: string) {
+  const file = join(dataDir, 'config', 'liteTopics.jsonl')
+  const [clock, events] = [new VirtualClock(), [] as string[]]
+  const start = () => startServer({ dataDir, clock, config: SHORT_LOG, onEvent: line => events.push(line) })
+  {
+    await using server = await start()
+    await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
+    await admin.start()
+    await admin.topics.create('Chats', { attributes: { 'message.type': 'LITE' }, retentionMs: DAY_MS })
+    await consumeUpTo(server, 'old')
+  }
+  const outdated = readFileSync(file)
+  {
+    await using server = await start()
+    await using producer = await startProducer(server)
+    await fillLogFile(producer)
+    await until(
+      'the log has lost its start',
+      () => (clock.advance('10s'), Number(filesIn(dataDir, 'commitlog')[0]) > 0)
+    )
+  }
+  return { file, outdated, start, events }
 }
 
 for (const [kind, damage] of Object.entries(DAMAGE)) {
   it(`a lite group keeps its offsets when either copy of the checkpoint is ${kind}`, async () => {
     using directory = new TemporaryDirectory()
-    const [clock, events] = [new VirtualClock(), [] as string[]]
-    const start = () =>
-      startServer({ dataDir: directory.path, clock, config: SHORT_LOG, onEvent: line => events.push(line) })
-    {
-      await using server = await start()
-      await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
-      await admin.start()
-      await admin.topics.create('Chats', { attributes: { 'message.type': 'LITE' }, retentionMs: DAY_MS })
-      await consumeUpTo(server, 'old')
-    }
-    {
-      await using server = await start()
-      await using producer = await startProducer(server)
-      await fillLogFile(producer)
-      await until(
-        'the log has lost its start',
-        () => (clock.advance('10s'), Number(filesIn(directory.path, 'commitlog')[0]) > 0)
-      )
-    }
-    const file = join(directory.path, 'config', 'liteTopics.jsonl')
+    const { file, start, events } = await setUp(directory.path)
     damage(`${file}.bak`)
     await (await start()).shutdown()
     assert.equal(readFileSync(`${file}.bak`, 'utf8'), readFileSync(file, 'utf8'))
@@ -64,3 +71,13 @@ for (const [kind, damage] of Object.entries(DAMAGE)) {
     assert.match(events.join('\n'), /liteTopics\.jsonl.*\.bak/)
   })
 }
+
+it('a backup that is older than the log is not used', async () => {
+  using directory = new TemporaryDirectory()
+  const { file, outdated, start, events } = await setUp(directory.path)
+  writeFileSync(`${file}.bak`, outdated)
+  DAMAGE.cut(file)
+  await using server = await start()
+  assert.deepEqual(await consumeUpTo(server, 'new'), ['old', 'new'])
+  assert.match(events.join('\n'), /\.bak is older than the commit log.*may get old messages again/)
+})

@@ -27,6 +27,7 @@ use crate::StoreError;
 use crate::directory::io_at;
 use crate::error::ignore_disk_full;
 use crate::index::IndexKey;
+use crate::queues::Queues;
 use crate::record::begins_at;
 use catalog::Catalog;
 pub(crate) use copy::{LogFileCopy, Portion};
@@ -69,11 +70,20 @@ pub(crate) struct Findings {
     pub(crate) missing: Vec<Description>,
     /// Objects that are in the catalog although no manifest listed them.
     pub(crate) rescued: Vec<Description>,
+    /// Unlisted objects that do not fit their queues, such as those of a deleted topic.
+    pub(crate) foreign: Vec<(PathBuf, Listed)>,
+    /// Unlisted objects that fail their checksum.
+    pub(crate) damaged: Vec<PathBuf>,
 }
 
 impl Archive {
     /// Reads the manifests, and writes nothing.
-    pub(crate) fn load(fs: &Arc<dyn Fs>, root: &Path, log: &LogReader) -> Result<(Self, Findings), StoreError> {
+    pub(crate) fn load(
+        fs: &Arc<dyn Fs>,
+        root: &Path,
+        log: &LogReader,
+        queues: &Queues,
+    ) -> Result<(Self, Findings), StoreError> {
         let folder = Folder::of(fs, root);
         let mut listing = folder.list()?;
         let numbers = listing.names.iter().map(|name| if let Name::Object { number, .. } = name { *number } else { 0 });
@@ -103,7 +113,7 @@ impl Archive {
         }
         // A new replica gets all objects from its master.
         if !listing.is_incomplete {
-            archive.rescue(&mut listing.names, log, &mut findings)?;
+            archive.rescue(&mut listing.names, log, queues, &mut findings)?;
         }
         archive.backlog.lock().garbage = listing.names.iter().map(|name| (archive.folder.path(*name), None)).collect();
         archive.has_objects.store(archive.catalog().bytes > 0, Ordering::Release);

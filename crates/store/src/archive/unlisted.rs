@@ -5,15 +5,18 @@ use std::collections::BTreeSet;
 
 use rocketmq_log::LogReader;
 
-use super::{Archive, Findings, Listed, Name};
+use super::{Archive, Description, Findings, Listed, Name};
 use crate::StoreError;
+use crate::queues::Queues;
 
 impl Archive {
-    /// Takes those out of `names` whose records may be nowhere else: the intact ones into the catalog, the others into `findings`.
+    /// Takes those out of `names` whose records may be nowhere else: those that are intact and fit their queues into
+    /// the catalog, the others into `findings`.
     pub(super) fn rescue(
         &self,
         names: &mut BTreeSet<Name>,
         log: &LogReader,
+        queues: &Queues,
         findings: &mut Findings,
     ) -> Result<(), StoreError> {
         // Of two objects of a topic, the later one has replaced the other.
@@ -28,6 +31,10 @@ impl Archive {
             }
             names.remove(&name);
             match description.map(|description| self.open(Listed { number, description })).transpose()? {
+                Some(object) if !self.fits(&object.description, queues)? => {
+                    let listed = Listed { number, description: object.description.clone() };
+                    findings.foreign.push((object.path.clone(), listed));
+                }
                 Some(object) if object.has_its_crc()? => {
                     // A process that was killed may have left it only in the page cache.
                     self.folder.sync_file(name)?;
@@ -35,9 +42,26 @@ impl Archive {
                     findings.rescued.push(object.description.clone());
                     self.catalog.write().insert(object);
                 }
-                _ => findings.strays.push(self.folder.path(name)),
+                _ => findings.damaged.push(self.folder.path(name)),
             }
         }
         Ok(())
+    }
+
+    /// Whether its queues have had its offsets, and have no other messages there.
+    fn fits(&self, Description { topic, runs, .. }: &Description, queues: &Queues) -> Result<bool, StoreError> {
+        for run in runs {
+            let Some(queue) = queues.find(topic, run.queue_id) else { return Ok(false) };
+            let next = self.catalog().find(topic, run.queue_id, run.first_offset, |_| true);
+            if queue.max_offset() < run.end_offset()
+                || next.is_some_and(|(_, listed)| listed.first_offset < run.end_offset())
+                || queue
+                    .unit_at(run.end_offset() - 1)?
+                    .is_some_and(|unit| unit.physical_offset > run.last.physical_offset)
+            {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 }

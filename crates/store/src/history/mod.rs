@@ -110,10 +110,17 @@ impl History {
         strays: &mut Vec<PathBuf>,
     ) -> Result<Self, StoreError> {
         let cutoffs = Arc::new(Cutoffs::load(Arc::clone(fs), root, log.end() as i64)?);
-        let (archive, mut findings) = Archive::load(fs, root, &log)?;
+        let (archive, mut findings) = Archive::load(fs, root, &log, &queues)?;
         let (state, rules, removals, rescued) = Default::default();
         let mut history = Self { log, queues, deleted_topics, archive, cutoffs, state, rules, removals, rescued };
         strays.append(&mut findings.strays);
+        strays.append(&mut findings.damaged);
+        for (path, Listed { number, description }) in findings.foreign {
+            match history.is_obsolete(&description) {
+                true => history.archive.discard(description.log_file, number),
+                false => strays.push(path),
+            }
+        }
         for description in findings.missing.iter().filter(|description| !history.is_obsolete(description)) {
             let count = description.runs.iter().map(|run| i64::from(run.count)).sum();
             history.note_removal(&description.topic, RemovalCause::FileMissing, count);

@@ -1,6 +1,6 @@
 //! Checks the archive of a stopped store, and restores its manifests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -68,12 +68,16 @@ fn verify_object(object: &Object, mut fault: impl FnMut(u64, String)) -> Result<
     Ok(intact)
 }
 
-/// Writes each damaged manifest again, from the descriptions in its objects.
-pub(super) fn restore_manifests(fs: &Arc<dyn Fs>, root: &Path) -> Result<(), StoreError> {
+/// Writes each damaged manifest again, and each missing one of a deleted log file, from the descriptions in its objects.
+pub(super) fn restore_manifests(fs: &Arc<dyn Fs>, root: &Path, log_start: i64) -> Result<(), StoreError> {
     let folder = Folder::of(fs, root);
     let listing = folder.list()?;
-    for log_file in listing.manifests() {
-        if folder.manifest(log_file)?.is_some() {
+    let deleted = listing.names.iter().filter_map(|name| match *name {
+        Name::Object { log_file, .. } if log_file < log_start => Some(log_file),
+        _ => None,
+    });
+    for log_file in deleted.chain(listing.manifests()).collect::<BTreeSet<_>>() {
+        if listing.names.contains(&Name::Manifest { log_file }) && folder.manifest(log_file)?.is_some() {
             continue;
         }
         // Of two objects of a topic, the later one has replaced the other.

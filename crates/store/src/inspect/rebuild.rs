@@ -37,11 +37,15 @@ pub fn rebuild(
     let root = config.root.as_path();
     let deleted_topics = DeletedTopics::load(Arc::clone(fs), root)?;
     let mut topics: HashMap<String, OfTopic> = HashMap::new();
-    let report = verify_log(config, fs, progress, |record| match topics.get_mut(&*record.topic) {
-        // The deletion was recorded by this implementation.
-        _ if deleted_topics.covers(&record.topic, record.physical_offset) => {}
-        Some(topic) => topic.see(record),
-        None => topics.entry(record.topic.to_string()).or_default().see(record),
+    let mut log_start = i64::MAX;
+    let report = verify_log(config, fs, progress, |record| {
+        log_start = log_start.min(record.physical_offset);
+        match topics.get_mut(&*record.topic) {
+            // The deletion was recorded by this implementation.
+            _ if deleted_topics.covers(&record.topic, record.physical_offset) => {}
+            Some(topic) => topic.see(record),
+            None => topics.entry(record.topic.to_string()).or_default().see(record),
+        }
     })?;
     if let Some(fault) = report.faults.first() {
         let (count, file, offset) = (report.fault_count, fault.file.clone(), fault.offset);
@@ -58,7 +62,7 @@ pub fn rebuild(
     checkpoint.forget_queues()?;
     checkpoint.index_flushed(0)?;
     checkpoint.sync()?;
-    restore_manifests(fs, root)?;
+    restore_manifests(fs, root, log_start)?;
     let directories = TopicDirectories::load(Arc::clone(fs), root, &mut Vec::new())?;
     for (topic, of_topic) in &topics {
         if of_topic.recreated_at > 0 {

@@ -199,7 +199,14 @@ impl<'a> Verifier<'a> {
         let parts = Parts::recover(&config, &overlay, &SystemClock::new(), self.report.was_clean)?;
         self.recovered = Some(Arc::clone(&overlay)).filter(|_| !self.report.was_clean);
         let log = parts.log.reader();
-        self.report.strays.append(&mut Archive::load(&overlay, &config.root, log)?.1.strays);
+        let (_, findings) = Archive::load(&overlay, &config.root, log, &parts.queues)?;
+        self.report
+            .strays
+            .extend(findings.strays.into_iter().chain(findings.foreign.into_iter().map(|(path, _)| path)));
+        for file in findings.damaged {
+            let what = "the file is damaged or incomplete, and in no manifest; restore both, or run `store rebuild` to use what is intact";
+            self.fault(file, 0, what.to_owned());
+        }
         Cutoffs::load(overlay, &config.root, log.end() as i64)?;
         Ok(())
     }

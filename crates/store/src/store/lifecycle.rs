@@ -274,7 +274,7 @@ impl Drop for MessageStore {
 #[derive(Debug)]
 pub(crate) struct Parts {
     pub(crate) log: Appender,
-    queues: Arc<Queues>,
+    pub(crate) queues: Arc<Queues>,
     deleted_topics: Arc<DeletedTopics>,
     checkpoint: Checkpoint,
     recovered: Recovered,

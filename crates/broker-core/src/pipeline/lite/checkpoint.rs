@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use rocketmq_store::MessageStore;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
+use twox_hash::XxHash32;
 
 use super::entry::Entry;
 use super::state::{Parent, State};
@@ -20,10 +21,21 @@ const STEP: usize = 1_024;
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 enum Line {
-    Start { position: i64, is_foreign: bool },
-    Topics { parent: SmolStr, spans: Vec<(SmolStr, Span)> },
+    Start {
+        position: i64,
+        is_foreign: bool,
+    },
+    Topics {
+        parent: SmolStr,
+        spans: Vec<(SmolStr, Span)>,
+    },
     Entry(Entry),
-    End { position: i64, confirmed: i64 },
+    /// The checksum covers the other lines. Format version 4 has none.
+    End {
+        position: i64,
+        confirmed: i64,
+        checksum: Option<u32>,
+    },
 }
 
 /// The part of the log that a checkpoint stands for.
@@ -41,8 +53,8 @@ pub(super) fn write(
     confirmed: i64,
     out: &mut impl Write,
 ) -> io::Result<Reach> {
-    let mut put =
-        |line: Line| serde_json::to_writer(&mut *out, &line).map_err(io::Error::from).and(out.write_all(b"\n"));
+    let mut checksum = 0;
+    let mut put = |line: Line| put_line(out, &line).map(|bytes| checksum = XxHash32::oneshot(checksum, &bytes));
     let position = |state: &State| state.applied.unwrap_or_else(|| store.max_physical_offset());
     let (from, is_foreign, parents) = {
         let state = state.lock();
@@ -59,8 +71,14 @@ pub(super) fn write(
         }
     }
     let to = position(&state.lock());
-    put(Line::End { position: to, confirmed })?;
+    put_line(out, &Line::End { position: to, confirmed, checksum: Some(checksum) })?;
     Ok(Reach { from, to, confirmed })
+}
+
+fn put_line(out: &mut impl Write, line: &Line) -> io::Result<Vec<u8>> {
+    let bytes = serde_json::to_vec(line)?;
+    out.write_all(&bytes)?;
+    out.write_all(b"\n").map(|()| bytes)
 }
 
 fn subscriptions(name: &SmolStr, parent: &Parent) -> Vec<Line> {
@@ -92,9 +110,10 @@ fn topics(name: &SmolStr, parent: &Parent, end: &mut usize) -> Vec<Line> {
 }
 
 pub(super) fn read(text: impl BufRead) -> io::Result<(State, Reach)> {
-    let mut state = State::default();
+    let (mut state, mut actual) = (State::default(), 0);
     for line in text.split(b'\n') {
-        match (serde_json::from_slice(&line?)?, state.applied) {
+        let line = line?;
+        match (serde_json::from_slice(&line)?, state.applied) {
             (Line::Start { position, is_foreign }, _) => {
                 (state.applied, state.is_foreign) = (Some(position), is_foreign)
             }
@@ -104,8 +123,14 @@ pub(super) fn read(text: impl BufRead) -> io::Result<(State, Reach)> {
                 spans.into_iter().for_each(|(name, span)| parent.insert(&name, span));
             }
             (Line::Entry(entry), _) => state.apply(&entry),
-            (Line::End { position: to, confirmed }, Some(from)) => return Ok((state, Reach { from, to, confirmed })),
+            (Line::End { checksum: Some(checksum), .. }, _) if checksum != actual => {
+                return Err(io::Error::other("it fails its checksum"));
+            }
+            (Line::End { position: to, confirmed, .. }, Some(from)) => {
+                return Ok((state, Reach { from, to, confirmed }));
+            }
         }
+        actual = XxHash32::oneshot(actual, &line);
     }
     Err(io::Error::other("it is incomplete"))
 }

@@ -40,14 +40,19 @@ impl CheckpointFile {
     }
 
     /// `None` if there is neither file. Writes nothing.
-    pub(super) fn load(&mut self) -> io::Result<Option<State>> {
+    pub(super) fn load(&mut self, store: &MessageStore) -> io::Result<Option<State>> {
         let loaded = self.load_from(self.path.clone());
         if let Ok(Some(_)) = loaded {
             self.lacks_copy = !matches!(self.are_equal(), Ok(true));
             return loaded;
         }
         let Some(state) = self.load_from(self.backup.clone())? else { return loaded };
-        self.fallback = Some(loaded.err().map_or_else(|| "it is missing".to_owned(), |error| error.to_string()));
+        let cause = loaded.err().map_or_else(|| "it is missing".to_owned(), |error| error.to_string());
+        // A release that keeps no backup may have used the directory since.
+        if self.reach.take_if(|reach| reach.from < store.min_physical_offset()).is_some() {
+            return Err(io::Error::other(format!("{cause}, and its .bak is older than the commit log")));
+        }
+        self.fallback = Some(cause);
         self.lacks_copy = true;
         Ok(Some(state))
     }

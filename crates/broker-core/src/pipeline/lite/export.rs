@@ -19,7 +19,7 @@ pub(crate) fn write_queues(
     store: &MessageStore,
     progress: impl Fn(u64, u64),
 ) -> Result<(usize, Offsets), Box<dyn Error>> {
-    let loaded = CheckpointFile::new(fs, &store.config().root).load();
+    let loaded = CheckpointFile::new(fs, &store.config().root).load(store);
     let remedy = "start this broker on the directory and stop it, then try again";
     let mut state = loaded
         .map_err(|error| format!("{FILE}: {error}; {remedy}"))?

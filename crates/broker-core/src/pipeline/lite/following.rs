@@ -71,7 +71,7 @@ impl Lite {
     ) -> Result<Arc<Self>, StoreError> {
         let mut file = CheckpointFile::new(fs, &meta.config().store.root);
         let repaired = |cause| meta.config().events.emit(BrokerEvent::Repaired { files: FILE, cause });
-        let loaded = file.load().unwrap_or_else(|error| {
+        let loaded = file.load(&store).unwrap_or_else(|error| {
             repaired(format!(
                 "{error}; lite topics are read from the log again, and groups may get old messages again"
             ));

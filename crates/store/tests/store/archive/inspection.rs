@@ -114,11 +114,12 @@ fn a_damaged_object_without_its_manifest_is_kept_and_reported() {
     let (fs, object, manifest) = closed();
     fs.remove_file(&manifest).unwrap();
     fs.corrupt(&object, 20, 1).unwrap();
-    assert_eq!(verified(&fs).strays, [&*object]);
+    assert_eq!(verified(&fs).faults[0].file, object);
     let world = World::open(&fs);
     world.clean();
     assert_eq!(world.store().stray_files(), [&*object]);
-    assert!(fs.exists(&object).unwrap());
+    world.store().close().unwrap();
+    assert_eq!(rebuilt(&fs).numbers(), range(1..20));
 }
 
 #[test]
@@ -128,6 +129,7 @@ fn an_object_that_a_purge_left_behind_brings_no_message_back() {
     world.store().purge("Audit", positions[19]).unwrap();
     world.store().close().unwrap();
     let fs = world.fs.fork();
+    fs.heal();
     for manifest in world.files().iter().filter(|name| name.ends_with(".manifest")) {
         fs.remove_file(&Path::new("/store/archive").join(manifest)).unwrap();
     }
@@ -144,4 +146,22 @@ fn verify_reports_cutoffs_that_would_stop_the_start() {
     }
     assert!(verified(&fs).faults[0].what.contains("topicCutoffs.json"));
     assert!(Lockstep::open(config(), &fs, START_MS).is_err());
+}
+
+#[test]
+fn an_unlisted_object_that_no_queue_accounts_for_is_kept_but_not_served() {
+    let (source, object, _) = closed();
+    let fs = FaultFs::new();
+    let world = World::open(&fs);
+    for _ in 0..20 {
+        put(world.store(), "Plain", 0, &[b'x'; 1000]).unwrap();
+    }
+    world.clean();
+    world.store().close().unwrap();
+    fs.create_dir_all_durably(object.parent().unwrap()).unwrap();
+    let bytes = source.read(&object, 1 << 20).unwrap();
+    fs.open(&object, rocketmq_env::OpenMode::CreateNew).unwrap().write_all_at(&bytes, 0).unwrap();
+    let world = World::open(&fs);
+    assert_eq!(world.store().archived_bytes("Audit"), 0);
+    assert_eq!(world.store().stray_files(), [&*object]);
 }
