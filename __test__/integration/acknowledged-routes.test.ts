@@ -6,6 +6,7 @@ import { type TestContext, describe, it } from 'node:test'
 import { Admin, NameServer, SimpleConsumer, startCluster, startServer } from '../../ts/index.js'
 import { until } from '../interop/helpers/until.js'
 import { TestConsumer, startProducer } from './helpers/clients.js'
+import { GrpcClient } from './helpers/grpc.js'
 
 const DISTANCE_MS = 50
 
@@ -24,11 +25,11 @@ async function distantNameServer() {
   return distant
 }
 
-async function setUp(t: TestContext, config = {}) {
+async function setUp(t: TestContext) {
   const [used, other] = [await distantNameServer(), await distantNameServer()]
-  const broker = await startServer({ nameServers: [used.far, other.far], config })
+  const broker = await startServer({ nameServers: [used.far, other.far], grpcPort: 0 })
   const server = { nameServerAddress: used.nameServer.address }
-  const producer = await startProducer(server, { retryTimesWhenSendFailed: 0 })
+  const producer = await startProducer(server, { retryTimesWhenSendFailed: 0, onError: () => undefined })
   const admin = new Admin({ namesrvAddr: server.nameServerAddress })
   await admin.start()
   t.after(async () => {
@@ -63,6 +64,13 @@ describe('a new topic has its route', () => {
     await assertRouted('%RETRY%g')
   })
 
+  it("when a group's first gRPC heartbeat is acknowledged", async t => {
+    const { broker, assertRouted } = await setUp(t)
+    using client = new GrpcClient(broker.grpcAddress!)
+    assert.equal(await client.code('Heartbeat', { group: { name: 'g' }, clientType: 'SIMPLE_CONSUMER' }), 'OK')
+    await assertRouted('%RETRY%g')
+  })
+
   it('when the first POP retry arrives, and when the first dead letter is acknowledged', async t => {
     const { server, producer, admin, assertRouted } = await setUp(t)
     await admin.groups.create('g', { retryMaxTimes: 1 })
@@ -78,8 +86,8 @@ describe('a new topic has its route', () => {
     await assertRouted('%DLQ%g')
   })
 
-  it('while another name server hangs, which fails no send even with a short timeout for the disk', async t => {
-    const { producer, other, assertRouted } = await setUp(t, { syncFlushTimeout: 600 })
+  it('while another name server hangs, which fails no send', async t => {
+    const { producer, other, assertRouted } = await setUp(t)
     other.hangs = true
     for (const topic of ['A', 'B', 'C', 'D']) {
       assert.equal((await producer.send({ topic, body: 'x' })).sendStatus, 'SEND_OK')

@@ -7,7 +7,7 @@ import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
-import { MessageStore, NameServer, type ServerOptions, startServer } from '../../ts/index.js'
+import { MessageStore, NameServer, type ServerOptions, startCluster, startServer } from '../../ts/index.js'
 import { compressAsync } from '../../ts/native.js'
 import { RemotingClient } from '../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
@@ -19,10 +19,11 @@ import { TestConsumer, startProducer } from './helpers/clients.js'
 import { FakeCluster, FakeServer, reply } from './helpers/fake-server.js'
 import { GrpcClient, message } from './helpers/grpc.js'
 
-const ADDON = join(repositoryRoot, 'native.js')
+const ADDON = join(repositoryRoot, 'loader', 'binding.js')
 const REQUIRE_ADDON = `require(${JSON.stringify(ADDON)})`
 const { injectPanic } = createRequire(ADDON)(ADDON) as { injectPanic?: (place: string) => void }
-const skip = injectPanic === undefined && 'the optimized addon has no hook to inject panics'
+const skip =
+  injectPanic === undefined && !process.env['ROCKETMQ_TEST_ADDON'] && 'the optimized addon has no hook to inject panics'
 const PATIENT = { timeoutMs: 60_000 }
 
 const root = mkdtempSync(join(tmpdir(), 'rocketmq-panics-'))
@@ -211,6 +212,15 @@ describe('a panic in a server', { skip }, () => {
       assert.match(run.stderr, /^rocketmq-native: .*injected at accept$/m)
     })
   }
+})
+
+it('a node that a panic has stopped leaves its cluster until it is restarted', { skip }, async () => {
+  await using cluster = await startCluster({ onEvent: () => undefined })
+  inject('rocketmq-store')
+  const node = await until('one has stopped', () => cluster.nodes.find(({ isRunning }) => !isRunning))
+  await node.restart()
+  await cluster.ready()
+  assert.ok(node.isRunning)
 })
 
 describe('a panic in a message store', { skip }, () => {

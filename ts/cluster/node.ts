@@ -39,7 +39,7 @@ export class ClusterNode {
     this.#onIsolation = onIsolation
   }
 
-  /** Whether it runs. */
+  /** Whether it runs. A panic stops it too. */
   get isRunning(): boolean {
     return this.#server !== undefined
   }
@@ -58,7 +58,11 @@ export class ClusterNode {
   restart(): Promise<void> {
     return this.#inTurn(async () => {
       await this.#stop()
-      this.#server = await startServer(this.#options)
+      const server = (this.#server = await startServer(this.#options))
+      // The server has reported the reason as an event, and its shutdown only repeats it.
+      void server.panicked.then(() =>
+        this.#inTurn(async () => (this.#server === server ? this.#stop().catch(() => undefined) : undefined))
+      )
     })
   }
 

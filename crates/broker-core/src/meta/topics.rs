@@ -18,7 +18,7 @@ use super::retention::Rules;
 use super::routes::{Published, RouteUpdates};
 use super::system_topics::{auto_create_template, plain, system_topics};
 use super::topic::{Topic, TopicWait};
-use super::unpublished::{ChangeFeed, Unpublished};
+use super::unpublished::{ChangeFeed, Changes, Unpublished};
 use crate::config::BrokerConfig;
 use crate::error::BrokerError;
 use crate::persist::config_file::ConfigFile;
@@ -75,9 +75,9 @@ struct TopicsFile<'a> {
 pub struct TopicChanges {
     /// The version of the table.
     pub data_version: DataVersion,
-    /// Topics added or changed since the last call; `None` if a delta is not enough: initially, and after a deletion.
+    /// Topics added or changed since the last call; `None` if all count as changed, as they do initially.
     pub changed: Option<BTreeMap<String, TopicConfig>>,
-    /// All topics, if requested or if a delta is not enough.
+    /// All topics, if requested or if a delta is not enough, as after a deletion.
     pub all: Option<BTreeMap<String, TopicConfig>>,
 }
 
@@ -218,10 +218,11 @@ impl TopicConfigManager {
         let (changed, all, data_version) = {
             let _unchanged = self.changes.lock();
             let table = self.table.read();
-            let changed = feed.take();
+            let Changes { names: changed, has_removal } = feed.take();
             let changed =
                 changed.map(|names| names.iter().filter_map(|name| table.get(name).cloned()).collect::<Vec<_>>());
-            let all = (everything || changed.is_none()).then(|| table.values().cloned().collect::<Vec<_>>());
+            let all =
+                (everything || has_removal || changed.is_none()).then(|| table.values().cloned().collect::<Vec<_>>());
             (changed, all, self.data_version())
         };
         TopicChanges { data_version, changed: changed.as_deref().map(configs), all: all.as_deref().map(configs) }
@@ -538,7 +539,7 @@ impl TopicConfigManager {
         if let Some(removed) = removed {
             self.retention.lock().remove(topic);
             self.bytes.fetch_sub(json_bytes(&removed.config), Ordering::Relaxed);
-            self.unpublished.add_all();
+            self.unpublished.add_removal();
             self.file.changed(topic, false);
             self.journal.note(|| Key::Topic(topic.to_owned()));
             self.changed();

@@ -6,43 +6,51 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use smol_str::SmolStr;
 
-/// Topics that were added or changed; `None` if a full registration is needed.
-type Names = Option<BTreeSet<SmolStr>>;
+#[derive(Debug, Default)]
+pub(super) struct Changes {
+    /// Topics that were added or changed; `None` for all of them.
+    pub(super) names: Option<BTreeSet<SmolStr>>,
+    pub(super) has_removal: bool,
+}
 
 /// Collects the changes for one name server, until it is dropped.
 #[derive(Debug)]
-pub struct ChangeFeed(Arc<Mutex<Names>>);
+pub struct ChangeFeed(Arc<Mutex<Changes>>);
 
 impl ChangeFeed {
-    pub(super) fn take(&self) -> Names {
-        self.0.lock().replace(BTreeSet::new())
+    pub(super) fn take(&self) -> Changes {
+        std::mem::replace(&mut self.0.lock(), Changes { names: Some(BTreeSet::new()), has_removal: false })
     }
 }
 
 /// All feeds.
 #[derive(Debug, Default)]
-pub(super) struct Unpublished(Mutex<Vec<Weak<Mutex<Names>>>>);
+pub(super) struct Unpublished(Mutex<Vec<Weak<Mutex<Changes>>>>);
 
 impl Unpublished {
     pub(super) fn feed(&self) -> ChangeFeed {
-        let names = Arc::default();
-        self.0.lock().push(Arc::downgrade(&names));
-        ChangeFeed(names)
+        let changes = Arc::default();
+        self.0.lock().push(Arc::downgrade(&changes));
+        ChangeFeed(changes)
     }
 
     pub(super) fn add(&self, topic: &str) {
-        self.update(|names| {
-            if let Some(names) = names {
+        self.update(|changes| {
+            if let Some(names) = &mut changes.names {
                 names.insert(topic.into());
             }
         });
     }
 
     pub(super) fn add_all(&self) {
-        self.update(|names| *names = None);
+        self.update(|changes| changes.names = None);
     }
 
-    fn update(&self, change: impl Fn(&mut Names)) {
-        self.0.lock().retain(|feed| feed.upgrade().map(|names| change(&mut names.lock())).is_some());
+    pub(super) fn add_removal(&self) {
+        self.update(|changes| changes.has_removal = true);
+    }
+
+    fn update(&self, change: impl Fn(&mut Changes)) {
+        self.0.lock().retain(|feed| feed.upgrade().map(|changes| change(&mut changes.lock())).is_some());
     }
 }

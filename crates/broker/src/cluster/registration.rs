@@ -239,7 +239,7 @@ impl Registrar {
     ///
     /// A name server overwrites every topic in a registration with a new version, so a full registration would undo `wipeWritePerm` for all
     /// of them (`BrokerController#registerIncrementBrokerData`, `RouteInfoManager#registerBroker`). So the changed topics go first. With
-    /// `is_full` the whole table follows under the same version, which changes no known topic.
+    /// `is_full`, and after a deletion, the whole table follows under the same version, which changes no known topic.
     async fn publish(
         &self,
         address: &str,
@@ -253,7 +253,9 @@ impl Registrar {
         };
         let TopicChanges { data_version, changed, all } =
             self.meta.topics.take_changes(feed, is_full || !takes_increment);
-        if let Some(changed) = changed.filter(|changed| takes_increment && (all.is_none() || !changed.is_empty())) {
+        if let Some(changed) =
+            changed.filter(|_| takes_increment && (all.is_none() || since.as_ref() != Some(&data_version)))
+        {
             self.register(address, &self.body(&data_version, changed), false).await?;
         }
         if let Some(all) = all {

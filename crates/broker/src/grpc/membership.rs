@@ -7,7 +7,7 @@ use std::time::Duration;
 use rocketmq_auth::{Actions, Resource};
 use rocketmq_broker_core::clients::channel::ClientChannelInfo;
 use rocketmq_broker_core::metrics::tables;
-use rocketmq_broker_core::ops::heartbeat::{forget_clients, register};
+use rocketmq_broker_core::ops::heartbeat::{forget_clients, register, ticket};
 use rocketmq_codec::body::{ConsumeFromWhere, ConsumeType, ConsumerData, HeartbeatData, MessageModel, ProducerData};
 use rocketmq_codec::{VERSION, language_code};
 use rocketmq_env::sleep;
@@ -110,6 +110,8 @@ pub(super) async fn heartbeat(call: &Call, request: HeartbeatRequest) -> Outcome
     presence::announce(call, Arc::clone(&client), Some(request));
     if !is_early {
         register_client(call, &client)?;
+        let heartbeat = heartbeat_of(&client.state.lock());
+        call.grpc.acknowledged(ticket(&call.grpc.core, &heartbeat)).await?;
     }
     Ok(StatusResponse::ok())
 }

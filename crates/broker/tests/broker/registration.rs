@@ -70,7 +70,7 @@ fn a_topic_is_routed_when_its_creation_is_answered() {
     let found = route(&mut asking, "Made").expect("routed at once");
     assert_eq!((found.queue_datas[0].read_queue_nums, found.queue_datas[0].write_queue_nums), (3, 2));
     peer.send("Sent", 0, b"x", "");
-    until("the topic made by a send is routed", || route(&mut asking, "Sent").is_some());
+    assert!(route(&mut asking, "Sent").is_some());
 }
 
 /// A broker at one name server, with the topic `Made` and a connection to each.
@@ -102,16 +102,18 @@ fn create_topic(broker: &mut Peer, topic: &str, queue_nums: &str) {
 }
 
 #[test]
-fn topics_that_are_made_do_not_give_others_the_write_permission_back_that_was_wiped() {
+fn topics_that_are_made_or_deleted_do_not_give_others_the_write_permission_back_that_was_wiped() {
     let loops = EventLoops::new(1, "name-server").unwrap();
     let (_server, _broker, mut peer, mut asking) = registered_with_a_topic(&loops);
     let wiped = asking.call(request_code::WIPE_WRITE_PERM_OF_BROKER, &[("brokerName", "broker-test")], &[]);
     assert_eq!(wiped.code, response_code::SUCCESS, "{wiped:?}");
     create_topic(&mut peer, "Next", "1");
     peer.send("Sent", 0, b"x", "");
-    until("the topic made by a send is routed", || route(&mut asking, "Sent").is_some());
+    assert!(route(&mut asking, "Sent").is_some());
     peer.heartbeat("client", "CG", "Made");
-    until("the group's retry topic is routed", || route(&mut asking, "%RETRY%CG").is_some());
+    assert!(route(&mut asking, "%RETRY%CG").is_some());
+    peer.call(request_code::DELETE_TOPIC_IN_BROKER, &[("topic", "Sent")], &[]);
+    assert!(route(&mut asking, "Sent").is_none());
     assert_eq!(route(&mut asking, "Made").unwrap().queue_datas[0].perm, 4);
     assert_eq!(route(&mut asking, "Next").unwrap().queue_datas[0].perm, 6);
     create_topic(&mut peer, "Made", "3");
