@@ -38,7 +38,7 @@ const needsApache = file => /^(interop|long)\//.test(file)
 async function testRust() {
   const test = script('test:rust').concat('--', '--no-fail-fast')
   const live = files.length === 0
-  if (!(await steps.run('build the Rust tests', [...test, '--no-run'], { live, background: !live }))) return
+  if (!(await steps.run('build the Rust tests', [...test, '--no-run'], { live }))) return
   await steps.run('Rust tests', test.concat(options.name ?? []), { live, timeoutMs: TIMEOUT_MS })
 }
 

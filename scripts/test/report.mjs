@@ -36,7 +36,11 @@ export function report(results, files) {
   )
   printTimes('Slowest files', ofFiles.toSorted((a, b) => b.seconds - a.seconds).slice(0, 10))
   if (ofFiles.length > 0) printTotals(ofFiles)
-  const failed = results.filter(({ passed }) => !passed)
+  // A test can overwrite the exit code of its process.
+  const failed = results.filter(({ passed, output }) => !passed || /^\S*ℹ (fail|cancelled) [1-9]/m.test(output))
+  if (failed.length === 0 && !results.some(({ output }) => /ℹ pass [1-9]|ok\. [1-9]\d* passed/.test(output))) {
+    failed.push({ name: 'no test ran: check the names', output: '' })
+  }
   console.log(`\n${failed.length === 0 ? 'Passed' : 'FAILED'} in ${secondsSince(0)} s`)
   for (const { name, output } of failed) console.log([`  ${name}`, ...failedTests(output)].join('\n    '))
   return failed.length === 0

@@ -1,7 +1,7 @@
 /** Runs programs side by side, prints the output of each in one piece, and reports all failures at the end. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { constants, setPriority } from 'node:os'
+import { constants } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 
 const PROGRESS_MS = 30_000
@@ -29,18 +29,17 @@ export class Steps {
   }
 
   /**
-   * Resolves with whether the program succeeded. `live` prints its output as it comes, `background` leaves the CPU to the other steps,
+   * Resolves with whether the program succeeded. `live` prints its output as it comes,
    * and `shorten` picks what is printed of the output.
    */
-  async run(name, [program, ...words], { env, live, background, timeoutMs, shorten = output => output } = {}) {
+  async run(name, [program, ...words], { env, live, timeoutMs, shorten = output => output } = {}) {
     const startMs = performance.now()
-    const stream = live ? 'inherit' : 'pipe'
     const shell = process.platform === 'win32' && program === 'npm'
-    const child = spawn(program, words, { env: { ...process.env, ...env }, shell, stdio: ['ignore', stream, stream] })
-    if (background && child.pid !== undefined) setPriority(child.pid, constants.priority.PRIORITY_BELOW_NORMAL)
+    const child = spawn(program, words, { env: { ...process.env, ...env }, shell, stdio: ['ignore', 'pipe', 'pipe'] })
     this.#running.set(name, child)
     let output = ''
-    for (const pipe of [child.stdout, child.stderr]) pipe?.setEncoding('utf8').on('data', text => (output += text))
+    for (const pipe of [child.stdout, child.stderr]) pipe.setEncoding('utf8').on('data', text => (output += text))
+    if (live) for (const pipe of [child.stdout, child.stderr]) pipe.on('data', text => process.stdout.write(text))
     let failure
     const stop = () => {
       failure = `it did not end within ${timeoutMs / 1000} s`
@@ -52,14 +51,14 @@ export class Steps {
     const [code, signal] = await once(child, 'exit').catch(error => [error.message])
     clearTimeout(timeout)
     await Promise.race([closed, pause(GRACE_MS, undefined, { ref: false })])
-    for (const pipe of [child.stdout, child.stderr]) pipe?.destroy()
+    for (const pipe of [child.stdout, child.stderr]) pipe.destroy()
     this.#running.delete(name)
     if (code !== 0) failure ??= `it ended with ${signal ?? code}`
 
     const result = { name, passed: failure === undefined, seconds: secondsSince(startMs), output }
     this.results.push(result)
     console.log(`\n=== ${name}: ${result.passed ? 'passed' : `FAILED, ${failure}`} (${result.seconds} s)`)
-    if (output !== '') console.log(shorten(output).trimEnd())
+    if (!live && output !== '') console.log(shorten(output).trimEnd())
     this.#progress.refresh()
     return result.passed
   }

@@ -7,7 +7,15 @@ export const DEFAULT_SUITES = ['rust', 'unit', 'integration', 'simulation']
 const INTEROP_CORE = ['native-on-apache', 'java-on-native', 'store-directory', 'sdks'].map(name => `interop/${name}`)
 
 /** They start first, so that none of them is left running alone at the end. */
-const SLOW = ['simulation/simulation']
+const SLOW = [
+  'simulation/single',
+  'simulation/replicated',
+  'interop/sdks',
+  'interop/store-directory',
+  ...['cli', 'retention', 'admin-commands', 'package', 'retention-replicas', 'restarts', 'store-cli', 'schedules'].map(
+    name => `integration/${name}`
+  )
+]
 
 const allFiles = readdirSync('__test__', { recursive: true })
   .flatMap(path => /^(.*)\.test\.ts$/.exec(path.replaceAll('\\', '/'))?.[1] ?? [])
