@@ -3,14 +3,13 @@ import { readdirSync } from 'node:fs'
 
 export const DEFAULT_SUITES = ['rust', 'unit', 'integration', 'simulation']
 
-/** Apache's broker in both directions, on the wire and on disk, and each SDK. */
-const INTEROP_CORE = ['native-on-apache', 'java-on-native', 'store-directory', 'sdks'].map(name => `interop/${name}`)
+/** Apache's broker in both directions, and each SDK. */
+const INTEROP_CORE = ['native-on-apache', 'java-on-native', 'sdks'].map(name => `interop/${name}`)
 
 /** They start first, so that none of them is left running alone at the end. */
 const SLOW = [
   'simulation/single',
   'simulation/replicated',
-  'interop/sdks',
   'interop/store-directory',
   ...['cli', 'retention', 'admin-commands', 'package', 'retention-replicas', 'restarts', 'store-cli', 'schedules'].map(
     name => `integration/${name}`
