@@ -47,7 +47,7 @@ describe('an admin client', () => {
     await assert.rejects(admin.topics.list({ signal: AbortSignal.abort() }), { code: 'RMQ_ABORTED' })
   })
 
-  it('lists 10,000 topics and 1,000 groups, each within a second', async () => {
+  it('lists 10,000 topics and 1,000 groups, each within a second of CPU time', async () => {
     using directory = new TemporaryDirectory()
     writeManyNames(directory.path, 10_000, 1_000)
     const large = await startServer({ dataDir: directory.path })
@@ -66,11 +66,12 @@ describe('an admin client', () => {
         [10_000, configs]
       ]
       for (const [count, list] of lists) {
-        // Once is enough: other tests have this machine too.
+        // That of client and server. The time that passes depends on what else the machine does.
         await until(`${count} are listed within a second`, async () => {
-          const start = performance.now()
+          const start = process.cpuUsage()
           assert.equal(await list(), count)
-          return performance.now() - start < 1_000
+          const { user, system } = process.cpuUsage(start)
+          return user + system < 1_000_000
         })
       }
     } finally {

@@ -42,10 +42,6 @@ describe('the tools for lite topics', () => {
   /** Creates a parent and a wildcard group of the same name, and sends that many messages to each lite topic. */
   async function fill(topic: string, counts: Record<string, number>): Promise<void> {
     await admin.topics.create(topic, LITE)
-    await until(
-      'both have the topic',
-      async () => (await admin.topics.route(topic).catch(() => undefined))?.brokerDatas.length === 2
-    )
     await admin.groups.create(topic, { liteParent: topic, liteMode: 'wildcard' })
     for (const [liteTopic, count] of Object.entries(counts)) {
       for (let at = 0; at < count; at++) await producer.send({ topic, liteTopic, body: `${liteTopic}.${at}` })

@@ -41,7 +41,11 @@ export class NativeServer implements ServerProcess {
   /** Starts it on free ports and resolves once the name server gives out the broker's routes. */
   static async start(options: NativeServerOptions = {}): Promise<NativeServer> {
     const server = await NativeServer.launch(options)
-    return untilReady(server, () => brokerRegistered(server.nameServerPort))
+    // It is ready after its own registration; the name server may have other brokers already.
+    return untilReady(
+      server,
+      async () => /^ready in /m.test(server.process.output) && brokerRegistered(server.nameServerPort)
+    )
   }
 
   /** Starts the process and does not wait for it. */
