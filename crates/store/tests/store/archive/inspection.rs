@@ -119,7 +119,7 @@ fn a_damaged_object_without_its_manifest_is_kept_and_reported() {
     world.clean();
     assert_eq!(world.store().stray_files(), [&*object]);
     world.store().close().unwrap();
-    assert_eq!(get(rebuilt(&fs).store(), "Audit", 0, 0).1[0], (1, body(2)));
+    assert_eq!(get(rebuilt(&fs).store(), "Audit", 0, 1).1[0], (1, body(2)));
 }
 
 #[test]
