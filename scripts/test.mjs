@@ -6,8 +6,8 @@ import { report, withoutTotals } from './test/report.mjs'
 import { Steps } from './test/steps.mjs'
 import { DEFAULT_SUITES, selectFiles } from './test/suites.mjs'
 
-/** A step that hangs fails by name instead of holding everything up. */
-const TIMEOUT_MS = 20 * 60_000
+/** A step that hangs fails by name instead of holding everything up. On two busy cores the simulation takes a quarter of this. */
+const TIMEOUT_MS = 45 * 60_000
 
 function count(text) {
   if (/^[1-9]\d{0,2}$/.test(text)) return Number(text)
