@@ -106,8 +106,10 @@ describe('a schedule', () => {
   it('keeps its due times when many workers set it again, and counts a new timing from then', async () => {
     await using setup = await setUp()
     const { schedules, clock } = setup
-    for (const body of ['one', 'one', 'two']) {
+    for (const [period, body] of ['one', 'one', 'two'].entries()) {
       await Promise.all([1, 2, 3].map(() => schedules.set('tick', { ...periodic, message: { ...message, body } })))
+      // Of two times that are due at once, only the later fires.
+      if (period > 0) await setup.firedUpTo(period)
       clock.advance(PERIOD)
     }
     await schedules.set('tick', { everyMs: 2 * PERIOD, message })
