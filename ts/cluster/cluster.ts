@@ -100,6 +100,7 @@ export class Cluster {
     try {
       await makeTemporaryDirectory(directory)
       await Promise.all([cluster.#admin.start(), ...cluster.nodes.map(node => node.restart())])
+      await cluster.ready()
       // Also for the spread, so that no master moves when the test has just begun.
       await cluster.#masters(true)
     } catch (error) {
@@ -136,7 +137,8 @@ export class Cluster {
   }
 
   async #masters(mustBeSpread: boolean): Promise<ClusterNode[]> {
-    const deadlineMs = timers.now() + READY_TIMEOUT_MS
+    // If another replica won the first election, the controller waits about 15 s before it moves the master.
+    const deadlineMs = timers.now() + (mustBeSpread ? 3 : 1) * READY_TIMEOUT_MS
     for (;;) {
       try {
         return await this.#settledMasters(mustBeSpread)
