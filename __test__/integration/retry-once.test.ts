@@ -110,9 +110,18 @@ describe('a send whose response is lost', { concurrency: 3 }, () => {
     assert.deepEqual([await bodiesIn(setup.admin, topic), setup.proxy.broken], [['last', 'level', 'timer'], 3])
   })
 
-  for (const answer of [undefined, 'UNKNOWN', 'ROLLBACK_MESSAGE'] as const) {
-    it(`is committed once, if a check before the retry ${answer ? `gets ${answer}` : 'does not happen'}`, async () => {
-      const config = { transactionCheckInterval: 100, transactionTimeOut: answer ? 100 : 1_500 }
+  for (const [what, answer, isSenderLate] of [
+    ['does not happen', undefined, false],
+    ['gets UNKNOWN', 'UNKNOWN', false],
+    ['gets UNKNOWN, and the next one commits before the sender does', 'UNKNOWN', true],
+    ['gets ROLLBACK_MESSAGE', 'ROLLBACK_MESSAGE', false]
+  ] as const) {
+    it(`is committed once, if a check before the retry ${what}`, async () => {
+      const config = {
+        transactionCheckInterval: 100,
+        transactionCheckMax: 1_000,
+        transactionTimeOut: answer ? 100 : 1_500
+      }
       await using setup = await setUp({ config })
       let [checks, isDone] = [0, false]
       const checkLocalTransaction = () => (checks++, isDone ? 'COMMIT_MESSAGE' : answer)
@@ -132,7 +141,11 @@ describe('a send whose response is lost', { concurrency: 3 }, () => {
       await using checker = producers[1]!
       await Promise.all([sender.start(), checker.start()])
       setup.proxy.loseResponse('lost', async () => void (answer && (await until('it is checked', () => checks > 0))))
-      await sender.sendMessageInTransaction({ topic, body: 'lost' }, () => ((isDone = true), 'COMMIT_MESSAGE'))
+      await sender.sendMessageInTransaction({ topic, body: 'lost' }, async () => {
+        isDone = true
+        if (isSenderLate) await until('a check commits', async () => (await bodiesIn(setup.admin, topic)).length > 0)
+        return 'COMMIT_MESSAGE' as const
+      })
       // The checker reaches this one after any half message that is left over.
       await sender.sendMessageInTransaction({ topic, body: 'last' }, () => 'UNKNOWN')
       await until('the last is checked', async () => (await bodiesIn(setup.admin, topic)).includes('last'))

@@ -110,7 +110,8 @@ fn store_end(core: &Core, half: &MessageRecord<'_>, is_commit: bool) -> Result<T
         for waited in [name::REAL_TOPIC, name::REAL_QUEUE_ID, name::TRANSACTION_PREPARED_QUEUE_OFFSET] {
             properties::remove(&mut text, waited);
         }
-        let (has_stamps, commits_retry) = mark_committed(&mut text, core.clock.now_ms());
+        let has_retry = core.writer.deduplication.has_retry(half)?;
+        let (has_stamps, commits_retry) = mark_committed(&mut text, has_retry, core.clock.now_ms());
         delivery.batch.checks = Checks { has_stamps, commits_retry, is_commit, ..Checks::default() };
         delivery.schedule(InnerMessage {
             sys_flag: sys_flag::with_transaction_type(half.sys_flag, sys_flag::TRANSACTION_COMMIT),

@@ -101,11 +101,12 @@ fn mark_retried(text: &mut String, now_ms: i64) {
 }
 
 /// Edits the properties of a half message that is committed. Only now does it take its id, so a rollback has nothing to free. Returns
-/// whether it has a stamp to be looked up by, and whether it was a retry.
-pub(crate) fn mark_committed(text: &mut String, now_ms: i64) -> (bool, bool) {
+/// whether it has a stamp to be looked up by, and whether its send was retried. An original that `has_retry` is marked too, because
+/// either of the two may be committed first.
+pub(crate) fn mark_committed(text: &mut String, has_retry: bool, now_ms: i64) -> (bool, bool) {
     let [stamp, retried] = properties::get_each(text, [name::DEDUPLICATION, name::RETRIED]);
     let stamp = stamp.and_then(|stamp| Stamp::parse(stamp.as_bytes())).filter(|stamp| stamp.window_ms > 0);
-    let is_retry = retried.is_some();
+    let is_retry = has_retry || retried.is_some();
     if let Some(stamp) = stamp {
         properties::remove(text, name::DEDUPLICATION);
         Stamp { since_ms: now_ms, ..stamp }.append_to(text);
@@ -114,6 +115,11 @@ pub(crate) fn mark_committed(text: &mut String, now_ms: i64) -> (bool, bool) {
         mark_retried(text, now_ms);
     }
     (stamp.is_some(), is_retry)
+}
+
+/// The key that all attempts of one send of our client share.
+pub(super) fn send_key(born_timestamp: i64, unique: &[u8]) -> u64 {
+    Hash::oneshot_with_seed(born_timestamp.cast_unsigned(), unique)
 }
 
 /// A record as deduplication sees it.
@@ -153,9 +159,8 @@ impl<'a> Marked<'a> {
         Some(Hash::oneshot_with_seed(self.stamp?.digest, self.topic))
     }
 
-    /// The key that all attempts of one send of our client share.
     pub(super) fn send_key(&self) -> Option<u64> {
-        Some(Hash::oneshot_with_seed(self.record.born_timestamp().cast_unsigned(), self.unique?))
+        Some(send_key(self.record.born_timestamp(), self.unique?))
     }
 
     /// The keys by which later messages find it, each with the time at which that ends.

@@ -15,7 +15,7 @@ use std::time::Duration;
 use marks::{LATE_ORIGINAL_MS, Marked};
 use parking_lot::{Mutex, RwLock};
 use recent::Recent;
-use rocketmq_codec::message::RecordParts;
+use rocketmq_codec::message::{MessageRecord, RecordParts, properties};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::{Clock, Fs, Unparker};
 use rocketmq_store::{MessageStore, StoreError};
@@ -24,7 +24,7 @@ use search::Search;
 use super::batch::Batch;
 use super::duplicates::Duplicate;
 use super::index::{Entry, Files, Index};
-use super::store_error;
+use super::{half_message, store_error};
 use crate::event::BrokerEvent;
 use crate::meta::Meta;
 use crate::meta::deduplication::DEFAULT_WINDOW_MS;
@@ -202,6 +202,19 @@ impl Deduplication {
         Ok(!recent.read_more(store, range, STEP_BYTES, self.clock.uptime()).map_err(store_error)?)
     }
 
+    /// Whether a retry may be stored beside this half message. That happens only to one that was checked.
+    pub(crate) fn has_retry(&self, half: &MessageRecord<'_>) -> Result<bool, Refusal> {
+        let mut positions = Vec::new();
+        if self.expects_originals()
+            && half_message::checks(half) > 0
+            && let Some(unique) = properties::get(&half.properties, properties::name::UNIQ_KEY)
+        {
+            let key = marks::send_key(half.born_timestamp, unique.as_bytes());
+            self.index.lock().find(key, &mut positions).map_err(unreadable)?;
+        }
+        Ok(!positions.is_empty())
+    }
+
     /// Calls `store` with the records of the batch that are new, which may be none. The batch keeps what stands for the others.
     pub(crate) fn put<T>(
         &self,
@@ -258,6 +271,10 @@ fn add(index: &mut Index, record: &RecordParts<'_>) {
         let (position, until) = (record.physical_offset(), seconds(until_ms).saturating_add(1));
         index.insert(Entry { key, position, until }, seconds(record.store_timestamp()));
     }
+}
+
+fn unreadable(error: impl std::fmt::Display) -> Refusal {
+    Refusal::system_error(format_args!("the files in deduplication/ cannot be read: {error}"))
 }
 
 fn seconds(time_ms: i64) -> u32 {

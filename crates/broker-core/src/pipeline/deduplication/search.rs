@@ -90,9 +90,7 @@ impl Search<'_> {
 
     fn look_up(&self, key: u64, is_retry: bool, positions: &mut Vec<i64>) -> Result<(), Refusal> {
         positions.clear();
-        self.index.find(key, positions).map_err(|error| {
-            Refusal::system_error(format_args!("the files in deduplication/ cannot be read: {error}"))
-        })?;
+        self.index.find(key, positions).map_err(super::unreadable)?;
         if is_retry {
             self.recent.find(key, positions);
         }
