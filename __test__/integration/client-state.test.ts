@@ -1,5 +1,7 @@
 /** The life of producers and consumers: states, groups, shutdown, and ways to give up waiting. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { type AddressInfo, type Socket, createServer } from 'node:net'
 import { after, before, describe, it } from 'node:test'
 import { Producer, PushConsumer, type Server, ServiceState, startServer } from '../../ts/index.js'
 import { TestConsumer, gateway, sendTexts, startProducer } from './helpers/clients.js'
@@ -95,6 +97,32 @@ describe('a producer', () => {
     })
     await producer.start()
     await assert.rejects(producer.send({ topic: 'Nobody', body: 'x' }), { code: 'RMQ_ROUTE' })
+  })
+
+  it('says so also if its time runs out during a further lookup', async () => {
+    const sockets: Socket[] = []
+    let hangs = false
+    const nameServer = createServer(socket => (hangs ? sockets.push(socket) : socket.destroy()))
+    await once(nameServer.listen(0, '127.0.0.1'), 'listening')
+    const namesrvAddr = `127.0.0.1:${(nameServer.address() as AddressInfo).port}`
+    await using producer = new Producer({
+      namesrvAddr,
+      producerGroup: 'lonely',
+      mqClientApiTimeout: 60_000,
+      onError: () => undefined
+    })
+    try {
+      await producer.start()
+      const failing = assert.rejects(producer.send({ topic: 'Nobody', body: 'x' }, { timeoutMs: 5_000 }), {
+        code: 'RMQ_ROUTE'
+      })
+      await assert.rejects(producer.fetchPublishMessageQueues('Nobody'))
+      hangs = true
+      await failing
+    } finally {
+      nameServer.close()
+      for (const socket of sockets) socket.destroy()
+    }
   })
 
   it('says which option it does not have, and which one was meant', () => {

@@ -250,7 +250,8 @@ export class PeerAdmin {
         return waitingFor(`the cluster (${toError(error).message})`)
       })
       if (progress === undefined) return
-      options.onProgress?.(progress)
+      // A step that was cut short takes healthy nodes for silent ones.
+      if (options.signal?.aborted !== true) options.onProgress?.(progress)
       await abortable('changing the peers', new Promise(resolve => timers.setTimeout(resolve, pauseMs)), options.signal)
     }
   }

@@ -1,4 +1,12 @@
-import { InvalidArgumentError, NotSupportedError, RouteError, TimeoutError, quoted, toError } from '../errors.js'
+import {
+  AbortedError,
+  InvalidArgumentError,
+  NotSupportedError,
+  RouteError,
+  TimeoutError,
+  quoted,
+  toError
+} from '../errors.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { BrokerData } from '../route/topic-route-data.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
@@ -59,6 +67,9 @@ export class ReplicaAdmin {
       if (result.status === 'rejected') errors.push(toError(result.reason))
       else if (result.value.named && !controllers.includes(result.value.named)) return result.value.named
     }
+    // The request that was cut short may have been the one to the leader.
+    const aborted = errors.find(error => error instanceof AbortedError)
+    if (aborted !== undefined) throw aborted
     if (errors.length < controllers.length) {
       throw new RouteError(
         `the controllers (${controllers.join(', ')}) have no leader: a majority of them must run and reach each other`,

@@ -123,7 +123,7 @@ export class InnerProducer implements ProducerInner {
   async #find(topic: string): Promise<TopicPublishInfo> {
     const known = this.#topics.get(topic)
     if (known?.ok === true) return known
-    // A heartbeat creates a retry topic with one queue, a moment before it has a route.
+    // A heartbeat creates a retry topic with one queue, and Apache's broker responds before that has a route.
     const defaultTopicQueueNums = topic.startsWith(RETRY_PREFIX) ? 1 : DEFAULT_TOPIC_QUEUE_NUMS
     const template = { createTopicKey: DEFAULT_TOPIC, defaultTopicQueueNums }
     const route =

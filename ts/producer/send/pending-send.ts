@@ -152,6 +152,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   /** A result that was stored but missed its durability requirement; returned if no retry does better. */
   #notStoreOk: SendResult | undefined
   #routeTimer: NodeJS.Timeout | undefined
+  /** Why the last lookup found no route, in case the time runs out during the next. */
+  #routeError: RocketMQError | undefined
 
   constructor(
     context: Sender,
@@ -616,6 +618,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     else if (this.#attempts !== undefined) this.fail(this.#sendError(nowMs))
     else if (this.keepsPriority !== undefined && this.#context.table.get(this.#topic) !== undefined)
       this.fail(unknownTypeError(this.#topic, this.#timeoutMs))
+    else if (this.#mq === undefined && this.#routeError !== undefined) this.fail(this.#routeError)
     else this.fail(unsentError(this.#context.instance, this.#topic, this.#mq, this.#timeoutMs))
   }
 
@@ -644,6 +647,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
       this.fail(error)
       return
     }
+    this.#routeError = error
     this.#waitFor(
       this.#topic,
       () => this.start(this.#choose),
