@@ -2,6 +2,7 @@
 import { stripVTControlCharacters } from 'node:util'
 import { secondsSince } from './steps.mjs'
 
+const MAX_ERROR_LINES = 40
 const TOTALS = /^.*ℹ (tests|suites|pass|fail|cancelled|skipped|todo|duration_ms) ([\d.]+).*\n/gm
 
 /** A file's output without its totals, which the summary adds up. */
@@ -27,6 +28,13 @@ function failedTests(output) {
   return new Set([...lines].map(([, node, rust]) => node ?? rust))
 }
 
+/** The errors of those tests. They are repeated at the end, because a long log is often cut in the middle. */
+function errorsOf(output) {
+  const start = output.search(/✖ failing tests:|^failures:$/m)
+  const lines = output.slice(Math.max(start, 0)).trimEnd().split('\n')
+  return (start < 0 ? lines.slice(-MAX_ERROR_LINES) : lines.slice(0, MAX_ERROR_LINES)).join('\n')
+}
+
 /** Prints times, totals and failures, and returns whether everything passed. */
 export function report(results, files) {
   const ofFiles = results.filter(({ name }) => files.includes(name))
@@ -41,6 +49,7 @@ export function report(results, files) {
   if (failed.length === 0 && !results.some(({ output }) => /ℹ pass [1-9]|ok\. [1-9]\d* passed/.test(output))) {
     failed.push({ name: 'no test ran: check the names', output: '' })
   }
+  for (const { name, output } of failed) if (output !== '') console.log(`\nErrors of ${name}\n${errorsOf(output)}`)
   console.log(`\n${failed.length === 0 ? 'Passed' : 'FAILED'} in ${secondsSince(0)} s`)
   for (const { name, output } of failed) console.log([`  ${name}`, ...failedTests(output)].join('\n    '))
   return failed.length === 0
